@@ -1,6 +1,6 @@
-"""Where this service runs: its address, its secret key, the proxies before it, and the supervisor behind it.
+"""Reads the web service's deployment from the environment: its URL, secret key, reverse proxies and supervisor.
 
-Apart from `accounts`: settings are loaded before apps.
+`settings.py` imports this module before any app is loaded, so it must not import models.
 """
 
 import os
@@ -24,16 +24,16 @@ ROUTES = Path("/proc/net/route")
 
 @dataclass(frozen=True)
 class Control:
-    """The control port of the supervisor. Its token changes whenever that starts, so the file is read for each request."""
+    """The control port of the process supervisor. Its token changes at each start, so the file is read for each request."""
 
     url: str
     token_file: Path
 
 
 def absolute(request: HttpRequest | None, path: str) -> str:
-    """A link to `path` that works outside of the board's pages: in a mail, or printed by a command.
+    """Return an absolute URL for `path`, for a mail or a command's output.
 
-    On a public board it never depends on the request, whose Host header the sender chooses.
+    With a public URL it never depends on the request, whose Host header can be forged.
     """
     if request is not None and not settings.PUBLIC_URL:
         return request.build_absolute_uri(path)
@@ -41,16 +41,16 @@ def absolute(request: HttpRequest | None, path: str) -> str:
 
 
 def board_command() -> str:
-    """What the operator types in front of one of the board's commands, such as `status`."""
+    """Return what the operator types before a subcommand such as `status`, which depends on the deployment."""
     if settings.HELM_RELEASE:
         return f"kubectl exec deploy/{settings.HELM_RELEASE}-commands -- board"
     return "docker compose run --rm board" if settings.COMPOSE_BROKERS else os.environ.get("BOARD_COMMAND") or "./board"
 
 
 def read_secret_key() -> str:
-    """What is in DJANGO_SECRET_KEY_FILE; empty when there is no such file yet.
+    """Return the contents of DJANGO_SECRET_KEY_FILE, or an empty string if the file does not exist yet.
 
-    Django refuses to use an empty key, so `manage.py keys` can make the file, and nothing is ever signed without it.
+    That lets `manage.py keys` run and create it. Django refuses to sign anything with an empty key.
     """
     try:
         return Path(os.environ.get(SECRET_KEY_VARIABLE, "")).read_text(encoding="ascii").strip()
@@ -59,7 +59,7 @@ def read_secret_key() -> str:
 
 
 def proxies() -> list[str]:
-    """The addresses in BOARD_PROXY: of proxies that speak HTTPS, and whose word about the visitor's address is taken."""
+    """Return the addresses in BOARD_PROXY: the HTTPS proxies whose X-Forwarded headers are trusted."""
     value = os.environ.get(PROXY_VARIABLE, "")
     found = [one.strip() for one in value.split(",") if one.strip()]
     try:
@@ -71,16 +71,16 @@ def proxies() -> list[str]:
 
 
 def proxies_on_this_machine() -> list[str]:
-    """Where connections of a proxy on the board's machine come from.
+    """Return the source addresses of a proxy that runs on the board's own machine.
 
-    In a container that is Docker's gateway. Visitors of a port that is published to the network may come from there as well, so
-    it counts only while the port is on the loopback interface.
+    In a container that is Docker's gateway. Visitors of a port that is published to the network may also come from there, so it
+    is trusted only while the port is published on the loopback interface.
     """
     return ["127.0.0.1", "::1", *(_gateways() if is_published_on_loopback() else [])]
 
 
 def _gateways() -> list[str]:
-    """Those of the default routes, which Linux writes as hexadecimal numbers in the machine's byte order."""
+    """Return the default routes' gateways, which Linux writes in hexadecimal in the machine's byte order."""
     try:
         routes = [line.split() for line in ROUTES.read_text("ascii").splitlines()[1:]]
     except OSError:
@@ -90,7 +90,7 @@ def _gateways() -> list[str]:
 
 
 def is_loopback(host: str) -> bool:
-    """Whether this name or address, as a URL has it, can only mean the machine that uses it."""
+    """Return whether this host of a URL is a loopback address or `localhost`."""
     try:
         return ip_address(host.strip("[]")).is_loopback
     except ValueError:
@@ -98,12 +98,12 @@ def is_loopback(host: str) -> bool:
 
 
 def is_published_on_loopback() -> bool:
-    """Whether Docker Compose publishes this service's port to its own machine alone. A container cannot see that itself."""
+    """Return whether Docker Compose publishes the port on the loopback interface only, which a container cannot detect."""
     return is_loopback(os.environ.get(PUBLISHED_VARIABLE, ""))
 
 
 def control() -> Control | None:
-    """None where no supervisor takes orders: in containers, and where nobody but an operator may break anything."""
+    """Return the supervisor's control port, or None if there is none, as in containers or where drills are turned off."""
     if not os.environ.get(CONTROL_VARIABLE):
         return None
     return Control(environment.url(CONTROL_VARIABLE, ("http",)), Path(environment.text(CONTROL_TOKEN_VARIABLE)))

@@ -1,4 +1,4 @@
-"""An LRU cache for rendered texts. It is bounded by bytes, because people decide how large an entry is."""
+"""An LRU cache for rendered texts. It is bounded by bytes, because users decide how large an entry is."""
 
 import sys
 import threading
@@ -10,15 +10,15 @@ from cachetools import LRUCache, cached
 
 P = ParamSpec("P")
 Text = TypeVar("Text", bound=str)
-# What the cache itself needs for an entry, about.
+# The cache's approximate overhead for one entry.
 ENTRY_BYTES = 300
 
 
 def memoized(bytes_max: int) -> Callable[[Callable[P, Text]], Callable[P, Text]]:
-    """As `functools.lru_cache`, for results and arguments of `bytes_max` together."""
+    """Like `functools.lru_cache`, but results and arguments together take at most `bytes_max`."""
 
     def decorate(function: Callable[P, Text]) -> Callable[P, Text]:
-        # The cache weighs only values, so each carries its weight with that of its key.
+        # cachetools measures only values, so each value carries a size that includes its key.
         @cached(LRUCache(bytes_max, getsizeof=lambda entry: entry[1]), lock=threading.Lock())
         def weighed(*args: P.args, **options: P.kwargs) -> tuple[Text, int]:
             result = function(*args, **options)

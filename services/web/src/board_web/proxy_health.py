@@ -24,7 +24,7 @@ HOST_SHOWN_MAX = 100
 
 
 class ProxyHealthMiddleware:
-    """Comes before the middleware that checks the host name and the proxy."""
+    """Tracks rejected proxy requests. It must come before the middleware that checks the host name and the proxy."""
 
     def __init__(self, get_response: Callable[[HttpRequest], HttpResponse]) -> None:
         self._get_response = get_response

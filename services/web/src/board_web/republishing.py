@@ -1,4 +1,7 @@
-"""The present state of all accounts and counts of views as events: see `servicekit.upkeep.republishing`."""
+"""Republishes the current state of all accounts and view counts as Kafka events, so that the log matches the database.
+
+`servicekit.upkeep.republishing` drives this. `fact` extracts what a logged event states, and `restate` yields the new events.
+"""
 
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -16,7 +19,7 @@ NAME, STANDING = "name", "standing"
 
 
 class Accounts(Table):
-    """Name and standing share one version."""
+    """User accounts. The name and the standing (staff and suspension status) share one version number."""
 
     models = (User,)
     types = frozenset({user_types.CREATED, user_types.UPDATED, user_types.DELETED})
@@ -39,7 +42,7 @@ class Accounts(Table):
 
 
 class ViewCounts(Table):
-    """How often each article was read."""
+    """The view counts of posts."""
 
     models = (Views,)
     types = frozenset({article_types.VIEWED})
@@ -48,7 +51,7 @@ class ViewCounts(Table):
         return Fact(int(data["article_id"]), article_types.VIEWS, data["view_count"], is_count=True)
 
     def restate(self, logged: Mapping[int, Logged]) -> Iterator[Restated]:
-        # A count that only the log has gets a row: its version must go on above the log's.
+        # A count that only the log has gets a row, because its next version must be higher than the log's.
         Views.objects.bulk_create([Views(article_id=one) for one in logged], ignore_conflicts=True)
         for views in Views.objects.select_for_update().filter(pk__in=logged).order_by("pk"):
             in_log = logged[views.article_id]

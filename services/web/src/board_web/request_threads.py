@@ -1,7 +1,7 @@
-"""Django behind ASGI: a complete request goes to a thread, and a complete response comes back, or a file in pieces.
+"""An ASGI-to-WSGI bridge: it reads a whole request, runs Django in a thread pool, and sends the response.
 
-Django's own handler for ASGI starts threads for each request, and changes between them and the event loop several times. For
-views that are plain functions that is most of the work of a small page.
+Django's own ASGI handler starts threads for each request, and switches between them and the event loop several times. With
+synchronous views, that is most of the cost of a small page.
 """
 
 import asyncio
@@ -33,12 +33,12 @@ OVERLOADED = "요청이 너무 많습니다. 잠시 후 새로 고쳐 주세요.
 Headers = list[tuple[str, str]]
 Environ = dict[str, Any]
 Response = tuple[int, Headers, bytes]
-# Given an environment and what takes status and headers; the response can be iterated, and has to be closed.
+# A WSGI callable takes the environment and `start_response`. Its result is iterable, and has to be closed.
 WsgiApplication = Callable[[Environ, Any], Any]
 
 
 class RequestThreads:
-    """As many requests at once as there are threads. Their bodies are read before, so that slow clients keep none from others."""
+    """Runs one request in each thread. Bodies are read beforehand, so that slow clients do not occupy threads."""
 
     def __init__(self, application: WsgiApplication, threads: int = REQUESTS_MAX) -> None:
         self._application = application
@@ -59,7 +59,7 @@ class RequestThreads:
         await self.respond(environ_of(scope, body), send)
 
     async def respond(self, environ: Environ, send: Send) -> None:
-        """To a request whose body has been read."""
+        """Run a request whose body has been read, and send its response."""
         status, headers, content = await self.in_thread(self._begin_before, time.monotonic() + QUEUE_SECONDS, environ)
         encoded = [(name.encode("latin-1"), value.encode("latin-1")) for name, value in headers]
         await send({"type": "http.response.start", "status": status, "headers": encoded})
@@ -69,7 +69,7 @@ class RequestThreads:
             await self._send_pieces(content, send)
 
     async def render(self, environ: Environ) -> Response:
-        """The whole response, for pages that are rendered without a visitor."""
+        """Run a request and return its whole response, for re-rendering live pages."""
         status, headers, content = await self.in_thread(self._begin, environ)
         return status, headers, content if isinstance(content, bytes) else await self.in_thread(_whole, content)
 
@@ -91,7 +91,7 @@ class RequestThreads:
         return int(status.partition(" ")[0]), headers, content
 
     async def _send_pieces(self, response: StreamingHttpResponse, send: Send) -> None:
-        """One piece is in memory at a time, and no thread waits for a slow client."""
+        """Stream a response. One chunk is in memory at a time, and no thread waits for a slow client."""
         try:
             pieces = iter(response)
             while (piece := await self.in_thread(next, pieces, None)) is not None:
@@ -112,7 +112,7 @@ def _whole(response: Any) -> bytes:
     try:
         return b"".join(response)
     finally:
-        # Django gives back what the request has used.
+        # Closing lets Django release the request's resources, such as its database connection.
         response.close()
 
 
@@ -130,9 +130,9 @@ async def _refuse_large(scope: Scope, send: Send) -> None:
 
 
 async def _read_body(receive: Receive) -> bytes | None:
-    """The body, cut off behind the largest size allowed; None when the client has gone.
+    """Return the body, truncated just beyond the size limit, or None if the client disconnects.
 
-    Some more is read and dropped: a browser that is still sending would show a broken connection in place of the refusal.
+    Some more is read and discarded, because a browser that is still sending would show a broken connection instead of the error.
     """
     parts, size = [], 0
     while size <= WEB_BODY_BOUNDS * settings.DATA_UPLOAD_MAX_MEMORY_SIZE:
@@ -149,7 +149,7 @@ async def _read_body(receive: Receive) -> bytes | None:
 
 
 def environ_of(scope: Scope, body: bytes) -> Environ:
-    """The request as WSGI has it (PEP 3333), where texts are bytes in Latin-1."""
+    """Build the WSGI environment (PEP 3333) of an ASGI request. Its strings are bytes decoded as Latin-1."""
     (host, port), client = scope["server"], scope["client"]
     environ = {
         "REQUEST_METHOD": scope["method"],
@@ -165,12 +165,12 @@ def environ_of(scope: Scope, body: bytes) -> Environ:
     }
     for raw_name, raw_value in scope["headers"]:
         name, value = raw_name.decode("latin-1"), raw_value.decode("latin-1")
-        # With an underscore it could pass for another one.
+        # A header with an underscore could be used to spoof one with a hyphen.
         if "_" in name:
             continue
         key = name.upper().replace("-", "_")
         key = key if key in ("CONTENT_TYPE", "CONTENT_LENGTH") else f"HTTP_{key}"
         separator = "; " if key == "HTTP_COOKIE" else ","
         environ[key] = f"{environ[key]}{separator}{value}" if key in environ else value
-    # It may have come in chunks.
+    # A chunked request has no Content-Length of its own.
     return environ | {"CONTENT_LENGTH": str(len(body))}

@@ -1,4 +1,4 @@
-"""Where Django begins: the paths that every service has, and pages instead of problem+json for people who take a wrong turn."""
+"""Django's root URLconf: the routes that every service has, and error handlers that render HTML instead of problem+json."""
 
 from servicekit.urls import urlpatterns
 

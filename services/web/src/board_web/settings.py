@@ -1,4 +1,4 @@
-"""Settings of the web service; everything that varies comes from the environment."""
+"""Django settings of the web service. Everything that varies between deployments comes from environment variables."""
 
 import hashlib
 import os
@@ -15,7 +15,7 @@ from board_web.uploads import locations
 
 SERVICE = "board_web"
 ROOT_URLCONF = "board_web.root_urls"
-# The server comes first: its command `web` serves ASGI, and takes the place of servicekit's.
+# The server app comes first, so that its ASGI command `web` overrides servicekit's.
 INSTALLED_APPS = [
     "board_web.server",
     "board_web.pages",
@@ -81,7 +81,7 @@ POPULAR_URL = environment.url("POPULAR_URL", ("http", "https"), "http://127.0.0.
 READ_VIEW_URL = environment.url("READ_VIEW_URL", ("http", "https"), "http://127.0.0.1:8004")
 SEARCH_URL = environment.url("SEARCH_URL", ("http", "https"), "http://127.0.0.1:8005")
 NOTIFICATION_URL = environment.url("NOTIFICATION_URL", ("http", "https"), "http://127.0.0.1:8007")
-# The consumer groups that handle a dead letter again when the console asks their service, and the setting with its address.
+# Maps each consumer group that can replay dead letters to the setting with its service's URL.
 REPLAYING = {"popular": "POPULAR_URL", "read-view": "READ_VIEW_URL", "search": "SEARCH_URL", "notification": "NOTIFICATION_URL"}
 
 LANGUAGE_CODE = "ko"
@@ -89,7 +89,7 @@ LANGUAGES = [("ko", "한국어"), ("en", "English")]
 LANGUAGE_COOKIE_NAME = "language"
 TIME_ZONE = BOARD_ZONE = environment.zone("BOARD_ZONE", "Asia/Seoul")
 
-# Each web process collects its static files into a directory of its own when it starts, and removes it at its end.
+# Each web process collects its static files into a temporary directory at startup, and removes it on exit.
 STATIC_URL = "/static/"
 STATIC_ROOT = Path(tempfile.gettempdir()) / f"board-web-{secrets.token_hex(8)}"
 _uploads = environment.text("BOARD_UPLOADS", "uploads")
@@ -97,7 +97,7 @@ STORAGES = {
     "default": locations.bucket_settings(_uploads) if locations.is_url(_uploads) else {"BACKEND": locations.DIRECTORY_BACKEND},
     "staticfiles": {"BACKEND": "board_web.pages.storage.PagesStorage"},
 }
-# Pictures. No web server may publish this directory: a view decides who sees which.
+# Uploads. No web server may publish this directory, because a view checks who may see each file.
 MEDIA_ROOT = Path("uploads" if locations.is_url(_uploads) else _uploads).absolute()
 FILE_UPLOAD_PERMISSIONS, FILE_UPLOAD_DIRECTORY_PERMISSIONS = 0o600, 0o700
 FILE_UPLOAD_HANDLERS = ["board_web.pictures.files.NamelessUploadHandler"]
@@ -112,35 +112,35 @@ AUTH_PASSWORD_VALIDATORS = [
     {"NAME": "django.contrib.auth.password_validation.CommonPasswordValidator"},
 ]
 LOGIN_URL = "/login"
-# Pages and mails name this time.
+# Pages and mails mention this duration.
 PASSWORD_RESET_TIMEOUT = 24 * 3600
 SMTP, DEFAULT_FROM_EMAIL = smtp.server(), smtp.sender()
-# Who may sign up, from the first start with this value until somebody chooses otherwise. Empty: as it was.
+# Who may sign up. A new value applies at the next start, until staff change the mode. Empty leaves the mode unchanged.
 _SIGN_UP_MODES = ("OPEN", "INVITATION", "CLOSED")
 SIGN_UP = environment.choice("BOARD_SIGN_UP", _SIGN_UP_MODES, "").lower() if os.environ.get("BOARD_SIGN_UP") else ""
-# Whom the board is for, whatever staff have chosen (`site.mode`). Empty: they choose.
+# "club" or "learner", overriding the choice of staff (`site.mode`). Empty lets them choose.
 MODE = board_mode.read()
-# Browsers send the cookies of one port to all ports of a machine: to another board there, or to what a reader builds.
-# A copy of a board has the key of its original, and so needs a suffix.
+# Browsers send a host's cookies to all its ports, so the cookie names must differ between boards on one machine. A copy of a
+# board has the key of its original, and so needs a suffix.
 _place = hashlib.sha256((SECRET_KEY + os.environ.get("BOARD_COOKIE_SUFFIX", "")).encode()).hexdigest()[:8]
 SESSION_COOKIE_NAME, CSRF_COOKIE_NAME = f"session_{_place}", f"csrf_{_place}"
 CSRF_FAILURE_VIEW = "board_web.pages.views.accounts.csrf_failure"
 SESSION_COOKIE_AGE = 30 * 24 * 3600
 
-# Links begin with PUBLIC_URL, and without one with this: where the board's own machine reaches the pages.
+# Without a PUBLIC_URL, absolute links begin with this URL, at which the board's own machine reaches the pages.
 LOCAL_URL = environment.url("BOARD_LOCAL_URL", ("http", "https"), os.environ.get("WEB_URL") or "http://127.0.0.1:8000")
-# Also when a proxy does not pass the Host header on.
+# Forms from the public URL are accepted even if a proxy does not pass the Host header on.
 CSRF_TRUSTED_ORIGINS = [PUBLIC_URL] if PUBLIC_URL else []
-# Those whose word about the visitor's address and about HTTPS is taken. With any, other people reach the board.
+# The proxies whose X-Forwarded headers are trusted. If there are any, the board is reachable from other machines.
 PROXIES = [*proxies(), *(proxies_on_this_machine() if PUBLIC_URL else [])]
 
-# Whether the console is open because only this machine reaches the container, and not because an operator said so.
+# Whether the console is public only because the container is reachable from this machine alone.
 CONSOLE_IS_LOCAL = is_published_on_loopback() and not PROXIES and not os.environ.get("BOARD_CONSOLE")
 # Whether everybody may read the console, not staff alone.
 CONSOLE_IS_PUBLIC = CONSOLE_IS_LOCAL or environment.choice("BOARD_CONSOLE", ("EVERYBODY", "STAFF"), "STAFF") == "EVERYBODY"
-# Whether the operator has kept the console for staff, which holds on a learner's board too.
+# Whether the operator has restricted the console to staff, which also holds in learner mode.
 CONSOLE_IS_FOR_STAFF = bool(os.environ.get("BOARD_CONSOLE")) and not CONSOLE_IS_PUBLIC
-# Whether only staff see lessons, drills and the places of events as well: the members of a public board came for something else.
+# Whether lessons, drills and event details are also for staff only, because a public board's members do not need them.
 KAFKA_IS_FOR_STAFF = bool(PUBLIC_URL) and not CONSOLE_IS_PUBLIC
 # Under Docker Compose, the brokers' addresses outside their containers; pages show other commands there. Elsewhere empty.
 COMPOSE_BROKERS = os.environ.get("BOARD_COMPOSE_BROKERS", "")
@@ -149,14 +149,14 @@ HELM_RELEASE = os.environ.get("BOARD_IN_KUBERNETES", "")
 # The board's data directory, for the page about its health. Empty where this process does not have it.
 DATA_DIRECTORY = os.environ.get("BOARD_DATA", "")
 
-# Where drills can be started. That is somebody's own machine, where the first person who signs up is staff (ADR 0033).
+# The supervisor's port for starting drills. It implies a personal machine, where the first user becomes staff (ADR 0033).
 CONTROL = control()
 FIRST_IS_STAFF = CONTROL is not None and not PROXIES
 # HSTS for other names of the same domain is not for this service to decide.
 SILENCED_SYSTEM_CHECKS = ["security.W005", "security.W021"]
 # The template library `i18n` replaces Django's on purpose.
 SILENCED_SYSTEM_CHECKS += ["templates.W003"]
-# With a proxy people reach the board over HTTPS alone, unless its address says otherwise.
+# Behind a proxy the board requires HTTPS, unless its public URL uses plain HTTP.
 if PROXIES and not PUBLIC_URL.startswith("http://"):
     SECURE_SSL_REDIRECT = True
     SECURE_REDIRECT_EXEMPT = ["^livez$", "^readyz$"]
@@ -167,7 +167,7 @@ if PROXIES and not PUBLIC_URL.startswith("http://"):
     SECURE_HSTS_SECONDS = 30 * 24 * 3600
     SESSION_COOKIE_SECURE = CSRF_COOKIE_SECURE = True
 else:
-    # Plain HTTP, on the own machine or in a private network: a browser would send no cookie that is for HTTPS alone.
+    # With plain HTTP, on the local machine or in a private network, a browser would not send secure cookies.
     SILENCED_SYSTEM_CHECKS += ["security.W004", "security.W008", "security.W012", "security.W016"]
 # A purge gives up rewriting a PostgreSQL table when a request has waited this long, so that new posts are listed within 2 s.
 PURGE_BLOCKING_SECONDS = 1.3

@@ -1,6 +1,6 @@
-"""The board's mail server: that of BOARD_SMTP_URL and BOARD_MAIL_FROM, or else the one that staff have stored (ADR 0123).
+"""The SMTP settings: those in BOARD_SMTP_URL and BOARD_MAIL_FROM, or else those that staff have stored (ADR 0123).
 
-No message has the password. Apart from `personal`, because settings are loaded before apps, and every page asks `is_configured`.
+Error messages never contain the password. This module is outside the `personal` app because `settings.py` imports it.
 """
 
 import base64
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 URL_VARIABLE, SENDER_VARIABLE = "BOARD_SMTP_URL", "BOARD_MAIL_FROM"
 PLAIN, STARTTLS, TLS = "smtp", "smtp+starttls", "smtps"
 PORTS = {STARTTLS: 587, TLS: 465, PLAIN: 25}
-# For the connection, and for each response of the server.
+# The timeout for connecting, and for each response of the server.
 TIMEOUT_SECONDS = 10
 # Whether the last `load` of this process has found a stored server.
 _has_stored = False
@@ -58,7 +58,7 @@ class Server:
 
 
 def server() -> dict[str, Any] | None:
-    """The arguments of Django's SMTP backend; None where the board sends no mail. A bad value ends the process."""
+    """Parse BOARD_SMTP_URL into the arguments of Django's SMTP backend, or None if it is unset. Exits if it is invalid."""
     if not os.environ.get(URL_VARIABLE):
         return None
     value = environment.url(URL_VARIABLE, tuple(PORTS))
@@ -76,7 +76,7 @@ def server() -> dict[str, Any] | None:
 
 
 def sender() -> str:
-    """The From header in BOARD_MAIL_FROM, or empty. A bad value ends the process if BOARD_SMTP_URL needs it."""
+    """Return the From header in BOARD_MAIL_FROM, or an empty string. Exits if BOARD_SMTP_URL needs one and it is invalid."""
     value = os.environ.get(SENDER_VARIABLE, "").strip()
     if not (header := from_header(value)) and os.environ.get(URL_VARIABLE):
         allowed = f"with {URL_VARIABLE} it must be the sender's address, such as board@example.org or Club <board@example.org>"
@@ -94,12 +94,12 @@ def from_header(text: str) -> str:
 
 
 def is_configured() -> bool:
-    """Whether the board sends mail, without a query. A change in another process counts from the next `load`."""
+    """Return whether the board sends mail, without a query. Another process's change shows after the next `load`."""
     return settings.SMTP is not None or _has_stored
 
 
 def is_tested() -> bool:
-    """Whether the server that is in use has taken a test message, with its present settings. It asks the database."""
+    """Return whether the server in use has accepted a test message with its current settings. This queries the database."""
     found = load()
     return found is not None and _rows().filter(tested=_digest(found)).exists()
 
@@ -122,7 +122,7 @@ def stored() -> Server | None:
 
 
 def store(tested: Server) -> None:
-    """Use this server, which has just taken a test message. Of the server in BOARD_SMTP_URL only that fact is stored."""
+    """Store a server that has just accepted a test message. With BOARD_SMTP_URL, only the test's success is stored."""
     values: dict[str, Any] = {"tested": _digest(tested)}
     if settings.SMTP is None:
         values |= vars(tested) | {"password": _cipher(tested).encrypt(tested.password.encode()).decode(), "place": _place()}
@@ -153,7 +153,7 @@ def _server_of(row: "MailServer | None") -> Server | None:
 
 
 def _cipher(of: Server) -> Fernet:
-    """The key depends on the destination, so a row whose host was changed in the database has no password either."""
+    """Derive the password's key from the destination, so that changing the host in the database cannot leak the password."""
     key = salted_hmac("mail password", repr((of.host, of.port, of.encryption, of.username)), algorithm="sha256")
     return Fernet(base64.urlsafe_b64encode(key.digest()))
 
@@ -163,5 +163,5 @@ def _digest(of: Server) -> str:
 
 
 def _place() -> str:
-    """What tells a board from a copy of it: the address, and the cookie's name, which has BOARD_COOKIE_SUFFIX and the key."""
+    """Identify this deployment, as opposed to a copy: by its URL, and by the cookie name, which hashes the key and suffix."""
     return f"{absolute(None, '/')} {settings.SESSION_COOKIE_NAME}"

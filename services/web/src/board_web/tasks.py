@@ -1,4 +1,4 @@
-"""The Celery tasks of web. They take no arguments: the id of a task names its row (`personal.task_rows`)."""
+"""The web service's Celery tasks. They take no arguments: a task's id identifies its database row (`personal.task_rows`)."""
 
 import uuid
 from typing import Any
@@ -15,13 +15,13 @@ from board_web.personal.task_rows import Kind
 
 @shared_task(bind=True, max_retries=None)
 def send_reset_mail(task: Task) -> None:
-    """Send the links that somebody has asked for."""
+    """Send the requested password reset links."""
     _attempt(task, RESET_MAILS)
 
 
 @shared_task(bind=True, max_retries=None)
 def export_data(task: Task) -> None:
-    """Write the file with a person's data."""
+    """Write a user's data export."""
     _attempt(task, EXPORTS)
 
 

@@ -1,4 +1,4 @@
-"""Paths of the web service."""
+"""The web service's URL routes, which are those of all its apps."""
 
 from django.urls import include, path, register_converter
 from servicekit.rest.fields import IdConverter

@@ -1,1 +1,1 @@
-"""People: accounts, passwords, tokens. Knows no page."""
+"""User accounts, passwords and tokens. This app has no pages of its own."""

@@ -1,7 +1,7 @@
-"""Who may sign up: everybody, people with an invitation, or nobody.
+"""The sign-up policy (open, by invitation or closed), and invitations.
 
-An invitation is a link for a limited number of people. The operator's invitation for a member of staff works on a closed board
-as well, so that a board can be closed from its first minute.
+An invitation is a link that a limited number of people can use. The operator's invitation for a member of staff also works while
+sign-up is closed, so that a board can be closed from the start.
 """
 
 import hashlib
@@ -24,24 +24,24 @@ DAYS_MAX = 90
 INVITATIONS_MAX = 500
 USES_MAX = 1000
 CODE_BYTES = 16
-# Finds the code in a whole link as well, and before the full stop that a mail program took for a part of it.
+# Also finds the code in a whole link, or before a full stop that a mail program took for part of the link.
 _CODE = re.compile(f"[0-9a-f]{{{2 * CODE_BYTES}}}")
 
 
 class NotAdmitted(FieldForbidden):
-    """`code`: sign_up_closed, invitation_required or invitation_invalid."""
+    """The visitor may not sign up. `code` is sign_up_closed, invitation_required or invitation_invalid."""
 
     def __init__(self, problem: str, code: str) -> None:
         super().__init__("invitation", problem, code)
 
 
 def mode() -> str:
-    """One of MODES."""
+    """Return the sign-up mode, one of MODES."""
     return SignUpMode.objects.values_list("mode", flat=True).first() or OPEN
 
 
 def set_mode(chosen: str) -> None:
-    """Raises BadInput if an argument is not valid."""
+    """Set the sign-up mode. Raises BadInput if it is not one of MODES."""
     if chosen not in MODES:
         raise BadInput("mode", f"one of {', '.join(MODES)} is needed")
     with unit_of_work():
@@ -49,19 +49,19 @@ def set_mode(chosen: str) -> None:
 
 
 def needs_approval() -> bool:
-    """Whether new accounts wait until staff approve them."""
+    """Return whether new accounts have to wait for approval by staff."""
     return SignUpMode.objects.filter(needs_approval=True).exists()
 
 
 def set_approval(is_needed: bool) -> None:
-    """Accounts that are waiting already go on waiting when this is turned off."""
+    """Turn approval on or off. Turning it off does not approve the accounts that are already waiting."""
     chosen = {"needs_approval": is_needed}
     with unit_of_work():
         SignUpMode.objects.update_or_create(only=1, defaults=chosen, create_defaults={"mode": OPEN, **chosen})
 
 
 def take_variable(*, apps: Any = None, **signal: Any) -> None:
-    """After `migrate`, which every start runs: a new value of BOARD_SIGN_UP sets the mode. So the latest choice holds."""
+    """post_migrate handler, run at every start: a changed BOARD_SIGN_UP sets the mode, so the latest choice wins."""
     if apps is not None and not any(
         model._meta.db_table == SignUpMode._meta.db_table and hasattr(model, "needs_approval") for model in apps.get_models()
     ):
@@ -73,9 +73,9 @@ def take_variable(*, apps: Any = None, **signal: Any) -> None:
 
 
 def invite(*, by: User | None, days: int = DAYS_DEFAULT, note: str = "", makes_staff: bool = False, uses: int = 1) -> str:
-    """The path of a new invitation; it cannot be read again. `by`: None for the operator.
+    """Create an invitation and return its path, which cannot be recovered later. `by` is None for the operator.
 
-    Raises BadInput if an argument is not valid.
+    Raises BadInput if an argument is out of range, or too many invitations are unused.
     """
     if not 1 <= days <= DAYS_MAX:
         raise BadInput("days", f"1 to {DAYS_MAX} days are allowed")
@@ -85,7 +85,7 @@ def invite(*, by: User | None, days: int = DAYS_DEFAULT, note: str = "", makes_s
         raise BadInput("uses", "an invitation for staff is for one person; make one for each")
     if len(note) > NOTE_MAX:
         raise BadInput("note", f"at most {NOTE_MAX} characters are allowed")
-    # A shell may pass bytes that are no text.
+    # A shell may pass bytes that are not valid UTF-8.
     note = note.encode(errors="replace").decode()
     code, end = secrets.token_hex(CODE_BYTES), now() + timedelta(days=days)
     with unit_of_work():
@@ -98,7 +98,7 @@ def invite(*, by: User | None, days: int = DAYS_DEFAULT, note: str = "", makes_s
 
 
 def unused() -> QuerySet[Invitation]:
-    """The invitations that have not been used up or revoked, and have not expired; newest first."""
+    """Return the invitations that are still valid, newest first."""
     return Invitation.objects.filter(expires_at__gt=now()).order_by("-id")
 
 
@@ -108,10 +108,7 @@ def revoke(invitation_id: int) -> None:
 
 
 def admit(given: str) -> Invitation | None:
-    """The invitation with which this visitor may sign up; None when none is needed. It is not used up yet.
-
-    Raises NotAdmitted if the visitor may not sign up.
-    """
+    """Check that the visitor may sign up, or raise NotAdmitted. Return their invitation, if any, without using it up."""
     code = _CODE.search(given.lower())
     invitation = None if code is None else unused().filter(digest=_digest(code[0])).first()
     current = mode()
@@ -123,9 +120,9 @@ def admit(given: str) -> Invitation | None:
 
 
 def use_up(invitation: Invitation) -> None:
-    """Take one use, in the transaction that makes the account. The update locks the row, so only one person gets the last.
+    """Count one use, in the transaction that creates the account. Raises NotAdmitted if none is left.
 
-    Raises NotAdmitted if the visitor may not sign up.
+    The update locks the row, so only one person gets the last use.
     """
     row = Invitation.objects.filter(id=invitation.id)
     if not row.filter(uses_left__gt=0).update(uses_left=F("uses_left") - 1):

@@ -1,4 +1,4 @@
-"""The REST API of accounts: one request, and a program has its token."""
+"""The REST API for signing up and logging in. Both return a bearer token."""
 
 from datetime import timedelta
 from typing import Any
@@ -21,10 +21,10 @@ from board_web.accounts.models import EMAIL_MAX, User
 from board_web.accounts.names import NAME_MAX, NAME_MIN, SHAPE
 
 LIFETIME = timedelta(hours=1)
-# A published pattern grows only by alternatives, so that tests/promises can prove that it still accepts what it did.
+# A published pattern may only gain alternatives, so that tests/promises can prove that it still accepts what it did.
 NAME_PATTERN = f"^[A-Za-z가-힣][A-Za-z가-힣0-9_-]*$|^{SHAPE.pattern}$"
-# No pattern can say all that `names.parse_name` accepts, so that of sign-up has the usual names in these scripts: Cyrillic,
-# Greek, Hebrew, Arabic, Chinese with Japanese, and Devanagari and Thai with their vowel signs. Each entry matches one letter.
+# No pattern can express all that `names.parse_name` accepts, so the sign-up pattern covers the usual names in Cyrillic, Greek,
+# Hebrew, Arabic, Chinese with Japanese, and Devanagari and Thai with their vowel signs. Each entry matches one letter.
 SCRIPT_LETTERS = (
     *("[Ё-џҐґ]", "[Α-ΡΣ-Ωά-ία-ώ]", "[א-ת]", "[ء-غف-يپچژکگی]", "[々ぁ-ゖァ-ヺー一-鿕]"),
     *("[अ-ह][\u093e-\u094d]?[\u0901-\u0903]?", "[ก-ฮะาเ-ไ][\u0e31\u0e34-\u0e39]?[\u0e47-\u0e4c]?"),
@@ -89,7 +89,7 @@ class AccountsView(APIView):
         try:
             user = services.sign_up(**given.validated_data, address=request.META["REMOTE_ADDR"])
         except ValidationError as error:
-            # Its length has been looked at, so there is one rule left that it can break at a time.
+            # The length is already validated, so the password can break only one more rule at a time.
             raise FieldForbidden("password", error.messages[0], error.error_list[0].code or "invalid") from error
         except limits.TooMany as error:
             raise Throttled(error.seconds) from error
@@ -122,7 +122,7 @@ class TokensView(APIView):
         return _token(user)
 
     def get_authenticate_header(self, request: Request) -> str:
-        """Names the scheme of a 401 although this view reads no token: an expired one must not keep anybody from a new one."""
+        """Name the scheme for a 401. The view itself ignores tokens, so that an expired one cannot block a log-in."""
         return KEYWORD
 
 

@@ -1,4 +1,4 @@
-"""The Django app."""
+"""Django app configuration of the accounts, with their worker components, purge hook and signal handlers."""
 
 from django.apps import AppConfig
 from django.db.models.signals import post_migrate, post_save

@@ -1,4 +1,4 @@
-"""Rows as events: the only place that knows both shapes."""
+"""Builds the Kafka events about user accounts from their database rows."""
 
 from board_events import user as types
 from servicekit.envelope import format_time
@@ -18,18 +18,18 @@ def created(user: User) -> NewEvent:
 
 
 def deleted(user_id: int, version: int) -> NewEvent:
-    """`version`: above that of every other event of this account."""
+    """`version` must be higher than that of every other event of this account."""
     data = {"user_id": str(user_id), "version": version}
     return NewEvent(types.DELETED, user_id, data, source=types.SOURCE, aggregate=(types.USER, version))
 
 
 def state(user: User) -> list[NewEvent]:
-    """The events that say all about the account, at its present version."""
+    """Return the events that fully describe the account at its current version."""
     return [created(user), updated(user)] if user.is_staff or user.version > 1 else [created(user)]
 
 
 def updated(user: User, *, staff_id: int | None = None) -> NewEvent:
-    """The account's standing. `staff_id`: who decided it; None for the operator."""
+    """Build the event with the account's staff and suspension status. `staff_id` made the change; None is the operator."""
     until = user.suspended_until if user.is_suspended else None
     data = {
         "user_id": str(user.id),

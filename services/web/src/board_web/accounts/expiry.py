@@ -1,4 +1,4 @@
-"""Deletes what has expired: sessions, counts of log-ins, invitations and revocations. A component of the worker."""
+"""A background worker component that deletes expired sessions, rate limit counters, invitations and token revocations."""
 
 import threading
 from importlib import import_module
@@ -14,7 +14,7 @@ INTERVAL_SECONDS = 3600.0
 
 
 class Sweeper(LeaderPeriodic):
-    """Deletes expired rows once an hour. One that stays longer does no harm: nobody can use it."""
+    """Deletes expired rows once an hour. Until then they are harmless, because nobody can use them."""
 
     name = "sweeper"
 
@@ -26,7 +26,6 @@ class Sweeper(LeaderPeriodic):
 
 
 def sweep() -> None:
-    """Raises DatabaseError if the database fails."""
     import_module(settings.SESSION_ENGINE).SessionStore.clear_expired()
     Attempts.objects.filter(ends_at__lte=now()).delete()
     Invitation.objects.filter(expires_at__lte=now()).delete()

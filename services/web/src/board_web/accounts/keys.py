@@ -1,6 +1,6 @@
-"""The key that signs tokens, and the one that signs sessions: files, made once by `manage.py keys`.
+"""Creates and loads the key files that sign tokens and sessions, and issues tokens. `manage.py keys` creates them once.
 
-Services verify tokens with the public key alone. The private key and the secret stay with this service.
+Other services verify tokens with the public key alone. The private key and Django's secret key stay with this service.
 """
 
 import os
@@ -30,7 +30,7 @@ REUSED_SECONDS, REUSED_MAX = 10, 512
 
 @cache
 def private_key() -> Ed25519PrivateKey:
-    """The key in TOKEN_PRIVATE_KEY_FILE, read once. Without a usable one the process ends."""
+    """Load and cache the key in TOKEN_PRIVATE_KEY_FILE. Exits the process if it is not usable."""
     path = environment.text(PRIVATE_KEY_VARIABLE)
     allowed = "the path of a PEM file with an Ed25519 private key; manage.py keys makes one"
     try:
@@ -45,12 +45,12 @@ def private_key() -> Ed25519PrivateKey:
 
 
 def token_for(user: User, lifetime: timedelta, *, is_limited: bool = True) -> str:
-    """A token that every service accepts as this person; without the limits on posting unless it `is_limited`."""
+    """Sign a token for this user that every service accepts. With `is_limited=False` it is exempt from posting limits."""
     return sign(_caller(user, is_limited), private_key(), lifetime)
 
 
 def recent_token_for(user: User, lifetime: timedelta) -> str:
-    """As `token_for`, but up to REUSED_SECONDS old: the services check the signature of each token once."""
+    """Like `token_for`, but reuse a token for up to REUSED_SECONDS, because services cache signature checks by token."""
     return _signed(_caller(user, True), lifetime, int(time.time()) // REUSED_SECONDS)
 
 
@@ -64,7 +64,7 @@ def _signed(caller: Caller, lifetime: timedelta, period: int) -> str:
 
 
 def require() -> None:
-    """End the process with a line that names the variable, when a key is missing."""
+    """Exit the process with a message that names the variable if a key is missing."""
     private_key()
     if not deployment.read_secret_key():
         allowed = "the path of a file with a secret text; manage.py keys makes one"
@@ -72,19 +72,19 @@ def require() -> None:
 
 
 def make_absent() -> list[Path]:
-    """Make the files that are not there yet; their paths. The public key is always that of the private one."""
+    """Create the missing key files and return their paths. The public key always matches the private one."""
     private, public, secret = (
         Path(environment.text(name)) for name in (PRIVATE_KEY_VARIABLE, KEY_VARIABLE, deployment.SECRET_KEY_VARIABLE)
     )
     made = []
     if not private.exists():
-        # First, so that a crash leaves no two files that look like a pair.
+        # Delete the public key first, so that a crash cannot leave a mismatched pair.
         public.unlink(missing_ok=True)
         key = Ed25519PrivateKey.generate()
         _write(private, key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()), mode=0o600)
         made.append(private)
     pem = private_key().public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo)
-    # From a backup there may be one that belongs to another private key.
+    # A restored backup may have the public key of another private key.
     if not public.exists() or public.read_bytes() != pem:
         _write(public, pem, mode=0o644)
         made.append(public)
@@ -95,7 +95,7 @@ def make_absent() -> list[Path]:
 
 
 def _write(path: Path, content: bytes, *, mode: int) -> None:
-    """Write the whole file or none: a concurrent reader never finds half a key."""
+    """Write the file atomically, so that a concurrent reader never sees half a key."""
     path.parent.mkdir(parents=True, exist_ok=True)
     draft = path.with_name(f".{path.name}.{os.getpid()}")
     with open(os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, mode), "wb") as file:

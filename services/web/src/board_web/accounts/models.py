@@ -1,4 +1,4 @@
-"""Rows of people, their revoked tokens and their departures, of who may sign up and who became staff first, and of attempts."""
+"""Database models for accounts, profiles, revoked tokens, deleted accounts, sign-up, invitations and rate limits."""
 
 from typing import ClassVar
 
@@ -18,41 +18,40 @@ EMAIL_MAX = 254
 
 
 class UserManager(BaseUserManager["User"]):
-    """Finds people by any spelling of their name."""
+    """Finds a user by name, ignoring case and character width."""
 
     def get_by_natural_key(self, username: str | None) -> "User":
-        """Raises User.DoesNotExist if there is no such account."""
         return self.get(folded_name=fold(username or ""))
 
 
 class User(AbstractBaseUser):
-    """Somebody with an account. The id is a snowflake id, so it never meets a writer's id from before there were accounts."""
+    """An account. Its snowflake id cannot collide with the id of an author from before accounts were introduced."""
 
     id = models.BigIntegerField(primary_key=True)
     name = models.CharField(max_length=NAME_MAX)
-    # `name` as `names.fold` gives it.
+    # `names.fold(name)`: the name normalized for case and width.
     folded_name = models.CharField(max_length=NAME_MAX, unique=True)
-    # `name` as `names.skeleton` gives it. None where an older account had it before there was this rule.
+    # `names.skeleton(name)`: equal for look-alike names. None if an older account already had the same skeleton.
     skeleton = models.CharField(max_length=KEY_MAX, unique=True, null=True)
-    # `name` as `names.plain` gives it. Empty if release 0.12 made the account during a rolling upgrade.
+    # `names.plain(name)`: the name without accents. Empty if release 0.12 created the account during a rolling upgrade.
     plain_name = models.CharField(max_length=KEY_MAX, default="", db_default="", db_index=True)
-    # Optional, for logging in and for mail: no page shows it to others, and no event has it.
+    # Optional, for logging in and for mail. It is never shown to others or put into an event.
     email = models.CharField(max_length=EMAIL_MAX, default="", db_default="")
     is_staff = models.BooleanField(default=False)
     created_at = models.DateTimeField()
     version = models.PositiveBigIntegerField(default=1)
-    # When the latest suspension began. It stays when that is lifted, because sessions depend on it.
+    # When the latest suspension began. It is kept after the suspension is lifted, because the session hash includes it.
     suspended_at = models.DateTimeField(null=True)
-    # Empty when there is no suspension, or it was lifted. Without an end it is for good.
+    # Empty unless there is a suspension. A suspension without an end is permanent.
     suspended_reason = models.CharField(max_length=REASON_MAX, default="", db_default="")
     suspended_until = models.DateTimeField(null=True)
-    # In every token of this person; see `revoking`.
+    # Every token carries this number. Incrementing it revokes them; see `revoking`.
     token_generation = models.PositiveIntegerField(default=0, db_default=0)
-    # True from signing up until staff approve, on a board that asks for approval.
+    # True from sign-up until staff approve the account, if the board requires approval.
     is_waiting = models.BooleanField(default=False, db_default=False)
     # The note of the invitation that this person used, which tells staff who they are.
     invitation_note = models.CharField(max_length=NOTE_MAX, default="", db_default="")
-    # Logging in writes no row of this table.
+    # Disabled, so that logging in does not write to this table.
     last_login = None
 
     USERNAME_FIELD = "folded_name"
@@ -67,16 +66,16 @@ class User(AbstractBaseUser):
 
     @property
     def is_active(self) -> bool:  # type: ignore[override]
-        """Django takes the sessions of others for those of guests."""
+        """Django treats the sessions of inactive users as anonymous."""
         return not (self.is_suspended or self.is_waiting)
 
     def suspension(self) -> str:
-        """Of a suspended account, for programs and the shell."""
+        """Describe the suspension in English, for the API and the command line."""
         end = "for good" if self.suspended_until is None else f"until {format_time(self.suspended_until)}"
         return f"suspended {end}: {self.suspended_reason}"
 
     def get_session_auth_hash(self) -> str:
-        """Django ends a session when this has changed: with the password, and here with each suspension."""
+        """Django ends a session when this hash changes. Here a suspension changes it too, like a new password."""
         of_password = super().get_session_auth_hash()
         if self.suspended_at is None:
             return of_password
@@ -84,13 +83,13 @@ class User(AbstractBaseUser):
 
 
 class Profile(models.Model):
-    """What a member tells about themselves. It is apart from `User`, which every request loads."""
+    """A member's description and picture. They are separate from `User`, which every request loads."""
 
     user = models.OneToOneField(User, primary_key=True, on_delete=models.CASCADE)
     about = models.CharField(max_length=ABOUT_MAX, default="")
-    # A small WebP file. Being in the row, it is backed up and erased with the account (ADR 0101).
+    # A small WebP file. It is stored in the row so that it is backed up and erased with the account (ADR 0101).
     picture = models.BinaryField(default=b"")
-    # Part of the picture's address, so that browsers notice a new one. Empty without a picture.
+    # Part of the picture's URL, so that browsers notice a new picture. Empty if there is none.
     picture_hash = models.CharField(max_length=16, default="")
 
     class Meta:
@@ -98,7 +97,7 @@ class Profile(models.Model):
 
 
 class Revocation(models.Model):
-    """This person's tokens below `generation` have ended. No foreign key: tokens outlive a deleted account."""
+    """The user's tokens below `generation` are revoked. There is no foreign key, because tokens outlive the account."""
 
     user_id = models.BigIntegerField(primary_key=True)
     generation = models.PositiveIntegerField()
@@ -109,13 +108,13 @@ class Revocation(models.Model):
 
 
 class Departure(models.Model):
-    """All that stays of a deleted account: pages know whose writer has left, and the worker whose texts to remove."""
+    """Marks a deleted account, so that pages can show "former member" and the worker can remove the user's texts."""
 
     user_id = models.BigIntegerField(primary_key=True)
     left_at = models.DateTimeField()
-    # Whether the worker has been through all posts, comments and likes once.
+    # Whether the worker has removed all posts, comments and likes at least once.
     is_done = models.BooleanField(default=False)
-    # When the account eraser runs next for this person; None after the last time.
+    # When the account eraser next runs for this user, or None after its last run.
     due_at = models.DateTimeField(null=True, db_index=True)
 
     class Meta:
@@ -123,7 +122,7 @@ class Departure(models.Model):
 
 
 class SignUpMode(models.Model):
-    """Who may sign up, once staff or the operator have chosen. There is one row at most."""
+    """Who may sign up, as set by staff or the operator. There is at most one row."""
 
     only = models.PositiveSmallIntegerField(primary_key=True, default=1)
     mode = models.CharField(max_length=20)
@@ -136,13 +135,13 @@ class SignUpMode(models.Model):
 
 
 class Invitation(models.Model):
-    """A link that has not been used up yet. Its code is stored nowhere, only the SHA-256 of it."""
+    """An invitation link with uses left. Only the SHA-256 of its code is stored."""
 
     digest = models.CharField(max_length=64, unique=True)
     # For staff to tell their invitations apart.
     note = models.CharField(max_length=NOTE_MAX)
     uses_left = models.PositiveIntegerField(default=1, db_default=1)
-    # Only the operator makes such invitations.
+    # Only the operator can create such invitations.
     makes_staff = models.BooleanField(default=False)
     # None for the operator.
     created_by = models.ForeignKey(User, null=True, on_delete=models.CASCADE)
@@ -153,10 +152,10 @@ class Invitation(models.Model):
 
 
 class FirstStaff(models.Model):
-    """The person who became staff by signing up first. There is one row at most: of two at the same time, one is first."""
+    """The user who became staff by signing up first. The single row decides between two concurrent sign-ups."""
 
     only = models.PositiveSmallIntegerField(primary_key=True, default=1)
-    # The row outlives the account: otherwise the next visitor would be first.
+    # The row outlives the account, or else the next visitor would count as the first.
     user = models.OneToOneField(User, null=True, on_delete=models.SET_NULL)
 
     class Meta:
@@ -167,7 +166,7 @@ class SetUp(models.Model):
     """The link that creates the first staff account (`set_up`). There is one row at most."""
 
     only = models.PositiveSmallIntegerField(primary_key=True, default=1)
-    # The SHA-256 of the key in the newest link, and the end of that link.
+    # The SHA-256 of the key in the newest link, and when that link expires.
     digest = models.CharField(max_length=64)
     expires_at = models.DateTimeField()
 
@@ -176,7 +175,7 @@ class SetUp(models.Model):
 
 
 class Attempts(models.Model):
-    """How often somebody tried to log in, by name or by address, until `ends_at`."""
+    """A rate limit counter: the attempts of one `subject`, such as a name or a network, in the window until `ends_at`."""
 
     subject = models.CharField(max_length=100, primary_key=True)
     count = models.PositiveIntegerField()

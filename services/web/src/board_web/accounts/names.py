@@ -1,6 +1,6 @@
-"""Names of people: what may be in one, which two are the same, and which two look alike (UTS #39, ADR 0116).
+"""Validates and normalizes user names, and detects equal and look-alike ones (Unicode UTS #39, ADR 0116).
 
-`fold` and `skeleton` are stored and unique, and `plain` is stored for finding a name. Changing any of them needs a migration.
+`fold` and `skeleton` are stored and unique, and `plain` is stored for searching. Changing any of them needs a migration.
 """
 
 import re
@@ -12,13 +12,13 @@ from servicekit.rest.problems import BadInput
 from board_web.accounts.unicode_tables import prototype_of, script_of
 
 NAME_MIN, NAME_MAX = mentions.NAME_MIN, mentions.NAME_MAX
-# No spelling of a name is longer, and normalizing takes time with the square of the length.
+# No spelling of a valid name is longer, and Unicode normalization takes quadratic time.
 TYPED_MAX = 100
 # The length of a stored `skeleton` or `plain`, in which one character may become several.
 KEY_MAX = 200
 _LETTERS = f"{mentions.LATIN_LETTERS}가-힣"
-# A letter follows each space, so no name is `user 7`, as pages call a writer without an account.
-# The letters and digits of other scripts are checked as if they were `a` and `0` (`_outline`).
+# A letter must follow each space, so no name can be `user 7`, which pages show for an author without an account. The letters and
+# digits of other scripts are checked as if they were `a` and `0` (`_outline`).
 SHAPE = re.compile(rf"[{_LETTERS}](?:[{_LETTERS}0-9_.'-]| [{_LETTERS}])*(?: ?\([{_LETTERS}0-9](?: ?[{_LETTERS}0-9])*\))?")
 # Marks and letters that draw nothing (Default_Ignorable_Code_Point), strokes laid over a letter, and half syllables of Hangul.
 # The second line has the marks for symbols, tones and ligatures, and the letters among the symbols, which would end a mention.
@@ -47,7 +47,7 @@ _SMALL_STROKES = str.maketrans("łŁ", "lL")
 _LOOK_ALIKES = str.maketrans("I10ĸ", "llok")
 # Pages show these in place of a name.
 _PLACEHOLDERS = ("former member", "탈퇴한 회원")
-# Readers would take a person with such a word in their name for one of the staff.
+# Readers would mistake a user with such a word in their name for staff.
 RESERVED_WORDS = {
     "admin",
     "administrator",
@@ -63,7 +63,7 @@ RESERVED_WORDS = {
 
 
 def parse_name(text: str) -> str:
-    """The name as it is shown. Raises BadInput if an argument is not valid."""
+    """Validate a typed name and return its normalized form for display. Raises BadInput if it is not allowed."""
     name = re.sub(" +", " ", unicodedata.normalize("NFKC", text.strip()[:TYPED_MAX])).replace("’", "'")
     # NFKC splits the vowel AM of Thai and Lao, which keyboards and fonts have as one character.
     name = name.replace("\u0e4d\u0e32", "\u0e33").replace("\u0ecd\u0eb2", "\u0eb3")
@@ -109,7 +109,7 @@ def _is_needed_joiner(name: str, at: int) -> bool:
 
 
 def _has_piled_marks(name: str) -> bool:
-    """A mark that is repeated is drawn over itself (UTS #39, 5.4)."""
+    """Detect too many or repeated combining marks on one letter, which are drawn over each other (UTS #39, 5.4)."""
     marks = "".join(c if unicodedata.category(c) == "Mn" else " " for c in unicodedata.normalize("NFD", name))
     return any(len(pile) > _MARKS_MAX or len(set(pile)) < len(pile) for pile in marks.split())
 
@@ -121,12 +121,12 @@ def _mixes_scripts(name: str) -> bool:
 
 
 def could_be_stored(text: str) -> bool:
-    """Whether a database can be asked for this text. It takes neither NUL nor half of a surrogate pair."""
+    """Return whether the text is safe in a database query, which allows neither NUL nor lone surrogates."""
     return not re.search("[\x00\ud800-\udfff]", text)
 
 
 def is_reserved(name: str) -> bool:
-    """Whether nobody may sign up with this name. `manage.py tokens` makes such accounts."""
+    """Return whether this name is forbidden at sign-up. Only `manage.py tokens` can create such accounts."""
     name = unicodedata.normalize("NFKC", name[:TYPED_MAX])
     # A digit may end a word, or stand for a letter. Capitals of other scripts may look Latin where their small letters do not.
     spellings = fold(name), "".join(map(prototype_of, name))
@@ -135,12 +135,12 @@ def is_reserved(name: str) -> bool:
 
 
 def _rough(word: str) -> str:
-    """Coarser than `skeleton`, because no real name is lost by refusing `adrnin` or `admln`."""
+    """Normalize more coarsely than `skeleton`, because no real name is lost by rejecting `adrnin` or `admln`."""
     return skeleton(plain(word)).replace("i", "l").replace("rn", "m")
 
 
 def fold(text: str) -> str:
-    """The same text for every spelling of a name: two names that differ only in case or width are one."""
+    """Normalize a name so that spellings that differ only in case or width are equal."""
     return re.sub(" +", " ", mentions.fold(text.strip()[:TYPED_MAX]))
 
 
@@ -151,7 +151,7 @@ def plain(name: str) -> str:
 
 
 def skeleton(name: str) -> str:
-    """The same text for names that look alike as they are shown, such as olga, oIga and 0lga, or ape in Latin and in Cyrillic."""
+    """Return a key that is equal for look-alike names, such as olga, oIga and 0lga, or ape in Latin and in Cyrillic."""
     letters = _OVERLOOKED.sub("", unicodedata.normalize("NFD", name)).translate(_SMALL_STROKES)
     shapes = "".join(map(prototype_of, letters)).translate(_LOOK_ALIKES)
     # A capital I looks like a small l, but a capital L looks like neither.
@@ -161,7 +161,7 @@ def skeleton(name: str) -> str:
 
 
 def look_alike(name: str, other: str) -> bool:
-    """Whether a reader could take one for the other. If so, they have the same `skeleton` or the same `plain`."""
+    """Return whether a reader could confuse the two names. If so, they have the same `skeleton` or the same `plain`."""
     if skeleton(name) == skeleton(other):
         return True
     # The skeleton keeps some of the case, so it tells Lisa Lee from lisalee.

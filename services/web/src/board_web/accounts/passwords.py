@@ -1,4 +1,4 @@
-"""Django's rules for passwords, in words that name no column of a database."""
+"""Django's password validators, with error messages that do not mention database fields."""
 
 from django.contrib.auth.password_validation import MinimumLengthValidator, UserAttributeSimilarityValidator
 from django.utils.translation import gettext as _

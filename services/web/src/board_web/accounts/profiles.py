@@ -1,4 +1,4 @@
-"""Changing profiles. No event carries a profile; the account's event only tells the purge that there is an old one to erase."""
+"""Changes and clears member profiles. Events never contain a profile; they only tell the purge to erase the old one."""
 
 import hashlib
 
@@ -9,7 +9,7 @@ from board_web.accounts.models import Profile, User
 
 
 def change(user: User, *, about: str, picture: bytes | None) -> None:
-    """`picture` is a WebP file, empty for none, or None to keep the present one. Raises NotFound if the account is gone."""
+    """`picture` is a WebP file, empty to remove it, or None to keep it. Raises NotFound if the account is deleted."""
     with standing.deciding(user, None):
         profile = Profile.objects.filter(user=user).first() or Profile(user=user)
         if picture is None and about == profile.about:
@@ -25,7 +25,7 @@ def change(user: User, *, about: str, picture: bytes | None) -> None:
 
 
 def clear(user: User, *, by: User | None, reason: str = "") -> None:
-    """Remove a profile's text and picture, as a decision of staff. Raises what `standing.unsuspend` raises."""
+    """Remove a profile's text and picture, and log that as a staff decision. Raises the errors of `standing.unsuspend`."""
     decision = standing.draft("clear_profile", user, by, reason)
     with standing.deciding(user, by):
         deleted, _ = Profile.objects.filter(user=user).delete()

@@ -1,7 +1,7 @@
-"""Ending a person's tokens: the row that says so, and the list in Valkey that tells every service (ADR 0051).
+"""Revokes a user's tokens: it stores the revocation, and publishes the list in Valkey for all services (ADR 0051).
 
-The rows are the truth. The list is written after each revocation, and a component of the worker writes it again whenever it
-differs: after Valkey was down, emptied or restored.
+The database is the source of truth. The list is written after each revocation, and a worker component rewrites it whenever it
+differs, as after Valkey was down, emptied or restored.
 """
 
 import logging
@@ -20,36 +20,36 @@ from servicekit.runtime.periodic import Periodic
 from board_web.accounts.models import Revocation, User
 
 log = logging.getLogger(__name__)
-# Of any token.
+# The longest lifetime of any token.
 LIFETIME_MAX = timedelta(days=7)
 
 
 def revoke_tokens(user: User) -> None:
-    """End every token that this person has; those signed for `user` from now on are valid.
+    """Revoke all of the user's current tokens. Tokens signed for `user` afterwards are valid.
 
-    To delete an account, call it in the same transaction: the revocation outlives the row.
+    When deleting an account, call this in the same transaction. The revocation outlives the account.
     """
     with unit_of_work():
         if not User.objects.filter(id=user.id).update(token_generation=F("token_generation") + 1):
             return
         user.refresh_from_db(fields=["token_generation"])
         Revocation.objects.update_or_create(user_id=user.id, defaults={"generation": user.token_generation, "revoked_at": now()})
-        # Robust: when it fails, the worker does it.
+        # If this fails, the worker publishes the list later.
         transaction.on_commit(_announce_at_once, robust=True)
 
 
 def generation_of(user_id: int) -> int:
-    """The generation for a new token of somebody who may have no account."""
+    """Return the generation for a new token of a user who may have no account."""
     return Revocation.objects.filter(user_id=user_id).values_list("generation", flat=True).first() or 0
 
 
 def forget_expired() -> None:
-    """Delete the revocations whose tokens have all expired. Raises DatabaseError if the database fails."""
+    """Delete the revocations whose tokens have all expired."""
     Revocation.objects.filter(revoked_at__lt=now() - LIFETIME_MAX - 2 * CLOCK_SKEW).delete()
 
 
 def announce() -> None:
-    """Raises DatabaseError if the database fails, and RedisError if Valkey fails."""
+    """Copy the revocations from the database to Valkey. Raises DatabaseError or RedisError if either fails."""
     revocations.announce(dict(plain_sql.rows(f"SELECT user_id, generation FROM {Revocation._meta.db_table}")))  # noqa: S608 - a model's table
 
 
@@ -61,7 +61,7 @@ def _announce_at_once() -> None:
 
 
 class Announcer(Periodic):
-    """Keeps the list in Valkey equal to the rows."""
+    """Periodically synchronizes the list in Valkey with the database."""
 
     name = "revocations"
 

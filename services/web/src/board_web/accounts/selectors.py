@@ -1,4 +1,4 @@
-"""Reading."""
+"""Read-only queries on user accounts. Names are cached briefly, because every page shows many of them."""
 
 import threading
 from collections.abc import Iterable
@@ -12,15 +12,15 @@ from django.utils import timezone
 from board_web.accounts.models import Departure, User
 from board_web.accounts.names import TYPED_MAX, could_be_stored, fold, plain, skeleton
 
-# What `names_of` gives for somebody who has deleted their account.
+# The name that `names_of` returns for a deleted account.
 LEFT = ""
 KNOWN_MAX = 10_000
-# For so long a process may show a name that another one has deleted.
+# A process may show a name for this long after another process has deleted it.
 KNOWN_SECONDS = 2.0
 
 
 class Person(NamedTuple):
-    """What pages show of a writer. `name` is as in `names_of`."""
+    """What pages show of an author. `name` is LEFT for a deleted account, and None if there never was one."""
 
     name: str | None
     is_staff: bool = False
@@ -39,7 +39,7 @@ def is_active() -> Q:
 
 
 def user_by_name(name: str) -> User | None:
-    """The one of this name, however it is spelled."""
+    """Find a user by name, ignoring case and character width."""
     folded = fold(name)
     return User.objects.filter(folded_name=folded).first() if could_be_stored(folded) else None
 
@@ -55,7 +55,7 @@ def names_near(typed: str) -> list[str]:
 
 
 def names_of(user_ids: Iterable[int]) -> dict[int, str | None]:
-    """The names of these people, in one query at most: LEFT for those who have left, None for those who never had an account."""
+    """Map user ids to names in at most one query: LEFT for a deleted account, and None if there never was one."""
     return {user_id: person.name for user_id, person in people_of(user_ids).items()}
 
 
@@ -77,7 +77,7 @@ def people_of(user_ids: Iterable[int]) -> dict[int, Person]:
 
 
 def mentioned_by(words: Iterable[str]) -> dict[str, str | None]:
-    """Map what follows an `@` to the name of the member whom it means, or to None, in one query at most."""
+    """Map each word after an `@` to the name of the mentioned member, or to None, in at most one query."""
     wanted = set(words)
     with _lock, _mentioned.timer:
         meant = {word: _mentioned[word] for word in wanted if word in _mentioned}
@@ -93,7 +93,7 @@ def mentioned_by(words: Iterable[str]) -> dict[str, str | None]:
 
 
 def forget_names() -> None:
-    """Make this process look them up again."""
+    """Clear this process's name caches."""
     with _lock:
         _known.clear()
         _mentioned.clear()

@@ -1,4 +1,4 @@
-"""Writing: accounts and log-ins. Business rules live here, HTTP does not."""
+"""The business logic of accounts, independent of HTTP: signing up, logging in, and changing passwords and addresses."""
 
 import logging
 from contextlib import suppress
@@ -16,7 +16,7 @@ from board_web.accounts.models import FirstStaff, Invitation, User
 from board_web.accounts.names import fold, is_reserved, look_alike, parse_name, plain, skeleton
 
 log = logging.getLogger(__name__)
-# Hashing takes time with the length.
+# Bounds the time for hashing.
 PASSWORD_MAX = 128
 SAMPLE_NAMES_MAX = 99
 # A family may share an e-mail address. Each account that is tried costs one password hash.
@@ -24,11 +24,11 @@ ACCOUNTS_PER_EMAIL = 5
 
 
 class WrongPassword(Exception):
-    """No such person, or not this password: nobody learns which."""
+    """The user is unknown or the password is wrong. Callers deliberately cannot tell which."""
 
 
 class Suspended(WrongPassword):
-    """The right password of a suspended account. A kind of WrongPassword, so that no caller lets the person in."""
+    """The password is right, but the account is suspended. As a WrongPassword, it makes every caller refuse the log-in."""
 
     def __init__(self, user: User) -> None:
         self.reason, self.until = user.suspended_reason, user.suspended_until
@@ -36,18 +36,18 @@ class Suspended(WrongPassword):
 
 
 class Waiting(WrongPassword):
-    """The right password of an account that staff have not approved yet."""
+    """The password is right, but staff have not approved the account yet."""
 
 
 def check_new_name(name: str) -> None:
-    """Raises BadInput if nobody can sign up with it."""
+    """Raise BadInput if the name is invalid, reserved or taken."""
     if is_reserved(name):
         raise FieldForbidden("name", f"{name} is reserved for staff", "name_reserved")
     _free_name(name)
 
 
 def _free_name(name: str) -> str:
-    """The name as it is shown, if nobody has it or one that looks like it. Raises BadInput if an argument is not valid."""
+    """Return the normalized name. Raises BadInput if it is invalid, taken, or looks like a name that is taken."""
     shown = parse_name(name)
     if User.objects.filter(folded_name=fold(shown)).exists():
         raise _taken(shown)
@@ -60,10 +60,10 @@ def _free_name(name: str) -> str:
 def sign_up(
     *, name: str, password: str, address: str, first_is_staff: bool = False, invitation: str = "", email: str = ""
 ) -> User:
-    """A new person who came by themselves.
+    """Create the account of a visitor who signs up from the IP address `address`.
 
-    Raises admission.NotAdmitted if the visitor may not sign up, BadInput if an argument is not valid, ValidationError if the
-    password breaks a rule, and limits.TooMany if a rate limit is reached.
+    Raises admission.NotAdmitted if the visitor may not sign up, BadInput for a bad name, ValidationError for a weak password, and
+    limits.TooMany at a rate limit.
     """
     invited = admission.admit(invitation)
     check_new_name(name)
@@ -81,7 +81,7 @@ def sign_up(
 
 
 def _make_staff_if_first(user: User) -> None:
-    """Unless somebody who can log in with a password is staff already, or becomes so at this moment (`FirstStaff`)."""
+    """Make the user staff, unless staff with a password exist or a concurrent sign-up wins the `FirstStaff` row."""
     with suppress(IntegrityError), unit_of_work():
         if set_up.has_staff():
             return
@@ -101,10 +101,9 @@ def account_create(
     is_waiting: bool = False,
     set_up_digest: str | None = None,
 ) -> User:
-    """A new person; without a password nobody can log in as them.
+    """Create an account. Without a password nobody can log in to it.
 
-    Raises BadInput if an argument is not valid, ValidationError if the password breaks a rule, and set_up.InvalidLink if
-    `set_up_digest` is not that of a link that works.
+    Raises BadInput for a bad name, ValidationError for a weak password, and set_up.InvalidLink if `set_up_digest` is not valid.
     """
     shown = _free_name(name)
     user = User(id=next_id(), name=shown, folded_name=fold(shown), skeleton=skeleton(shown), is_staff=is_staff, created_at=now())
@@ -132,17 +131,16 @@ def _taken(name: str) -> FieldConflict:
 
 
 def check_password_rules(password: str, user: User) -> None:
-    """ValidationError, with Django's codes and translated messages."""
+    """Raise ValidationError, with Django's codes and translated messages, if the password breaks a rule."""
     if len(password) > PASSWORD_MAX:
         raise ValidationError(f"at most {PASSWORD_MAX} characters", "password_too_long")
     validate_password(password, user)
 
 
 def log_in(*, name: str, password: str, address: str) -> User:
-    """The person with this password, and with `name` as their name or e-mail address.
+    """Return the user with this password and this name or e-mail address.
 
-    Raises WrongPassword if the password is wrong, Suspended if the account is suspended, Waiting if it is not approved yet, and
-    limits.TooMany if a rate limit is reached.
+    Raises WrongPassword or one of its subclasses if the log-in is refused, and limits.TooMany at a rate limit.
     """
     owners = User.objects.filter(email__iexact=name.strip()) if "@" in name else User.objects.none()
     refusal: Exception = WrongPassword()
@@ -166,7 +164,7 @@ def _account_name(typed: str) -> str:
 
 def _authenticate(name: str, password: str, address: str) -> User | None:
     attempt = limits.begin_log_in(name, address)
-    # Django's default would not tell a suspended account from a wrong password.
+    # Django's default backend would not distinguish a suspended account from a wrong password.
     backend = AllowAllUsersModelBackend()
     user = backend.authenticate(None, username=name, password=password) if len(password) <= PASSWORD_MAX else None
     if not isinstance(user, User):
@@ -180,10 +178,7 @@ def _authenticate(name: str, password: str, address: str) -> User | None:
 
 
 def confirm_password(user: User, *, password: str, address: str) -> None:
-    """For somebody who is logged in; it counts as an attempt to log in.
-
-    Raises WrongPassword if the password is wrong, and limits.TooMany if a rate limit is reached.
-    """
+    """Check a logged-in user's password, which counts as a log-in attempt. Raises WrongPassword or limits.TooMany."""
     attempt = limits.begin_log_in(user.name, address)
     if not user.check_password(password):
         raise WrongPassword
@@ -191,11 +186,7 @@ def confirm_password(user: User, *, password: str, address: str) -> None:
 
 
 def password_change(user: User, *, password: str, new_password: str, address: str) -> None:
-    """Ends the person's tokens.
-
-    Raises WrongPassword if the password is wrong, limits.TooMany if a rate limit is reached, and ValidationError if the password
-    breaks a rule.
-    """
+    """Change the password and revoke the user's tokens. Raises WrongPassword, limits.TooMany or ValidationError."""
     confirm_password(user, password=password, address=address)
     check_password_rules(new_password, user)
     user.set_password(new_password)
@@ -205,9 +196,9 @@ def password_change(user: User, *, password: str, new_password: str, address: st
 
 
 def email_change(user: User, email: str) -> None:
-    """Empty for none. The event has no address; it tells the purge that there is an old one to erase.
+    """Set the e-mail address, or remove it if `email` is empty. Raises NotFound if the account is deleted.
 
-    Raises NotFound if the account does not exist.
+    The event does not contain the address. It only tells the purge that there is an old one to erase.
     """
     with standing.deciding(user, None):
         if user.email != email:
@@ -217,28 +208,24 @@ def email_change(user: User, email: str) -> None:
 
 
 class NotOurs(Exception):
-    """The account has a password, so it may belong to a stranger who liked the name."""
+    """The account has a password, so it may belong to a stranger who signed up with that name."""
 
 
 def sample_account_ensure(*, name: str, is_staff: bool) -> User:
-    """An account that nobody can log in to, for sample data: `mina`, or `mina_2` when that name is a member's.
-
-    Raises BadInput if an argument is not valid.
-    """
+    """Get or create a passwordless account for sample data: `mina`, or `mina_2` if a member has that name."""
     for spelling in (name, *(f"{name}_{number}" for number in range(2, SAMPLE_NAMES_MAX + 1))):
         user = User.objects.filter(folded_name=fold(spelling)).first()
         if user is None or not user.has_usable_password():
-            # A member's name may look like it.
+            # A member's name may look like this spelling.
             with suppress(FieldConflict):
                 return account_ensure(name=spelling, is_staff=is_staff)
     raise FieldConflict("name", f"members have this name, and all up to {name}_{SAMPLE_NAMES_MAX}", "name_taken")
 
 
 def account_ensure(*, name: str, is_staff: bool, is_known: bool = False) -> User:
-    """The person with this name, made without a password when there is none; staff when that is asked for.
+    """Get the account with this name or create it without a password, and make it staff if `is_staff`.
 
-    An account that somebody signed up for becomes staff only when it `is_known` whose it is. Raises BadInput if an argument is
-    not valid, and NotOurs if that is not known.
+    Raises BadInput for a bad name, and NotOurs if an account with a password would become staff without `is_known`.
     """
     user = User.objects.filter(folded_name=fold(name)).first()
     if user is None:

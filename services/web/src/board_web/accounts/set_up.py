@@ -1,6 +1,6 @@
-"""The link that creates a board's first staff account (ADR 0124).
+"""The one-time set-up link that creates a board's first staff account (ADR 0124).
 
-Invariant: the row of `SetUp` is deleted as soon as somebody who can log in is staff, so no link outlives that moment.
+Invariant: the `SetUp` row is deleted as soon as a user with a password is staff, so no link works after that.
 """
 
 import hashlib
@@ -15,7 +15,7 @@ from servicekit.outbox.publishing import now, unit_of_work
 
 from board_web.accounts.models import SetUp, User
 
-# The commands and the page name this time.
+# The commands and the page mention this duration.
 LIFETIME = timedelta(hours=24)
 KEY_BYTES = 16
 
@@ -25,12 +25,12 @@ class InvalidLink(Exception):
 
 
 def has_staff() -> bool:
-    """The accounts of seeds and scripts do not count, because nobody can log in to them."""
+    """Return whether any staff can log in. The passwordless accounts of sample data and scripts do not count."""
     return User.objects.filter(is_staff=True).exclude(password__startswith=UNUSABLE_PASSWORD_PREFIX).exists()
 
 
 def new_link() -> str | None:
-    """The path of a link that replaces the earlier one, and cannot be read again. None on a board that has staff."""
+    """Create a link that replaces the previous one and return its path, or return None if the board has staff."""
     key = secrets.token_hex(KEY_BYTES)
     with unit_of_work():
         if has_staff():
@@ -40,7 +40,7 @@ def new_link() -> str | None:
 
 
 def digest_of(key: str) -> str:
-    """A fast hash is enough: nobody guesses 128 random bits."""
+    """Hash the secret of a link. A fast hash is enough, because nobody can guess 128 random bits."""
     return hashlib.sha256(key.encode(errors="replace")).hexdigest()
 
 
@@ -49,10 +49,7 @@ def is_valid(digest: str) -> bool:
 
 
 def use_up(digest: str) -> None:
-    """Call it in the transaction that makes the account. Of two at the same time, only one deletes the row.
-
-    Raises InvalidLink if the link does not work.
-    """
+    """Consume the link in the transaction that creates the account. Raises InvalidLink, also if a concurrent use wins."""
     if not _unexpired(digest).delete()[0] or has_staff():
         raise InvalidLink
 
@@ -62,6 +59,6 @@ def _unexpired(digest: str) -> QuerySet[SetUp]:
 
 
 def end_if_staff(*, instance: User, **signal: Any) -> None:
-    """After an account is saved: there are other ways to become staff, such as the command `staff`."""
+    """post_save handler: invalidate the link when a user becomes staff in another way, such as by `manage.py staff`."""
     if instance.is_staff and instance.has_usable_password():
         SetUp.objects.all().delete()

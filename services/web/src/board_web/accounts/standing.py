@@ -1,7 +1,8 @@
-"""What staff decide about an account: whether it is approved or suspended, and whether it is staff.
+"""Changes an account's standing: whether it is approved, suspended or staff.
 
-Each decision is one transaction: the account's row, its event, and the entry in the log of decisions. `by` is the member of staff
-who decides, or None for the operator in the shell. Who asks for what is already so changes nothing.
+Each change is one transaction with the account's row, its event and an entry in the moderation log, and is idempotent. `by` is
+the member of staff who decides, or None for the operator on the command line. The functions raise BadInput for a bad argument,
+PermissionDenied if `by` is not active staff, and NotFound if the account does not exist.
 """
 
 from collections.abc import Iterator
@@ -34,23 +35,19 @@ __all__ = [
     "suspend",
     "unsuspend",
 ]
-# Both are sent with `user`: after signing up for a waiting account, and inside the transaction that lets it in.
+# Both signals carry `user`. `applied` follows a sign-up that needs approval; `approved` is sent inside the transaction.
 applied, approved = Signal(), Signal()
 
 
 class LastStaff(FieldConflict):
-    """Nobody who can log in would be staff afterwards. Only the operator may do that."""
+    """The change would leave no staff who can log in. Only the operator may do that."""
 
     def __init__(self, user: User) -> None:
         super().__init__("name", f"{user.name} is the last member of staff", "last_staff")
 
 
 def suspend(user: User, *, by: User | None, reason: str, until: datetime | None = None) -> None:
-    """Keep a person out, for good unless `until` is given; ends their sessions and tokens. It replaces an earlier suspension.
-
-    Raises BadInput if an argument is not valid, LastStaff if no staff would be left, PermissionDenied if `by` may not do this,
-    and NotFound if the account does not exist.
-    """
+    """Suspend a user permanently or `until` a time, ending their sessions and tokens. Raises LastStaff for the last staff."""
     decision = draft("suspend", user, by, reason)
     if not decision.reason:
         raise BadInput("reason", "a reason is needed", "required")
@@ -67,11 +64,7 @@ def suspend(user: User, *, by: User | None, reason: str, until: datetime | None 
 
 
 def unsuspend(user: User, *, by: User | None, reason: str = "") -> None:
-    """Let a person log in again.
-
-    Raises BadInput if an argument is not valid, PermissionDenied if `by` may not do this, and NotFound if the account does not
-    exist.
-    """
+    """Lift a suspension, so that the user can log in again."""
     decision = draft("unsuspend", user, by, reason)
     with deciding(user, by):
         if user.is_suspended:
@@ -80,7 +73,7 @@ def unsuspend(user: User, *, by: User | None, reason: str = "") -> None:
 
 
 def approve(user: User, *, by: User | None) -> None:
-    """Let a waiting account in. Raises PermissionDenied if `by` may not do this, and NotFound if the account does not exist."""
+    """Approve an account that is waiting."""
     decision = draft("approve", user, by, "")
     with deciding(user, by):
         if user.is_waiting:
@@ -89,11 +82,7 @@ def approve(user: User, *, by: User | None) -> None:
 
 
 def set_staff(user: User, is_staff: bool, *, by: User | None, reason: str = "") -> None:
-    """Make a person staff, or a member again, which ends their tokens.
-
-    Raises BadInput if an argument is not valid, LastStaff if no staff would be left, PermissionDenied if `by` may not do this,
-    and NotFound if the account does not exist.
-    """
+    """Grant staff rights, or revoke them together with the user's tokens. Raises LastStaff for the last staff."""
     decision = draft("grant_staff" if is_staff else "revoke_staff", user, by, reason)
     with deciding(user, by) as is_last_staff:
         if user.is_staff == is_staff:
@@ -106,13 +95,13 @@ def set_staff(user: User, is_staff: bool, *, by: User | None, reason: str = "") 
         if not is_staff:
             _withdraw(user)
         if not is_staff and user.has_usable_password():
-            # The board has had its first person: the next one to sign up is a member.
+            # Record that the board has had its first staff, so that the next user to sign up is an ordinary member.
             FirstStaff.objects.get_or_create(only=1)
         record(user, decision)
 
 
 def draft(action: str, user: User, by: User | None, reason: str) -> Decision:
-    """With the reason on one line, and without what no database stores. Raises BadInput if an argument is not valid."""
+    """Build an unsaved moderation log entry, with the reason on one line and without characters that databases reject."""
     reason = " ".join(reason.replace("\0", " ").encode(errors="replace").decode().split())
     if len(reason) > REASON_MAX:
         raise BadInput("reason", f"at most {REASON_MAX} characters are allowed", "max_length")
@@ -121,9 +110,9 @@ def draft(action: str, user: User, by: User | None, reason: str) -> Decision:
 
 @contextmanager
 def deciding(user: User, by: User | None) -> Iterator[bool]:
-    """A transaction in which `user` is up to date; gives whether they are the last of the staff, whom `by` must leave alone.
+    """Open a transaction and refresh `user`. Yield whether they are the last staff, whom `by` may not remove.
 
-    All staff are locked: of two who remove each other at the same time, the second is no longer allowed to.
+    All staff rows are locked, so if two members of staff remove each other concurrently, the second is refused.
     """
     with unit_of_work():
         locked = list(User.objects.select_for_update().filter(Q(id=user.id) | Q(is_staff=True)).order_by("id"))
@@ -142,13 +131,13 @@ def _let_in(user: User) -> None:
 
 
 def _withdraw(user: User) -> None:
-    """End what the person got with the rights that they lose."""
+    """Revoke the tokens and invitations of a user who loses rights."""
     revoke_tokens(user)
     Invitation.objects.filter(created_by=user).delete()
 
 
 def record(user: User, decision: Decision) -> None:
-    """Inside `deciding`: store the standing, the decision and the event."""
+    """Save the user's standing and the decision, and publish the event. Call it inside `deciding`."""
     user.version += 1
     user.save(update_fields=["is_staff", "is_waiting", "suspended_at", "suspended_until", "suspended_reason", "version"])
     decision.save(force_insert=True)

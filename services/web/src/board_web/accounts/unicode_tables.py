@@ -1,6 +1,6 @@
-"""The data of UTS #39 that Python lacks: the script of a character, and the prototype that it can be confused with.
+"""Unicode data for detecting look-alike names (UTS #39): a character's script, and the prototype that it resembles.
 
-The tables are loaded on first use, and names of ASCII and Hangul need neither, so most processes never pay for them.
+The tables are loaded on first use. Names in ASCII and Hangul need neither, so most processes never load them.
 """
 
 import re
@@ -38,9 +38,9 @@ def _prototypes() -> dict[str, str]:
     }
     prototypes = {}
     for source, (target, *others) in table.items():
-        # Only a prototype has several partners. Of a lone pair, the longer or else the lower one is taken for it.
+        # Only a prototype has several partners. In an isolated pair, the longer string, or else the lower, is the prototype.
         is_prototype = others or (len(table.get(target, ())) == 1 and (-len(source), source) < (-len(target), target))
         if len(source) == 1 and not is_prototype:
-            # The table takes every m for rn, which `names.skeleton` does not.
+            # The table maps every m to rn, which `names.skeleton` does not.
             prototypes[source] = target.replace("rn", "m")
     return prototypes | _CORRECTIONS

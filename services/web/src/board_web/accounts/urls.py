@@ -1,4 +1,4 @@
-"""Paths of the REST API."""
+"""URL routes of the REST API for signing up and logging in. `declare` attaches the rule for who may access each route."""
 
 from board_rules.reading.routes import Rule, declare
 from django.urls import path

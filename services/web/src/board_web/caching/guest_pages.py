@@ -1,4 +1,4 @@
-"""A cache of whole list pages for guests, emptied by each update from read-view (ADR 0024).
+"""A cache of whole list pages for guests. It is invalidated by each update from read-view, the list service (ADR 0024).
 
 Visitors with a session bypass it, because their lists include what they have just written.
 """
@@ -19,14 +19,14 @@ from board_web.site.current import current
 from board_web.ui.context import choices_of
 from board_web.ui.origin import origin_of
 
-# Bounds the age of what changes without an update: names, views, popular articles, and by how much a list is behind.
+# Bounds the staleness of what changes without an update: names, view counts, popular posts and a list's lag.
 TTL_SECONDS = 1.0
 LISTS_MAX = 100
 View = Callable[..., HttpResponse]
 
 
 class PageCache:
-    """The pages that were rendered since the latest update. The argument `news` is the number of that update."""
+    """The pages rendered since the latest update. The argument `news` is that update's number, used as the cache version."""
 
     def __init__(self) -> None:
         self._version: int | None = None
@@ -54,7 +54,7 @@ def cache_key(request: HttpRequest) -> tuple[Any, ...]:
 
 
 def cached_for_guests(view: View) -> View:
-    """Decorate a view whose list depends on nothing but the address and the visitor's choices."""
+    """Decorate a view to cache its page for guests. It must depend only on the URL and the visitor's preferences."""
 
     @wraps(view)
     def show(request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponse:

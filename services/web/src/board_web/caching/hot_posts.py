@@ -1,9 +1,8 @@
-"""A one-second cache for hot posts: the services' responses to one reader serve the others, and guests share the page.
+"""A one-second cache for heavily read posts: readers share the services' responses, and guests share the rendered page.
 
-The services write a note to Valkey for each change of a post or its comments, before they respond to its writer
-(`servicekit.outbox.changes`). The cache is bypassed while there is such a note, or while Valkey is down. Only readers who
-may read the same boards share an entry, and staff have entries of their own. Names, blocks and a reader's rights are added
-for each view.
+Before a service acknowledges a change to a post or its comments, it sets a short-lived marker in Valkey
+(`servicekit.outbox.changes`). The cache is bypassed while that marker exists or Valkey is down. Only readers with the same
+permissions share an entry. Names, blocks and a reader's rights are added for each view.
 """
 
 import threading
@@ -19,9 +18,9 @@ from board_web.accounts.models import User
 from board_web.clients import like_cache, reader
 from board_web.clients.schemas import Article, ThreadPage
 
-# Shorter than a note lasts (`changes.NOTED_SECONDS`), so that no note comes and goes unseen.
+# Shorter than a marker lasts (`changes.NOTED_SECONDS`), so that no entry outlives the marker of a change.
 TTL_SECONDS = 1.0
-# A post is hot from so many views within that time. Others cost little, and show at once when a service is down.
+# Posts with fewer views within TTL_SECONDS are not cached: they cost little, and show an outage at once.
 HOT_VIEWS = 5
 PAGES_MAX = 16
 
@@ -34,7 +33,7 @@ class _Page:
     is_hot: bool
     views: int = 0
     responses: tuple[Article, ThreadPage] | None = None
-    # The page that the last guest got, and what else it was made of.
+    # The last page rendered for a guest, with the cache key of its other inputs.
     for_guests: tuple[Hashable, bytes] | None = None
 
 
@@ -43,7 +42,7 @@ _lock = threading.Lock()
 
 
 class PageView:
-    """One view of a page of a post. Make it before any service is asked."""
+    """One view of a post's page, with access to its cache entry. Create it before any request to a service."""
 
     def __init__(self, article_id: int, cursor: str | None, *, is_staff: bool = False) -> None:
         key = article_id, cursor, reader.scope().cache_key, is_staff
@@ -58,7 +57,7 @@ class PageView:
         self._responses = page.responses if self._is_shared and time.monotonic() < page.until else None
 
     def article(self, user: User | None) -> Article | None:
-        """None when it has to be asked for: also for a member of whom it is not known whether they like it."""
+        """Return the cached post, or None if it must be fetched, also if it is unknown whether this member likes it."""
         if self._responses is None:
             return None
         article = self._responses[0]
@@ -68,22 +67,22 @@ class PageView:
         return article | {"liked": known[1]} if known is not None and known[0] == article["like_version"] else None
 
     def comments(self) -> ThreadPage | None:
-        """None when they have to be asked for."""
+        """Return a copy of the cached comments, or None if they must be fetched."""
         return _copy(self._responses[1]) if self._responses is not None else None
 
     def share(self, article: Article, comments: ThreadPage, user: User | None) -> None:
-        """Offer what the services answered to this reader, before anything is added to it."""
+        """Cache the services' responses if other readers may see them. Call it before anything is added to them."""
         if not self._is_shared or self._page.responses is not None or article.get("event") is None:
             return
-        # Staff and the author get the comments of a hidden post. While read-view is behind, the comment service's refusal is all
-        # that keeps other readers out, so these responses must not reach them.
+        # Staff and the author get the comments of a hidden post. While the read-view service lags, only the comment service's
+        # refusal keeps other readers out, so these responses must not reach them.
         if user is not None and (user.is_staff or str(user.id) == article["writer_id"]) and not self._is_staff:
             return
         if not any(one.get("hidden_reason") for one in (article, *comments["items"])):
             self._page.responses = article.copy(), _copy(comments)
 
     def page_for_guest(self, made_of: Hashable, render: Callable[[], HttpResponse]) -> HttpResponse:
-        """`made_of`: all that the page shows besides the services' responses."""
+        """Return the cached page, or render it. `made_of` identifies all that it shows besides the services' responses."""
         if self._responses is None:
             return render()
         cached = self._page.for_guests

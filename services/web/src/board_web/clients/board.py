@@ -1,7 +1,8 @@
-"""What pages ask of the other services, in the board's words: boards, articles, comments, likes.
+"""The web service's client for the REST APIs of the other services: boards, posts (articles), comments and likes.
 
-Responses are the services' own JSON. Each function is one request. `user` is who asks; without one it is the
-reader of the current request (`reader.py`).
+Most functions send one request and return the service's JSON. They raise Refused for a 4xx response, and Unavailable if the
+service is down. `user` is on whose behalf the request is sent, by default the current visitor (`reader.py`). "read-view" is the
+service that builds lists and counts from events.
 """
 
 import json
@@ -41,18 +42,18 @@ from board_web.clients.schemas import (
 log = logging.getLogger(__name__)
 Json = dict[str, Any]
 T = TypeVar("T")
-# Lists show excerpts, so they do not ask for whole texts.
+# Lists show excerpts, so they do not request whole texts.
 SHORT_VIEW = {"view": "short"}
-# The order that lists have when no other is named.
+# The default sort order.
 NEWEST = "new"
 BOARDS_SECONDS = 60.0
 BOARDS_RETRY_SECONDS = 2.0
-# `./board drill` and `./board load` write there (`board_cli.drills`, `board_cli.commands.load`). No menu leads to these boards.
+# The boards that `./board drill` and `./board load` write to. Menus do not list them.
 MACHINES = ("drills", "load")
 
 
 def popular(day: date | None = None) -> list[PopularArticle]:
-    """The popular articles of a day, today's when none is named."""
+    """Return the popular posts of a day, by default today."""
     items: list[PopularArticle] = ask("GET", f"{settings.POPULAR_URL}/v1/popular", query={"date": day}).body["items"]
     return items
 
@@ -63,10 +64,7 @@ def search(query: Json) -> SearchPage:
 
 
 def _from_read_view(question: Callable[[], T], instead: Callable[[], T]) -> T:
-    """What read-view answers, or the article service while it does not: that has articles, but no numbers of comments.
-
-    Raises Refused if the request is rejected, and Unavailable if both services are down.
-    """
+    """Call read-view. While it is down, fall back to the article service, which has posts but no comment counts."""
     try:
         return question()
     except Unavailable:
@@ -76,10 +74,9 @@ def _from_read_view(question: Callable[[], T], instead: Callable[[], T]) -> T:
 def articles(
     *, board_id: str | None, page_size: int, sort: str = NEWEST, page: int | None = None, cursor: str | None = None
 ) -> ArticlePage:
-    """A page of the articles of a board, or of all.
+    """Return a page of the posts of one board, or of all. The result's `sort` is the order that was really used.
 
-    `sort` is the order they have: the newest come first while another order is not known. While read-view is down there is the
-    first page alone.
+    While read-view is down, only the first page is available, newest first.
     """
     query = {"board_id": board_id, "page_size": page_size}
 
@@ -94,7 +91,7 @@ def articles(
 
 
 def _listed(query: Json, path: str = "articles") -> ArticlePage:
-    """Articles as read-view has them, and how far it is behind."""
+    """Fetch a list of posts from read-view, and add its lag."""
     answer = ask("GET", f"{settings.READ_VIEW_URL}/v1/{path}", query=query | SHORT_VIEW)
     page: ArticlePage = answer.body
     page["lag_ms"] = int(answer.headers.get("X-Projection-Lag-Ms", 0))
@@ -102,18 +99,18 @@ def _listed(query: Json, path: str = "articles") -> ArticlePage:
 
 
 def article_cursors(every: int) -> list[str]:
-    """Cursors of `articles` that divide all of them into parts of this size; none for the newest part."""
+    """Return the cursors that divide all posts into parts of `every` posts. The newest part needs no cursor."""
     found: list[str] = ask("GET", f"{settings.ARTICLE_URL}/v1/articles/cursors", query={"every": every}).body["items"]
     return found
 
 
 def articles_by(writer_id: int, *, page_size: int, cursor: str | None) -> ArticlePage:
-    """As `articles`, of one writer. Nobody but read-view can tell them."""
+    """Return a page of one author's posts. There is no fallback while read-view is down."""
     return _listed({"page_size": page_size, "cursor": cursor}, f"writers/{writer_id}/articles")
 
 
 def hidden_articles_by(writer_id: int, user: User, *, among: int) -> list[Article]:
-    """Those of a writer's newest articles that staff have hidden. For that writer and staff."""
+    """Return the hidden posts `among` an author's newest ones. Only that author and staff may call this."""
     url = f"{settings.ARTICLE_URL}/v1/writers/{writer_id}/articles"
     written = ask("GET", url, user=user, query={"page_size": among}).body["items"]
     # That route also serves the data export, so it includes the boards that the writer may no longer read.
@@ -121,33 +118,33 @@ def hidden_articles_by(writer_id: int, user: User, *, among: int) -> list[Articl
 
 
 def articles_by_id(article_ids: list[str]) -> list[Article]:
-    """Those of them that can be read, as lists show them."""
+    """Return the list entries of those posts that the reader may read."""
     items: list[Article] = _listed({"ids": ",".join(article_ids)})["items"]
     return items
 
 
 def article_states(article_ids: list[str], user: User | None = None) -> list[Article]:
-    """Those of them that are neither hidden nor closed to the reader, whole, as the article service has them."""
+    """Fetch whole posts from the article service, leaving out those that are hidden or that the reader may not read."""
     query = {"ids": ",".join(article_ids)}
     items: list[Article] = ask("GET", f"{settings.ARTICLE_URL}/v1/articles/states", user=user, query=query).body["items"]
     return items
 
 
 def comment_states(comment_ids: list[str], user: User | None = None) -> list[Comment]:
-    """Those of them that are not deleted."""
+    """Fetch comments by id, leaving out deleted ones."""
     query = {"ids": ",".join(comment_ids)}
     items: list[Comment] = ask("GET", f"{settings.COMMENT_URL}/v1/comments/states", user=user, query=query).body["items"]
     return items
 
 
 def outbox(service_url: str, key: int | None = None) -> Outbox:
-    """With `key`, the response also has the latest events of that key."""
+    """Return the state of a service's outbox. With `key`, it includes the latest events of that key."""
     found: Outbox = ask("GET", f"{service_url}/v1/outbox", query={"key": key}).body
     return found
 
 
 def replay(service_url: str, user: User, *, topic: str, partition: int, offset: int) -> None:
-    """The service's group handles a record again, for staff. Raises Refused with 409 if it fails again."""
+    """Ask a service to process a record again. Only staff may. Raises Refused with 409 if it fails again."""
     body = {"topic": topic, "partition": partition, "offset": offset}
     ask("POST", f"{service_url}/v1/replays", user=user, body=body)
 
@@ -155,7 +152,7 @@ def replay(service_url: str, user: User, *, topic: str, partition: int, offset: 
 def article(
     article_id: int, *, user: User | None, at_least: int | None = None, moderation_at_least: int | None = None
 ) -> Article:
-    """One article with its content, and `liked` for a user; of these versions or later ones."""
+    """Return a whole post, with `liked` for a user. `at_least` and `moderation_at_least` are minimum versions."""
     query = {"at_least": at_least, "moderation_at_least": moderation_at_least}
 
     def source() -> Article:
@@ -166,7 +163,7 @@ def article(
     except Refused as refusal:
         if refusal.status != HTTPStatus.GONE and (user is None or refusal.status != HTTPStatus.NOT_FOUND):
             raise
-        # To read-view a hidden article is gone, but its author and staff may read it, and others are told that it is hidden.
+        # read-view treats a hidden post as deleted. The article service shows it to its author and staff, and gives others 403.
         try:
             return source()
         except (Refused, Unavailable) as error:
@@ -187,41 +184,38 @@ def _projected(article_id: int, user: User | None, query: Json) -> Article:
 
 
 def article_source(article_id: int, user: User | None) -> Article:
-    """The article as its own service has it: what its author edits. A hidden one is for its author and staff alone."""
+    """Fetch a post from the article service, the source of truth. Only its author and staff get a hidden one."""
     found: Article = ask("GET", f"{settings.ARTICLE_URL}/v1/articles/{article_id}", user=user).body
     return found
 
 
 def article_write(user: User, *, board_id: str, title: str, content: str, key: str, **optional_texts: str) -> Article:
-    """`key` makes a second click the same article. `optional_texts` are any others that `board_events.fields` declares."""
+    """Create a post. `key` is the form's idempotency key, and `optional_texts` are further `board_events.fields`."""
     body = {"board_id": board_id, "title": title, "content": content, **optional_texts}
     written: Article = _write_once(f"{settings.ARTICLE_URL}/v1/articles", user, body, key)
     return written
 
 
 def _write_once(url: str, user: User, body: Json, key: str) -> Any:
-    """What was written, now or before with the same text in the same form.
-
-    Another text is a new one: somebody went back to a form that was sent, and wrote on.
-    """
+    """POST idempotently. The key includes the body, because a user may go back to a submitted form and send a new text."""
     text_key = uuid.uuid5(uuid.UUID(key), json.dumps(body))
     return ask("POST", url, user=user, body=body, headers={IDEMPOTENCY_HEADER: str(text_key)}).body
 
 
 def article_edit(user: User, article_id: int, *, title: str, content: str, version: int | None, **optional_texts: str) -> Article:
-    """Raises Refused with 409 if the article has another version by now."""
+    """Edit a post. Raises Refused with 409 if `version` is no longer current."""
     body = {"title": title, "content": content, **optional_texts} | ({} if version is None else {"version": version})
     found: Article = ask("PATCH", f"{settings.ARTICLE_URL}/v1/articles/{article_id}", user=user, body=body).body
     return found
 
 
 def article_delete(user: User, article_id: int, reason: str = "") -> None:
-    """`reason` is for the log, when staff delete what somebody else wrote."""
+    """Delete a post. `reason` goes into the moderation log when staff delete another user's post."""
     ask("DELETE", f"{settings.ARTICLE_URL}/v1/articles/{article_id}", user=user, query={"reason": reason or None})
 
 
 def article_empty(user: User, article_id: int) -> None:
-    """Delete its title and text, and keep its comments. For its author."""
+    """Delete a post's title and text, and keep its comments. Only its author may."""
     ask("DELETE", f"{settings.ARTICLE_URL}/v1/articles/{article_id}/text", user=user)
 
 
@@ -233,16 +227,13 @@ def like(user: User, article_id: int, *, liked: bool) -> Likes:
 
 
 def comments(article_id: int, *, page_size: int, cursor: str | None, user: User | None = None) -> ThreadPage:
-    """A page of an article's comments, each comment followed by its replies.
-
-    Like all about comments, it raises Refused if the article was deleted, or is hidden from this user.
-    """
+    """Return a page of a post's comments in thread order. Raises Refused if the post is deleted or hidden from the user."""
     query = {"article_id": article_id, "page_size": page_size, "cursor": cursor}
     return comment_cache.fetch_page(f"{settings.COMMENT_URL}/v1/comments", user, query)
 
 
 def comments_by(writer_id: int, *, page_size: int, cursor: str | None) -> CommentPage:
-    """The comments of one writer, newest first."""
+    """Return a page of one author's visible comments, newest first."""
     url = f"{settings.COMMENT_URL}/v1/writers/{writer_id}/comments"
     found: CommentPage = ask("GET", url, query={"page_size": page_size, "cursor": cursor}).body
     # With their tokens, the writer and staff get hidden ones too.
@@ -256,7 +247,7 @@ def last_comment_id(article_id: int, user: User | None) -> str | None:
 
 
 def comment_counts_since(since: dict[str, str], user: User) -> NewCommentCounts:
-    """How many comments each person wrote below up to 100 articles, since a time for each article."""
+    """Count each user's comments on up to 100 posts. `since` maps each post's id to the time from which to count."""
     query = {"since": ",".join(f"{article_id}-{_milliseconds(at)}" for article_id, at in since.items())}
     found: NewCommentCounts = ask("GET", f"{settings.COMMENT_URL}/v1/comment-counts/new", user=user, query=query).body
     return found
@@ -267,7 +258,7 @@ def _milliseconds(at: str) -> int:
 
 
 def first_comment_since(article_id: int, user: User, *, since: str, cursor: str | None, page_size: int) -> FirstComment:
-    """The first comment in thread order, behind `cursor`, that another wrote after `since`."""
+    """Find the first comment after `cursor`, in thread order, that another user wrote after `since`."""
     query = {"since": _milliseconds(since), "cursor": cursor, "page_size": page_size}
     found: FirstComment = ask(
         "GET", f"{settings.COMMENT_URL}/v1/articles/{article_id}/first-comment", user=user, query=query
@@ -281,21 +272,21 @@ def comment(comment_id: int, user: User | None = None) -> Comment:
 
 
 def comment_place(comment_id: int, *, page_size: int, user: User | None = None) -> CommentPlace:
-    """Where its thread has to be opened for it to be seen."""
+    """Return the post and the page cursor at which a comment is shown."""
     url = f"{settings.COMMENT_URL}/v1/comments/{comment_id}/place"
     found: CommentPlace = ask("GET", url, user=user, query={"page_size": page_size}).body
     return found
 
 
 def comment_write(user: User, *, article_id: int | str, parent_id: str | None, content: str, key: str) -> Comment:
-    """`key` makes a second click the same comment."""
+    """Create a comment. `key` is the form's idempotency key."""
     body = {"article_id": str(article_id), "content": content} | ({} if parent_id is None else {"parent_id": parent_id})
     written: Comment = _write_once(f"{settings.COMMENT_URL}/v1/comments", user, body, key)
     return written
 
 
 def comment_edit(user: User, comment_id: int, *, content: str, version: int | None) -> None:
-    """Raises Refused with 409 if the comment has another text and version by now."""
+    """Edit a comment. Raises Refused with 409 if its text and version have changed meanwhile."""
     body = {"content": content} | ({} if version is None else {"version": version})
     ask("PATCH", f"{settings.COMMENT_URL}/v1/comments/{comment_id}", user=user, body=body)
 
@@ -305,26 +296,23 @@ def comment_delete(user: User, comment_id: int, reason: str = "") -> None:
 
 
 def may_write(user: User | None, shown: Board) -> bool:
-    """Whether this person may write articles on a board; its service decides, and pages offer nothing that it would refuse."""
+    """Return whether the user may post on a board. The article service enforces this; pages use it to hide the button."""
     return not shown["staff_only"] or (user is not None and user.is_staff)
 
 
 class Boards:
-    """The boards, asked for once a minute however many pages there are: no page waits for them but the first.
-
-    It holds the private ones too, and returns only those that the request's reader may read.
-    """
+    """A cache of all boards, refreshed once a minute. Its methods return only the boards that the reader may read."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._items: list[Board] = []
         self._ask_at = 0.0
-        # Another number whenever they were asked for.
+        # Incremented by every refresh, for use in cache keys.
         self.revision = 0
         self._policy_revision = ""
 
     def all(self) -> list[Board]:
-        """In their order; the last known ones while their service is down, none before it was ever up."""
+        """Return the boards in order. While the article service is down, these are the last known ones, if any."""
         scope = reader.scope()
         return [board for board in self._known() if scope.sees_all or scope.may_read_board(board["id"])]
 
@@ -340,11 +328,11 @@ class Boards:
         return self._items
 
     def for_people(self) -> list[Board]:
-        """Those that the menu shows."""
+        """Return the boards that the menu shows."""
         return [board for board in self.all() if board["slug"] not in MACHINES and board.get("listed", True)]
 
     def reload(self) -> None:
-        """Ask for them now: they have changed, or are about to be."""
+        """Refresh the cache now."""
         with self._lock:
             self._ask_at = 0.0
             self._refresh()
@@ -361,7 +349,7 @@ class Boards:
             self._ask_at = time.monotonic() + BOARDS_RETRY_SECONDS
 
     def by_slug(self, slug: str) -> Board | None:
-        """None when there is no such board. Raises Unavailable if no boards are known yet."""
+        """Return the board, or None if there is none. Raises Unavailable if the boards have never been loaded."""
         reader.require_scope()
         if not self._known():
             raise Unavailable("the boards are not known yet")
@@ -376,26 +364,26 @@ boards = Boards()
 
 
 def board_create(user: User, fields: Json) -> None:
-    """For staff. Menus have it at once."""
+    """Create a board, and refresh the caches. Only staff may."""
     ask("POST", f"{settings.ARTICLE_URL}/v1/boards", user=user, body=fields)
     lease.expire()
     boards.reload()
 
 
 def board_change(user: User, board_id: str, fields: Json) -> None:
-    """For staff. Lists and menus follow at once."""
+    """Change a board, and refresh the caches. Only staff may."""
     ask("PATCH", f"{settings.ARTICLE_URL}/v1/boards/{board_id}", user=user, body=fields)
     lease.expire()
     boards.reload()
 
 
 def site_reading() -> Json:
-    """Who may read the site (`site`), and whether BOARD_READING prescribes that (`site_is_fixed`)."""
+    """Return who may read the site (`site`), and whether BOARD_READING fixes that (`site_is_fixed`)."""
     found: Json = ask("GET", f"{settings.ARTICLE_URL}/v1/reading").body
     return found
 
 
 def site_reading_change(user: User, audience: str) -> None:
-    """For staff. Raises Refused with 409 if BOARD_READING says otherwise."""
+    """Set who may read the site. Only staff may. Raises Refused with 409 if it conflicts with BOARD_READING."""
     ask("PUT", f"{settings.ARTICLE_URL}/v1/reading", user=user, body={"site": audience})
     lease.expire()

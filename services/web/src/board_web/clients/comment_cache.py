@@ -15,7 +15,7 @@ from board_web.clients.http import ask
 from board_web.clients.schemas import ThreadPage
 
 CACHE_BYTES = 4 << 20
-# Parsed JSON takes about so many times the room of its text.
+# Parsed JSON takes about this many times the memory of its text.
 GROWTH = 4
 
 
@@ -31,10 +31,7 @@ _lock = threading.Lock()
 
 
 def fetch_page(url: str, user: User | None, query: dict[str, Any]) -> ThreadPage:
-    """The page as it is now; the caller may change it and its items.
-
-    Raises Refused if a service rejects a request, and Unavailable if a service is down.
-    """
+    """Return the current page as a copy that the caller may change. Raises Refused or Unavailable, like `ask`."""
     key = (url, *query.values())
     with _lock:
         cached = _cache.get(key)

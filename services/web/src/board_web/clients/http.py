@@ -1,6 +1,6 @@
 """Sends HTTP requests to the other services: with the member's token, timeouts and a circuit breaker, and concurrently.
 
-The requests themselves are in `board.py`.
+The individual API calls are in `board.py`.
 """
 
 import json
@@ -29,15 +29,15 @@ from board_web.clients import reader
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")
-# For one connection, and for one piece of a response.
+# The timeouts for connecting, and for each read.
 TIMEOUT = urllib3.Timeout(connect=1.0, read=2.5)
-# For all that a page waits for.
+# How long a page waits for the result of a concurrent request.
 PAGE_TIMEOUT_SECONDS = 3.0
 CONNECTIONS = 32
 # Long enough for one request on machines whose clocks differ a little.
 TOKEN_LIFETIME = timedelta(minutes=1)
 REFUSALS = range(400, 500)
-# After so many requests in a row without a response, the circuit breaker opens for OPEN_SECONDS.
+# After this many consecutive requests without a response, the circuit breaker opens for OPEN_SECONDS.
 FAILURES_MAX = 3
 OPEN_SECONDS = 2.0
 
@@ -47,7 +47,7 @@ _breaker = CircuitBreaker(FAILURES_MAX, OPEN_SECONDS)
 
 
 class Refused(Exception):
-    """A service answered that this cannot be done; `problem` is its problem+json. `retry_after`: seconds, of a 429."""
+    """A service responded with a 4xx status. `problem` is its problem+json, and `retry_after` the seconds of a 429."""
 
     def __init__(self, status: int, problem: dict[str, Any], retry_after: int | None = None) -> None:
         super().__init__(f"{status}: {problem.get('title', 'no reason given')}")
@@ -57,7 +57,7 @@ class Refused(Exception):
 
     @property
     def fields(self) -> set[str]:
-        """What the service found something wrong with."""
+        """The names of the fields that the service rejected."""
         return {error.get("field", "") for error in self.problem.get("errors", [])}
 
 
@@ -78,13 +78,10 @@ def ask(
     body: dict[str, Any] | None = None,
     headers: dict[str, str] | None = None,
 ) -> Response:
-    """One request, signed for `user`, or a GET for the request's reader unless `headers` has credentials of its own.
+    """Send one request with a token for `user`. A GET without credentials is sent for the current visitor.
 
-    Parameters that are None are left out.
-
-    Raises Refused if a service rejects a request, and Unavailable if a service is down.
-
-    While the circuit breaker is open, a GET fails at once. Writes are sent nevertheless.
+    Query parameters that are None are left out. Raises Refused for a 4xx response, and Unavailable if the service is down. While
+    the circuit breaker is open, a GET fails at once, but writes are still sent.
     """
     service = url.partition("/v1/")[0]
     if method == "GET" and _breaker.is_open(service):
@@ -117,10 +114,7 @@ def ask(
 
 
 def pages_of(user: User, url: str, query: dict[str, Any]) -> Iterator[list[Any]]:
-    """The items of a list, a page at a time.
-
-    Raises Refused if a service rejects a request, and Unavailable if a service is down.
-    """
+    """Yield the items of a paginated list, one page at a time. Raises Refused or Unavailable, like `ask`."""
     cursor = None
     while True:
         page = ask("GET", url, user=user, query=query | {"cursor": cursor}).body
@@ -130,15 +124,12 @@ def pages_of(user: User, url: str, query: dict[str, Any]) -> Iterator[list[Any]]
 
 
 def part(question: Callable[[], T]) -> Future[T]:
-    """Ask in another thread, so that a page sends all its requests at the same time."""
+    """Run a request for one part of a page in a thread, so that the page's requests are concurrent."""
     return _threads.submit(copy_context().run, question)
 
 
 def part_or_none(future: Future[T]) -> T | None:
-    """The response; None when that service is down, which costs its part of the page and no more.
-
-    Raises Refused if a service rejects a request.
-    """
+    """Wait for a result of `part`. Return None if the service is down or too slow, and let Refused propagate."""
     try:
         return future.result(PAGE_TIMEOUT_SECONDS)
     except (Unavailable, TimeoutError) as error:

@@ -1,7 +1,7 @@
-"""The reader of the current request, and what they may read (docs/private.md).
+"""The visitor (reader) of the current request, and their scope: the boards that they may read (docs/private.md).
 
-It is a context variable, so that requests to the services, the menu and the cache keys follow it without a view passing it on.
-`ui.reading.ReadingMiddleware` sets it. A worker has no reader, and has to name a user or send the service key itself.
+The reader is a context variable, so that service requests, the menu and cache keys can use it without views passing it on.
+`ui.reading.ReadingMiddleware` sets it. A background worker has no reader, and must name a user or send the service key.
 """
 
 from collections.abc import Callable
@@ -13,19 +13,19 @@ from servicekit.rest.problems import Unavailable
 
 from board_web.accounts.models import User
 
-# The scope of a reader whose rights are in doubt.
+# The scope of a reader whose permissions cannot be determined.
 NOTHING = Scope(Policy(STAFF))
 
 
 class Reader:
-    """Finds its user and scope on first use, and keeps them, so that one page is made under one policy."""
+    """Resolves the user and scope lazily and caches them, so that a whole page is rendered under one policy."""
 
     def __init__(self, find_user: Callable[[], User | None]) -> None:
         self._find_user = find_user
         self._found: tuple[User | None, Scope] | None = None
 
     def resolve(self) -> tuple[User | None, Scope]:
-        """While nothing is private, everybody reads as a guest, which needs neither the session nor a token."""
+        """Return the user and scope. While nothing is private, everybody reads as a guest, which needs no session or token."""
         if self._found is None:
             user = None if lease.scope(STAFF).policy.is_public else self._find_user()
             try:
@@ -42,19 +42,19 @@ current = ContextVar[Reader | None]("reader", default=None)
 
 
 def user() -> User | None:
-    """Return the member whose token goes with a read that names no user."""
+    """Return the member whose token is sent with read requests that name no user."""
     reader = current.get()
     return None if reader is None else reader.resolve()[0]
 
 
 def scope() -> Scope:
-    """Return what the reader may read, which is NOTHING when in doubt. Outside a request it is unrestricted."""
+    """Return what the reader may read: NOTHING if that cannot be determined, and everything outside a request."""
     reader = current.get()
     return UNRESTRICTED if reader is None else reader.resolve()[1]
 
 
 def require_scope() -> Scope:
-    """Return what the reader may read. Raises Unavailable when in doubt."""
+    """Return what the reader may read. Raises Unavailable if that cannot be determined."""
     if (found := scope()) is NOTHING:
         raise Unavailable(IN_DOUBT)
     return found

@@ -1,7 +1,8 @@
 """The JSON responses of the other services, as types for mypy. At run time they are plain dicts, and nothing validates them.
 
-The fields of a post and of a comment come from `board_events.fields`. A key is `NotRequired` when only some of the responses
-have it. Pages add keys of their own before they render an item, and those are declared here too.
+The fields of a post and of a comment come from `board_events.fields`. A key is `NotRequired` if only some responses have it.
+Views add keys of their own before rendering, which are declared here too. "read-view" is the service that builds lists from
+events.
 """
 
 from typing import Any, NotRequired, TypedDict
@@ -20,7 +21,7 @@ class Board(TypedDict):
 
 
 class AddedByPages(TypedDict, total=False):
-    """What pages add to any item that has a writer."""
+    """The keys that views add to any item that has an author."""
 
     writer: str
     has_page: bool
@@ -51,7 +52,7 @@ class Article(fields.PostSummary, AddedByPages, total=False):
     picture: str | None
     event: RecordAddress | None
     liked: bool | None
-    # Pages add these. `seen` is a `visits.noting.Seen`.
+    # Views add these. `seen` is a `visits.recording.Seen`, and `on_its_way` means that read-view lacks the post's event.
     view_count: int
     seen: Any
     new_comments: int
@@ -129,7 +130,7 @@ class PopularArticle(AddedByPages):
     like_count: int
     comment_count: int
     view_count: int
-    # The page adds how the score is made up.
+    # The view adds the score's terms, such as "6+2+40".
     sum: NotRequired[str]
 
 
@@ -177,7 +178,7 @@ class Outbox(TypedDict):
     unsent: int
     oldest_at: str | None
     events: list[OutboxEvent]
-    # Whether the log agrees with the service's database.
+    # Whether the Kafka log is consistent with the service's database.
     log: NotRequired[str]
 
 

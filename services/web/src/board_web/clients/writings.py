@@ -1,7 +1,6 @@
-"""Lists and removes all that one person wrote in the article and comment services.
+"""Lists and removes everything that one user wrote, through the REST APIs of the article and comment services.
 
-The lists are requested as that person, a page at a time. They raise Refused if a service rejects a request, and Unavailable if it
-does not respond.
+The lists are requested as that user, a page at a time. They raise Refused for a 4xx response, and Unavailable in an outage.
 """
 
 from collections.abc import Iterator
@@ -20,12 +19,12 @@ ARTICLES_PAGE, PAGE = 25, 100
 
 
 def articles(user: User) -> Iterator[list[Article]]:
-    """Hidden ones too."""
+    """Yield pages of the user's posts, including hidden ones."""
     return pages_of(user, f"{settings.ARTICLE_URL}/v1/writers/{user.id}/articles", {"page_size": ARTICLES_PAGE})
 
 
 def comments(user: User) -> Iterator[list[Comment]]:
-    """Also hidden ones, and those below posts that are hidden or deleted."""
+    """Yield pages of the user's comments, including hidden ones and those on hidden or deleted posts."""
     return pages_of(user, f"{settings.COMMENT_URL}/v1/writers/{user.id}/comments", {"page_size": PAGE, "scope": "all"})
 
 
@@ -42,10 +41,9 @@ class Step(NamedTuple):
 
 
 def remove_in_batches(kinds: tuple[str, ...], writer_id: int, *, by: User, reason: str | None = None) -> Iterator[Step]:
-    """Remove all of a person's "articles", "comments" or "likes", one batch of each kind in a step.
+    """Remove all of a user's "articles", "comments" or "likes". Each step removes one batch of each kind.
 
-    The caller may stop after any step. A service that fails is reported in `errors` and gets no further request; the other one
-    goes on.
+    The caller may stop after any step. A service that fails is reported in `errors` and skipped from then on.
     """
     left = {kind: settings.COMMENT_URL if kind == "comments" else settings.ARTICLE_URL for kind in kinds}
     while left:

@@ -1,1 +1,1 @@
-"""The console: the cluster that runs the board, as it is now and as it was in the last minutes."""
+"""The console: web pages that show the board's Kafka cluster, as it is now or as it was in the last ten minutes."""

@@ -1,10 +1,11 @@
-"""Access to the console: reading it, changing something there, and starting drills.
+"""Access control for the Kafka console, the lessons and the drills (failure experiments on the running cluster).
 
-Everybody may read it where BOARD_CONSOLE=everybody, as on the embedded demo, and under Docker Compose while the port is on the
-loopback interface; elsewhere only staff may. Only staff change anything, by POST. Drills are for staff, and for
-every member who sits at the machine that runs the board. On a public board, pages that only staff may see do not exist for
-others, and lessons and drills are among them. While the site or a board is private, only staff read the console.
-A mode (`site.mode`) changes the default: a club's console is for staff, and a learner's for everybody unless BOARD_CONSOLE=staff.
+- Everybody may read the console if BOARD_CONSOLE=everybody, as in the embedded demo, or if Docker Compose publishes the port on
+  the loopback interface only. Otherwise, and while the site or any board is private, only staff may.
+- Only staff may change anything, by POST. Drills may also be started by any member on the machine that runs the board.
+- On a board with a public URL, pages for staff answer 404 to others. That includes the lessons and drills.
+- The site's mode (`site.mode`) changes the default: in club mode the console is for staff, and in learner mode for everybody
+  unless BOARD_CONSOLE=staff.
 """
 
 from collections.abc import Callable
@@ -40,27 +41,27 @@ def may_read(request: HttpRequest) -> bool:
 
 
 def shows_kafka(request: HttpRequest) -> bool:
-    """Whether this visitor is told about the log behind the board at all."""
+    """Return whether this visitor may see anything about Kafka."""
     return not mode.kafka_is_for_staff() or is_staff(request)
 
 
 def _offers_console(request: HttpRequest) -> bool:
-    """Whether menus link to the console. Without a public URL, its refusal tells the board's owner how to become staff."""
+    """Return whether menus link to the console. Without a public URL, its 403 page tells the owner how to become staff."""
     return may_read(request) or (not settings.PUBLIC_URL and reader.scope().policy.is_public)
 
 
 def may_start_drills(request: HttpRequest) -> bool:
-    """Of a guest: whether signing up is enough for it (ADR 0033)."""
+    """Return whether this visitor may start drills, or as a guest could do so after signing up (ADR 0033)."""
     return _is_at_this_machine(request) or is_staff(request)
 
 
 def _is_at_this_machine(request: HttpRequest) -> bool:
-    """The sender chooses the Host header, so the address of the connection counts too."""
+    """A client can forge the Host header, so the connection's address is checked too."""
     return not settings.PROXIES and is_loopback(request.META.get("REMOTE_ADDR", "")) and not _is_from_elsewhere(request)
 
 
 def _is_public(request: HttpRequest) -> bool:
-    # Even without their texts, the records tell what happens to private posts, and when.
+    # Even without their texts, the records reveal what happens to private posts, and when.
     if not reader.scope().policy.is_public or mode.is_club():
         return False
     if mode.opens_console():
@@ -69,12 +70,12 @@ def _is_public(request: HttpRequest) -> bool:
 
 
 def _is_from_elsewhere(request: HttpRequest) -> bool:
-    """Whether it has come by a way that the settings do not know: a tunnel, a proxy, or one more published port."""
+    """Return whether the request came by a route unknown to the settings: a tunnel, a proxy or another published port."""
     return not is_loopback(split_domain_port(request.get_host())[0]) or any(name in request.headers for name in PROXY_HEADERS)
 
 
 def about_kafka(view: View[P]) -> View[P]:
-    """For every page of the console, the lessons and the drills."""
+    """Decorate a view so that it answers 404 to visitors from whom Kafka is hidden."""
 
     @wraps(view)
     def guarded(request: HttpRequest, /, *args: P.args, **kwargs: P.kwargs) -> HttpResponse:
@@ -86,7 +87,7 @@ def about_kafka(view: View[P]) -> View[P]:
 
 
 def readable(view: View[P]) -> View[P]:
-    """For every page of the console, which only reads. Guests who may not see it can log in."""
+    """Decorate a read-only console view. Unless the console is public, it requires a logged-in member of staff."""
 
     def without_user(request: HttpRequest, user: User, /, *args: P.args, **kwargs: P.kwargs) -> HttpResponse:
         return view(request, *args, **kwargs)
@@ -103,7 +104,7 @@ def readable(view: View[P]) -> View[P]:
 
 
 def changed_by_staff(view: StaffView[P]) -> View[P]:
-    """For every change: the view also gets the member of staff."""
+    """Decorate a console view that changes something. It requires POST and staff, and receives the user."""
     return about_kafka(require_POST(_for_staff(view)))
 
 
@@ -118,10 +119,7 @@ def _for_staff(view: StaffView[P]) -> View[P]:
 
 
 def console(request: HttpRequest) -> dict[str, Any]:
-    """A context processor: `may_read_console`, `offers_console` and `shows_kafka`, for the links that lead here.
-
-    A club's pages have no such links, even for staff.
-    """
+    """Context processor that tells templates whether to link to the console. In club mode they do not, even for staff."""
     return {
         "may_read_console": lambda: may_read(request),
         "offers_console": lambda: _offers_console(request),

@@ -1,4 +1,4 @@
-"""The Django app."""
+"""Django app configuration of the console, with its background worker component and its purge hook."""
 
 from django.apps import AppConfig
 

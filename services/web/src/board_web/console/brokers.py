@@ -1,7 +1,7 @@
-"""Requests that a page sends to the brokers, for what no snapshot has: records, settings and sizes.
+"""Sends a console page's requests to the Kafka brokers, for data that snapshots lack: records, configs and sizes.
 
-They run in the request's thread, and a page waits TIMEOUT_SECONDS at most for each round of them. A broker that does not answer
-costs its part of the page.
+The requests run in the page's thread, and each round of them times out after TIMEOUT_SECONDS. If a broker does not respond, only
+its part of the page is missing.
 """
 
 import asyncio
@@ -21,7 +21,7 @@ T = TypeVar("T")
 
 
 def security() -> ClientSecurity:
-    """That of BOARD_KAFKA_CONFIG. With a mechanism that only librdkafka has, the console stays empty and the board works."""
+    """Return the security settings of BOARD_KAFKA_CONFIG. If only librdkafka supports them, the console stays empty."""
     try:
         return file.security if (file := client_file()) else PLAINTEXT
     except ClientFileError as error:
@@ -30,12 +30,12 @@ def security() -> ClientSecurity:
 
 
 def ask_leader(cluster: Cluster, partition: Partition, question: Query[T]) -> T | None:
-    """None when the partition has no leader, or that does not answer."""
+    """Send a request to the partition's leader. Return None if there is no leader or it does not respond."""
     return None if partition.leader is None else ask_each(cluster, [(partition.leader, question)])[0]
 
 
 def ask_each(cluster: Cluster, questions: Iterable[tuple[int, Query[T]]]) -> list[T | None]:
-    """Each request goes to the broker with this id, all at the same time; None where there is no response."""
+    """Send each request to the broker with the paired id, concurrently. A missing response is None in the result."""
 
     async def ask_all() -> list[T | None]:
         return await asyncio.gather(*(_maybe(cluster, node_id, request) for node_id, request in questions))
@@ -45,7 +45,7 @@ def ask_each(cluster: Cluster, questions: Iterable[tuple[int, Query[T]]]) -> lis
 
 async def _maybe(cluster: Cluster, node_id: int, request: Query[T]) -> T | None:
     broker = cluster.brokers.get(node_id)
-    # One that hung in the last snapshot would cost the page another timeout.
+    # A broker that hung in the last snapshot would cost the page another timeout.
     if broker is None or broker.hangs:
         return None
     asked: Awaitable[T] = ask_once((broker.host, broker.port), request, TIMEOUT_SECONDS, security())

@@ -1,9 +1,9 @@
-"""What of a record may be read, and by whom.
+"""Converts Kafka records into rows for the console, and hides what the reader is not allowed to see.
 
-The log keeps what people have deleted, so only staff read all of it. Everybody else reads an event of the board when each text in
-it can be read on the board right now: its post and its comment are neither deleted nor hidden, and neither has been
-edited since. What everybody may read is listed here by type and field; what is not listed, such as accounts, dead letters,
-queues, headers, and who likes a post, is for staff. While a service cannot be asked, its events are for staff.
+The log retains what people have deleted, so only staff may read all of it. Everybody else may read an event only if each text in
+it is readable on the board right now: its post and comment are not deleted or hidden, and have not been edited since. PUBLIC is
+an allow list by event type and field. Anything else, such as accounts, dead letters, queues, headers and who liked a post, is for
+staff. So are the events of a service that is down.
 """
 
 import json
@@ -26,7 +26,7 @@ from board_web.clients.schemas import Article, Comment
 from board_web.markup.direction import with_visible_controls
 
 T = TypeVar("T", Article, Comment)
-# Of a value or a key; the rest is left out.
+# Longer keys and values are truncated to this many characters.
 SHOWN_MAX = 2000
 BYTES_SHOWN_MAX = 64
 HEADERS_SHOWN_MAX = 32
@@ -47,15 +47,18 @@ PUBLIC: Mapping[str, tuple[str, ...]] = {
     comment_types.UPDATED: ("comment_id", "article_id", *COMMENT_TEXTS, "modified_at", *_COUNTS),
     comment_types.COUNTED: ("article_id", *_COUNTS),
 }
-# What people write. It has to be the same on the board.
+# The fields that users write. An event is public only while they equal the current text on the board.
 WRITTEN = tuple(dict.fromkeys(POST_TEXTS + COMMENT_TEXTS))
 
 
 @dataclass(frozen=True)
 class Entry:
-    """A record as a page shows it. `key`, `type` and `value` are None where this reader may not see them; `type` also for other
-    records than events. `last` is the end of a batch that cannot be read, and `problem` why. `outcome` and `producer_id` are
-    those of a record in a transaction, or of a marker."""
+    """A record as the console shows it.
+
+    `key`, `type` and `value` are None if the reader may not see them; `type` also if the record is not an event. For an
+    unreadable batch, `last` is its last offset and `problem` the reason. Transactional records and markers have `outcome` and
+    `producer_id`.
+    """
 
     offset: int
     timestamp_ms: int | None = None
@@ -88,7 +91,7 @@ class Readable:
 
 
 def entries(topic: str, records: Sequence[Record | Unreadable | Marker], *, for_staff: bool) -> list[Entry]:
-    """The records of a topic in their order, as this reader may see them."""
+    """Convert records to entries, in the same order and with only what this reader may see."""
     events = {one.offset: _event(topic, one) for one in records if isinstance(one, Record)}
     readable = _readable([event for event in events.values() if event is not None])
     return [
@@ -105,7 +108,7 @@ def _without_contents(one: Unreadable | Marker) -> Entry:
 
 
 def _event(topic: str, record: Record) -> Envelope | None:
-    """The board's event in a record; None when it is something else."""
+    """Decode the board's event in a record. Return None if the record holds something else."""
     try:
         event = decode(record.value)
     except (BadEvent, UnknownType, NewerVersion):
@@ -114,7 +117,7 @@ def _event(topic: str, record: Record) -> Envelope | None:
 
 
 def _readable(events: Sequence[Envelope]) -> Readable:
-    """Asks both services at the same time. What they do not answer for cannot be read."""
+    """Fetch the events' posts and comments concurrently. Whatever a service does not return counts as unreadable."""
     articles = part(lambda: _by_id(board.article_states, _ids(events, "article_id")))
     comments = part(lambda: _by_id(board.comment_states, _ids(events, "comment_id")))
     return Readable(_answer(articles), _answer(comments))
@@ -155,7 +158,7 @@ def _entry(record: Record, event: Envelope | None, readable: Readable, *, for_st
 
 
 def _public_text(event: Envelope, article: Article | None, comment: Comment | None) -> str | None:
-    """What everybody may read of an event; None when that is nothing."""
+    """Return the public fields of an event as JSON, or None if nothing of it is public."""
     source = comment if event.type in (comment_types.CREATED, comment_types.UPDATED) else article
     if event.type not in PUBLIC or article is None or source is None:
         return None
@@ -173,7 +176,7 @@ def _public_text(event: Envelope, article: Article | None, comment: Comment | No
 
 
 def _indented(value: Any) -> str:
-    """Only as much as is shown is written: indentation makes deep JSON a thousand times as long."""
+    """Format JSON, stopping after SHOWN_MAX characters: indentation can make deeply nested JSON a thousand times longer."""
     text = ""
     for piece in json.JSONEncoder(ensure_ascii=False, indent=2).iterencode(value):
         text += piece
@@ -182,11 +185,11 @@ def _indented(value: Any) -> str:
     return _cut(text)
 
 
-# Bytes as texts, for staff.
+# Formatting of raw keys and values, which only staff see.
 
 
 def _pretty(value: bytes | None) -> str | None:
-    """JSON on several lines; other texts as they are."""
+    """Indent the value if it is JSON, and otherwise return it as text."""
     try:
         return _indented(json.loads(value or b"")).encode("utf-8").decode()
     except (ValueError, RecursionError):
@@ -194,7 +197,7 @@ def _pretty(value: bytes | None) -> str | None:
 
 
 def _text(value: bytes | None) -> str | None:
-    """Bytes that are no text are shown as numbers."""
+    """Decode bytes as UTF-8, or show them in hexadecimal if they are binary."""
     if value is None:
         return None
     try:

@@ -1,4 +1,4 @@
-"""What happened, in words: a line for each change with its time, and the state of the cluster in a sentence."""
+"""Describes the Kafka cluster in translated sentences for the console: its recent changes, and its current health."""
 
 from collections import Counter
 from dataclasses import dataclass
@@ -15,13 +15,13 @@ from board_web.console.history import following
 from board_web.console.snapshots import Snapshot, TimedChange
 
 LINES_MAX = 8
-# What happens within this time of a change shows its distance from it.
+# A change within this time of the first in its group is shown with a relative time, such as "+1.5 s".
 TOGETHER_MS = 10_000
 
 
 @dataclass(frozen=True)
 class Line:
-    """One change, in words. `key` is the same while the line is; `time` is for people, `at` the same for programs."""
+    """A described change. `key` identifies it across renderings; `time` is for display, and `at` is in ISO 8601."""
 
     key: str
     time: str
@@ -31,7 +31,7 @@ class Line:
 
 @dataclass(frozen=True)
 class Summary:
-    """The numbers above the map; `short` are the partitions that are not in sync."""
+    """The cluster's key figures. `alive` counts live brokers, and `following` the quorum voters that are caught up."""
 
     alive: int
     brokers: int
@@ -42,13 +42,13 @@ class Summary:
 
 
 def clock(at_ms: int, *, tenths: bool = False) -> str:
-    """Such as 12:03:04 KST, or 12:03:04.2 KST: the reader may be in another zone than the board."""
+    """Format a time as 12:03:04 KST, or 12:03:04.2 KST. It names the zone, because the reader's may differ."""
     time = _local(at_ms)
     return f"{time:%H:%M:%S}" + (f".{time.microsecond // 100_000}" if tenths else "") + f" {time:%Z}"
 
 
 def iso(at_ms: int) -> str:
-    """For the attribute `datetime`, which takes no more than milliseconds."""
+    """Format a time for HTML's `datetime` attribute, which allows at most milliseconds."""
     return _local(at_ms).isoformat(timespec="milliseconds")
 
 
@@ -57,7 +57,7 @@ def _local(at_ms: int) -> datetime:
 
 
 def lines(look: Snapshot) -> list[Line]:
-    """The last ones, in order. The first of them has its time: what came before it cannot be seen."""
+    """Describe the last LINES_MAX changes, oldest first. The first line always has an absolute time."""
     told, first_ms, places = [], 0, Counter[int]()
     first_shown = len(look.happenings) - LINES_MAX
     for place, one in enumerate(look.happenings):
@@ -71,13 +71,13 @@ def lines(look: Snapshot) -> list[Line]:
 
 
 def elections(look: Snapshot) -> list[Line]:
-    """Of controllers, the newest first."""
+    """Describe the recent controller elections, newest first."""
     found = [one for one in reversed(look.happenings) if isinstance(one.change, changes.ControllerChanged)]
     return [Line(str(one.at_ms), clock(one.at_ms, tenths=True), sentence(one), iso(one.at_ms)) for one in found]
 
 
 def sentence(one: TimedChange) -> str:
-    """Without its time."""
+    """Describe a change in one sentence, without its time."""
     change = one.change
     facts = {"count": one.count, **vars(change)}
     match change:
@@ -139,7 +139,7 @@ def summary(cluster: Cluster) -> Summary:
 
 
 def trouble(look: Snapshot) -> str:
-    """The worst of what is the case; empty when all is well."""
+    """Describe the cluster's most serious problem. Return an empty string if it is healthy."""
     cluster = look.cluster
     if not look.seen_ms:
         return _("No broker has answered yet.")
@@ -171,7 +171,7 @@ def _leaderless(cluster: Cluster) -> list[str]:
 
 
 def _moved(snapshot: Snapshot, node_id: int) -> list[str]:
-    """How soon other brokers lead what a lost one has led; nothing when nobody saw it."""
+    """Describe how quickly other brokers took over a stopped broker's partitions, if the snapshots recorded that."""
     stops = [one.at_ms for one in snapshot.happenings if one.change == BrokerStopped(node_id)]
     moves = [
         one
@@ -179,7 +179,7 @@ def _moved(snapshot: Snapshot, node_id: int) -> list[str]:
         if stops
         and one.at_ms >= stops[-1]
         and isinstance(one.change, LeaderChanged)
-        # Some have no leader for a moment.
+        # Some partitions have no leader for a moment.
         and one.change.before in (node_id, None)
         and one.change.after is not None
     ]

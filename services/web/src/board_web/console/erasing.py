@@ -1,4 +1,4 @@
-"""After a purge has cut the topics of dead letters: the decisions about them go as well."""
+"""Purge hook: once a purge has truncated the dead letter topics, it deletes staff's decisions about their records."""
 
 from datetime import datetime
 

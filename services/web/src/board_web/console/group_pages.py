@@ -1,4 +1,4 @@
-"""`/console/groups`, `/console/groups/<group>` and `/console/quorum`: who has read how far, and which controllers agree."""
+"""Console pages for the consumer groups with their lag, and for the controller quorum."""
 
 from dataclasses import dataclass
 
@@ -10,13 +10,13 @@ from tinykraft_cluster.values import SHARE, Group, total_lag
 from board_web.console import descriptions, letters, snapshots
 from board_web.console.access import readable
 
-# Of a group with more partitions those with the most lag are shown.
+# If a group has more partitions, those with the highest lag are shown.
 ROWS_MAX = 100
 
 
 @dataclass(frozen=True)
 class Summary:
-    """A group with the sums of its partitions; None where one of them is not known."""
+    """A consumer group and its number of open dead letters. A total is None if it is unknown for any partition."""
 
     group: Group
     letters: int
@@ -27,14 +27,14 @@ class Summary:
 
     @property
     def seconds_behind(self) -> float | None:
-        """That of the partition that is furthest behind."""
+        """The lag in seconds of the partition that is furthest behind."""
         known = [one.seconds_behind for one in self.group.positions if one.committed is not None]
         return None if None in known else max((seconds or 0.0 for seconds in known), default=None)
 
 
 @readable
 def show_all(request: HttpRequest) -> HttpResponse:
-    """`?group=` shows those whose names contain it."""
+    """List the groups, or with `?group=` those whose names contain that text."""
     snapshot, wanted = snapshots.shown(request), request.GET.get("group", "").strip()
     counts = letters.counts(snapshot.cluster)
     every = (*snapshot.cluster.groups.items(), *snapshot.cluster.share_groups.items())
@@ -48,7 +48,7 @@ def show(request: HttpRequest, group: str) -> HttpResponse:
     snapshot = snapshots.shown(request)
     found = snapshot.cluster.groups.get(group) or snapshot.cluster.share_groups.get(group)
     if found is None and not snapshot.cluster.groups_complete:
-        # Nobody has seen it yet, and its coordinator may be moving. Open pages try again for a while after this response.
+        # The group may exist while its coordinator is moving. Open pages retry for a while after this response.
         raise Unavailable(f"the coordinator of {group} does not answer")
     if found is None:
         raise Http404
@@ -63,7 +63,6 @@ def show(request: HttpRequest, group: str) -> HttpResponse:
         "positions": sorted(shown, key=lambda one: (one.topic, one.partition)),
         "left_out": len(found.positions) - len(shown),
         "letters": letters.counts(snapshot.cluster).get(group, 0),
-        # A group that is not stable hands its partitions out again; one without members reads nothing.
         "is_rebalancing": found.state.endswith("Rebalance"),
         "is_reconciling": found.state in ("Assigning", "Reconciling"),
     }

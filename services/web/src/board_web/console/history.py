@@ -1,4 +1,4 @@
-"""Builds cluster snapshots, each with the recent changes and the lag history of the groups."""
+"""Builds the console's next snapshot of the Kafka cluster, including the recent changes and each group's lag history."""
 
 from collections import defaultdict
 from collections.abc import Iterable
@@ -20,23 +20,23 @@ from tinykraft_cluster.values import METADATA_LAG_MAX, Broker, Cluster, Quorum
 from board_web.console.snapshots import LAG_SECONDS, LAGS_MAX, Snapshot, TimedChange
 
 CHANGES_MAX = 30
-# Up to this number changes of a kind are listed one by one; of others, the number says enough.
+# Up to this many similar changes are listed individually. More are merged into one entry with a count.
 ALIKE_MAX = 2
-# Replicas join the ISR one after another. Within this time it is one entry.
+# Replicas join the ISR one after another. ISR changes within this time are merged into one entry.
 TOGETHER_MS = 5000
 GAP_MS = 15_000
-# What happened is shown as long as snapshots are stored.
+# Changes are shown for as long as snapshots are stored.
 CHANGES_MS = LAGS_MAX * LAG_SECONDS * 1000
 
 
 def following(quorum: Quorum, cluster: Cluster) -> tuple[int, ...]:
-    """The voters that follow. One that is a broker as well is alive with it."""
+    """Return the ids of the voters that keep up with the metadata log, except those that are also brokers and are down."""
     alive = {voter.node_id for voter in quorum.voters if voter.lag <= METADATA_LAG_MAX}
     return tuple(sorted(alive - (cluster.brokers.keys() - {*cluster.alive})))
 
 
 def has_changed(before: Snapshot, after: Snapshot) -> bool:
-    """The metadata log grows by itself, and so does the age of what a group has not read: these alone are none."""
+    """Compare two snapshots, ignoring what grows by itself: the metadata log and the age of unconsumed records."""
     old, new = before.cluster, after.cluster
     same_groups = old.groups is new.groups or _positions(old) == _positions(new)
     return not same_groups or _compared(old) != _compared(new) or before.happenings != after.happenings
@@ -50,7 +50,7 @@ def _compared(cluster: Cluster) -> tuple[object, ...]:
 
 
 def _positions(cluster: Cluster) -> list[tuple[object, ...]]:
-    """Groups without ages."""
+    """Return the groups' state without the lag in seconds."""
     return [
         (
             name,
@@ -63,21 +63,25 @@ def _positions(cluster: Cluster) -> list[tuple[object, ...]]:
 
 
 def next_snapshot(last: Snapshot | None, now_ms: int, cluster: Cluster | None, *, hangs: bool = False) -> Snapshot:
-    """`cluster` is None when no broker answers: the last picture stays, and no broker in it is alive. `hangs` as in `Broker`."""
+    """Build the snapshot that follows `last`.
+
+    `cluster` is None if no broker responds. The previous state is then kept, with every broker marked as down, and `hangs` tells
+    whether the requests timed out.
+    """
     before = last.cluster if last is not None else Cluster()
     if cluster is None:
         silent = {node_id: replace(broker, answers=False, hangs=hangs) for node_id, broker in before.brokers.items()}
         found, seen_ms = replace(before, brokers=silent), last.seen_ms if last is not None else 0
     else:
-        # The groups of a coordinator that is lost stay as they were until another one has loaded them.
+        # The groups of a lost coordinator keep their last state until another coordinator has loaded them.
         groups = cluster.groups if cluster.groups_complete else {**before.groups, **cluster.groups}
         shared = cluster.share_groups if cluster.groups_complete else {**before.share_groups, **cluster.share_groups}
         found, seen_ms = replace(cluster, brokers=_brokers(before, cluster), groups=groups, share_groups=shared), now_ms
     happened = [one for one in last.happenings if now_ms - one.at_ms <= CHANGES_MS] if last is not None else []
     quorum = found.quorum
-    # What has changed while nobody looked did not happen now.
+    # After a gap in sampling the time of a change is unknown, so none is recorded.
     if last is not None and before.brokers and now_ms - last.at_ms <= GAP_MS:
-        # During an election nobody knows the quorum.
+        # The quorum is unknown during an election.
         known = before.quorum or last.known_quorum
         quorum = quorum or known
         for timed in condensed(now_ms, changes(replace(before, quorum=known), found)):
@@ -87,7 +91,7 @@ def next_snapshot(last: Snapshot | None, now_ms: int, cluster: Cluster | None, *
 
 
 def _brokers(before: Cluster, after: Cluster) -> dict[int, Broker]:
-    """One that has hung answers again before the controller takes it back. It was never down, so until then it still hangs."""
+    """Keep a broker marked as hanging while it responds again but is still fenced, so that it is not shown as down."""
     hung = {node_id for node_id, one in before.brokers.items() if one.hangs}
     return {
         node_id: replace(one, hangs=True) if node_id in hung and one.answers and one.fenced else one
@@ -96,10 +100,10 @@ def _brokers(before: Cluster, after: Cluster) -> dict[int, Broker]:
 
 
 def condensed(now_ms: int, found: Iterable[Change]) -> list[TimedChange]:
-    """Changes that are alike become one entry when there are many."""
+    """Timestamp the changes, and merge similar ones into one entry with a count if there are many."""
     alike: dict[object, list[Change]] = defaultdict(list)
     for change in found:
-        # Other states of a group follow from what its members do.
+        # Only a group's creation and deletion are listed. Its other states follow from members joining and leaving.
         if not isinstance(change, GroupStateChanged) or None in (change.before, change.after):
             alike[_kind(change)].append(change)
     timed_changes = []
@@ -112,7 +116,7 @@ def condensed(now_ms: int, found: Iterable[Change]) -> list[TimedChange]:
 
 
 def _kind(change: Change) -> object:
-    """Equal for changes that are alike."""
+    """Return a key that is equal for similar changes."""
     match change:
         case LeaderChanged():
             return type(change), change.before, change.after
@@ -126,7 +130,7 @@ def _kind(change: Change) -> object:
 
 
 def _add(happened: list[TimedChange], new: TimedChange) -> None:
-    """Replicas that follow others into the ISR, or out of it, are counted there."""
+    """Append a change. An ISR change is merged into a recent one in which the same replicas joined or left."""
     for place, one in reversed(list(enumerate(happened))):
         if not isinstance(new.change, IsrChanged) or new.at_ms - one.at_ms > TOGETHER_MS:
             break
@@ -134,17 +138,17 @@ def _add(happened: list[TimedChange], new: TimedChange) -> None:
             happened[place] = replace(one, count=one.count + new.count)
             return
         if isinstance(one.change, IsrChanged) and (one.change.left, one.change.joined) == (new.change.joined, new.change.left):
-            # It has gone the other way since, so this is a second time.
+            # The opposite change has happened since, so this one is a separate entry.
             break
     happened.append(new)
 
 
 def _lags(last: Snapshot | None, now_ms: int, cluster: Cluster) -> dict[str, tuple[int | None, ...]]:
-    """With the present lag in the present span."""
+    """Extend each group's lag history, which has the highest lag of each interval of LAG_SECONDS."""
     spans = 0 if last is None else now_ms // 1000 // LAG_SECONDS - last.at_ms // 1000 // LAG_SECONDS
     earlier = {} if last is None else last.lags
     found = {}
-    # While a coordinator does not answer, its groups are still there.
+    # Keep the groups of a coordinator that does not respond.
     for name in cluster.groups if cluster.groups_complete else {**earlier, **cluster.groups}:
         group, known = cluster.groups.get(name), earlier.get(name, ())
         lag = None if group is None else sum(position.lag or 0 for position in group.positions)

@@ -1,4 +1,4 @@
-"""`/console/journey/<article>`: the way of a new post from its transaction to every group, and where it waits."""
+"""Console page that traces a new post: database commit, outbox, Kafka partition, and then every consumer group."""
 
 import json
 import time
@@ -29,18 +29,18 @@ from board_web.console.snapshots import Snapshot
 from board_web.ui import people
 from board_web.ui.signed_in import user_of
 
-# The clocks of a service and of its relay may be this far apart.
+# The clocks of a service and of its outbox relay may differ by this much.
 SKEW_MS = 1000
-# An article and its event are written together; later events of the article may be the oldest that the outbox still has.
+# An event this close to the post's creation is its creation event. The outbox may have only later events left.
 CREATION_MS = 60_000
-# There are two snapshots a second.
+# The precision of the binary search over snapshots, of which there are two a second.
 PRECISION_MS = 250
 CACHE_ENTRIES = 2048
 
 
 @dataclass(frozen=True)
 class Step:
-    """`name` and `why` are words that the template knows. `is_done` is None when nobody can tell any longer."""
+    """One step of the trace. `name` and `why` are codes for the template. `is_done` is None if it is no longer known."""
 
     name: str
     is_done: bool | None
@@ -52,12 +52,12 @@ class Step:
 
 @readable
 def show(request: HttpRequest, article_id: int) -> HttpResponse:
-    """The article service refuses a post that this reader may not read. `?steps` gives the short list beside a post."""
+    """Show the trace, or with `?steps` its short form. The article service rejects a post that the reader may not read."""
     asked = part(lambda: board.outbox(settings.ARTICLE_URL, article_id))
     article = board.article_source(article_id, user_of(request))
     people.add_names([article])
     snapshot, outbox = snapshots.shown(request), part_or_none(asked)
-    # Also for a moment of the past the record is read where it is now; only the groups are those of that moment.
+    # With `?at=`, only the groups are shown as of that moment. The record is always read from the current leader.
     present = (snapshots.past(int(time.time() * 1000)) if "at" in request.GET else None) or snapshot
     partition, created = _partition(present.cluster, article_id), _creation(article, outbox)
     found = None
@@ -76,7 +76,7 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
 
 
 def _creation(article: Article, outbox: Outbox | None) -> OutboxEvent:
-    """The event of the new article as the outbox has it; that forgets sent ones after a while."""
+    """Return the post's creation event from the outbox, or a stand-in if the outbox has already pruned it."""
     events: list[OutboxEvent] = outbox["events"] if outbox is not None else []
     if events and _ms(events[0]["created_at"]) - _ms(article["created_at"]) <= CREATION_MS:
         return events[0]
@@ -88,7 +88,7 @@ def _ms(time: str) -> int:
 
 
 def _partition(cluster: Cluster, article_id: int) -> Partition | None:
-    """Return the partition that the relay chooses for this article, or None if the brokers do not tell."""
+    """Return the partition that the outbox relay chooses for this post, or None if the brokers do not respond."""
     count = sum(topic == ARTICLE_TOPIC for topic, _ in cluster.partitions)
     stored = cluster.partitions.get((HISTORY_TOPIC, 0))
     history = ask_leader(cluster, stored, _history) if stored is not None else []
@@ -102,7 +102,7 @@ async def _history(connection: Connection) -> list[Period]:
 
 
 async def _find(connection: Connection, partition: Partition, article_id: int, began_ms: int) -> tuple[Record, ...]:
-    """The record of its creation, among those that were written since then; none when it is not among them."""
+    """Search the partition from `began_ms` on for the post's creation record. Return it in a tuple, or an empty tuple."""
     address = partition.topic, partition.index
     offset = await offset_at(connection, address, began_ms)
     if offset is not None:
@@ -123,12 +123,12 @@ def _type(record: Record) -> object:
 def _steps(
     cluster: Cluster, partition: Partition | None, created: OutboxEvent, found: tuple[Record, ...] | None
 ) -> Iterator[Step]:
-    """Where it waits, the steps after that wait as well. `found` is None when nobody could be asked for its record."""
+    """Yield the steps up to the one at which the event is waiting. `found` is None if the leader did not respond."""
     written_ms = _ms(created["created_at"])
     yield Step("written", is_done=True, at_ms=written_ms)
     if not found:
         if created.get("is_forgotten") or created["sent_at"]:
-            # It was sent: before a purge, or too long ago for the log to be looked through, unless nobody has answered.
+            # The event was sent. Either no broker responded, a purge has deleted the record, or it is too old to be searched for.
             is_cut = partition is not None and bool(partition.log_start)
             yield Step("sent", is_done=None, why="no-answer" if found is None else "cut" if is_cut else "")
         else:
@@ -136,7 +136,7 @@ def _steps(
         return
     record = found[0]
     yield Step("sent", is_done=True, at_ms=record.timestamp)
-    # Consumers get only what the whole ISR has.
+    # Consumers see only records that the whole ISR has, so a record that was found is replicated.
     yield Step("replicated", is_done=True, at_ms=_ms(created["sent_at"]) if created["sent_at"] else None)
     assert partition is not None
     for name, group in cluster.groups.items():
@@ -154,7 +154,7 @@ def _position(cluster: Cluster, group: str, partition: TopicPartition) -> Positi
 
 
 def _read_ms(group: str, partition: TopicPartition, offset: int, written_ms: int) -> int | None:
-    """When the first snapshot showed that a group had read the record; None when nobody looked just before."""
+    """Return the time of the first snapshot in which the group had consumed the record, or None if that is unknown."""
     try:
         return _first_read_ms(group, partition, offset, written_ms)
     except LookupError:
@@ -163,9 +163,9 @@ def _read_ms(group: str, partition: TopicPartition, offset: int, written_ms: int
 
 @lru_cache(CACHE_ENTRIES)
 def _first_read_ms(group: str, partition: TopicPartition, offset: int, written_ms: int) -> int:
-    """Raises LookupError, which is not cached, if no snapshot shows it.
+    """Binary search over the stored snapshots. Raises LookupError, which is not cached, if none shows the moment.
 
-    A search decodes a dozen snapshots, and open pages ask again.
+    The result is cached because a search decodes a dozen snapshots, and open pages repeat it.
     """
 
     def is_unread(snapshot: Snapshot) -> bool:

@@ -1,4 +1,4 @@
-"""`/console/dead-letters` and `/console/outbox`: what did not arrive, and what has not been sent."""
+"""Console pages for dead letters (records that a consumer could not process) and for the unsent events in the outboxes."""
 
 from http import HTTPStatus
 
@@ -28,7 +28,7 @@ def show(request: HttpRequest) -> HttpResponse:
 
 
 def _page(request: HttpRequest, failed: letters.Letter | None = None, why: str = "", status: int = HTTPStatus.OK) -> HttpResponse:
-    """`failed` is the letter whose replay has just failed, `status` says how, and `why` is the response of its service."""
+    """Render the list. After a failed replay, `failed` is the dead letter and `why` the service's error message."""
     found, is_complete = letters.newest(snapshots.shown(request).cluster)
     context = {
         "letters": found,
@@ -37,7 +37,7 @@ def _page(request: HttpRequest, failed: letters.Letter | None = None, why: str =
         "failed": failed,
         "why": why,
         "status": status,
-        # Reasons may quote what somebody wrote.
+        # A failure's reason may quote what a user wrote.
         "for_staff": is_staff(request),
         "decisions": Decision.objects.select_related("by").order_by("-id")[:DECISIONS_SHOWN] if is_staff(request) else [],
     }
@@ -46,7 +46,7 @@ def _page(request: HttpRequest, failed: letters.Letter | None = None, why: str =
 
 @changed_by_staff
 def decide(request: HttpRequest, user: User, topic: str, partition: int, offset: int) -> HttpResponse:
-    """Replay a letter, or drop it."""
+    """Replay or drop a dead letter, as the form's `action` says."""
     letter = letters.find(snapshots.shown(request).cluster, (topic, partition, offset))
     if letter is None:
         raise Http404
@@ -67,7 +67,7 @@ def decide(request: HttpRequest, user: User, topic: str, partition: int, offset:
 
 @readable
 def show_outbox(request: HttpRequest) -> HttpResponse:
-    """The events of each service that are still to be sent, and the services whose databases do not agree with the log."""
+    """Show each service's unsent events, and the services whose database is inconsistent with the Kafka log."""
     asked = {
         "article": part(lambda: board.outbox(settings.ARTICLE_URL)),
         "comment": part(lambda: board.outbox(settings.COMMENT_URL)),

@@ -1,7 +1,8 @@
-"""Dead letters: which are still open, and what staff do about them.
+"""Finds the open dead letters in Kafka, and replays or drops them for staff.
 
-A letter is a record in `<topic>.<group>.dlt` (`servicekit.consuming.dead_letters`), and open until there is a decision about it.
-A replay lets the group's own service handle the original record again; no other group is asked (`docs/adr/0034`).
+A dead letter is a record that a consumer group could not process, copied to `<topic>.<group>.dlt`
+(`servicekit.consuming.dead_letters`). It is open until a `Decision` row exists for it. A replay asks only that group's service to
+process the original record again (ADR 0034).
 """
 
 import logging
@@ -23,16 +24,16 @@ from board_web.console.models import Decision
 
 log = logging.getLogger(__name__)
 SUFFIX = ".dlt"
-# Of each partition, and of partitions that have letters.
+# The page reads at most this many dead letters from each partition, and at most this many partitions.
 LETTERS_MAX, PARTITIONS_MAX = 25, 30
 Address = tuple[str, int, int]
-# How a consumer begins the reason when it could read the event (`servicekit.consuming.runner`).
+# The reason begins with this if the event was decoded and its handler failed (`servicekit.consuming.runner`).
 EFFECT_FAILED = "the effect failed"
 
 
 @dataclass(frozen=True)
 class Letter:
-    """`origin` is the address of the record; `reason` may quote it, so it is for staff."""
+    """`origin` is the topic, partition and offset of the original record. `reason` may quote it, so only staff see it."""
 
     topic: str
     topic_id: str
@@ -53,18 +54,18 @@ class Letter:
 
 
 def services() -> dict[str, str]:
-    """The groups that handle a record again when they are asked, and where."""
+    """Map each consumer group that supports replays to the URL of its service."""
     return {group: getattr(settings, name) for group, name in settings.REPLAYING.items()}
 
 
 def group_of(topic: str, groups: Iterable[str]) -> str:
-    """The group that a topic of dead letters belongs to. Names may contain dots, so the known groups are tried first."""
+    """Return the group that owns a dead letter topic. Group names may contain dots, so known groups are tried first."""
     return next((name for name in groups if topic.endswith(f".{name}{SUFFIX}")), topic.split(".")[-2])
 
 
 @dataclass(frozen=True)
 class _Pile:
-    """The letters of one partition; at least one of them is open."""
+    """The offsets of a partition's dead letters, and those of them that are decided. At least one is still open."""
 
     partition: Partition
     offsets: range
@@ -72,12 +73,11 @@ class _Pile:
 
     @property
     def newest(self) -> int:
-        """The offset of the newest open letter."""
         return next(offset for offset in reversed(self.offsets) if offset not in self.done)
 
 
 def counts(cluster: Cluster) -> dict[str, int]:
-    """How many open letters each group has."""
+    """Count the open dead letters of each group."""
     found = Counter[str]()
     for pile in _piles(cluster):
         found[group_of(pile.partition.topic, cluster.groups)] += len(pile.offsets) - len(pile.done)
@@ -101,7 +101,7 @@ def _piles(cluster: Cluster) -> list[_Pile]:
 
 
 def newest(cluster: Cluster) -> tuple[list[Letter], bool]:
-    """The newest open letters of all groups, and whether every leader has answered."""
+    """Return the newest open dead letters of all groups, and whether every partition's leader responded."""
     piles = _piles(cluster)[:PARTITIONS_MAX]
     responses = ask_each(
         cluster, [(-1 if pile.partition.leader is None else pile.partition.leader, _read(pile)) for pile in piles]
@@ -113,7 +113,7 @@ def newest(cluster: Cluster) -> tuple[list[Letter], bool]:
         for record in excerpt.records
         if isinstance(record, Record) and record.offset not in pile.done
     ]
-    # Where the snapshot has no offsets, nobody was asked.
+    # A partition without offsets in the snapshot was not read.
     ends = [one.log_end for one in cluster.partitions.values() if one.topic.endswith(SUFFIX)]
     is_complete = bool(cluster.alive) and None not in ends and None not in responses
     return sorted(found, key=lambda one: one.at_ms, reverse=True), is_complete
@@ -125,7 +125,7 @@ def _read(pile: _Pile) -> Callable[[Connection], Awaitable[Excerpt]]:
 
 
 def letter_of(partition: Partition, record: Record, groups: Iterable[str]) -> Letter:
-    """Its headers say which record it is, and why it was put aside; its topic says the rest."""
+    """Build a dead letter from a record, whose headers name the original record and the reason for the failure."""
     group = group_of(partition.topic, groups)
     headers = {name: (value or b"").decode("utf-8", "replace") for name, value in record.headers}
     numbers = headers.get("dlt.partition", ""), headers.get("dlt.offset", "")
@@ -143,7 +143,7 @@ def letter_of(partition: Partition, record: Record, groups: Iterable[str]) -> Le
 
 
 def find(cluster: Cluster, address: Address) -> Letter | None:
-    """The letter at this address, whether it is open or not; None when there is none. Raises Unavailable if a service is down."""
+    """Return the open or decided dead letter at this address, or None. Raises Unavailable if the leader is down."""
     topic, number, offset = address
     partition = cluster.partitions.get((topic, number))
     if partition is None or not topic.endswith(SUFFIX):
@@ -156,9 +156,9 @@ def find(cluster: Cluster, address: Address) -> Letter | None:
 
 
 def replay(letter: Letter, user: User) -> None:
-    """The group handles the record again; done when that has succeeded.
+    """Have the group's service process the original record again, and close the dead letter if that succeeds.
 
-    Raises Refused with 409 if it fails again, and Unavailable if its service is down.
+    Raises Refused with status 409 if it fails again, and Unavailable if the service is down.
     """
     assert letter.origin is not None
     topic, partition, offset = letter.origin
@@ -167,12 +167,12 @@ def replay(letter: Letter, user: User) -> None:
 
 
 def drop(letter: Letter, user: User) -> None:
-    """Nobody will handle the record."""
+    """Close the dead letter without processing its record."""
     _decide(letter, user, Decision.Action.DROP)
 
 
 def _decide(letter: Letter, user: User, action: Decision.Action) -> None:
-    """Once: a second click changes nothing."""
+    """Record the decision. This is idempotent, so a second click changes nothing."""
     Decision.objects.get_or_create(
         topic_id=letter.topic_id,
         partition=letter.partition,

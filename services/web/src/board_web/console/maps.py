@@ -1,7 +1,7 @@
-"""The cluster as a table, partition by broker: what `{% cluster_map %}` draws, as values.
+"""Computes the console's cluster map: a table with a row for each partition and a column for each broker and group.
 
-Named topics have a row for each partition, as long as there is room. Without names these are the board's own topics. The others
-are folded into one line.
+`{% cluster_map %}` renders it. The requested topics, by default the board's own, get a row for each partition as long as there is
+room. The other topics are folded (collapsed) into one summary line.
 """
 
 from collections import defaultdict
@@ -13,7 +13,7 @@ from tinykraft_cluster.values import Broker, Cluster, Partition, Position
 
 from board_web.console.history import following
 
-# More are folded: a map is read at a glance.
+# Further partitions are folded, so that the map can be read at a glance. A filtered map has the higher limit.
 PARTITIONS_MAX = 30
 FOUND_PARTITIONS_MAX = 200
 GROUPS_MAX = 4
@@ -22,7 +22,7 @@ INTERNAL = "__"
 
 @dataclass(frozen=True)
 class Column:
-    """A broker, and how it is."""
+    """A broker. `state` is "alive", "silent" (it hangs) or "off"."""
 
     node_id: int
     is_controller: bool
@@ -42,21 +42,22 @@ class Controller:
 
 @dataclass(frozen=True)
 class Tile:
-    """A replica: leader, in sync, behind, adding or removing in a reassignment, or on a broker that is silent or off.
+    """The cell of a replica. `state` is "leader", "in-sync", "behind", "adding", "removing", "silent" or "off".
 
-    `end` is None where nobody knows it, and while it moves. `place` is that of its broker among all, which gives its colour.
+    `end` is the log end offset, or None if that is unknown or the replica is being reassigned. `place` selects the broker's
+    colour.
     """
 
     place: int
     state: str
     end: int | None
-    # Whether it is a leader that a reassignment removes. It leads until that completes.
+    # Whether it is a leader that a reassignment removes. It stays the leader until the reassignment completes.
     is_removing: bool = False
 
 
 @dataclass(frozen=True)
 class Reader:
-    """How far a group is in a partition."""
+    """A consumer group's committed offset and lag in one partition."""
 
     committed: int | None
     lag: int | None
@@ -64,9 +65,9 @@ class Reader:
 
 @dataclass(frozen=True)
 class Row:
-    """A partition. There is None for a broker without a replica, and for a group that does not read it.
+    """A partition. A tile is None for a broker without a replica, and a reader for a group that does not consume it.
 
-    `held_at` is the last stable offset while it is not the end.
+    `end` is the log end offset. `held_at` is the last stable offset, if an open transaction holds it back.
     """
 
     topic: str
@@ -79,7 +80,7 @@ class Row:
 
 @dataclass(frozen=True)
 class Folded:
-    """A topic whose partitions are not shown."""
+    """A topic that is shown only with its numbers of partitions."""
 
     topic: str
     partitions: int
@@ -101,12 +102,11 @@ class Map:
 
     @property
     def folded_short(self) -> int:
-        """Those that are not in sync."""
         return sum(one.short for one in self.folded)
 
 
 def draw(cluster: Cluster, names: Collection[str] = (), about: Collection[str] = ()) -> Map:
-    """`names` are the topics to show; without any, the board's own. If groups in `about` read them, only those are shown."""
+    """Build the map of the topics in `names`, or else of the board's own. Groups in `about` are preferred as columns."""
     topics: dict[str, list[Partition]] = defaultdict(list)
     for partition in cluster.partitions.values():
         if not names or partition.topic in names:
@@ -128,7 +128,7 @@ def draw(cluster: Cluster, names: Collection[str] = (), about: Collection[str] =
 
 
 def controllers(cluster: Cluster) -> tuple[Controller, ...]:
-    """The voters, including those that are no brokers and therefore have no column. Empty during an election."""
+    """Return the quorum's voters, including those that are not brokers. The result is empty during an election."""
     if cluster.quorum is None:
         return ()
     followers = following(cluster.quorum, cluster)
@@ -137,12 +137,12 @@ def controllers(cluster: Cluster) -> tuple[Controller, ...]:
 
 
 def matching(cluster: Cluster, text: str) -> frozenset[str]:
-    """Topics whose names contain a text; one that does not exist when there are none."""
+    """Return the topics whose names contain the text. Without a match, return the text itself, which gives an empty map."""
     return frozenset(topic for topic, _ in cluster.partitions if text.lower() in topic.lower()) or frozenset({text})
 
 
 def _shown(cluster: Cluster, topics: Mapping[str, list[Partition]]) -> list[str]:
-    """The board's own topics; on another cluster those that somebody reads, or else all, as long as there is room."""
+    """Choose the default topics that fit: the board's own, or else those that are consumed, or else all."""
     positions = [one for group in cluster.groups.values() for one in group.positions]
     read = {one.topic for one in positions if one.committed is not None}
     names = {*TOPICS} & topics.keys() or read & topics.keys() or topics
@@ -150,7 +150,7 @@ def _shown(cluster: Cluster, topics: Mapping[str, list[Partition]]) -> list[str]
 
 
 def _fitting(names: Iterable[str], topics: Mapping[str, list[Partition]], room: int) -> list[str]:
-    """Those of these topics that fit into this many rows, in order."""
+    """Return the topics whose partitions fit into `room` rows, sorted by name."""
     shown = []
     for topic in sorted(names):
         if len(topics[topic]) <= room:
@@ -160,7 +160,7 @@ def _fitting(names: Iterable[str], topics: Mapping[str, list[Partition]], room: 
 
 
 def readers(cluster: Cluster, topics: Iterable[str], about: Collection[str] = ()) -> tuple[str, ...]:
-    """The groups that read most of these topics; only those in `about`, if any of them does."""
+    """Return the groups that consume most of these topics. If any group in `about` consumes them, return only those."""
     read = {name: len({one.topic for one in group.positions} & set(topics)) for name, group in cluster.groups.items()}
     first = sorted((name for name, count in read.items() if count), key=lambda name: (-read[name], name))
     return tuple(sorted(([name for name in first if name in about] or first)[:GROUPS_MAX]))
@@ -204,6 +204,6 @@ def _tile(broker: Broker, place: int, partition: Partition) -> Tile | None:
         return Tile(place, "leader", None if is_removing else partition.log_end, is_removing)
     if is_removing or broker.node_id in partition.adding:
         return Tile(place, "removing" if is_removing else "adding", None)
-    # A replica in the ISR has all that consumers can read. How far another one is, no API of Kafka says.
+    # An ISR member has everything that consumers can read. No Kafka API reports the offset of another replica.
     is_in_sync = broker.node_id in partition.isr
     return Tile(place, "in-sync" if is_in_sync else "behind", partition.log_end if is_in_sync else None)

@@ -1,21 +1,19 @@
-"""What staff have done about dead letters. The letters themselves stay in their topics."""
+"""Staff's decisions about dead letters (records that a consumer could not process). The records themselves stay in Kafka."""
 
 from django.conf import settings
 from django.db import models
 
 
 class Decision(models.Model):
-    """A dead letter that is done: its record was replayed, or it was dropped."""
+    """Closes a dead letter, whose record was either replayed or dropped."""
 
     class Action(models.TextChoices):
-        """What was done."""
-
         REPLAY = "replay"
         DROP = "drop"
 
-    # The address of the letter, not of the record that it is about.
+    # The address of the dead letter, not of the original record.
     topic = models.CharField(max_length=249)
-    # A topic that was created again has other letters at the same offsets.
+    # A recreated topic has a new id, and other dead letters at the same offsets.
     topic_id = models.CharField(max_length=36)
     partition = models.PositiveIntegerField()
     offset = models.PositiveBigIntegerField()

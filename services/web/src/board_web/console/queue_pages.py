@@ -1,4 +1,4 @@
-"""`/console/queues`: the Celery queues, and how many tasks wait in each, are held, are retried later, or are dead."""
+"""Console page that shows how many tasks in each Celery queue are waiting, running, delayed or dead."""
 
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render

@@ -1,7 +1,7 @@
-"""The Celery queues of the board and of the lessons, found by the names of their topics, and the counts of their tasks.
+"""Finds the Celery queues in the Kafka cluster by their topic names, and counts their tasks for the console.
 
-No snapshot has the counts: what is held or retried stands in records, which the transport reads when a page asks. Viewers who
-ask at the same time share one count, and a page waits TIMEOUT_SECONDS for it. No task's arguments leave this module.
+Cluster snapshots lack the counts, so the Celery transport reads them from the queues' records on demand. Concurrent viewers share
+one count, and a page waits at most TIMEOUT_SECONDS for it. Task arguments never leave this module.
 """
 
 import logging
@@ -30,7 +30,7 @@ _TOPIC = re.compile(rf"({NAMESPACE}|{PLAYGROUND})\.(queue\d?|delayed|dead|exchan
 
 @dataclass(frozen=True)
 class Row:
-    """A queue. `group` is None before its first worker, `counts` when they are not known."""
+    """A queue. `group` is None until its first worker has started, and `counts` is None if counting failed."""
 
     topic: str
     group: Group | None
@@ -38,17 +38,17 @@ class Row:
 
     @property
     def scheduled(self) -> int | None:
-        """Delayed tasks that have not run yet."""
+        """The number of delayed tasks that have not run yet."""
         return None if self.counts is None else self.counts.delayed - self.counts.retried
 
 
 def has_tasks(topic: str) -> bool:
-    """Whether its records may have the arguments of tasks."""
+    """Return whether the topic's records may contain task arguments."""
     return _TOPIC.fullmatch(topic) is not None
 
 
 class _Counter:
-    """Keeps what it has read of one queue, and so reads only what is new. Its connections are silent between two counts."""
+    """Counts the tasks of one queue incrementally, reading only new records. Its connections are idle between counts."""
 
     def __init__(self, cluster: Cluster, namespace: str, name: str) -> None:
         hosts = ((f"[{one.host}]" if ":" in one.host else one.host, one.port) for one in cluster.brokers.values())
@@ -82,7 +82,7 @@ _counters: dict[tuple[str, str], _Counter] = {}
 
 
 def counted(cluster: Cluster) -> list[Row]:
-    """The first QUEUES_MAX queues of this cluster, by name."""
+    """Return the first QUEUES_MAX queues by name, with their task counts."""
     topics = [(one.topic, one.topic_id) for one in cluster.partitions.values() if one.index == 0]
     names = {key: found for key in sorted(topics) if (found := _TOPIC.fullmatch(key[0])) and found[2] == "queue"}
     shown = list(names)[:QUEUES_MAX]

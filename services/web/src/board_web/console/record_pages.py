@@ -1,7 +1,7 @@
-"""`/console/topics/<topic>/<partition>`: the records of a partition and the markers of its transactions, newest first.
+"""Console page that lists the records and transaction markers of one partition, newest first.
 
-All state is in the address: `offset` names the record on top, `time` the first one since then, and with `live` the newest ones
-are shown as they come. What is live is the same for all its viewers, so it has only what everybody may read.
+All state is in the query string: `offset` selects the top record, `time` the first record since then, and `live` follows new
+records. A live page is shared by all its viewers, so it shows only what everybody may read.
 """
 
 from dataclasses import dataclass, replace
@@ -21,13 +21,13 @@ from board_web.console.brokers import ask_leader
 
 RECORDS = 25
 OFFSET_DIGITS_MAX = 18
-# Partitions before and after this one that the page leads to.
+# The page links to this many partitions before and after its own.
 NEIGHBOURS = 10
 
 
 @dataclass(frozen=True)
 class Wanted:
-    """What an address asks for: an offset, a time in milliseconds, or neither."""
+    """The position that the query string requests: an offset, a time in milliseconds, or neither for the newest records."""
 
     offset: int | None = None
     time_ms: int | None = None
@@ -68,13 +68,13 @@ def _with_outcome(entry: contents.Entry, excerpt: Excerpt) -> contents.Entry:
 
 
 def _neighbours(cluster: Cluster, partition: Partition) -> list[int]:
-    """The partitions around this one, with itself."""
+    """Return the indexes of this partition and of those around it."""
     indexes = (index for topic, index in cluster.partitions if topic == partition.topic)
     return [index for index in indexes if abs(index - partition.index) <= NEIGHBOURS]
 
 
 def _wanted(request: HttpRequest) -> Wanted:
-    """Raises Http404 if the address says something else."""
+    """Parse the query string. Raises Http404 if it is malformed."""
     offset, time = request.GET.get("offset"), request.GET.get("time")
     if offset:
         if not (offset.isascii() and offset.isdigit()) or len(offset) > OFFSET_DIGITS_MAX:
@@ -91,21 +91,21 @@ def _wanted(request: HttpRequest) -> Wanted:
 
 
 async def _read(connection: Connection, partition: TopicPartition, wanted: Wanted) -> tuple[Excerpt, int | None]:
-    """The records, and the offset of the one that comes nearest to what is wanted."""
+    """Return a page of records, and the offset of the record nearest to the requested position."""
     offset = wanted.offset if wanted.time_ms is None else await offset_at(connection, partition, wanted.time_ms)
     page_before = partial(before, connection, partition, count=RECORDS, with_transactions=True)
     if offset is None:
         return await page_before(None), None
     found = await page_before(offset + 1)
     if offset < found.log_start:
-        # Those from the beginning on, so that there is more than one.
+        # The offset has been deleted, so show a full page from the log's start.
         found = await page_before(found.log_start + RECORDS)
         return found, found.records[0].offset if found.records else None
     return found, found.records[-1].offset if found.records else None
 
 
 def _ways(excerpt: Excerpt) -> dict[str, int | None]:
-    """The offsets on top of the newer and the older page; None where there is none."""
+    """Return the top offsets of the next newer and older pages, or None where there is no such page."""
     if not excerpt.records:
         return {"newer": None, "older": None}
     first, last = excerpt.records[0].offset, getattr(excerpt.records[-1], "last", excerpt.records[-1].offset)

@@ -1,7 +1,7 @@
-"""Polls the cluster for all viewers of all web processes: a component of the worker (`docs/adr/0031`).
+"""A component of the background worker that polls the Kafka cluster and stores snapshots for the console (ADR 0031).
 
-Twice a second while somebody wants to see it, and once when nothing has changed for a while. While nobody looks it only says
-which brokers are up, for the line on top of every page: every second while a page is open, else every few.
+While somebody views the console, it takes two snapshots a second, or one if nothing has changed for a while. Otherwise it only
+publishes which brokers are up, for the status line of every page: each second while any page is open, and else every few seconds.
 """
 
 import asyncio
@@ -26,18 +26,17 @@ from board_web.console.snapshots import Snapshot, decode, encode
 
 log = logging.getLogger(__name__)
 INTERVAL_SECONDS = 0.5
-# After this time without a change. A broker that ends its connection is noticed at once in any case.
+# After this long without a change, polling slows down. A broker that closes its connection is still noticed at once.
 QUIET_SECONDS, QUIET_INTERVAL_SECONDS = 5.0, 1.0
-# After a broker has ended its connection, until all partitions have a leader, but not for ever.
+# While a partition has no live leader, poll at this interval, but only for a limited time.
 HURRY_SECONDS, HURRY_SECONDS_MAX = 0.1, 3.0
 IDLE_SECONDS = 1.0
-# While no page is open; the first one that opens begins with what was said last.
+# The interval while no page is open. The first page that opens starts with the last published state.
 UNSEEN_SECONDS = 5.0
 
 
 class Sampler:
-    """Without the cluster or Valkey pages show what was seen last, and everything else continues: the worker has no problem
-    then."""
+    """The polling loop. It never reports a problem: without the cluster or Valkey, pages show the last known state."""
 
     name = "cluster sampler"
 
@@ -73,7 +72,7 @@ class Sampler:
                     await asyncio.sleep(IDLE_SECONDS)
 
     async def _is_standby(self) -> bool:
-        """Return whether another replica samples. Without the database every replica does, so that the console goes on."""
+        """Return whether another replica of the worker samples. If the database is down, every replica does."""
         if not self._leader_only or lease.is_held_here():
             return False
         try:
@@ -82,7 +81,7 @@ class Sampler:
             return False
 
     async def _idle(self, watch: Watch) -> bool:
-        """Whether somebody wants a snapshot. The next one is stored, whatever it shows: somebody waits for it."""
+        """Publish the brokers' state if due, and wait. Return whether a page wants a snapshot, which is then always stored."""
         self._stored_ms = 0
         if time.monotonic() - self._asked_at < UNSEEN_SECONDS and not snapshot_store.has_viewers(self._valkey):
             return snapshot_store.sleep(self._valkey, IDLE_SECONDS, None)
@@ -92,7 +91,7 @@ class Sampler:
         return snapshot_store.sleep(self._valkey, IDLE_SECONDS, brokers)
 
     async def _sample(self, watch: Watch) -> bool:
-        """Whether somebody wants another one."""
+        """Take and store one snapshot. Return whether a page wants another."""
         began, cluster, hangs = time.monotonic(), None, False
         try:
             cluster = await watch.snapshot()
@@ -112,14 +111,14 @@ class Sampler:
         return is_wanted
 
     def _earlier(self) -> Snapshot | None:
-        """What happened before this process began."""
+        """Load the last snapshot of an earlier process, to continue its history."""
         found = snapshot_store.last(self._valkey)
         with suppress(ValueError):
             return None if found is None else decode(found.data)
         return None
 
     async def _pause(self, watch: Watch, began: float, cluster: Cluster) -> None:
-        """Until the next snapshot is due. It is sooner when a broker is lost, or partitions have just lost their leader."""
+        """Wait until the next snapshot is due. That is sooner if a broker disconnects or partitions have lost their leader."""
         await asyncio.sleep(began + HURRY_SECONDS - time.monotonic())
         alive = cluster.alive
         if all(one.leader in alive for one in cluster.partitions.values()):

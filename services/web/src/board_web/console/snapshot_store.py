@@ -1,7 +1,8 @@
-"""Stores the cluster snapshots of the last ten minutes in Valkey, and wakes the sampler up when a page wants more.
+"""Stores the Kafka cluster snapshots of the last ten minutes in Valkey, and wakes the sampler when a page needs one.
 
-All snapshots are in one stream, which is cut at its end. A snapshot without a change is not stored, but one every HELD_MS is: so
-the age of the newest one says whether the sampler works.
+The snapshots are in one capped stream. An unchanged snapshot is skipped, but at least one is stored every HELD_MS, so the age of
+the newest shows whether the sampler is running. All functions raise RedisError if Valkey fails. In keys and messages, "look"
+means a snapshot.
 """
 
 import json
@@ -18,20 +19,20 @@ TIMEOUT_SECONDS = 2.0
 # Ten minutes of two snapshots a second.
 SNAPSHOTS_MAX = 1200
 HELD_MS = 6000
-# Pages ask again before this is over (`board_web.live.pages`).
+# How long a page's request keeps the sampler active. Open pages renew it in time (`board_web.live.pages`).
 WANTED_SECONDS = 15
-# While the sampler works it renews this with each snapshot.
+# The lifetime of the key that marks the sampler as active, which it renews with each snapshot.
 WORKING_MS = 2500
-# What a page waits for the first snapshot when nobody has looked for a while.
+# How long a page waits for the first snapshot after the sampler was idle.
 WAIT_MS = 1500
-# The number changes with the shape of snapshots: another release cannot read them.
+# The number is the version of the snapshot format, because releases cannot read each other's.
 PREFIX = "board_web:looks:2:"
 _SNAPSHOTS, _WANTED, _WORKING, _WAKE_UP = (f"{PREFIX}{name}" for name in ("kept", "wanted", "working", "bell"))
 
 
 @dataclass(frozen=True)
 class Stored:
-    """A snapshot as it was stored, and when."""
+    """An encoded snapshot, and the time at which it was stored."""
 
     at_ms: int
     data: bytes
@@ -41,11 +42,11 @@ def connect(url: str) -> Redis:
     return client_for(url, TIMEOUT_SECONDS)
 
 
-# For pages. All raise RedisError if Valkey fails.
+# Functions for pages.
 
 
 def newest(client: Redis) -> Stored | None:
-    """The present snapshot. It is waited for when the sampler was asleep."""
+    """Return the current snapshot. If the sampler is idle, wake it and wait for a new one."""
     with client.pipeline(transaction=False) as pipe:
         pipe.set(_WANTED, "", ex=WANTED_SECONDS)
         pipe.exists(_WORKING)
@@ -62,7 +63,7 @@ def newest(client: Redis) -> Stored | None:
 
 
 def at(client: Redis, moment_ms: int) -> Stored | None:
-    """The snapshot of that moment, or else the first one."""
+    """Return the last snapshot up to this time, or else the oldest one."""
     return _stored(client.xrevrange(_SNAPSHOTS, max=moment_ms, count=1) or client.xrange(_SNAPSHOTS, count=1))
 
 
@@ -73,16 +74,16 @@ def _stored(entries: Any) -> Stored | None:
     return Stored(int(entry_id.partition(b"-")[0]), fields[b"look"])
 
 
-# For the sampler. All raise RedisError if Valkey fails.
+# Functions for the sampler.
 
 
 def last(client: Redis) -> Stored | None:
-    """What an earlier sampler stored last."""
+    """Return the newest stored snapshot, without waking the sampler."""
     return _stored(client.xrevrange(_SNAPSHOTS, count=1))
 
 
 def store(client: Redis, data: bytes | None, brokers: dict[str, bool]) -> bool:
-    """Store a snapshot (None if nothing has changed) and publish the brokers' state. Return whether somebody wants another."""
+    """Store a snapshot (None if nothing changed) and publish the brokers' state. Return whether a page wants another."""
     with client.pipeline(transaction=False) as pipe:
         pipe.exists(_WANTED)
         pipe.set(_WORKING, "", px=WORKING_MS)
@@ -93,12 +94,12 @@ def store(client: Redis, data: bytes | None, brokers: dict[str, bool]) -> bool:
 
 
 def has_viewers(client: Redis) -> bool:
-    """Whether any page of the board is open."""
+    """Return whether any page of the board is open in a browser."""
     return bool(client.exists(presence.KEY))
 
 
 def sleep(client: Redis, seconds: float, brokers: dict[str, bool] | None) -> bool:
-    """Say which brokers are up, if anything, then wait until somebody wants a snapshot. Whether somebody does."""
+    """Publish the brokers' state if given, and wait up to `seconds` for a page to want a snapshot. Return whether one does."""
     if brokers is not None:
         client.publish(CLUSTER_CHANNEL, json.dumps({"brokers": brokers, "look": False}))
     return client.blpop([_WAKE_UP], timeout=seconds) is not None or bool(client.exists(_WANTED))

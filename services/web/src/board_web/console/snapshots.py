@@ -1,6 +1,6 @@
-"""The cluster as the pages show it: now, or at a moment of the last ten minutes.
+"""Snapshots of the Kafka cluster for the console: their format, and loading the current one or a recent one.
 
-A snapshot is complete by itself: it also has what happened before it, so that a page needs only one.
+A snapshot is self-contained. It includes the changes that led to it, so a page needs only one.
 """
 
 import json
@@ -21,17 +21,17 @@ from tinykraft_cluster.values import Cluster, Quorum
 
 from board_web.console import snapshot_store
 
-# Lags are kept as the most in each span of this length, for the last ten minutes.
+# The lag history has the highest lag of each interval of this length, for the last ten minutes.
 LAG_SECONDS = 5
 LAGS_MAX = 120
-# A snapshot that is older than this is one of the past.
+# An older snapshot no longer counts as current.
 CURRENT_MS = 3000
 DECODED = 4
 
 
 @dataclass(frozen=True)
 class TimedChange:
-    """A change, and how many like it there were at that moment, such as one for each partition."""
+    """A change with its time. `count` is how many similar changes it stands for, such as one for each partition."""
 
     at_ms: int
     change: Change
@@ -40,11 +40,11 @@ class TimedChange:
 
 @dataclass(frozen=True)
 class Snapshot:
-    """A cluster at a moment, in milliseconds since the epoch.
+    """The state of the cluster at `at_ms`, in milliseconds since the epoch.
 
-    `seen_ms` is when it was last seen like this: long before `at_ms` while no broker answers. `lags` has the most records that
-    each group was behind in each of the last spans; None where nobody looked. `known_quorum` is the last one that was known: the
-    sampler compares the next one with it, and does not keep it.
+    `seen_ms` is when that state was last confirmed, which is long before `at_ms` while no broker responds. `lags` is each group's
+    lag history, with None for intervals without a sample. `known_quorum` is the last known quorum, with which the sampler
+    compares the next one; it is not stored.
     """
 
     at_ms: int
@@ -56,7 +56,7 @@ class Snapshot:
 
     @property
     def is_current(self) -> bool:
-        """Whether the cluster looked like this at that moment, as far as anybody knows."""
+        """Whether the state was confirmed shortly before `at_ms`."""
         return bool(self.cluster.alive) and self.at_ms - self.seen_ms <= CURRENT_MS
 
 
@@ -67,7 +67,7 @@ def encode(look: Snapshot) -> bytes:
 
 @lru_cache(DECODED)
 def decode(data: bytes) -> Snapshot:
-    """Raises ValueError if it is something else."""
+    """Raises ValueError if the data is not a snapshot."""
     try:
         seen_ms, cluster, timed_changes, lags = json.loads(zlib.decompress(data))
         found = tuple(TimedChange(at_ms, change_of(change), count) for at_ms, change, count in timed_changes)
@@ -82,9 +82,9 @@ def _valkey(url: str) -> Redis:
 
 
 def shown(request: HttpRequest) -> Snapshot:
-    """What this request asks for: `?at=` a time in milliseconds, or, when it is negative, that much before now.
+    """Return the current snapshot, or that of `?at=`: a time in milliseconds, relative to now if it is negative.
 
-    Raises Unavailable if there is no snapshot at all, and BadRequest if `at` is no time.
+    Raises Unavailable if there is no snapshot at all, and BadRequest if `at` is not a time.
     """
     now_ms = int(time.time() * 1000)
     at_ms = _moment(request.GET.get("at", ""), now_ms)
@@ -96,15 +96,15 @@ def shown(request: HttpRequest) -> Snapshot:
         snapshot = decode(found.data)
     except (RedisError, ValueError) as error:
         raise Unavailable(str(error)) from error
-    # Before the first snapshot nobody knows anything, and nobody knows the future.
+    # Clamp the time to the range between the snapshot and now.
     at_ms = max(now_ms if at_ms is None else min(at_ms, now_ms), found.at_ms)
-    # Without a change a snapshot is good until the next one is due.
+    # Unchanged snapshots are not stored, so this one is valid until the next is due.
     held_ms = at_ms - found.at_ms
     return replace(snapshot, at_ms=at_ms, seen_ms=snapshot.seen_ms + (held_ms if held_ms <= snapshot_store.HELD_MS else 0))
 
 
 def past(at_ms: int) -> Snapshot | None:
-    """The cluster at a moment, or at the first one that is known; None when none is."""
+    """Return the snapshot at this time, or else the oldest one. Return None if there is none."""
     try:
         found = snapshot_store.at(_valkey(settings.VALKEY_URL), at_ms)
         return None if found is None else decode(found.data)

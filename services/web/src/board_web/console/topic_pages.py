@@ -1,4 +1,4 @@
-"""`/console/topics` and `/console/topics/<topic>`: partitions, the groups that read them, and settings."""
+"""Console pages for Kafka topics: the list, and one topic with its partitions, consumer groups and configuration."""
 
 from collections import defaultdict
 from dataclasses import dataclass
@@ -14,20 +14,19 @@ from board_web.console.access import readable
 from board_web.console.brokers import ask_each
 
 INTERNAL = "__"
-# Of a larger topic those with trouble come first, and the others are left out.
+# If a topic has more partitions, under-replicated ones come first and the rest is left out.
 ROWS_MAX = 100
 
 
 @dataclass(frozen=True)
 class Topic:
-    """`offsets`: how many the log spans, also those that compaction has emptied; None while a leader does not answer."""
+    """A topic. `offsets` counts the offsets in its logs, also compacted ones, and is None while a leader is down."""
 
     name: str
     partitions: tuple[Partition, ...]
 
     @property
     def short(self) -> int:
-        """How many partitions are not in sync."""
         return sum(not one.in_sync for one in self.partitions)
 
     @property
@@ -49,7 +48,7 @@ def topics_of(cluster: Cluster) -> list[Topic]:
 
 @readable
 def show_all(request: HttpRequest) -> HttpResponse:
-    """`?topic=` shows those whose names contain it."""
+    """List the topics, or with `?topic=` those whose names contain that text."""
     snapshot, wanted = snapshots.shown(request), request.GET.get("topic", "").strip()
     topics = [one for one in topics_of(snapshot.cluster) if wanted.lower() in one.name.lower()]
     context = {"snapshot": snapshot, "topics": topics, "wanted": wanted, "is_missing": bool(wanted) and not topics}
@@ -78,13 +77,13 @@ def show(request: HttpRequest, topic: str) -> HttpResponse:
 
 
 def _lags(cluster: Cluster, topic: str) -> list[tuple[str, int | None]]:
-    """Each group that reads the topic, with its lag there."""
+    """Return each group that consumes the topic, with its lag there."""
     read = {name: [one for one in group.positions if one.topic == topic] for name, group in cluster.groups.items()}
     return [(name, total_lag(positions)) for name, positions in read.items() if positions]
 
 
 def _details(cluster: Cluster, topic: Topic) -> tuple[tuple[Setting, ...] | None, dict[int, int]]:
-    """The topic's settings, and the size of each partition on the disk of its leader, as far as brokers answer."""
+    """Fetch the topic's configuration and each partition's size on its leader, as far as the brokers respond."""
     led: dict[int, list[int]] = defaultdict(list)
     for one in topic.partitions:
         if one.leader is not None:

@@ -1,4 +1,4 @@
-"""`/console/transactions`: the open transactions, and the partitions in which consumers with read_committed wait for them."""
+"""Console page for the open Kafka transactions, and the partitions in which they block read_committed consumers."""
 
 from dataclasses import dataclass
 
@@ -9,7 +9,7 @@ from tinykraft_cluster.values import TopicPartition, Transaction
 from board_web.console import snapshots
 from board_web.console.access import readable
 
-# The oldest transactions, the first partitions of each, and the partitions in which most is held back.
+# Limits on the rows of each table (the oldest transactions, the most blocked partitions), and on a row's partitions.
 ROWS_MAX, PARTITIONS_MAX = 100, 10
 
 
@@ -23,7 +23,7 @@ class Row:
     @property
     def age_seconds(self) -> float | None:
         began_ms = self.transaction.began_ms
-        # The coordinator has another clock.
+        # The coordinator's clock may be ahead of ours.
         return None if began_ms is None else max(0, self.seen_ms - began_ms) / 1000
 
     @property

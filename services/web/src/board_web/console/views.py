@@ -1,4 +1,4 @@
-"""The first page of the console: the map. It only reads."""
+"""The console's front page: a map of the Kafka cluster's partitions and brokers, with its recent changes."""
 
 from board_events.topics import TOPICS
 from django.http import HttpRequest, HttpResponse
@@ -10,7 +10,7 @@ from board_web.console.access import readable
 
 @readable
 def show_map(request: HttpRequest) -> HttpResponse:
-    """`?topic=` shows the topics whose names contain it."""
+    """Show the map, with `?topic=` only for the topics whose names contain that text."""
     snapshot, wanted = snapshots.shown(request), request.GET.get("topic", "").strip()
     topics = maps.matching(snapshot.cluster, wanted) if wanted else ()
     context = {
@@ -22,7 +22,7 @@ def show_map(request: HttpRequest) -> HttpResponse:
         "summary": descriptions.summary(snapshot.cluster),
         "controllers": maps.controllers(snapshot.cluster),
         "trouble": descriptions.trouble(snapshot),
-        # Called only when something new has happened.
+        # Lazy, because the template needs it only after a new change.
         "lines": lambda: descriptions.lines(snapshot),
         "groups": maps.readers(snapshot.cluster, TOPICS),
     }

@@ -1,1 +1,1 @@
-"""How often articles are read. Pages say that somebody reads; sums become rows and events in the worker."""
+"""Counts the views of posts. Pages record each view in Valkey, and the worker writes the totals as rows and events."""

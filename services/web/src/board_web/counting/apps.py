@@ -1,4 +1,4 @@
-"""The Django app."""
+"""Django app configuration of view counting, with the worker component that stores the counts."""
 
 from django.apps import AppConfig
 

@@ -1,4 +1,4 @@
-"""Rows as events: the only place that knows both shapes."""
+"""Builds the Kafka event with a post's view count from its database row."""
 
 from board_events import article as types
 from board_events.user import SOURCE

@@ -1,7 +1,4 @@
-"""Views from elsewhere: how many had read an article by some time.
-
-The same rows and events as if they had been counted here at those times; only `manage.py import_views` may do that.
-"""
+"""Imports historical view counts for `manage.py import_views`, as the rows and events that live counting would have made."""
 
 from collections.abc import Iterable
 from typing import Any
@@ -15,7 +12,7 @@ from board_web.counting.models import Views
 
 
 class ViewsInput(serializers.Serializer[Any]):
-    """One count. Those of an article come in the order of their times."""
+    """A post's view count at one time. The counts of a post must come in chronological order."""
 
     article_id = IdField()
     view_count = serializers.IntegerField(min_value=1)
@@ -23,9 +20,9 @@ class ViewsInput(serializers.Serializer[Any]):
 
 
 def views_import(records: Iterable[dict[str, Any]]) -> int:
-    """All of them or none; how many.
+    """Import the counts in one transaction, and return their number.
 
-    Raises ValidationError if a row is not valid, and IntegrityError if an article was read here.
+    Raises ValidationError if a record is not valid, and IntegrityError if a post already has views on this board.
     """
     counted: dict[int, Views] = {}
     count = 0

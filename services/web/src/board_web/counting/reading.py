@@ -1,4 +1,4 @@
-"""Takes from pages that somebody reads an article. No page waits for it; what does not fit into the queue is not counted."""
+"""Records views of posts in Valkey from a background thread, so that no page waits. A full queue drops views."""
 
 import logging
 import queue
@@ -14,14 +14,14 @@ from board_web.counting import valkey
 
 log = logging.getLogger(__name__)
 QUEUE_MAX = 1000
-# The pause of counting after a failure.
+# How long counting pauses after a failure.
 BACKOFF_SECONDS = 2.0
-# Programs that say so.
+# Matches the User-Agent of crawlers.
 BOT = re.compile(r"bot\b|crawl|spider|slurp", re.IGNORECASE)
 
 
 class Readers:
-    """Hands views to Valkey in a thread of its own, which begins with the first one."""
+    """A queue of views, and the thread that sends them to Valkey. The first view starts the thread."""
 
     def __init__(self) -> None:
         self._queue: queue.Queue[tuple[int, str]] = queue.Queue(QUEUE_MAX)
@@ -29,7 +29,7 @@ class Readers:
         self._thread: threading.Thread | None = None
 
     def reads(self, request: HttpRequest, article_id: int) -> None:
-        """Whoever sent this request reads this article, unless it is a bot, or a script: a page that is open renews itself."""
+        """Count this request as a view of the post, unless it comes from a bot, a prefetch or the page's own script."""
         headers = request.headers
         if BOT.search(headers.get("User-Agent", "")) or "prefetch" in headers.get("Sec-Purpose", ""):
             return
@@ -56,7 +56,7 @@ class Readers:
 
 
 def reader_of(request: HttpRequest) -> str:
-    """The same text for the same reader: an account, else a browser at an address. Nobody learns either from it."""
+    """Return an anonymous id for the reader: a keyed hash of the account, or of the IP address and browser."""
     user_id = getattr(request.user, "id", None)
     who = f"user {user_id}" if user_id else f"{request.META.get('REMOTE_ADDR')} {request.headers.get('User-Agent')}"
     return salted_hmac("reader", who, algorithm="sha256").hexdigest()[:32]

@@ -1,4 +1,4 @@
-"""Reading."""
+"""Reads the view counts of posts from the database."""
 
 from collections.abc import Iterable
 
@@ -6,6 +6,6 @@ from servicekit.db.plain_sql import places, rows
 
 
 def views_of(article_ids: Iterable[int]) -> dict[int, int]:
-    """How often each of them was read, in one query; what nobody has read yet is not in it."""
+    """Map post ids to their view counts, in one query. Posts without views are left out."""
     ids = set(article_ids)
     return dict(rows(f"SELECT article_id, view_count FROM article_views WHERE article_id IN ({places(ids)})", *ids))  # noqa: S608 - only %s placeholders

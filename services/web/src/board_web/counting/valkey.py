@@ -1,8 +1,8 @@
-"""Views on their way, in Valkey: who has read what lately, new views by article, and the batch that is being written.
+"""Buffers the views of posts in Valkey, in batches, until the worker writes them to the database.
 
-Each step is one script, so nothing is counted twice or lost between two of them. A batch gets its id with its first view, and
-keeps it until it is dropped. So a worker can tell whether it has been written already, also when a power cut has made Valkey
-forget that it was taken.
+Each step is one atomic Lua script, so no view is lost or counted twice. A batch gets its id with its first view and keeps it
+until it is dropped. The worker can therefore recognize a batch that it has already written, even if a power cut made Valkey
+forget that it was taken. The functions raise RedisError if Valkey fails.
 """
 
 import json
@@ -15,7 +15,7 @@ from redis import Redis
 from servicekit.runtime.valkey import client_for
 
 TIMEOUT_SECONDS = 1.0
-# A reader who comes back within this time is no new view.
+# A reader who returns within this time is not counted again.
 SEEN_SECONDS = 600
 BATCH_ARTICLES = 500
 
@@ -28,7 +28,7 @@ end
 redis.call('HSETNX', KEYS[2], 'id', ARGV[3])
 redis.call('HINCRBY', KEYS[2], ARGV[2], 1)
 """
-# Views that an earlier release has left have no id.
+# Views left by an earlier release have no batch id.
 _TAKE = """
 if redis.call('EXISTS', KEYS[2]) == 0 then
   local full = redis.call('LPOP', KEYS[3])
@@ -47,15 +47,15 @@ return redis.call('HGETALL', KEYS[2])
 _DROP = """
 if redis.call('HGET', KEYS[1], 'id') == ARGV[1] then redis.call('DEL', KEYS[1]) end
 """
-# The batch that new views join, those that are full, and the one that is being written.
+# The keys of the batch that is being filled, the list of full batches, and the batch that is being written.
 _NEW, _FULL, _BATCH = "board_web:views:new", "board_web:views:full", "board_web:views:batch"
-# The channel on which open pages learn of new sums.
+# The channel that sends new totals to open pages.
 UPDATES_CHANNEL = "board_web:news"
 
 
 @dataclass(frozen=True)
 class Batch:
-    """Article id -> new views."""
+    """`views` maps post ids to their numbers of new views."""
 
     id: uuid.UUID
     views: dict[int, int]
@@ -66,13 +66,13 @@ def connect() -> Redis:
 
 
 def see(client: Redis, article_id: int, reader: str) -> None:
-    """Count the view, unless this reader has been counted lately. Raises RedisError if Valkey fails."""
+    """Count a view, unless this reader was counted within SEEN_SECONDS."""
     keys = (f"board_web:seen:{article_id}:{reader}", _NEW, _FULL)
     client.eval(_SEE, len(keys), *keys, str(SEEN_SECONDS), str(article_id), str(uuid.uuid4()), str(BATCH_ARTICLES))
 
 
 def take(client: Redis) -> Batch | None:
-    """The batch that was taken and not dropped, or a new one; None when there are no views. Raises RedisError if Valkey fails."""
+    """Return the batch that was taken earlier and not dropped, or else the next one. Return None if there are no views."""
     response = client.eval(_TAKE, 3, _NEW, _BATCH, _FULL, str(uuid.uuid4()))
     assert isinstance(response, list)
     found = dict(zip(response[::2], response[1::2], strict=True))
@@ -83,12 +83,12 @@ def take(client: Redis) -> Batch | None:
 
 
 def drop(client: Redis, batch: Batch) -> None:
-    """It is written. Raises RedisError if Valkey fails."""
+    """Delete a batch that has been written to the database."""
     client.eval(_DROP, 1, _BATCH, str(batch.id))
 
 
 def publish_counts(client: Redis, sums: Mapping[int, int]) -> None:
-    """How often articles have been read by now. Raises RedisError if Valkey fails."""
+    """Publish the new totals of these posts to open pages."""
     pipe = client.pipeline(transaction=False)
     for article_id, count in sums.items():
         pipe.publish(UPDATES_CHANNEL, json.dumps({"id": str(article_id), "view_count": count}))

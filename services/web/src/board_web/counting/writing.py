@@ -1,7 +1,7 @@
-"""Writes new views into rows and events, about once a second: a component of the worker.
+"""A background worker component that moves new view counts from Valkey into rows and events, about once a second.
 
-A batch and the note that it was written are one transaction. Killed before it, the worker finds the batch again; killed after
-it, it finds the note as well. Both ways each view counts once.
+A batch and its `CountedBatch` marker are written in one transaction. A worker that is killed before the commit finds the batch
+again, and one that is killed afterwards also finds the marker. Either way, each view counts exactly once.
 """
 
 import logging
@@ -17,13 +17,13 @@ from board_web.counting.models import CountedBatch, Views
 
 log = logging.getLogger(__name__)
 INTERVAL_SECONDS = 1.0
-# A batch is dropped right after it was written, so only a Valkey that was off for longer than this may bring it back.
+# A batch is dropped right after it is written, so only a Valkey that was down for longer than this could bring it back.
 BATCH_RETENTION = timedelta(days=1)
 COUNTS = ("view_count", "view_version", "first_day_count", "first_day_version", "first_day_at")
 
 
 class ViewCounter:
-    """`problem` says why views wait; none is lost meanwhile."""
+    """The worker loop. `problem` returns why views cannot be stored at present; none are lost meanwhile."""
 
     name = "view counter"
 
@@ -49,7 +49,7 @@ class ViewCounter:
         return self._problem
 
     def write_batch(self) -> bool:
-        """Whether there was one. Raises RedisError if Valkey fails, and DatabaseError if the database fails."""
+        """Store the next batch, and return whether there was one. Raises RedisError or DatabaseError if either fails."""
         batch = valkey.take(self._client)
         if batch is None:
             return False
@@ -60,7 +60,7 @@ class ViewCounter:
 
 
 def write(batch: valkey.Batch) -> dict[int, int]:
-    """Once, however often it is called; the new sums. Raises DatabaseError if the database fails."""
+    """Add a batch to the counts, idempotently. Return the new totals, or nothing if it was already written."""
     if CountedBatch.objects.filter(id=batch.id).exists():
         return {}
     time = now()

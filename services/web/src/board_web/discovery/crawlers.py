@@ -1,4 +1,4 @@
-"""For search engines: what to leave alone (robots.txt, RFC 9309), and where the posts are (sitemaps.org)."""
+"""Views for search engines: robots.txt (RFC 9309) and the sitemap (sitemaps.org)."""
 
 from collections.abc import Iterator
 from xml.etree.ElementTree import Element
@@ -17,9 +17,9 @@ from board_web.ui.origin import origin_of
 from board_web.ui.reversing import cached_reverse
 
 _NAMESPACE = "http://www.sitemaps.org/schemas/sitemap/0.9"
-# In one part of the sitemap, of PAGE_SIZE_MAX posts each.
+# One sitemap file has this many pages of PAGE_SIZE_MAX posts.
 SITEMAP_PAGES = 10
-# Pages that need an account, that only lead to others, or of which there is no end.
+# Pages that need an account, that only redirect, or that have endless variants.
 NOT_FOR_CRAWLERS = (
     *("/login", "/signup", "/settings", "/saved", "/notifications", "/report/", "/mod"),
     *("/search", "/console/", "/live", "/v1/", "/c/", "/a/*/", "/b/*/new", "/b/*sort="),
@@ -41,7 +41,7 @@ def robots(request: HttpRequest) -> HttpResponse:
 
 @document("application/xml")
 def sitemap(request: HttpRequest) -> HttpResponse:
-    """All posts while they fit into one part; then an index of the parts."""
+    """Serve the sitemap of all posts if they fit into one file, and otherwise a sitemap index."""
     origin = origin_of(request)
     try:
         cursors = board.article_cursors(SITEMAP_PAGES * PAGE_SIZE_MAX)

@@ -1,4 +1,4 @@
-"""XML that is well-formed whatever people typed, and that a program which asks again need not fetch again."""
+"""Helpers for feeds and sitemaps: XML that is well-formed whatever users typed, and support for conditional requests."""
 
 import hashlib
 import re
@@ -20,13 +20,13 @@ from board_web.caching.guest_pages import View, cached_for_guests
 # What XML 1.0 cannot hold, not even as a reference (section 2.2).
 _NO_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
 DATED_MAX = 256
-# Path and language -> the hash of the last response, and since when it is that one.
+# Maps path and language to the hash of the last response, and the time at which it first appeared.
 _dates = LRUCache[tuple[str, str | None], tuple[bytes, int]](DATED_MAX)
 _lock = threading.Lock()
 
 
 def add(parent: Element, name: str, text: str | None = None, **attributes: str) -> Element:
-    """A new last child."""
+    """Append a child element and return it."""
     child = SubElement(parent, name, attributes)
     child.text = text
     return child
@@ -58,13 +58,13 @@ def document(media_type: str) -> Callable[[View], View]:
 
 
 def _since(path: str, content: bytes) -> int | None:
-    """When this process first gave this response. The time of the newest post would miss that one was hidden or deleted."""
+    """Return when this process first served this content. The newest post's time would not reflect a deleted post."""
     key, digest = (path, get_language()), hashlib.sha256(content).digest()
     with _lock:
         known, since = _dates.get(key, (b"", 0))
         if digest != known:
             before, since = since, int(time.time())
-            # The header has whole seconds. Within one, only the first response gets a date; the others have their ETag.
+            # Last-Modified has whole seconds, so a second change within one second gets only an ETag.
             if since <= before:
                 return None
             _dates[key] = digest, since

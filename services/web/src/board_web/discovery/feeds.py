@@ -1,6 +1,6 @@
-"""Atom feeds (RFC 4287): the newest posts of all boards or of one, and today's popular ones.
+"""Atom feeds (RFC 4287) of the newest posts of one or all boards, and of today's popular posts.
 
-An entry has the beginning of its text: feed readers keep what they have fetched, also after it was edited or erased here.
+Entries have only an excerpt, because feed readers keep what they have fetched even after it is edited or deleted here.
 """
 
 from xml.etree.ElementTree import Element
@@ -24,7 +24,7 @@ from board_web.ui.reversing import cached_reverse
 
 ENTRIES = 30
 MEDIA_TYPE = "application/atom+xml"
-# A feed needs a time even without entries, and the present one would make it another feed each time.
+# An empty feed needs an update time too. The current time would make it change with every request.
 NEVER = "1970-01-01T00:00:00Z"
 
 
@@ -50,7 +50,7 @@ def popular(request: HttpRequest) -> HttpResponse:
 
 
 def _feed(request: HttpRequest, title: str, page: str, items: list[Article]) -> HttpResponse:
-    """`page`: the path of the list that people read."""
+    """Build a feed. `page` is the path of the equivalent HTML list."""
     people.add_names(items)
     origin, site = origin_of(request), current.site
     feed = Element("feed", {"xmlns": "http://www.w3.org/2005/Atom", "xml:lang": get_language()})

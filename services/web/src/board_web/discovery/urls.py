@@ -1,4 +1,4 @@
-"""Paths of what programs read."""
+"""URL routes of the feeds, the sitemap and robots.txt. `declare` attaches the rule for who may access each route."""
 
 from board_rules.reading.routes import Rule, declare
 from django.urls import path

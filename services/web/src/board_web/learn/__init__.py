@@ -1,1 +1,1 @@
-"""The lessons and the drills: predict, press, see what the cluster did, understand why."""
+"""Interactive Kafka lessons. A visitor predicts the result of a drill (a failure experiment), runs it, and compares."""

@@ -1,4 +1,4 @@
-"""The Django app."""
+"""Django app configuration of the Kafka lessons and drills."""
 
 from django.apps import AppConfig
 

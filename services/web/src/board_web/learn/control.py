@@ -1,4 +1,7 @@
-"""The supervisor's control port: the latest run of a drill, and starting one. Only an embedded board has it."""
+"""Client for the process supervisor's control port, which starts drills (failure experiments) and reports on them.
+
+Only a board that runs under its own supervisor, without containers, has this port.
+"""
 
 from dataclasses import dataclass
 from http import HTTPStatus
@@ -15,7 +18,7 @@ RUNNING, FAILED = "running", "failed"
 
 @dataclass(frozen=True)
 class Run:
-    """A run of a drill. `by` is empty when somebody started it in a shell; `outcome` is None until it has ended."""
+    """One run of a drill. `by` is empty if it was started from a shell, and `outcome` is None until it has ended."""
 
     id: str
     name: str
@@ -33,7 +36,7 @@ class Run:
 
 
 class Busy(Exception):
-    """Another drill runs."""
+    """Another drill is running."""
 
 
 class NotPossible(Exception):
@@ -41,7 +44,7 @@ class NotPossible(Exception):
 
 
 def _ask(control: Control, method: str, body: dict[str, Any] | None = None) -> Any:
-    """Raises Refused if the supervisor rejects a request, and Unavailable if the supervisor is down."""
+    """Send a request to the supervisor. Raises Refused if it rejects it, and Unavailable if it is down."""
     try:
         token = control.token_file.read_text("ascii").strip()
     except OSError as error:
@@ -51,7 +54,7 @@ def _ask(control: Control, method: str, body: dict[str, Any] | None = None) -> A
 
 
 def status() -> tuple[Run | None, list[str]]:
-    """The latest run, and the names of the drills that this board can run. Raises Unavailable if the supervisor does not tell."""
+    """Return the latest run and the names of the available drills. Raises Unavailable if the supervisor fails."""
     if settings.CONTROL is None:
         return None, []
     try:
@@ -62,18 +65,12 @@ def status() -> tuple[Run | None, list[str]]:
 
 
 def latest() -> Run | None:
-    """The run that began last, on a page or in a shell; None before the first, and where no drill can be started.
-
-    Raises Unavailable if the supervisor is down.
-    """
+    """Return the latest run, or None if there is none or no supervisor. Raises Unavailable if the supervisor fails."""
     return status()[0]
 
 
 def start(name: str, replicas: int, by: str) -> Run:
-    """Start a drill.
-
-    Raises Busy if another drill runs, NotPossible if this board cannot run it, and Unavailable if the supervisor is down.
-    """
+    """Start a drill. Raises Busy, NotPossible, or Unavailable if the supervisor is down."""
     if settings.CONTROL is None:
         raise NotPossible("this board has no control port")
     try:

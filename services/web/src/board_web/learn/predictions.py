@@ -1,7 +1,7 @@
-"""What a visitor has predicted, and what was measured afterwards. It is in their session, and ends with it.
+"""Keeps a visitor's predictions for the drills (failure experiments), and the measured results, in their session.
 
-A result belongs to the prediction that was made before its run began: choosing again changes nothing about it. The question is
-about the ordinary topic: a run with one replica is compared with no prediction, and is kept apart.
+A result is compared with the prediction made before its run began; choosing again does not change it. The questions are about a
+replicated topic, so a run with one replica is stored separately and not compared.
 """
 
 from dataclasses import dataclass
@@ -16,7 +16,7 @@ CHOICES, RESULTS, SINGLE_RESULTS = "choices", "results", "single-results"
 
 @dataclass(frozen=True)
 class Result:
-    """A prediction with its run. `outcome` is None until the run has ended, and for good when it failed."""
+    """A prediction and its run. `outcome` is None until the run has ended, and stays None if it failed."""
 
     run: str
     predicted: int
@@ -26,12 +26,12 @@ class Result:
 
     @property
     def as_expected(self) -> bool | None:
-        """None when nothing was measured, or not what the question is about."""
+        """Whether the prediction was right. None if nothing was measured, or the run had one replica."""
         return None if self.outcome is None or self.replicas == 1 else self.outcome["answer"] == self.predicted
 
 
 class Predictions:
-    """Those of one visitor, by the names of the drills."""
+    """One visitor's predictions and results, by the name of the drill."""
 
     def __init__(self, session: SessionBase) -> None:
         self._session = session
@@ -41,7 +41,7 @@ class Predictions:
         return found
 
     def choose(self, name: str, answer: int) -> None:
-        """Keep the choice until the drill is started, also while the visitor signs up."""
+        """Remember the chosen answer until the drill starts, even if the visitor has to sign up first."""
         self._session[CHOICES] = self._noted(CHOICES) | {name: answer}
 
     def choice(self, name: str) -> int | None:
@@ -56,11 +56,11 @@ class Predictions:
         self._session[kind] = self._noted(kind) | {name: vars(result)}
 
     def result(self, name: str) -> Result | None:
-        """Of the ordinary run."""
+        """Return the result of the drill's last run with replication."""
         return self._find(RESULTS, name)
 
     def latest(self, name: str) -> Result | None:
-        """Also of a run with one replica, if that was the last."""
+        """Return the result of the drill's last run, even if that had one replica."""
         return self._find(SINGLE_RESULTS, name) or self.result(name)
 
     def _find(self, kind: str, name: str) -> Result | None:
@@ -68,7 +68,7 @@ class Predictions:
         return None if found is None else Result(**found)
 
     def learn_from(self, run: Run | None) -> None:
-        """Keep how this visitor's own run has ended: the next run replaces its report."""
+        """Store the outcome if this is the visitor's own finished run, because the next run replaces the supervisor's report."""
         if run is None or run.is_running:
             return
         known = self._find(_kind(run), run.name)

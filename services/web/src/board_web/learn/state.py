@@ -1,4 +1,4 @@
-"""What stands between a visitor and a drill: nothing, or the first of several things, each with a way on."""
+"""Determines whether a visitor can start a drill (a failure experiment on the cluster) now, and if not, why."""
 
 import logging
 from dataclasses import dataclass
@@ -19,7 +19,11 @@ log = logging.getLogger(__name__)
 
 
 class Gate(StrEnum):
-    """`SHELL`: this board does not offer the drill on its pages, so the visitor gets commands to copy."""
+    """The first obstacle to starting a drill, or OPEN if there is none.
+
+    SHELL: the drill is not offered on pages, so the visitor gets commands to copy. SILENT: the supervisor does not respond. BUSY:
+    a drill is running. BROKEN: the cluster is not healthy. GUEST: the visitor has to sign up.
+    """
 
     SHELL = "shell"
     SILENT = "silent"
@@ -33,7 +37,7 @@ class Gate(StrEnum):
 
 @dataclass(frozen=True)
 class State:
-    """The board as a visitor of a drill finds it."""
+    """What a drill's page needs to know. `missing` describes what is wrong with the cluster."""
 
     gate: Gate
     run: Run | None
@@ -42,7 +46,7 @@ class State:
 
 
 def find(request: HttpRequest, name: str) -> State:
-    """For the drill of this name."""
+    """Return the state of the drill with this name for this visitor."""
     try:
         snapshot = snapshots.shown(request)
     except Unavailable:
@@ -64,7 +68,7 @@ def find(request: HttpRequest, name: str) -> State:
 
 
 def _missing(cluster: Cluster) -> tuple[str, ...]:
-    """What a drill would be blamed for, had it begun now."""
+    """Describe the cluster's current problems, which would be mistaken for effects of the drill."""
     if not cluster.brokers:
         return (_("No broker answers."),)
     found = [_("Broker %(id)d is down.") % {"id": one} for one in cluster.brokers if one not in cluster.alive]

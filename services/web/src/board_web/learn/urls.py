@@ -1,4 +1,4 @@
-"""Paths of the lessons and the drills."""
+"""URL routes of the Kafka lessons and drills. `declare` attaches the rule for who may access each route."""
 
 from board_rules.reading.routes import Rule, declare
 from django.urls import path

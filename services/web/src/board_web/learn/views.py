@@ -1,6 +1,6 @@
-"""Pages of the lessons and the drills. A lesson is a drill with a sentence; pressing its button starts the drill.
+"""Pages of the Kafka lessons and drills. A drill is a failure experiment on the running cluster, and a lesson presents one.
 
-What a page says about a result comes from the run, never from the texts.
+The visitor predicts the result and presses a button to start the drill. The result shown is always the measured one.
 """
 
 import logging
@@ -30,7 +30,7 @@ from board_web.ui.signed_in import user_of
 
 log = logging.getLogger(__name__)
 REPLICAS = 3
-# Where the page shows what happens.
+# The anchor of the section that shows the run.
 RUN = "#run"
 
 
@@ -51,7 +51,7 @@ def show_drills(request: HttpRequest) -> HttpResponse:
 
 
 def _predictions(request: HttpRequest) -> Predictions:
-    """With the visitor's latest run, if it has ended since."""
+    """Return the visitor's predictions, updated with the outcome of their latest run."""
     found = Predictions(request.session)
     try:
         found.learn_from(control.latest())
@@ -87,10 +87,10 @@ def _page(request: HttpRequest, shown: Drill, context: dict[str, Any]) -> HttpRe
     if answer not in map(str, range(len(shown.answers))):
         return _show(request, shown, context, _("Choose an answer first."))
     found, predictions = state.find(request, shown.name), Predictions(request.session)
-    # The next run replaces the report of the last one, whose page may have been closed before its end.
+    # Save the last run's outcome first: its page may have been closed early, and the next run replaces its report.
     predictions.learn_from(found.run)
     predictions.choose(shown.name, int(answer))
-    # To these the page says what they can do.
+    # The page explains to these visitors what they can do instead.
     if found.gate == Gate.SHELL or not access.may_start_drills(request):
         return see_other(request.path + RUN)
     user = user_of(request)
@@ -102,7 +102,7 @@ def _page(request: HttpRequest, shown: Drill, context: dict[str, Any]) -> HttpRe
 
 
 def _start(request: HttpRequest, shown: Drill, answer: int, name: str) -> str:
-    """Start the drill; what to say when that is not possible."""
+    """Start the drill for the user `name`. Return an error message, or an empty string."""
     replicas = 1 if shown.single is not None and request.POST.get("replicas") == "1" else REPLICAS
     run: Run | None
     try:
@@ -110,14 +110,14 @@ def _start(request: HttpRequest, shown: Drill, answer: int, name: str) -> str:
     except control.NotPossible as error:
         return _("This board cannot run the drill: %(reason)s") % {"reason": error}
     except (control.Busy, Unavailable) as error:
-        # It may have begun all the same: the answer came late, or somebody has pressed twice.
+        # The drill may have started anyway, if the response was late or the button was pressed twice.
         run = _running(shown, name)
         if run is None and isinstance(error, Unavailable):
             log.warning("the drill %s was not started: %s", shown.name, error)
             return _("The drill could not be started. Please try again in a moment.")
     found = Predictions(request.session)
     known = found.latest(shown.name)
-    # Else the page shows the run of somebody else, or one that belongs to an earlier prediction.
+    # Otherwise the run is somebody else's, or belongs to an earlier prediction.
     if run is not None and (known is None or known.run != run.id):
         log.info("account %s started the drill %s (%s)", request.user.pk, shown.name, run.id)
         found.began(run, answer)
@@ -125,7 +125,7 @@ def _start(request: HttpRequest, shown: Drill, answer: int, name: str) -> str:
 
 
 def _running(shown: Drill, name: str) -> Run | None:
-    """The run of this drill that this person has started."""
+    """Return the run of this drill that is in progress, if the user `name` started it."""
     try:
         run = control.latest()
     except Unavailable:
@@ -134,7 +134,7 @@ def _running(shown: Drill, name: str) -> Run | None:
 
 
 def _topics(shown: Drill, run: Run | None) -> tuple[str, ...]:
-    """Those in which something will happen: by the drill, or by the commands that the visitor copies."""
+    """Return the topics that the drill affects, or that the commands for copying do."""
     if settings.CONTROL is None:
         return tools.topics(shown) or shown.topics
     return (SINGLE,) if run is not None and run.name == shown.name and run.replicas == 1 else shown.topics

@@ -1,1 +1,1 @@
-"""What changes while pages are open: updates of articles and brokers, sent to every browser that shows them."""
+"""Live updates: server-sent events that push changes of posts, notifications and the cluster to open pages."""

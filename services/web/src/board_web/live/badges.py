@@ -1,7 +1,7 @@
-"""How many unseen notifications each member has, as this process last received it: no page asks anybody for the number in its
-header.
+"""An in-memory copy of each member's number of unseen notifications (the badge), so that pages need no request for it.
 
-The notification service keeps the counts in Valkey and publishes each change; the feed follows both.
+The notification service keeps the counts in Valkey and publishes each change, and `live.feed` applies those here. This module
+also finds the logged-in user of an event stream, which bypasses Django's middleware.
 """
 
 import asyncio
@@ -23,20 +23,20 @@ if TYPE_CHECKING:
     from board_web.accounts.models import User
 
 log = logging.getLogger(__name__)
-# A hash, member id -> count above 0; and the channel that says "MEMBER COUNT" (`notification.badges`).
+# The hash of member id to count, and the channel whose messages are "MEMBER COUNT" (`notification.badges`).
 COUNTS = CHANNEL = "notification:unseen"
-# Likewise, with a Bloom filter of the posts about which a member has unread notifications.
+# The same for a Bloom filter of the posts about which each member has unread notifications.
 THREADS, FILTER_BITS = "notification:threads", 509
 SESSION_SECONDS = LOAD_SECONDS = 3.0
 _threads = ThreadPoolExecutor(1, thread_name_prefix="sessions of streams")
 
 
 class NotKnown(Exception):
-    """The database does not say whose session it is, or the article service does not say what they may read."""
+    """The viewer's session or permissions cannot be determined, because the database or the article service is down."""
 
 
 class Badges:
-    """Written by the feed, read by all threads. While Valkey is away the last counts stay."""
+    """A number for each member. The feed writes it, and all threads read it. It keeps its values while Valkey is down."""
 
     def __init__(self, key: str = COUNTS) -> None:
         self._key = key
@@ -46,7 +46,7 @@ class Badges:
         return self._counts.get(member_id, 0)
 
     async def load(self) -> None:
-        """All counts. Raises RedisError if Valkey fails."""
+        """Load all counts from Valkey. Raises RedisError if that fails."""
         async with client_for(settings.VALKEY_URL, LOAD_SECONDS) as client:
             self.replace({member_id: count async for member_id, count in client.hscan_iter(self._key, count=1000)})
 
@@ -54,7 +54,7 @@ class Badges:
         self._counts = {int(member_id): int(count) for member_id, count in counts.items()}
 
     def apply(self, news: bytes) -> int:
-        """Whose count it is. Raises ValueError if the message is malformed."""
+        """Apply a "MEMBER COUNT" message and return the member's id. Raises ValueError if it is malformed."""
         member_id, count = map(int, news.split())
         if count:
             self._counts[member_id] = count
@@ -67,21 +67,18 @@ badges, unread_threads = Badges(), Badges(THREADS)
 
 
 def may_have_unread(member_id: int, article_id: int) -> bool:
-    """Return False if the member has no unread notification about this post. Rarely, it is True although they have none."""
+    """Return False if the member has no unread notification about this post. True is rarely a false positive."""
     return bool(unread_threads.of(member_id) >> article_id % FILTER_BITS & 1)
 
 
 async def member_of(scope: Scope) -> int | None:
-    """Return the id of `user_of`."""
+    """Return the id of the logged-in user, or None for a guest."""
     user = await user_of(scope)
     return None if user is None else user.id
 
 
 async def user_of(scope: Scope) -> "User | None":
-    """Who is logged in with the cookie of this request, right now; None for a guest.
-
-    Raises NotKnown if the session cannot be read.
-    """
+    """Look up the user of the request's session cookie, or None for a guest. Raises NotKnown if the database fails."""
     cookies = b"; ".join(value for name, value in scope["headers"] if name == b"cookie")
     key = parse_cookie(cookies.decode("latin-1")).get(settings.SESSION_COOKIE_NAME)
     if not key:

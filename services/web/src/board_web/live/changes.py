@@ -1,4 +1,4 @@
-"""The newest facts about the articles that changed last, so that a page can get what it has missed."""
+"""A bounded history of recent changes to posts, from which a page that connects for live updates can catch up."""
 
 from collections.abc import Iterable
 from typing import Any
@@ -8,15 +8,15 @@ ARTICLES_MAX = 2000
 
 
 class Changes:
-    """Article id -> its facts and when they changed, the latest change last. Times are monotonic seconds."""
+    """Maps post ids to their latest fields (`facts`) and when those changed, oldest first. Times are monotonic seconds."""
 
     def __init__(self, now: float) -> None:
-        # Everything is known that has changed since then.
+        # The history is complete from this time on.
         self._known_since = now
         self._articles: dict[str, tuple[float, Json]] = {}
 
     def take(self, article_id: str, facts: Json, now: float) -> bool:
-        """Whether there is anything new in it."""
+        """Merge an update, and return whether it changed anything."""
         _, known = self._articles.get(article_id, (now, {}))
         if facts.items() <= known.items():
             return False
@@ -31,7 +31,7 @@ class Changes:
         return {one: self._articles[one][1] for one in article_ids if one in self._articles}
 
     def since(self, moment: float) -> dict[str, Json] | None:
-        """The changes since then; None when they are no longer known."""
+        """Return the changes since this time, or None if the history does not reach back that far."""
         if moment < self._known_since:
             return None
         found = {}

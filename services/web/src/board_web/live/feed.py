@@ -1,9 +1,8 @@
-"""One subscription to the updates for all viewers of this process.
+"""Subscribes to live updates in Valkey once per process, and broadcasts them to the open pages (viewers).
 
-It owns who looks right now, and what they are told: at most one message every INTERVAL_SECONDS, the same for all, and none when
-nothing has changed. A member's also has their own count of notifications. Updates are published in Valkey, by read-view after
-each event that it has taken, by this service's worker, and by the notification service. What is missed while Valkey is away is
-not repeated, so all viewers are sent away then: they come back and fetch their page.
+Updates come from the read-view service, this service's worker and the notification service. Viewers get at most one message every
+INTERVAL_SECONDS. It is the same for all, except for a member's notification count. Updates missed while Valkey is down are not
+repeated, so all viewers are then disconnected, and they reconnect and reload their page.
 """
 
 import asyncio
@@ -28,16 +27,16 @@ from board_web.live.update_counter import updates
 log = logging.getLogger(__name__)
 # After this long without a message, the feed checks whether Valkey has failed over.
 SILENCE_SECONDS = 5.0
-# What the worker says of the cluster (`board_web.console.snapshot_store`).
+# The worker's channel for the state of the Kafka cluster (`board_web.console.snapshot_store`).
 CLUSTER_CHANNEL = "board_web:cluster"
 CHANNELS = ("read_view:news", VIEWS_CHANNEL, CLUSTER_CHANNEL)
 INTERVAL_SECONDS = 0.5
 RETRY_SECONDS = 1.0
-# In one message; the others are in the next one. While read-view catches up there are many.
+# The most posts in one message; the rest follow in the next. There are many while read-view catches up.
 ARTICLES_MAX = 200
-# A viewer who does not take what he is sent is sent away.
+# A viewer with this many unsent messages is too slow, and is disconnected.
 MESSAGES_MAX = 20
-# The worker says every few seconds which brokers are up. When it says nothing, nobody knows.
+# The worker publishes the brokers' state every few seconds. After this long without it, the state is unknown.
 BROKERS_SECONDS = 10.0
 Json = dict[str, Any]
 DATA = b"data: "
@@ -49,11 +48,11 @@ def encode(update: Json) -> bytes:
 
 
 class TooMany(Exception):
-    """There is no room for another viewer."""
+    """The limit of viewers is reached."""
 
 
 class Viewer:
-    """What is to be sent to one open page. `badge_changed` is set when its member has another count."""
+    """The message queue of one open page. `badge_changed` is set when its member's notification count changes."""
 
     def __init__(self, member_id: int | None = None) -> None:
         self.member_id = member_id
@@ -61,7 +60,7 @@ class Viewer:
         self._messages: asyncio.Queue[bytes | None] = asyncio.Queue(MESSAGES_MAX)
 
     async def next(self) -> bytes | None:
-        """The next message; None when this viewer has to leave."""
+        """Return the next message, or None if the stream must end."""
         return await self._messages.get()
 
     def send(self, message: bytes) -> None:
@@ -77,10 +76,7 @@ class Viewer:
 
 
 class Feed:
-    """Subscribes to the updates in Valkey and sends them to all viewers, in one event loop.
-
-    Calls `hear_look` for each new snapshot.
-    """
+    """Broadcasts the updates to all viewers, in one event loop. It calls `on_snapshot` for each new cluster snapshot."""
 
     def __init__(self, viewers_max: int, hear_look: Callable[[], None] = lambda: None) -> None:
         self._viewers_max = viewers_max
@@ -90,7 +86,7 @@ class Feed:
         self._changes = Changes(time.monotonic())
         self._brokers: Json = {}
         self._forgetting: asyncio.TimerHandle | None = None
-        # What has changed since the last message, in this order.
+        # The ids of the posts that changed since the last message, as an ordered set.
         self._unsent: dict[str, None] = {}
         self._has_update_for_all = False
         self._unsent_badges: set[Viewer] = set()
@@ -98,7 +94,7 @@ class Feed:
         self._timer: asyncio.TimerHandle | None = None
 
     async def run(self) -> None:
-        """Follow the updates until cancelled."""
+        """Process updates until cancelled, and reconnect after failures."""
         while True:
             try:
                 async with (
@@ -117,25 +113,25 @@ class Feed:
                         elif message["type"] == "message":
                             (self._on_badge if message["channel"] == BADGE_CHANNEL.encode() else self._on_update)(message["data"])
                         elif message["channel"] == CHANNELS[-1].encode():
-                            # After subscribing, so that no change falls between the two.
+                            # Load the counts after subscribing, so that no change is missed in between.
                             await badges.load()
                             await unread_threads.load()
                             self._begin()
             except (RedisError, OSError, ValueError, LookupError, TypeError) as error:
-                # No Valkey, or an update that another release has written.
+                # Valkey is down, or another release has published an update in a different format.
                 log.warning("open pages are not updated: %r", error)
             finally:
                 updates.disconnect()
             await asyncio.sleep(RETRY_SECONDS)
 
     def _begin(self) -> None:
-        """From now on nothing is missed."""
+        """Start a new history after subscribing, and disconnect the viewers, who may have missed updates."""
         self._changes = Changes(time.monotonic())
         self._unsent.clear()
         self.end()
 
     def end(self) -> None:
-        """Send all viewers away."""
+        """Disconnect all viewers."""
         for viewer in self._viewers:
             viewer.end()
 
@@ -159,14 +155,14 @@ class Feed:
                 viewer.badge_changed.set()
 
     def send_badge(self, viewer: Viewer) -> None:
-        """Its member is still logged in, and gets their count with the next message."""
+        """Include the member's notification count in this viewer's next message. The caller has checked their session."""
         self._unsent_badges.add(viewer)
         self._broadcast_soon(to_all=False)
 
     def _take_brokers(self, brokers: Json) -> None:
         from board_web.site import mode  # noqa: PLC0415 - the benchmarks import this module without Django's settings
 
-        # The stream is the same for everybody. Staff have the console.
+        # The stream is the same for everybody, so it has no broker state if only staff may see that.
         if brokers != self._brokers and not mode.kafka_is_for_staff():
             self._brokers = brokers
             self._broadcast_soon()
@@ -178,7 +174,7 @@ class Feed:
             self._timer = asyncio.get_running_loop().call_later(wait, self._broadcast)
 
     def _broadcast(self) -> None:
-        """One message for everybody."""
+        """Send the pending changes to all viewers."""
         self._timer = None
         self._sent_at = time.monotonic()
         told = list(islice(self._unsent, ARTICLES_MAX))
@@ -196,16 +192,13 @@ class Feed:
             self._broadcast_soon()
 
     def _message(self, articles: dict[str, Json] | None, member_id: int | None = None) -> bytes:
-        """`articles` is null when the page has to be reloaded."""
+        """Encode a message. `articles` is None if the page has to be reloaded."""
         own = {} if member_id is None else {"member": str(member_id), "unseen": badges.of(member_id)}
         return encode({"brokers": self._brokers, "articles": articles, **own})
 
     @contextmanager
     def viewer(self, age_seconds: float, member_id: int | None = None) -> Iterator[Viewer]:
-        """Somebody with a page of this age; the first message is what it lacks.
-
-        Raises TooMany if there is no room for another viewer or page.
-        """
+        """Register a viewer whose page has this age, and queue what it has missed. Raises TooMany at the limit of viewers."""
         if len(self._viewers) >= self._viewers_max:
             raise TooMany
         viewer = Viewer(member_id)

@@ -1,7 +1,8 @@
-"""Takes the updates of private posts out of a stream's messages, at the moment when each is sent (docs/private.md).
+"""Removes private posts from the live update messages just before each is sent to a browser (docs/private.md).
 
-A stream outlives the rights with which it was opened. So the policy is checked for every message, and the viewer's session
-whenever a message has something that a guest would not get. Each message is filtered once for each audience.
+An event stream can outlive the permissions with which it was opened. So the policy is checked for every message, and the viewer's
+session whenever a message has something that a guest would not get. Each message is filtered once for each audience (everybody,
+members or staff).
 """
 
 import asyncio
@@ -22,19 +23,19 @@ from board_web.live.feed import DATA, encode
 
 # How long a session is trusted before it is read again.
 SESSION_SECONDS = 5.0
-# The viewers of one broadcast take it within this time.
+# Filtered messages are cached for this long, in which all viewers of a broadcast get theirs.
 SHARED_SECONDS, SHARED_MAX = 0.25, 64
 TIMEOUT_SECONDS = 3.0
-# The lease may have to ask the article service, which must not block the event loop.
+# Refreshing the policy's lease may call the article service, which must not block the event loop.
 _threads = ThreadPoolExecutor(2, thread_name_prefix="rights of streams")
 
 
 class NotAdmitted(Exception):
-    """The site is for members, and the viewer is none."""
+    """The site is for members only, and the viewer is a guest."""
 
 
 class Filtered(NamedTuple):
-    """A message as one audience gets it. `is_emptied` says that all its articles were private."""
+    """A message as one audience gets it. `is_emptied` means that all its posts were private."""
 
     message: bytes
     is_emptied: bool = False
@@ -42,7 +43,7 @@ class Filtered(NamedTuple):
 
 
 def _filter(message: bytes, audience: str) -> Filtered | None:
-    """Return None if the audience may not read the site. Raises Unavailable when in doubt."""
+    """Filter a message. Return None if the audience may not read the site. Raises Unavailable if the policy is unknown."""
     scope = lease.scope(audience)
     if not scope.may_enter:
         return None
@@ -63,7 +64,7 @@ class SharedFilter:
         self._results = TTLCache[tuple[bytes, str], asyncio.Task[Filtered | NotKnown | None]](SHARED_MAX, SHARED_SECONDS)
 
     async def apply(self, message: bytes, audience: str) -> Filtered | NotKnown | None:
-        """Return what `_filter` does, or NotKnown when in doubt."""
+        """Return the cached result of `_filter`, or NotKnown if the policy cannot be determined."""
         task = self._results.get((message, audience))
         if task is None:
             task = self._results[message, audience] = asyncio.create_task(self._run(message, audience))
@@ -87,9 +88,9 @@ class StreamFilter:
         self._brokers: object = None
 
     async def apply(self, message: bytes) -> bytes:
-        """Return what the viewer may read of a message. That is empty if the message would only betray private activity.
+        """Return what the viewer may read of a message. That is empty if the message would only reveal private activity.
 
-        Raises NotAdmitted if the viewer may not read the site, and NotKnown when in doubt.
+        Raises NotAdmitted if the viewer may not read the site, and NotKnown if that cannot be determined.
         """
         found = await self._shared.apply(message, EVERYBODY)
         if not isinstance(found, Filtered) or found.message != message:

@@ -1,8 +1,7 @@
-"""Pages that people have open and that follow the cluster: each is rendered once for all its viewers, and they get what has
-changed.
+"""Re-renders the open console pages after each cluster snapshot, and sends the changed parts to their viewers.
 
-Viewers share a page when its address, their language and what they may see are the same. It is an ordinary page, rendered for
-one of its viewers in turn: who may not see it any longer leaves then. So a page needs no code for this but the tag `live`.
+Viewers with the same URL, language and permissions share one rendering. It is made with each viewer's request in turn, so a
+viewer who has lost access is eventually disconnected. A page needs nothing for this but the `live` template tag.
 """
 
 import asyncio
@@ -19,17 +18,17 @@ from board_web.live.parts import PARTS_ALONE, Parts, parts_of
 from board_web.request_threads import Environ, Response
 
 log = logging.getLogger(__name__)
-# Different ones: each is rendered after each snapshot. Nobody opens all of them.
+# Limits on distinct pages, in total and for one client address, because each is rendered after every snapshot.
 PAGES_MAX, PAGES_OF_A_CLIENT_MAX = 100, 25
-# After renderings have failed for this long, viewers leave. Until they return, their page says that it is old.
+# After rendering has failed for this long, viewers are disconnected, and their page shows that it is out of date.
 TROUBLE_SECONDS = 3.0
-# Pages are also rendered without a new snapshot: so the sampler learns that somebody still looks, and they say when it is gone.
+# Pages are also rendered without a new snapshot. That keeps the sampler active, and lets a page show that it has stopped.
 RENEWAL_SECONDS = 5.0
 Render = Callable[[Environ], Awaitable[Response]]
 
 
 class NoPage(Exception):
-    """The address leads to no page with live parts for this viewer."""
+    """The URL does not give this viewer a page with live parts."""
 
     def __init__(self, status: int) -> None:
         super().__init__(status)
@@ -38,7 +37,7 @@ class NoPage(Exception):
 
 @dataclass
 class _Page:
-    """`client` opened it first. `html` is what its viewers have; `order` counts renderings, as an earlier one may end later."""
+    """A shared page. `client` opened it first. `order` numbers the rendering in `html`, as an older one may finish later."""
 
     key: object
     client: str
@@ -51,7 +50,7 @@ class _Page:
 
 
 class Pages:
-    """Everything but the rendering runs in one event loop."""
+    """The registry of open live pages. Everything but the rendering runs in one event loop."""
 
     def __init__(self, render: Render, viewers_max: int) -> None:
         self._render = render
@@ -74,16 +73,16 @@ class Pages:
                     page.renewing = asyncio.create_task(self._renew(page))
 
     def wake_up(self) -> None:
-        """There is a new snapshot."""
+        """Signal that there is a new snapshot."""
         self._wake_up.set()
 
     def end(self) -> None:
-        """Send all viewers away."""
+        """Disconnect all viewers."""
         for page in self._pages.values():
             _end(page)
 
     async def _renew(self, page: _Page) -> None:
-        """Once more when a snapshot came meanwhile: a slow page misses snapshots, and holds no other one up."""
+        """Render the page until it is current. A slow page skips snapshots, and does not delay other pages."""
         while page.is_old and page.viewers:
             page.is_old = False
             viewer, environ = next(iter(page.viewers.items()))
@@ -105,7 +104,7 @@ class Pages:
                 if _key(environ, parts) == page.key:
                     _send_changes(page, order, parts)
                     continue
-            # This one sees something else by now.
+            # This viewer's permissions or language have changed.
             page.viewers.pop(viewer, None)
             page.is_old = True
             viewer.end()
@@ -121,9 +120,9 @@ class Pages:
 
     @asynccontextmanager
     async def viewer(self, environ: Environ) -> AsyncIterator[Viewer]:
-        """Somebody who has opened this page; the first message is the whole picture.
+        """Register a viewer of this page, and queue all its live parts as the first message.
 
-        Raises TooMany if there is no room for another viewer or page, and NoPage if the address has no live page for this viewer.
+        Raises TooMany at the limit of viewers or pages, and NoPage if the URL has no live page for this viewer.
         """
         if self._viewers >= self._viewers_max:
             raise TooMany
@@ -146,7 +145,7 @@ class Pages:
             self._viewers -= 1
 
     def _new_page(self, key: object, client: str) -> _Page:
-        """Raises TooMany if there is no room for another viewer or page."""
+        """Register a page. Raises TooMany at the limit of pages."""
         if len(self._pages) >= PAGES_MAX or sum(one.client == client for one in self._pages.values()) >= PAGES_OF_A_CLIENT_MAX:
             raise TooMany
         self._pages[key] = _Page(key, client)
@@ -154,12 +153,12 @@ class Pages:
 
 
 def _key(environ: Environ, parts: Parts) -> object:
-    """Equal for viewers who share a page."""
+    """Return a key that is equal for viewers who can share a rendering."""
     return environ["PATH_INFO"], environ["QUERY_STRING"], parts.audience
 
 
 def _send_changes(page: _Page, order: int, parts: Parts) -> None:
-    """What is new to its viewers."""
+    """Send the parts that changed to the page's viewers, unless a newer rendering was already sent."""
     if order < page.order:
         return
     new = {name: html for name, html in parts.html.items() if page.html.get(name) != html}

@@ -1,6 +1,6 @@
-"""What a page notes about itself while it is rendered: the parts that change while it is open, and for whom they are.
+"""The live parts of a page: HTML fragments that are recorded while it is rendered, and updated while it is open.
 
-The tag `live` writes it (`board_web.console.templatetags.live`), the stream of watched pages reads it (`board_web.live.pages`).
+The `live` template tag records them (`console.templatetags.live`), and `live.pages` sends them to the browsers.
 """
 
 from collections.abc import Iterable, Mapping
@@ -10,13 +10,13 @@ from typing import Any
 from django.http import HttpRequest
 
 KEY = "board_web.live"
-# A request that has this wants nothing else.
+# A request with this key in its environment needs only the live parts, not the rest of the page.
 PARTS_ALONE = "board_web.parts_alone"
 
 
 @dataclass
 class Parts:
-    """Name -> HTML. Staff and readers of the console may see more than others, and nobody else anything of their own."""
+    """A page's live HTML by part name. It may depend on the other fields here, but not on the individual user."""
 
     language: str
     is_staff: bool
@@ -29,12 +29,12 @@ class Parts:
 
 
 def noted(request: HttpRequest) -> Iterable[str]:
-    """The names of the parts that stand on the page already."""
+    """Return the names of the parts that have been rendered so far."""
     parts = parts_of(request.META)
     return parts.html if parts is not None else ()
 
 
 def parts_of(environ: Mapping[str, Any]) -> Parts | None:
-    """Of a request that was answered; None when its page has none."""
+    """Return the parts recorded for a request, or None if its page has none."""
     found: Parts | None = environ.get(KEY)
     return found

@@ -1,4 +1,4 @@
-"""Lets the worker know that pages are open: only then does it ask the cluster every second which brokers are up."""
+"""Tells the background worker through Valkey that pages are open. Only then does it poll the Kafka brokers every second."""
 
 import asyncio
 from contextlib import suppress
@@ -9,7 +9,7 @@ from servicekit.runtime.valkey_async import client_for
 
 from board_web.live.feed import Feed
 
-# It exists while any web process has a viewer, and a little longer.
+# This key exists while any web process has a viewer, and a little longer.
 KEY = "board_web:viewers"
 RENEW_SECONDS, TTL_SECONDS = 5, 15
 
@@ -21,14 +21,14 @@ class Presence:
         self._feed = feed
 
     async def run(self) -> None:
-        """Until cancelled."""
+        """Renew the key until cancelled."""
         async with client_for(settings.VALKEY_URL, RENEW_SECONDS) as client:
             while True:
                 await self._feed.has_viewers.wait()
-                # The feed logs that Valkey is away.
+                # The feed already logs that Valkey is down.
                 with suppress(RedisError, OSError):
                     await client.set(KEY, "", ex=TTL_SECONDS)
                 await asyncio.sleep(RENEW_SECONDS)
 
     def end(self) -> None:
-        """The key expires by itself; another process may still have viewers."""
+        """Do nothing: the key expires by itself, and another process may still have viewers."""

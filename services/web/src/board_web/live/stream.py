@@ -1,8 +1,7 @@
-"""Responses that stay open (server-sent events). They stand before Django, because they need no thread while they are open.
+"""The endpoints for server-sent events. They run as ASGI in front of Django, so an open stream needs no thread.
 
-- `GET /live?age=MS` tells a page of this age what has changed in the posts that its viewer may read; and a member how many
-  notifications they have not seen.
-- `GET /live/page?of=PATH` tells a page that follows the cluster which of its parts are new (`board_web.live.pages`).
+- `GET /live?age=MS` streams changes to posts since the page was rendered, and a member's count of unseen notifications.
+- `GET /live/page?of=PATH` streams the changed parts of a console page (`board_web.live.pages`).
 """
 
 import asyncio
@@ -19,17 +18,17 @@ from board_web.live.pages import NoPage, Pages
 from board_web.request_threads import environ_of
 
 UPDATES_PATH, PAGE_PATH = "/live", "/live/page"
-# A page was made some time before the browser knows of it.
+# Added to a page's age, because it was rendered some time before the browser received it.
 ALLOWANCE_SECONDS = 3.0
-# A comment, so that a connection that is gone is noticed, and proxies keep one that is not.
+# An SSE comment, which detects dead connections and keeps proxies from closing idle ones.
 KEEPALIVE, KEEPALIVE_SECONDS = b":\n\n", 20.0
 HEADERS = [(b"content-type", b"text/event-stream"), (b"cache-control", b"no-store"), (b"x-accel-buffering", b"no")]
-# What a page is rendered for must get all of it, as plain text.
+# These headers are dropped, because rendering a page for its parts needs a complete, uncompressed response.
 NOT_PASSED_ON = (b"accept-encoding", b"if-none-match", b"if-modified-since")
 
 
 class Streams:
-    """Serves the two streams; all else goes to the application behind."""
+    """ASGI middleware that serves the two streams, and passes every other request on."""
 
     def __init__(self, application: Application, feed: Feed, pages: Pages) -> None:
         self._application = application
@@ -45,7 +44,7 @@ class Streams:
         try:
             if scope["path"] == UPDATES_PATH:
                 rights = StreamFilter(self._filter, scope)
-                # A viewer who would get nothing is refused before the response begins.
+                # Reject a viewer who may not read the site before the response begins.
                 await rights.apply(KEEPALIVE)
                 await _stream(self._updates(scope, query), receive, send, rights)
             else:
@@ -75,7 +74,7 @@ class Streams:
                 following.cancel()
 
     async def _follow_badge(self, scope: Scope, viewer: Viewer) -> None:
-        """A stream outlives its session, so that is looked at before each new count."""
+        """Check the session again before sending each new notification count, because a stream can outlive a log-out."""
         with suppress(NotKnown):
             while True:
                 await viewer.badge_changed.wait()
@@ -86,7 +85,7 @@ class Streams:
         viewer.end()
 
     def _page(self, scope: Scope, query: dict[str, list[str]]) -> AbstractAsyncContextManager[Viewer]:
-        """The request for the page itself, by the same reader."""
+        """Register the viewer with a request for the page named by `of`, which carries the same cookies."""
         path, _, parameters = query.get("of", [""])[0].partition("?")
         if not path.startswith("/"):
             raise ValueError("of: the path of a page is needed, as in /live/page?of=/console")
@@ -116,7 +115,7 @@ async def _stream(
 
 
 async def _next(viewer: Viewer, rights: StreamFilter | None) -> bytes | None:
-    """Return the next message or a keepalive. None ends the stream, also when the viewer's rights are gone or in doubt."""
+    """Return the next message or a keepalive. None ends the stream, also if the viewer's permissions are lost or unknown."""
     deadline = asyncio.get_running_loop().time() + KEEPALIVE_SECONDS
     while True:
         try:

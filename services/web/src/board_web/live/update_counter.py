@@ -1,12 +1,12 @@
-"""Counts the updates that this process has received from read-view. Cached lists are valid while the count stays the same."""
+"""Counts the live updates that this process has received about posts. Cached lists are valid while the count is the same."""
 
 
 class UpdateCounter:
-    """Written by the feed, read by all threads."""
+    """The feed writes it, and all threads read it."""
 
     def __init__(self) -> None:
         self._total = 0
-        # The count; None while there is no subscription, and updates would be missed.
+        # The count, or None while there is no subscription and updates would be missed.
         self.mark: int | None = None
 
     def increment(self) -> None:

@@ -1,1 +1,1 @@
-"""The board's Markdown: CommonMark where a mark was meant as one, and else the text as it was typed (ADR 0044)."""
+"""The board's Markdown: CommonMark where a symbol was meant as markup, and otherwise the text as typed (ADR 0044)."""

@@ -1,6 +1,7 @@
-"""Which lines begin a list, a quotation, a heading or code. Each rule of markdown-it runs only where its mark was meant as one.
+"""Stricter block rules for markdown-it, so that everyday text such as "12. 25. 모임" is not mistaken for Markdown.
 
-What a rule does not take is a paragraph, so it is shown. No rule drops text, however deep or irregular it is.
+Each rule for lists, quotations, headings and code runs only where its marker was probably meant as markup. Whatever no rule takes
+becomes a paragraph, so no text is dropped, however deeply nested or irregular it is.
 """
 
 import re
@@ -15,21 +16,21 @@ from markdown_it.rules_block.table import escapedSplit
 
 from board_web.markup.budget import spend
 
-# Of open elements; a list takes two. Deeper marks are text. The parser drops all that is beyond its own bound.
+# The deepest nesting; a list takes two levels. Deeper markers stay text, because the parser drops what exceeds its limit.
 DEPTH_MAX = 24
 PARSER_DEPTH_MAX = DEPTH_MAX + 3
 TITLE_MAX = 60
 SUM_LINES_MAX = 10
-# Reading so many characters with a regular expression counts as a step.
+# Scanning this many characters with a regular expression costs one step of the budget.
 CHARACTERS_PER_STEP = 200
 
 _ITEM = re.compile(r"(?:[-*+]|(?:0|[1-9][0-9]{0,2})[.)])[ \t]+\S")
-# 12. 25. 모임, - 홍길동 - and - _ - 졸려
+# Dates, signatures and emoticons are not list items: 12. 25. 모임, - 홍길동 - and - _ - 졸려
 _NO_ITEM = re.compile(r"[0-9]+\.[ \t]+[0-9]{1,2}\.(?![0-9])|([-*+])[ \t](?:.*[ \t]\1$|[._ㄱ-ㅣ] \1 )")
 _OPERATION = re.compile(r"[-+*=][ \t]+[0-9]")
-# 12. 25 모임, and 3. 1절
+# A date does not begin a list: 12. 25 모임, and 3. 1절
 _NO_FIRST_ITEM = re.compile(r"(?!1[.)])[0-9]+[.)][ \t]+[0-9]")
-# As in "# 맛집 # 서울".
+# Hashtags are not a heading: "# 맛집 # 서울".
 _TAGS = re.compile(r"# [^\s#]+(?: # [^\s#]+)+")
 _QUOTATION = re.compile(r""">+(?:[ \t]|[^\W_]|-[ ]|["'“‘*`\[])""")
 _SENTENCE_END = re.compile(r"[.!?~,…^;다요죠까ㄱ-ㅣ]$")
@@ -40,7 +41,7 @@ _DEFINITION = re.compile(r"\[[^\[\]]+\]:[ \t]*\S")
 
 
 def install(parser: MarkdownIt) -> None:
-    """Put these rules in place of the parser's own. `alt` names the blocks that a rule can end."""
+    """Replace the parser's block rules. `alt` names the blocks that a rule can terminate."""
     ruler, all_blocks = parser.block.ruler, ["paragraph", "blockquote", "list"]
     ruler.at("code", _only(_is_code, rules_block.code))
     ruler.at("fence", _only(_is_fence, rules_block.fence), {"alt": all_blocks})
@@ -60,7 +61,7 @@ def _only(is_meant: Callable[[StateBlock, int], bool], rule: RuleFuncBlockType) 
 
 
 def _text(state: StateBlock, line: int) -> str:
-    """Without indentation, and without the marks of the blocks around it."""
+    """Return a line without its indentation and the markers of enclosing blocks."""
     if not 0 <= line < state.lineMax:
         return ""
     return state.src[state.bMarks[line] + state.tShift[line] : state.eMarks[line]].rstrip(" \t")
@@ -83,7 +84,7 @@ def _is_list(state: StateBlock, line: int) -> bool:
         # The next item of a list that has begun.
         return True
     if text.startswith("+"):
-        # Alone it means "and one more thing".
+        # A single + line means "and one more thing".
         following = _text(state, line + 1) or _text(state, line + 2)
         if state.level == 0 and not following.startswith("+"):
             return False
@@ -91,7 +92,7 @@ def _is_list(state: StateBlock, line: int) -> bool:
 
 
 def _is_sum(state: StateBlock, line: int) -> bool:
-    """Lines of numbers behind different signs: as a bullet, a minus would be lost."""
+    """Detect a column of numbers with different signs, in which a minus must not become a bullet."""
 
     def is_operation(other: int) -> bool:
         return bool(_OPERATION.match(_text(state, other))) and state.sCount[other] == state.sCount[line]
@@ -116,7 +117,7 @@ def _is_quotation(state: StateBlock, line: int) -> bool:
 
 
 def _ends_quotation_or_table(state: StateBlock, line: int, end: int, silent: bool) -> bool:
-    """A line without > answers a quotation. A table would cut a long row off, and fill a short one up without a bound."""
+    """A line without > ends a quotation. A table ends at a row that it would truncate, or pad without a bound."""
     if not silent or state.parentType != "table":
         return silent
     text, columns = _text(state, line), state.env["columns"]
@@ -143,7 +144,7 @@ def _has_words(state: StateBlock, line: int) -> bool:
 
 
 def _is_underlined(state: StateBlock, line: int) -> bool:
-    """A title with a line of its own width below it. Other lines of - or = divide a text. Hangul is twice as wide."""
+    """Detect a short title with an underline of about its width (Hangul is twice as wide). Other lines are dividers."""
     title, below = _text(state, line), _text(state, line + 1)
     is_line = len(below) >= len("---") and below[0] in "-=" and not below.strip(below[0])
     fits = len(title) <= min(len(below), TITLE_MAX) and len(below) <= 2 * len(title) + 2
@@ -151,7 +152,7 @@ def _is_underlined(state: StateBlock, line: int) -> bool:
 
 
 def _is_code(state: StateBlock, line: int) -> bool:
-    """People indent paragraphs too, and word processors do it with a tab."""
+    """Distinguish indented code from indented prose, which word processors begin with a tab."""
     if not state.is_code_block(line):
         return False
     text = _text(state, line)
@@ -164,7 +165,7 @@ def _is_code(state: StateBlock, line: int) -> bool:
 
 
 def _is_fence(state: StateBlock, line: int) -> bool:
-    """Tildes are mostly ornaments: they begin code only as three, and when it has an end."""
+    """Tildes are mostly decoration, so they begin a code block only if there are exactly three and it is closed."""
     text = _text(state, line)
     if not text.startswith("~"):
         return text.startswith("`") and line + 1 < state.lineMax
@@ -172,7 +173,7 @@ def _is_fence(state: StateBlock, line: int) -> bool:
 
 
 def _definition(state: StateBlock, line: int, end: int, silent: bool) -> bool:
-    """`[name]: address` in one line. Its token keeps the line, which is shown if no link uses it."""
+    """Parse a one-line `[name]: address`. Its token keeps the line, which is shown if no link uses it."""
     text, line_max = _text(state, line), state.lineMax
     if not _DEFINITION.match(text):
         return False

@@ -1,4 +1,4 @@
-"""The direction of people's text: each text has that of its first letter, and none turns its neighbours around (UAX #9)."""
+"""Bidirectional text (Unicode UAX #9): a user's text takes the direction of its first letter, and never affects others."""
 
 import re
 import unicodedata
@@ -16,25 +16,22 @@ _DIRECTIONS = {"L": "ltr", "R": "rtl", "AL": "rtl"}
 
 
 def direction_of(text: str) -> str:
-    """The value of HTML's `dir`."""
+    """Return "ltr" or "rtl" for HTML's `dir`, by the first letter with a direction."""
     kinds = map(unicodedata.bidirectional, text)
     return next((_DIRECTIONS[kind] for kind in kinds if kind in _DIRECTIONS), "ltr")
 
 
 def one_line(text: str) -> str:
-    """Every text of one line as it is shown, whatever is stored: breaks are spaces, and control characters are left out.
-
-    For an element with `dir="auto"`. The end of a line would end the element's direction as well.
-    """
+    """Replace line breaks by spaces and remove control characters. A break would reset the direction of `dir="auto"`."""
     return _NO_GLYPH.sub("", _BREAK.sub(" ", CONTROLS.sub("", text)))
 
 
 def isolated(text: str) -> str:
-    """For a place without an element of its own: within a sentence, or in `<title>`."""
+    """Return the text on one line with its direction isolated, for use inside a sentence or `<title>`."""
     line = one_line(text)
     return f"\N{FIRST STRONG ISOLATE}{line}\N{POP DIRECTIONAL ISOLATE}" if RIGHT_TO_LEFT.search(line) else line
 
 
 def with_visible_controls(text: str) -> str:
-    """For a view of what is stored: the controls as JSON escapes them."""
+    """Replace bidirectional controls by their JSON escapes, for showing stored data."""
     return CONTROLS.sub(lambda found: f"\\u{ord(found[0]):04x}", text)

@@ -1,6 +1,6 @@
-"""Which `*`, `_` and `~~` begin or end an emphasis: those around words, not those in `2*3*4`, `홍*동`, `-_-` or `안녕~~`.
+"""A markdown-it rule for emphasis: `*`, `_` and `~~` count around words, but not in `2*3*4`, `홍*동`, `-_-` or `안녕~~`.
 
-Unlike in CommonMark, a particle may follow the marks: `**굵게(bold)**은`.
+Unlike in CommonMark, a Korean particle may directly follow the closing marker: `**굵게(bold)**은`.
 """
 
 import unicodedata
@@ -18,7 +18,7 @@ _WORD_ENDS = ")]\"'`>.,!?:%+#*~"
 
 
 def install(parser: MarkdownIt) -> None:
-    """Put this rule in place of the parser's own two; pairing the marks is left to the parser."""
+    """Replace the parser's emphasis and strikethrough rules. The parser still pairs the markers."""
     parser.inline.ruler.at("emphasis", _marks)
     parser.inline.ruler.at("strikethrough", lambda state, silent: False)
 
@@ -46,7 +46,7 @@ def _marks(state: StateInline, silent: bool) -> bool:
 
 
 def _opens(run: str, before: str, after: str) -> bool:
-    """`before` has two characters."""
+    """Return whether a run of markers can open an emphasis. `before` is the two characters before it."""
     begins_word = after.isalnum() or after in _WORD_BEGINS or not (after.isascii() or after.isspace())
     is_bold = run.startswith("**")
     if before[-1].isspace() or before[-1] in _BEFORE_WORDS:
@@ -55,7 +55,7 @@ def _opens(run: str, before: str, after: str) -> bool:
         return False
     if not before[-1].isalnum():
         return after.isalpha() or (begins_word and before[-1] not in ")]")
-    # Within a word: 이것은**중요**, but not the hidden name 김**, nor the power x**2.
+    # Within a word: 이것은**중요**, but neither the masked name 김** nor the power x**2.
     follows_word = before.isalpha() or (_is_cjk(before[-1]) and before[-1] not in _FAMILY_NAMES and after not in "님씨")
     return follows_word and (after.isalpha() or (begins_word and _is_cjk(before[-1])))
 

@@ -1,4 +1,7 @@
-"""Addresses in people's text: what is one, and where it ends. Korean puts no space between a word and its particle."""
+"""Finds and normalizes URLs and e-mail addresses in users' text.
+
+The hard part is where a URL ends, because Korean puts no space between a word and its grammatical particle.
+"""
 
 import re
 from collections.abc import Callable, Iterator
@@ -31,7 +34,7 @@ _PARTICLES = re.compile(
     "(?:에서|에게|에|으로|로|부터|까지|처럼|보다|이랑|랑|이나|나|하고|이라고|라고|이라는|라는|은|는|이|가|을|를|의|와|과|도|만|요"
     "|입니다|입니까|이에요|이예요|예요|이고|이며|이다|이죠|인데|이야|임){1,3}"
 )
-# Hardly a noun ends so; 마을, 고양이 and 제주도 end as other particles do.
+# Almost no noun ends in these particles, whereas 마을, 고양이 and 제주도 end like other particles.
 _SURE_PARTICLE = re.compile("(?<=[가-힣]{2})(?:에서[는도]?|를|입니다)$")
 _GOES_ON = re.compile(r"[-_/=&%+#0-9]|\.[A-Za-z]")
 # Where Hangul follows Latin letters or digits within a name: /wiki/C언어, ?q=kafka설치, /2026년
@@ -42,7 +45,7 @@ _OPENERS = {")": "(", "]": "["}
 
 
 def target(written: str) -> str:
-    """The `href` for an address as it was written; with a scheme if it names a site or a mailbox."""
+    """Return the `href` for a typed address, adding a scheme if it names a site or a mailbox."""
     site = _WITHOUT_SCHEME.match(written.removeprefix("//"))
     if re.fullmatch(_MAIL, written):
         written = f"mailto:{written}"
@@ -52,12 +55,12 @@ def target(written: str) -> str:
 
 
 def is_allowed(href: str) -> bool:
-    """The web, mail, or a page of the board. `[속보](종합)` is no link, and neither is `javascript:`."""
+    """Allow only http(s), mailto and local paths. So `[속보](종합)` is not a link, and neither is `javascript:`."""
     return bool(_ALLOWED.match(href))
 
 
 def find(text: str, on_read: Callable[[int], None]) -> Iterator[tuple[int, int]]:
-    """Start and end of each address that stands in a text by itself. `on_read` hears how many characters each took."""
+    """Yield the start and end of each bare address in the text. `on_read` is called with the length of each match."""
     position = 0
     while found := _BARE.search(text, position):
         on_read(len(found[0]))
@@ -66,14 +69,14 @@ def find(text: str, on_read: Callable[[int], None]) -> Iterator[tuple[int, int]]
 
 
 def _own_part(path: str) -> str:
-    """Without what belongs to the sentence around it."""
+    """Trim what belongs to the surrounding sentence from a URL's path: punctuation, brackets and particles."""
     path = _SECOND_ADDRESS.split(path, maxsplit=1)[0]
     path = _before_particle(_balanced(path))
     return _balanced(path).rstrip(".,;:!?'*~")
 
 
 def _balanced(path: str) -> str:
-    """Up to the first bracket that has no partner."""
+    """Cut the path at the first unmatched bracket."""
     opened: list[int] = []
     for bracket in re.finditer(r"[][()]", path):
         if bracket[0] not in _OPENERS:
@@ -90,7 +93,7 @@ def _before_particle(path: str) -> str:
     is_name = is_wiki = bool(_WIKI.match(path))
     for word in _HANGUL.finditer(path):
         start = word.start()
-        # Its end says enough, and the whole would be read once for each word.
+        # Only the end matters, and reading the whole prefix for each word would take quadratic time.
         before = path[max(0, start - 100) : start]
         if not _GOES_ON.match(path, word.end()):
             is_particle = bool(_PARTICLES.fullmatch(word[0]))

@@ -1,6 +1,6 @@
-"""Text of people as HTML: the board's Markdown (`markup/`), then cleaned once more by an allow list.
+"""Renders users' Markdown as HTML, sanitized by an allow list, or as plain text for excerpts and mail.
 
-Time and size are linear in the length of the text, whatever is stored: a text that would cost more is shown without formatting.
+Time and output size are linear in the length of the text. A text that would cost more is shown without formatting.
 """
 
 import re
@@ -42,7 +42,7 @@ _cleaner = nh3.Cleaner(tags=TAGS, attributes=ATTRIBUTES, url_schemes=SCHEMES, li
 
 @memoized(CACHE_BYTES)
 def render(text: str, *, top_heading: int = 2) -> SafeString:
-    """Safe HTML; `top_heading` is the level of its highest headings."""
+    """Return safe HTML, in which the highest headings have the level `top_heading`."""
     text = direction.CONTROLS.sub("", _LINE_END.sub("\n", text.removeprefix("\N{BYTE ORDER MARK}")))
     try:
         return mark_safe(_formatted(text, top_heading))  # noqa: S308 - cleaned by nh3
@@ -51,11 +51,11 @@ def render(text: str, *, top_heading: int = 2) -> SafeString:
 
 
 def _formatted(text: str, top_heading: int) -> str:
-    """Raises TooExpensive if the text exceeds its budget."""
+    """Render and sanitize the text. Raises TooExpensive if it exceeds its budget."""
     budget = Budget(text)
     html = _parser.render(masks.mask(text), {"budget": budget, "top_heading": top_heading})
     clean = _cleaner.clean(html)
-    # Wide code scrolls, also by keys.
+    # Makes wide code blocks scrollable by keyboard.
     clean = clean.replace("<pre>", '<pre tabindex="0">')
     budget.check_html(len(clean))
     return clean
@@ -63,7 +63,7 @@ def _formatted(text: str, top_heading: int) -> str:
 
 def excerpt(text: str) -> str:
     """Return the beginning of what `render` shows, as one line of plain text."""
-    # The addresses of pictures and attachments would fill the line, and say nothing.
+    # The URLs of pictures and attachments would fill the excerpt without saying anything.
     lines = _plain_lines(text, lambda target: "" if target.startswith(("/pictures/", "/files/")) else target)
     return excerpts.cut(excerpts.one_line(excerpts.shorten_quotations(lines, excerpts.LENGTH_MAX)))
 

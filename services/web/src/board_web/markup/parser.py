@@ -1,4 +1,7 @@
-"""markdown-it with the board's rules. Its environment needs `budget` and `top_heading`, its text `masks.mask`."""
+"""Configures the markdown-it parser with the board's rules.
+
+Rendering needs `budget` and `top_heading` in the environment, and a text that has passed through `masks.mask`.
+"""
 
 from board_rules.masks import unmask
 from markdown_it import MarkdownIt
@@ -14,13 +17,13 @@ LABEL_MAX = 1000
 
 class _CountedInline(ParserInline):
     def skipToken(self, state: StateInline) -> None:
-        """The search for the end of a link."""
+        """Charge the search for the end of a link to the budget."""
         spend(state.env)
         super().skipToken(state)
 
 
 class _Parser(MarkdownIt):
-    """Addresses are shown as they were typed, and browsers encode host names: Punycode takes time with the square."""
+    """Shows URLs as typed, and leaves host names for browsers to encode, because Punycode takes quadratic time."""
 
     def normalizeLink(self, url: str) -> str:
         return links.target(unmask(url))
@@ -33,7 +36,7 @@ class _Parser(MarkdownIt):
 
 
 def _count(state: StateInline, silent: bool) -> bool:
-    """The first rule at each position. A `[` that no `]` follows is text, or each would be a search to the end."""
+    """Charge each position to the budget. A `[` without a nearby `]` is text, or each would cause a search to the end."""
     spend(state.env)
     if state.src[state.pos] != "[" or state.src.find("]", state.pos, state.pos + LABEL_MAX) >= 0:
         return False
@@ -44,7 +47,7 @@ def _count(state: StateInline, silent: bool) -> bool:
 
 
 def make() -> MarkdownIt:
-    """HTML and entities are text, and the end of a line is a break."""
+    """Build the parser. It treats HTML and entities as text, and every line end as a break."""
     options = {"html": False, "breaks": True, "inline_definitions": True, "store_labels": True}
     parser = _Parser("commonmark", options | {"maxNesting": blocks.PARSER_DEPTH_MAX})
     parser.inline = _CountedInline()

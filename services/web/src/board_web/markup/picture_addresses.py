@@ -1,7 +1,7 @@
-"""The address of a picture: `/pictures/ID-WIDTHxHEIGHT.jpg`, and `….page.jpg` for its smaller version.
+"""Parses and builds the URLs of uploaded pictures and attachments.
 
-It has the size, so rendering a text asks no database, and its result can be cached for ever.
-An attachment has no size in pixels, and the address `/files/ID.pdf`.
+A picture is at `/pictures/ID-WIDTHxHEIGHT.jpg`, its smaller version at `….page.jpg`, and an attachment at `/files/ID.pdf`. The
+URL includes the size, so rendering a text needs no database query, and the result can be cached indefinitely.
 """
 
 import re
@@ -36,7 +36,7 @@ FILE_MEDIA_TYPES = {
     "gpx": "application/gpx+xml",
 }
 _FILE_ADDRESS = re.compile(rf"{FILE_PREFIX}({ID})\.({'|'.join(FILE_MEDIA_TYPES)})(?![a-z])")
-# What Markdown or the grammar of mentions would read in a label. An underscore within a word is no mark. pictures.js has a copy.
+# Characters in a label that Markdown or mentions would interpret, except _ within a word. pictures.js has a copy.
 _MARKS = re.compile(r"[][\\`*~<|@]|(?<![^\W_])_|_(?![^\W_])")
 _LINE_BREAKS = re.compile(r"\s*[\t-\r\x1c-\x1f\x85\u2028\u2029]\s*")
 _ESCAPE = re.compile(r"\\([!-/:-@\[-`{-~])")
@@ -44,7 +44,7 @@ _ESCAPE = re.compile(r"\\([!-/:-@\[-`{-~])")
 
 @dataclass(frozen=True)
 class Address:
-    """What an address says. Whether there is such a picture is known when a browser asks for it."""
+    """A parsed URL. `ending` is the file extension. The picture's existence is checked only when a browser requests it."""
 
     id: str
     size: picture_sizes.Size
@@ -70,11 +70,11 @@ class Address:
 
     @property
     def page_path(self) -> str:
-        """`path` itself, for a picture that is small enough."""
+        """The path of the smaller version, or `path` if the picture is small enough."""
         return self.path if self.page_size == self.size else self.path.replace(".", ".page.")
 
     def markdown(self, alt: str) -> str:
-        """What shows the picture in a text, or links the attachment. Readers see `alt` unchanged, in one line."""
+        """Return the Markdown that embeds the picture or links the attachment, with `alt` escaped."""
         mark = "" if self.is_attachment else "!"
         return f"{mark}[{escaped(alt)}]({self.path})"
 
@@ -90,13 +90,13 @@ def unescaped(label: str) -> str:
 
 
 def parse(path: str) -> Address | None:
-    """None when this is not the path of either version of a picture."""
+    """Parse the path of either version of a picture. Return None for any other path."""
     found = _ADDRESS.fullmatch(path)
     return _address(found) if found else None
 
 
 def parse_file(path: str) -> Address | None:
-    """Return None if this is not the path of an attachment."""
+    """Parse the path of an attachment. Return None for any other path."""
     found = _FILE_ADDRESS.fullmatch(path)
     return Address(found[1], NO_SIZE, found[2]) if found else None
 

@@ -1,7 +1,7 @@
-"""Turns the HTML of `markdown.render` into lines of plain text that say what the page says.
+"""Converts the HTML of `markdown.render` into lines of plain text with the same meaning, for mail and excerpts.
 
-What only looks different is dropped: emphasis, and the size of headings. Everything else gets the mark that plain-text mail has
-for it, because struck, quoted or linked words mean something else without it.
+Emphasis and heading sizes are dropped. Everything else gets its usual plain-text marker, because struck, quoted or linked words
+would change their meaning without it.
 """
 
 from collections.abc import Callable
@@ -30,7 +30,7 @@ class _List:
 
 
 def lines_of(html: str, address_of: Callable[[str], str]) -> list[Line]:
-    """`address_of` returns what is shown for the target of a link, or an empty string to leave that out."""
+    """Convert HTML to lines. `address_of` returns the URL to show for a link's target, or an empty string to omit it."""
     writer = _Writer(address_of)
     writer.feed(html)
     writer.close()
@@ -111,7 +111,7 @@ class _Writer(HTMLParser):
         self._text += data
 
     def _flush(self) -> None:
-        """A line break in the HTML is one on the page, because the parser writes one behind each `<br>`."""
+        """Write the pending text. Its newlines are real line breaks, because the parser writes one after each `<br>`."""
         for line in filter(str.strip, self._text.split("\n")):
             self._write(line.strip())
         self._text = ""
@@ -129,7 +129,7 @@ def _bare(address: str) -> str:
 
 
 def _picture_text(description: str) -> str:
-    """A picture is in brackets, so that its description is not read as part of a sentence."""
+    """Put a picture's description in brackets, so that it is not read as part of a sentence."""
     if description in _default_descriptions():
         return f"[{description}]"
     return f"[{': '.join(filter(None, (translation.gettext('Picture'), description)))}]"
@@ -137,7 +137,7 @@ def _picture_text(description: str) -> str:
 
 @cache
 def _default_descriptions() -> frozenset[str]:
-    """In every language: the writer's need not be the reader's."""
+    """Return the default alt text in every language, because the author's language may differ from the reader's."""
     found = set()
     for language, _name in settings.LANGUAGES:
         with translation.override(language):

@@ -1,4 +1,4 @@
-"""What happens to a parsed text before it is written: links are found, and what HTML would drop or renumber is kept."""
+"""Post-processes markdown-it's tokens: it adds links, pictures and mentions, and keeps what HTML would drop or renumber."""
 
 import re
 from collections.abc import Iterator
@@ -19,7 +19,7 @@ from board_web.markup.direction import RIGHT_TO_LEFT, direction_of
 HEADING_MAX = 6
 # In one text, at most this many `@` are examined.
 MARKED_MAX = 200
-# Finding the end of an address takes a step for so many characters.
+# Scanning this many characters of a URL costs one step of the budget.
 CHARACTERS_PER_STEP = 4
 _LANGUAGE = re.compile(
     "[a-z][A-Za-z0-9+#._-]{0,19}"
@@ -29,14 +29,14 @@ _LANGUAGE = re.compile(
 
 
 def install(parser: MarkdownIt) -> None:
-    """Add these steps to the parser's."""
+    """Append these steps to the parser's core rules."""
     parser.core.ruler.after("inline", "definitions", _definitions)
     for step in (_inlines, _mentions, _fences, _numbers, _headings, _directions):
         parser.core.ruler.push(step.__name__, step)
 
 
 def _definitions(state: StateCore) -> None:
-    """`[출처]: https://…` is a paragraph, unless a link uses it."""
+    """Show a link definition such as `[출처]: https://…` as a paragraph, unless a link uses it."""
     used = {token.meta.get("label") for block in state.tokens for token in block.children or []}
     tokens = []
     for token in state.tokens:
@@ -61,12 +61,12 @@ def _inlines(state: StateCore) -> None:
 
 
 def _with_links(tokens: list[Token], env: Any) -> Iterator[Token]:
-    """Images from elsewhere become links, because pages load none; within a link, as badges are, their text alone."""
+    """Link bare URLs. An external image becomes a link, or its alt text inside a link, because pages load none."""
     link, depth = None, 0
     for index, token in enumerate(tokens):
         depth += token.nesting
         if token.nesting > 0:
-            # Whoever reads HTML looks through all open elements for each new one.
+            # An HTML parser scans all open elements for each new one.
             spend(env, depth - 1)
         token.content = unmask(token.content)
         if "title" in token.attrs:
@@ -90,7 +90,7 @@ def _with_links(tokens: list[Token], env: Any) -> Iterator[Token]:
 
 
 def _picture(picture: pictures.Address, token: Token, *, is_in_link: bool) -> list[Token]:
-    """The version for pages, which leads to the whole one; not without a text, which is the name of that link."""
+    """Show the picture's smaller version, linked to the full one. The link needs an alt text as its accessible name."""
     (width, height), alt = picture.page_size, pictures.unescaped(token.content.strip())
     token.attrs |= {"src": picture.page_path, "width": width, "height": height, "loading": "lazy"}
     token.children = [_text(alt)]
@@ -148,7 +148,7 @@ def _link(text: str, address: str, title: Any = None) -> list[Token]:
 
 
 def _fences(state: StateCore) -> None:
-    """What follows ``` in its line is the first line of the code, unless it names a language."""
+    """Keep the text after an opening ``` as the first line of the code, unless it names a language."""
     for token in state.tokens:
         if token.type in ("fence", "code_block"):
             first = unmask(token.info).strip()
@@ -157,7 +157,7 @@ def _fences(state: StateCore) -> None:
 
 
 def _numbers(state: StateCore) -> None:
-    """An item keeps the number that was typed. Only 1. 1. 1. is counted, as writers of Markdown expect; 1. 5 is a date."""
+    """Keep the typed numbers of list items. Only 1. 1. 1. is renumbered, as Markdown users expect; "1. 5" is a date."""
     lists: list[tuple[int, int]] = []
     for index, token in enumerate(state.tokens):
         if token.type == "ordered_list_open":
@@ -177,7 +177,7 @@ def _numbers(state: StateCore) -> None:
 
 
 def _headings(state: StateCore) -> None:
-    """Headings begin below those of the page, and leave no level out, so that the page has one outline."""
+    """Shift headings below those of the page and skip no level, so that the page has one consistent outline."""
     level = state.env["top_heading"] - 1
     for token in state.tokens:
         if token.type == "heading_open":
@@ -187,7 +187,7 @@ def _headings(state: StateCore) -> None:
 
 
 def _directions(state: StateCore) -> None:
-    """Each block has the direction of its first text. With `dir="auto"` a list would not look into items that have one."""
+    """Give each block the direction of its first text. `dir="auto"` on a list would ignore items with their own `dir`."""
     if not RIGHT_TO_LEFT.search(state.src):
         return
     direction = "ltr"

@@ -36,7 +36,7 @@ def suggestions(typed: str) -> list[str]:
 
 
 def _completions(character: str) -> str:
-    """Return a pattern for what a character can become: on the way to 지훈 the field shows ㅈ, 지, 짛 and 지후."""
+    """Return a pattern for what a half-typed character can become: while 지훈 is typed, the field shows ㅈ, 지, 짛 and 지후."""
     if "\u1100" <= character <= "\u1112":
         return _composed(f"[{character}{_FIRST_VOWEL}-{character}{_LAST_VOWEL}{_LAST_FINAL}]")
     if not "가" <= character <= "힣":

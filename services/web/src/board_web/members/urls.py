@@ -1,4 +1,4 @@
-"""Paths of the member list and of profiles."""
+"""URL routes of the member list and profiles. `declare` attaches the rule for who may access each route."""
 
 from board_rules.reading.routes import Rule, declare
 from django.urls import path

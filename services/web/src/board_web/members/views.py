@@ -1,4 +1,4 @@
-"""The member list, the form for one's own profile, and approving accounts."""
+"""Views for the member list, name suggestions, profile pictures, editing one's profile, and approving accounts."""
 
 from django import forms
 from django.core.paginator import Paginator
@@ -39,13 +39,13 @@ class ProfileForm(Form):
 
 
 def _query(request: HttpRequest) -> str:
-    """PostgreSQL refuses a text that contains NUL."""
+    """Return the search text without NUL, which PostgreSQL rejects."""
     return request.GET.get("q", "").replace("\0", "").strip()[:TYPED_MAX]
 
 
 @require_safe
 def show_list(request: HttpRequest) -> HttpResponse:
-    """Staff also see suspended and waiting accounts, and find people by the note of their invitation."""
+    """List members. Staff also see suspended and waiting accounts, and can search the invitation notes."""
     query, show = _query(request), request.GET.get("show", "")
     if request.user.is_staff:
         found = User.objects.filter(finding.name_contains(query) | Q(invitation_note__icontains=query))
@@ -58,7 +58,7 @@ def show_list(request: HttpRequest) -> HttpResponse:
 
 @require_safe
 def suggest(request: HttpRequest) -> HttpResponse:
-    """Answer `{"names": [...]}` for the editor."""
+    """Return `{"names": [...]}` for the editor's completion of @mentions."""
     return JsonResponse({"names": finding.suggestions(_query(request))})
 
 

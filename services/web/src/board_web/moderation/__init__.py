@@ -1,1 +1,1 @@
-"""Moderation: what members report and whom they block, the pages of staff, and the public log of their decisions."""
+"""Moderation: members' reports and blocks, the pages for staff, and the public log of their decisions."""

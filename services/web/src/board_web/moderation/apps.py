@@ -1,4 +1,4 @@
-"""The Django app."""
+"""Django app configuration of moderation, with its worker components and purge hooks."""
 
 from django.apps import AppConfig
 

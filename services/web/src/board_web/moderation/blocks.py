@@ -1,4 +1,4 @@
-"""Whom a member has blocked. A block changes what that member sees and nothing else; the other person is not told."""
+"""Lets a member block other users. A block only changes what that member sees, and the other user is not notified."""
 
 from django.db import transaction
 from django.utils import timezone
@@ -16,8 +16,8 @@ class TooManyBlocks(Exception):
 
 @transaction.atomic
 def block(user: User, person: User) -> None:
-    """Doing it twice changes nothing. Raises TooManyBlocks if the member has blocked too many people."""
-    # The lock lets requests of one member count one after the other.
+    """Block a person, idempotently. Raises TooManyBlocks at the limit."""
+    # The row lock serializes this member's requests, so that they cannot exceed the limit.
     User.objects.select_for_update(no_key=True).filter(id=user.id).first()
     if Block.objects.filter(user=user).exclude(blocked=person).count() >= BLOCKS_MAX:
         raise TooManyBlocks
@@ -29,12 +29,12 @@ def unblock(user: User, person: User) -> None:
 
 
 def people_blocked_by(user: User) -> list[User]:
-    """The last one first."""
+    """Return the blocked users, most recently blocked first."""
     return [one.blocked for one in Block.objects.filter(user=user).select_related("blocked").order_by("-id")]
 
 
 def ids_blocked_by(user: User | None) -> frozenset[str]:
-    """As the other services write a `writer_id`. One query, and none for a guest."""
+    """Return the blocked users' ids as strings, for comparing with `writer_id`. A guest costs no query."""
     if user is None:
         return frozenset()
     return frozenset(str(blocked_id) for (blocked_id,) in rows("SELECT blocked_id FROM block WHERE user_id = %s", user.id))

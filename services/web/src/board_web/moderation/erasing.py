@@ -1,7 +1,7 @@
-"""Erases the copies of reported texts, with their pictures, 30 days after their reports were closed (ADR 0079).
+"""Erases the saved copies of reported posts and comments, with their pictures, 30 days after the reports close (ADR 0079).
 
-The worker empties the rows hourly. An emptied row makes the periodic purge run, which deletes it and then removes what the
-database's files still have of the text.
+The background worker blanks the rows hourly. A blanked row triggers the periodic purge, which deletes it and then scrubs the
+remains of the text from the database's files.
 """
 
 import threading
@@ -18,10 +18,7 @@ INTERVAL_SECONDS = 3600.0
 
 
 def erase_expired() -> None:
-    """Raises DatabaseError if the database fails, and OSError if a file operation fails.
-
-    Files that a failure leaves behind are removed by the sweep of pictures.
-    """
+    """Blank the expired copies and release their pictures. Files left by an OSError are removed by the picture sweeper."""
     for text_id in list(reports.expired_texts().filter(is_erased=False).values_list("id", flat=True)):
         pictures = ReportedPicture.objects.filter(text_id=text_id)
         released = list(pictures)
@@ -33,15 +30,12 @@ def erase_expired() -> None:
 
 
 def needs_purge() -> bool:
-    """No event tells that a copy has expired, so the periodic purge asks here."""
+    """Tell the periodic purge whether a copy has expired, because no event announces that."""
     return reports.expired_texts().exists()
 
 
 def purge_expired(began: datetime) -> None:
-    """In a purge, before the database's files are scrubbed.
-
-    Raises DatabaseError if the database fails, and OSError if a file operation fails.
-    """
+    """Purge hook: delete the expired copies before the database's files are scrubbed."""
     erase_expired()
     with unit_of_work():
         ReportedText.objects.filter(is_erased=True).delete()

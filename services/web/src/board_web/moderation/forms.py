@@ -1,4 +1,4 @@
-"""The forms of members who report, and of staff who decide."""
+"""Forms for reporting a post or a comment, and for suspending an account."""
 
 from collections.abc import Mapping
 from datetime import datetime, timedelta

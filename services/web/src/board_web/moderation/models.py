@@ -1,4 +1,4 @@
-"""Rows of reports, blocks and removals. They name posts, comments and people by id; only `ReportedText` has a copy of a text."""
+"""Database models for reports, blocks and bulk removals. They refer to texts by id; only `ReportedText` holds a copy."""
 
 from datetime import timedelta
 
@@ -10,7 +10,7 @@ from board_web.accounts.models import User
 from board_web.markup.picture_addresses import ID_LENGTH
 
 NOTE_MAX = 500
-# How long the copy of a reported text outlasts its last report. Pages and the docs name this time.
+# How long the copy of a reported text is kept after its last report is closed. Pages and docs mention this duration.
 COPY_RETENTION = timedelta(days=30)
 
 
@@ -54,7 +54,7 @@ class ReportedPicture(models.Model):
 
 
 class Report(models.Model):
-    """A member asks staff to look at a post or a comment. Only staff close it. A closed one stays, and counts for the limit."""
+    """A member's report about a post or comment. Only staff close it. Closed reports still count towards the rate limit."""
 
     reporter = models.ForeignKey(User, on_delete=models.CASCADE, related_name="reports")
     kind = models.CharField(max_length=10, choices=Kind)
@@ -62,7 +62,7 @@ class Report(models.Model):
     # Who wrote the subject, if that person has an account.
     writer = models.ForeignKey(User, on_delete=models.SET_NULL, null=True, related_name="+")
     reason = models.CharField(max_length=10, choices=Reason)
-    # Emptied when the report is closed: it may quote what has to be erased.
+    # Cleared when the report is closed, because it may quote what has to be erased.
     note = models.CharField(max_length=NOTE_MAX, blank=True)
     is_open = models.BooleanField(default=True, db_index=True)
     created_at = models.DateTimeField()
@@ -88,21 +88,21 @@ class Block(models.Model):
 
 
 class Removal(models.Model):
-    """All that a suspended person wrote is to be removed. The row is how the worker knows, and how staff see what was done."""
+    """A job to remove everything that a suspended user wrote. The worker resumes it, and staff see its progress."""
 
     user = models.OneToOneField(User, on_delete=models.CASCADE, primary_key=True, related_name="+")
     staff = models.ForeignKey(User, on_delete=models.SET_NULL, null=True, related_name="+")
     reason = models.CharField(max_length=REASON_MAX)
     started_at = models.DateTimeField()
-    # Until then a token of the person may still be valid, and write more.
+    # Until then a token of the user may still be accepted, so more may be written.
     watch_until = models.DateTimeField()
-    # When the services last had nothing left; null while they have.
+    # When the services last had nothing left to remove. Null while something is left.
     clean_at = models.DateTimeField(null=True)
-    # Whether a service failed at the last try.
+    # Whether a service failed in the last attempt.
     is_delayed = models.BooleanField(default=False)
-    # Whether one ever did. It may have removed a batch without saying so, which the counts then lack.
+    # Whether a service ever failed. The counts may then lack a batch whose response was lost.
     was_delayed = models.BooleanField(default=False, db_default=False)
-    # How many have been removed.
+    # How many items of each kind have been removed.
     articles = models.PositiveIntegerField(default=0)
     comments = models.PositiveIntegerField(default=0)
     likes = models.PositiveIntegerField(default=0)

@@ -1,7 +1,7 @@
-"""Removing all that a suspended person wrote, however much it is.
+"""Removes all posts, comments and likes of a suspended user, in batches.
 
-The services remove a batch at a time. The request of staff asks for the first ones; a component of the worker asks for the rest,
-waits for a service that is down, and looks again until the person's tokens have ended. Lifting the suspension stops it.
+The staff's request removes the first batches. A background worker component removes the rest, retries while a service is down,
+and checks again until the user's tokens are no longer accepted. Lifting the suspension cancels the job.
 """
 
 import logging
@@ -24,7 +24,7 @@ from board_web.moderation.models import Removal
 log = logging.getLogger(__name__)
 # Services learn of revoked tokens within a few seconds.
 WATCH = timedelta(seconds=30)
-# No further batch is begun after so long: staff wait for their page, and the suspension may have been lifted.
+# A round starts no batch after this time: staff are waiting for their page, and the suspension may have been lifted.
 ROUND_SECONDS = 1.0
 # The worker leaves the first round to the request.
 HEAD_START = timedelta(seconds=3)
@@ -33,7 +33,7 @@ _ANY_UNFINISHED = f"SELECT 1 FROM {Removal._meta.db_table} WHERE clean_at IS NUL
 
 
 def start(person: User, *, by: User, reason: str) -> bool:
-    """For a suspended person: note it, so that it outlasts this process, and run the first round. Whether posts were removed."""
+    """Store the job for a suspended user and run its first round. Return whether any posts were removed."""
     now = timezone.now()
     removal = Removal(user=person, staff=by, reason=reason, started_at=now, watch_until=now + WATCH)
     removal.save()
@@ -43,10 +43,10 @@ def start(person: User, *, by: User, reason: str) -> bool:
 
 
 def run_round(removal: Removal) -> bool:
-    """Remove batches for a while; whether there is more that can be removed at once. One service that fails stops no other."""
+    """Remove batches for up to ROUND_SECONDS, skipping services that fail. Return whether more can be removed now."""
     began, ends = timezone.now(), time.monotonic() + ROUND_SECONDS
     has_more, has_failed = True, False
-    # The decision stands when who made it is no longer staff; everybody may remove what is their own.
+    # If the deciding user is no longer staff, act as the suspended user, who may always remove their own texts.
     by = removal.staff if removal.staff and removal.staff.is_staff and removal.staff.is_active else removal.user
     row = Removal.objects.filter(user_id=removal.user_id)
     steps = writings.remove_in_batches(("articles", "comments", "likes"), removal.user_id, by=by, reason=removal.reason)
@@ -64,10 +64,7 @@ def run_round(removal: Removal) -> bool:
 
 
 def resume_all() -> bool:
-    """A round for each removal that is not finished; whether one has more to remove at once.
-
-    Raises DatabaseError if the database fails.
-    """
+    """Run a round of each unfinished job. Return whether any has more to remove now."""
     unfinished = Removal.objects.filter(Q(clean_at=None) | Q(clean_at__lt=F("watch_until")))
     has_more = False
     now = timezone.now()
@@ -79,7 +76,7 @@ def resume_all() -> bool:
         try:
             revoking.announce()
         except RedisError:
-            # Without Valkey the services do not learn that the person's tokens have ended.
+            # Without Valkey the services do not learn that the user's tokens are revoked.
             Removal.objects.filter(user_id=removal.user_id).update(watch_until=timezone.now() + WATCH)
         has_more |= run_round(removal)
     return has_more

@@ -1,4 +1,4 @@
-"""Reports: making one with a copy of the reported text, the queue of those that are open, and closing them (ADR 0079)."""
+"""Members' reports about posts and comments: creating one with a copy of the text, the queue, and closing them (ADR 0079)."""
 
 import math
 from collections.abc import Mapping
@@ -23,13 +23,13 @@ from board_web.pictures.models import Picture
 
 WINDOW = timedelta(days=1)
 PER_WINDOW = 30
-# Of the reports about one subject, the first ones are shown and the others counted. So many of its wordings are shown, too.
+# A case shows this many of its reports, and this many versions of its text. Further reports are only counted.
 SHOWN_MAX = 10
 
 
 @dataclass
 class Case:
-    """The open reports about one post or comment. `texts` are its reported wordings, the oldest first."""
+    """All open reports about one post or comment. `texts` are its reported versions, oldest first."""
 
     kind: str
     subject_id: int
@@ -41,24 +41,24 @@ class Case:
 
     @property
     def reason(self) -> Reason:
-        """The reason that most of the shown reports give. `OTHER` counts only if they give none else."""
+        """The most frequent reason among the shown reports. It is `OTHER` only if they give no other reason."""
         given = [one.reason for one in self.reports if one.reason != Reason.OTHER]
         return Reason(max(given, key=given.count, default=Reason.OTHER))
 
     @property
     def suggested_reason(self) -> str:
-        """For the moderation log. It is never a reporter's note, which only staff may read."""
+        """The default reason for the public moderation log. It is never a reporter's note, which only staff may read."""
         return "" if self.reason == Reason.OTHER else str(self.reason.label)
 
 
 def has_reported(user: User, kind: Kind, subject_id: int, subject: Mapping[str, Any] | None = None) -> bool:
-    """Whether this member has an open report about it; with `subject`, about that wording."""
+    """Return whether the member has an open report about this item; with `subject`, about that version of its text."""
     found = _open().filter(reporter=user, kind=kind, subject_id=subject_id)
     return (found if subject is None else _with_wording(found, subject)).exists()
 
 
 def wording_of(subject: Mapping[str, Any]) -> tuple[str, str]:
-    """Return the `title` and the `content` of a post's or comment's copy. The title has all its texts besides the content."""
+    """Return the `title` and `content` for the copy of a post or comment. The title joins all texts but the content."""
     others = (subject.get(name) for name in dict.fromkeys(POST_TEXTS + COMMENT_TEXTS) if name != "content")
     return " / ".join(filter(None, others)), subject["content"]
 
@@ -72,11 +72,11 @@ def _with_wording(among: QuerySet[Report], subject: Mapping[str, Any]) -> QueryS
 def report(
     user: User, kind: Kind, subject_id: int, *, writer_id: int, reason: str, note: str, subject: Mapping[str, Any] | None = None
 ) -> None:
-    """Keeps a copy of `subject`, the text as the member saw it. Repeating a report that is open changes nothing.
+    """Create a report with a copy of `subject`, the text as the member saw it. Raises TooMany at the rate limit.
 
-    Raises TooMany if a rate limit is reached.
+    Repeating an open report changes nothing.
     """
-    # The lock lets requests of one member count one after the other.
+    # The row lock serializes this member's requests, so that they cannot exceed the limit.
     User.objects.select_for_update(no_key=True).filter(id=user.id).first()
     if has_reported(user, kind, subject_id, subject):
         return
@@ -97,7 +97,7 @@ def report(
 
 
 def _copy(kind: Kind, subject_id: int, subject: Mapping[str, Any]) -> ReportedText | None:
-    """Only the writer's own pictures are kept: a link to another's picture must not reveal it or keep it from deletion."""
+    """Copy the text, and retain only its author's own pictures: linking another's must not reveal or preserve it."""
     if same := _with_wording(_open().filter(kind=kind, subject_id=subject_id), subject).first():
         return same.text
     title, content = wording_of(subject)
@@ -113,7 +113,7 @@ def count_cases() -> int:
 
 
 def cases(*, skip: int, limit: int) -> list[Case]:
-    """A page of the queue: what has waited longest comes first."""
+    """Return a page of the queue, oldest case first."""
     return _cases(_open(), slice(skip, skip + limit))
 
 
@@ -134,7 +134,7 @@ def _cases(among: QuerySet[Report], part: slice) -> list[Case]:
 
 
 def _add_texts(found: dict[tuple[str, int], Case], among: QuerySet[Report]) -> None:
-    """Where a case has more wordings than are shown, the reports about the others stay open for the next decision."""
+    """Load each case's texts. Reports about versions beyond SHOWN_MAX stay open for the next decision."""
     wordings = among.exclude(text=None).values_list("kind", "subject_id", "text_id").annotate(first=Min("id"))
     shown: dict[tuple[str, int], list[int]] = {key: [] for key in found}
     for kind, subject_id, text_id, first in wordings.order_by("first"):
@@ -150,20 +150,20 @@ def _add_texts(found: dict[tuple[str, int], Case], among: QuerySet[Report]) -> N
 
 
 def recently_closed() -> QuerySet[Report]:
-    """Closed reports whose copy is still kept, the last closed first."""
+    """Return the closed reports whose copy still exists, most recently closed first."""
     return Report.objects.filter(closed_at__gt=timezone.now() - COPY_RETENTION, text__is_erased=False).order_by(
         "-closed_at", "-id"
     )
 
 
 def expired_texts() -> QuerySet[ReportedText]:
-    """Copies that no open or recently closed report needs, whether they are erased already or not."""
+    """Return the copies that no open or recently closed report needs, including those already erased."""
     needing = Report.objects.filter(Q(is_open=True) | Q(closed_at__gt=timezone.now() - COPY_RETENTION), text__isnull=False)
     return ReportedText.objects.exclude(id__in=needing.values("text_id"))
 
 
 def dismiss(kind: Kind, subject_id: int, *, by: User, up_to: int | None = None) -> None:
-    """As `close`, and leave the post or comment as it is. It is a decision unless none was open."""
+    """Close the reports without changing the post or comment. If any was open, log that as a decision."""
     decision = log.draft("dismiss", kind, subject_id, staff_id=by.id, article_id=subject_id if kind == Kind.ARTICLE else None)
     event = NewEvent(types.DECIDED, decision.id, decision.as_data(), source=types.SOURCE, aggregate=(types.DECISION, 1))
     with unit_of_work():
@@ -173,17 +173,17 @@ def dismiss(kind: Kind, subject_id: int, *, by: User, up_to: int | None = None) 
 
 
 def close(kind: Kind, subject_id: int, *, up_to: int | None = None) -> int:
-    """Those about a post or a comment, up to the `last_id` of the case that staff saw. Returns how many were open."""
+    """Close the reports about a post or comment, up to the `last_id` that staff saw. Return how many were open."""
     return _close(Q(kind=kind, subject_id=subject_id) & (Q() if up_to is None else Q(id__lte=up_to)))
 
 
 def close_about(writer: User) -> None:
-    """Those about all that a person wrote."""
+    """Close the reports about everything that this user wrote."""
     _close(Q(writer=writer))
 
 
 def close_without_copy(writer: User) -> None:
-    """Those about a person that have no copy. When the account is deleted, they leave staff nothing to look at."""
+    """Close the reports about this user that have no copy, which leave nothing to review once the account is deleted."""
     _close(Q(writer=writer, text=None))
 
 

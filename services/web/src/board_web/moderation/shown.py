@@ -1,6 +1,6 @@
-"""The text that a report's form showed, carried in a signed hidden field.
+"""Signs the text shown in a report form, so that the form can carry it in a hidden field.
 
-The report then keeps what the member saw, even if the author edits or deletes it while the member fills in the form.
+The report then stores what the member saw, even if the author edits or deletes it while the member fills in the form.
 """
 
 from collections.abc import Mapping
@@ -15,7 +15,7 @@ from board_web.clients.board import Json
 from board_web.moderation.models import Kind
 
 FIELD = "shown"
-# An older form reports the present text, so that a page left open cannot bring back what was erased long ago.
+# An older form reports the current text, so that a page left open cannot bring back what was erased long ago.
 MAX_AGE = timedelta(hours=1)
 _FIELDS = (*POST_TEXTS, *COMMENT_TEXTS, "writer_id", "created_at")
 
@@ -26,7 +26,7 @@ def sign(subject: Mapping[str, Any], user: User, kind: Kind, subject_id: int) ->
 
 
 def read(signed: str, user: User, kind: Kind, subject_id: int) -> Json | None:
-    """None when the value is missing, altered, too old, or was made for another member or subject."""
+    """Return the signed text, or None if it is missing, altered, too old, or was signed for another member or subject."""
     try:
         return dict(signing.loads(signed, salt=_salt(user, kind, subject_id), max_age=MAX_AGE))
     except signing.BadSignature:

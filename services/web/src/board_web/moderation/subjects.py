@@ -1,4 +1,7 @@
-"""The posts and comments that moderation is about, as their services have them now, and what staff do to them there."""
+"""Fetches the post or comment that a moderation page is about (its subject), and applies staff's actions to it.
+
+Both go through the owning service's REST API, and raise Refused for a 4xx response or Unavailable if the service is down.
+"""
 
 from http import HTTPStatus
 
@@ -13,22 +16,19 @@ from board_web.moderation.models import Kind
 from board_web.ui import people
 from board_web.ui.reversing import cached_reverse
 
-# What staff do -> the state that it sets or clears.
+# Each action, and the flag that it sets or clears.
 SETS = {"hide": "hidden", "lock": "locked", "pin": "pinned"}
 CLEARS = {"restore": "hidden", "unlock": "locked", "unpin": "pinned"}
 ACTIONS = {Kind.ARTICLE: (*SETS, *CLEARS, "move"), Kind.COMMENT: ("hide", "restore")}
 
 
 def address_of(kind: str, subject_id: int | str) -> str:
-    """Where it is read."""
+    """Return the path of the page that shows a post or comment."""
     return cached_reverse("pages:article" if kind == Kind.ARTICLE else "pages:comment", subject_id)
 
 
 def read(kind: Kind, subject_id: int, user: User) -> Article | Comment:
-    """With the name of its writer.
-
-    Raises Refused if it is gone, or hidden from this user, and Unavailable if its service is down.
-    """
+    """Fetch the subject with its author's name. Raises Refused if it is deleted or hidden from this user."""
     subject = board.article_source(subject_id, user) if kind == Kind.ARTICLE else board.comment(subject_id, user)
     if subject.get("deleted"):
         raise Refused(HTTPStatus.NOT_FOUND, {})
@@ -37,10 +37,7 @@ def read(kind: Kind, subject_id: int, user: User) -> Article | Comment:
 
 
 def decide(kind: Kind, subject_id: int, action: str, *, by: User, reason: str, board_id: str | None = None) -> Article | Comment:
-    """One of ACTIONS; the subject as it is afterwards. `board_id` is where to move it.
-
-    Raises Refused if a service rejects a request, and Unavailable if a service is down.
-    """
+    """Apply one of ACTIONS and return the updated subject. `board_id` is the destination of "move"."""
     url = f"{settings.ARTICLE_URL}/v1/articles" if kind == Kind.ARTICLE else f"{settings.COMMENT_URL}/v1/comments"
     why = {"reason": reason} if reason else {}
     if action in SETS:

@@ -1,4 +1,4 @@
-"""Paths of moderation."""
+"""URL routes of moderation. `declare` attaches the rule for who may access each route."""
 
 from board_rules.reading.routes import Rule, declare
 from django.urls import path

@@ -1,1 +1,1 @@
-"""The pages of notifications, which the notification service keeps."""
+"""The pages for notifications, which the notification service stores."""

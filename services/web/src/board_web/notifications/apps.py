@@ -1,4 +1,4 @@
-"""The Django app."""
+"""Django app configuration of the notification pages, with the background jobs that keep that service informed."""
 
 from django.apps import AppConfig
 

@@ -1,7 +1,7 @@
-"""Tells the notification service whom members have blocked. Blocks are private, so no event says it.
+"""Sends each member's list of blocked users to the notification service. Blocks are private, so no event carries them.
 
-A change and the note of it are one transaction. The request tells it at once; while the service is away, a thread of the web
-process tries again. Each time the whole list is sent, so twice does no harm.
+A change and its `ChangedBlocks` row are one transaction. The request sends the list at once, and a thread of the web process
+retries while the service is down. The whole list is sent each time, so sending is idempotent.
 """
 
 import logging
@@ -21,14 +21,14 @@ from board_web.notifications.models import ChangedBlocks
 
 log = logging.getLogger(__name__)
 RETRY_SECONDS = 2.0
-# One list at a time, or an older one could arrive last.
+# Lists are sent one at a time, or an older one could arrive last.
 _sending = threading.Lock()
 _has_failed = threading.Event()
 
 
 @contextmanager
 def changing(user: User) -> Iterator[None]:
-    """Use it around a change of this member's blocks."""
+    """Wrap a change of this member's blocks in a transaction, and send the new list afterwards."""
     with transaction.atomic():
         yield
         ChangedBlocks.objects.filter(user=user).delete()
@@ -40,7 +40,7 @@ def changing(user: User) -> Iterator[None]:
 
 
 def send(user: User) -> None:
-    """Raises Refused if a service rejects a request, and Unavailable if a service is down."""
+    """Send the member's list and clear their pending changes. Raises Refused or Unavailable if that fails."""
     if not _sending.acquire(timeout=RETRY_SECONDS):
         raise Unavailable("the notification service is slow to take blocks")
     try:
@@ -52,7 +52,7 @@ def send(user: User) -> None:
 
 
 def send_all() -> bool:
-    """Whether nothing is left."""
+    """Send all pending changes. Return whether that succeeded for all."""
     is_done = True
     try:
         for changed in ChangedBlocks.objects.select_related("user").order_by("id"):
@@ -67,7 +67,7 @@ def send_all() -> bool:
 
 
 def follow() -> None:
-    """Tell what an earlier process has left, and whatever fails from now on."""
+    """Start the thread that sends the changes left by an earlier process, and retries later failures."""
 
     def run() -> None:
         while _has_failed.wait():

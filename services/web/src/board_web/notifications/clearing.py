@@ -1,4 +1,4 @@
-"""Reading a thread clears its notifications. A page of a post that has none sends no request for that."""
+"""Marks a member's notifications about a post as read when they open it. If they have none, no request is sent."""
 
 from django.http import HttpRequest
 from servicekit.rest.problems import Unavailable
@@ -10,7 +10,7 @@ from board_web.live.badges import may_have_unread
 from board_web.live.parts import PARTS_ALONE
 from board_web.notifications import service
 
-# The page waits this long for the new count. The request itself goes on.
+# The page waits this long for the new count. The request itself continues.
 WAIT_SECONDS = 0.3
 
 
@@ -18,7 +18,7 @@ def clear_thread(request: HttpRequest, user: User | None, article_id: int, comme
     """Mark the notifications of the post and of these comments as read. Return the header's new count as template context."""
     if user is None or not may_have_unread(user.id, article_id):
         return {}
-    # A prefetched page, or a live update of a forgotten tab, has no reader.
+    # Nobody is reading a prefetched page, or the live update of a forgotten tab.
     if request.method != "GET" or "prefetch" in request.headers.get("Sec-Purpose", "") or request.META.get(PARTS_ALONE):
         return {}
     comment_ids = [one["id"] for one in comments["items"]] if comments is not None else []

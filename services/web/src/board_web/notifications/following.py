@@ -41,7 +41,7 @@ def follow_post(request: HttpRequest, user: User, article_id: int) -> HttpRespon
 @require_http_methods(["GET", "HEAD", "POST"])
 @needs_service
 def follow_board(request: HttpRequest, user: User, slug: str) -> HttpResponse:
-    """This is a page of its own, so that the board's list need not ask the notification service."""
+    """Follow or unfollow a board. This is a separate page, so that the board's list needs no request for the state."""
     shown = board.boards.by_slug(slug)
     if shown is None:
         raise Http404
@@ -64,7 +64,7 @@ def _change(request: HttpRequest, user: User, subject: str, back: str) -> HttpRe
 @require_http_methods(["GET", "HEAD", "POST"])
 @needs_service
 def announce(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
-    """It asks first, because mail cannot be taken back."""
+    """Notify all members of a post. A GET asks for confirmation, because mail cannot be taken back."""
     if not user.is_staff:
         return staff_only(request)
     article, is_announced = board.article_source(article_id, user), service.is_announced(user, article_id)

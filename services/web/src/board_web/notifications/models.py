@@ -1,4 +1,4 @@
-"""What the notification service has yet to be told."""
+"""Database model for changes of blocks that have not been sent to the notification service yet."""
 
 from django.db import models
 
@@ -6,7 +6,7 @@ from board_web.accounts.models import User
 
 
 class ChangedBlocks(models.Model):
-    """This member has blocked or unblocked somebody. Each change makes another row."""
+    """Marks that this member has blocked or unblocked somebody. Each change adds a row."""
 
     user = models.ForeignKey(User, on_delete=models.CASCADE, related_name="+")
 

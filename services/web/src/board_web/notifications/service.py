@@ -1,6 +1,6 @@
-"""What pages ask of the notification service, for one member. Each function is one request.
+"""Client for the notification service's REST API. Each function sends one request, normally on behalf of a member.
 
-Raises Refused if a service rejects a request, and Unavailable if a service is down.
+They raise Refused for a 4xx response, and Unavailable if the service is down.
 """
 
 from typing import Any, cast
@@ -23,12 +23,12 @@ def entries(user: User, *, page_size: int, cursor: str | None) -> NotificationPa
 
 
 def mark(user: User, state: str, up_to: str | None) -> NotificationCounts:
-    """`state`: "seen" or "read". The counts afterwards."""
+    """Mark the notifications up to an id as "seen" or "read", and return the new counts."""
     return cast("NotificationCounts", _ask(user, "POST", f"notifications/{state}", body={"up_to": up_to}))
 
 
 def read(user: User, notification_id: int) -> Notification:
-    """Its entry."""
+    """Mark a notification as read, and return it."""
     return cast("Notification", _ask(user, "PUT", f"notifications/{notification_id}/read"))
 
 
@@ -41,7 +41,7 @@ def mute(user: User, article_id: int) -> Mute:
 
 
 def mute_set(user: User, article_id: int, *, muted: bool) -> None:
-    """Raises Refused with 409 if too many are muted."""
+    """Mute or unmute a post. Raises Refused with 409 if too many are muted."""
     _ask(user, "PUT" if muted else "DELETE", f"mutes/{article_id}")
 
 
@@ -54,7 +54,7 @@ def read_thread(user: User, article_id: int, comment_ids: list[str]) -> Notifica
 
 
 def selection(user: User, causes: list[str]) -> NotificationPage:
-    """Return an entry for each of the causes that is unread, and that the member may read now."""
+    """Return the notifications with these causes (event keys) that are unread and that the member may still read."""
     return cast("NotificationPage", _ask(user, "POST", "notifications/selection", body={"causes": causes, "folded": False}))
 
 
@@ -68,7 +68,7 @@ def is_following(user: User, subject: str) -> bool:
 
 
 def follow_set(user: User, subject: str, *, following: bool) -> None:
-    """Raises Refused with 409 if too many are followed."""
+    """Follow or unfollow a post or a board. Raises Refused with 409 if too many are followed."""
     _ask(user, "PUT" if following else "DELETE", f"follows/{subject}")
 
 
@@ -77,10 +77,10 @@ def is_announced(user: User, article_id: int) -> bool:
 
 
 def announce(user: User, article_id: int) -> None:
-    """Raises Refused with 409 if the post is hidden, or has not reached the service yet."""
+    """Notify all members of a post. Raises Refused with 409 if it is hidden, or has not reached the service yet."""
     _ask(user, "PUT", f"notices/{article_id}")
 
 
 def ask_as_service(method: str, path: str, body: Json | None = None) -> Any:
-    """Send a request of the worker, on behalf of no member."""
+    """Send an internal request with the service key, on behalf of no member."""
     return ask(method, f"{settings.NOTIFICATION_URL}/v1/internal/{path}", body=body, headers=service_key.headers()).body

@@ -1,7 +1,6 @@
-"""Tells the notification service who is staff, which reports are open and who waits for approval.
+"""Sends the notification service the list of staff, the open reports and the accounts that wait for approval.
 
-This component of the worker sends the whole state whenever that has changed, so an outage loses nothing and sending twice
-does no harm.
+This background worker component sends the whole state whenever it changes, so an outage loses nothing and repeats are harmless.
 """
 
 import threading

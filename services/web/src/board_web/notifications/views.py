@@ -1,4 +1,4 @@
-"""A member's notifications: opening the list makes them seen, following one makes it read. Muting a post."""
+"""Pages for a member's notifications and muted posts. Opening the list marks them as seen, and clicking one as read."""
 
 from collections.abc import Callable
 from contextlib import suppress
@@ -27,7 +27,7 @@ ROWS = 30
 
 
 def needs_service(view: Callable[..., HttpResponse]) -> Callable[..., HttpResponse]:
-    """For a member. While the service is down the page says what waits."""
+    """Decorate a view for members so that it shows a 503 page while the notification service is down."""
 
     @wraps(view)
     def guarded(request: HttpRequest, user: User, /, **arguments: Any) -> HttpResponse:
@@ -42,7 +42,7 @@ def needs_service(view: Callable[..., HttpResponse]) -> Callable[..., HttpRespon
 
 
 def _is_ahead(request: HttpRequest) -> bool:
-    """Whether nobody looks at the response yet."""
+    """Return whether this is a HEAD or prefetch request, whose response nobody has seen yet."""
     return request.method == "HEAD" or "prefetch" in request.headers.get("Sec-Purpose", "")
 
 
@@ -52,7 +52,7 @@ def show(request: HttpRequest, user: User) -> HttpResponse:
     cursor = request.GET.get("before") or None
     found = service.entries(user, page_size=ROWS, cursor=cursor)
     if ids_blocked_by(user) & {item["actor_id"] for item in found["items"]}:
-        # The service has just come back, or has lost its database.
+        # The service lacks this member's blocks: it has just come back, or has lost its database.
         blocks.send(user)
         found = service.entries(user, page_size=ROWS, cursor=cursor)
     if found["unseen"] and cursor is None and not _is_ahead(request):
@@ -68,7 +68,7 @@ def show(request: HttpRequest, user: User) -> HttpResponse:
         for item in found["items"]
     ]
     people.add_names(item["actor"] for item in items)
-    # The service may not have heard yet that somebody has left.
+    # The service may not know yet that an account was deleted.
     items = [item for item in items if not item["actor"].get("deleted")]
     return render(request, "notifications/list.html", {**found, "items": items, "is_later_page": cursor is not None})
 
@@ -76,9 +76,9 @@ def show(request: HttpRequest, user: User) -> HttpResponse:
 @require_GET
 @needs_service
 def follow(request: HttpRequest, user: User, notification_id: int) -> HttpResponse:
-    """On to the first of the comments that are folded into it."""
+    """Mark a notification as read, and redirect to the first of the comments that it groups."""
     if _is_ahead(request):
-        # After an error a browser asks again when the link is followed.
+        # After a failed prefetch, the browser sends the request again when the link is clicked.
         return HttpResponse(status=HTTPStatus.SERVICE_UNAVAILABLE)
     try:
         item = service.read(user, notification_id)
@@ -92,7 +92,7 @@ def follow(request: HttpRequest, user: User, notification_id: int) -> HttpRespon
 @require_http_methods(["GET", "HEAD", "POST"])
 @needs_service
 def read_all(request: HttpRequest, user: User) -> HttpResponse:
-    """Those that there were when the page was made."""
+    """Mark as read all notifications that existed when the page was rendered."""
     if request.method == "POST":
         if parse_id(request.POST.get("up_to")) is None:
             raise Http404
@@ -109,7 +109,7 @@ def show_mutes(request: HttpRequest, user: User) -> HttpResponse:
 @require_http_methods(["GET", "HEAD", "POST"])
 @needs_service
 def mute(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
-    """Mutes, or with `muted=0` unmutes. It has a page of its own: that of the post does not ask the service."""
+    """Mute a post, or unmute it with `muted=0`. This is a separate page, so that the post's page needs no request for it."""
     if request.method != "POST":
         return render(request, "notifications/mute.html", _choices(user, article_id))
     try:

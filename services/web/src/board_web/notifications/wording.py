@@ -1,4 +1,4 @@
-"""What a notification says and where it leads, on the page and in mail."""
+"""The headline and the link of a notification, shared by the page and by mail."""
 
 from board_rules.decisions import log
 from django.utils.translation import gettext as _
@@ -10,7 +10,7 @@ from board_web.ui.reversing import cached_reverse
 
 
 def headline(item: Notification) -> str:
-    """A kind or an action of a later release is shown by its name."""
+    """Return the translated headline. An unknown kind or action from a later release is shown by its name."""
     count = item["count"]
     by_kind = {
         "comment": ngettext("%(count)d comment on your post", "%(count)d comments on your post", count),
@@ -29,7 +29,7 @@ def headline(item: Notification) -> str:
 
 
 def address_of(item: Notification, comment_id: str | None) -> str | None:
-    """None for a decision that has left nothing to look at."""
+    """Return the path that a notification links to, or None if there is nothing to show, as after a deletion."""
     if item["kind"] == "report":
         return cached_reverse("moderation:queue")
     if item["kind"] == "applicant":

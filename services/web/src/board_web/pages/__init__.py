@@ -1,1 +1,1 @@
-"""The board as people see it. Keeps nothing itself: what it shows belongs to the other services and to `accounts`."""
+"""The main pages of the board. This app stores nothing: its data comes from the other services and from `accounts`."""

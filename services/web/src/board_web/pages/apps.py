@@ -1,4 +1,4 @@
-"""The Django app."""
+"""Django app configuration of the main pages, with a purge hook and a thread that runs beside the web server."""
 
 from django.apps import AppConfig
 

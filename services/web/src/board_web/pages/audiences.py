@@ -1,7 +1,7 @@
-"""Who will read a text, and what they would miss: files that they cannot open, and mentions of members who cannot read it.
+"""Warns an author about linked files that a text's readers cannot open, and about mentioned members who cannot read it.
 
-The writer is one of the readers, so a warning tells them nothing private. A file that is closed, deleted or made up gets the same
-warning, under the name that the text gives it. Warnings are advice: while a service cannot answer, there are none.
+The author is one of the readers, so a warning reveals nothing private. A private, deleted or nonexistent file gets the same
+warning, under the label that the text gives it. Warnings are only advice, so there are none while a service is down.
 """
 
 import hashlib
@@ -39,7 +39,7 @@ def of_board(board_id: int | str) -> str:
 
 
 def of_post(article_id: int | str) -> str | None:
-    """Return who may read a post. None if the current reader may not, or if that cannot be found out."""
+    """Return who may read a post, or None if the current reader may not or that cannot be determined."""
     scope = reader.scope()
     if scope.policy.is_public:
         return EVERYBODY
@@ -51,18 +51,18 @@ def of_post(article_id: int | str) -> str | None:
 
 
 class Warnings(NamedTuple):
-    """The sentences for one text."""
+    """The warnings about one text."""
 
     sentences: list[str]
 
     @property
     def digest(self) -> str:
-        """A form sends this back to say that the writer has seen exactly these warnings."""
+        """A hash that the form sends back to confirm that the author has seen exactly these warnings."""
         return hashlib.sha256("\n".join(self.sentences).encode()).hexdigest()[:16]
 
 
 class Readers:
-    """Checks the texts of one writer for one audience. The texts of a page share its bound on requests to the services."""
+    """Checks one author's texts for one audience. All texts of a page share one limit on requests to the services."""
 
     def __init__(self, request: HttpRequest, writer: User, audience: str) -> None:
         self._request, self._writer, self._audience = request, writer, audience
@@ -91,7 +91,7 @@ class Readers:
             return []
 
     def _linked_files(self, content: str) -> Iterator[tuple[picture_addresses.Address, str]]:
-        """Read the rendered text, so that an address in code does not count. Neither does one of another site."""
+        """Yield this site's files that the rendered text links, with their labels. A URL inside code does not count."""
         own_hosts = "", self._request.get_host(), urlsplit(origin_of(self._request)).netloc
         for url, description, text in _LINK_OR_PICTURE.findall(markdown.render(content, top_heading=2)):
             host, path = re.split("(?=/(?:pictures|files)/[^/]*$)|$", re.sub("^[A-Za-z]+://", "", url), maxsplit=1)
@@ -99,7 +99,7 @@ class Readers:
                 yield address, unescape(description or text).strip()
 
     def _excluded_members(self, text: str) -> list[str]:
-        """Only staff may know who is suspended."""
+        """Return the mentioned members who cannot read the text. Only staff may learn from this who is suspended."""
         if self._audience == EVERYBODY or (self._audience != STAFF and not self._writer.is_staff):
             return []
         names = set(mentioned_by(mentions.words_in(text)).values()) - {None}

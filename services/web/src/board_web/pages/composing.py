@@ -1,4 +1,4 @@
-"""What the forms for posts and comments share: the preview, and the warnings that hold a text back once (ADR 0116)."""
+"""Shared by the forms for posts and comments: the preview, and warnings that the author must confirm once (ADR 0116)."""
 
 from http import HTTPStatus
 from typing import Any
@@ -11,21 +11,21 @@ from board_web.pages.audiences import Readers, Warnings
 from board_web.ui.forms import Form
 from board_web.ui.responses import form_page
 
-# The name of the button that sends a text only to look at it.
+# The name of the preview button.
 PREVIEW = "preview"
-# The value of PREVIEW with which the editor's script asks for the warnings alone. To an older release it is a preview.
+# With this value of PREVIEW, the editor's script requests only the warnings. An older release treats it as a preview.
 WARNINGS_ONLY = "warnings"
 # The hidden field with the digest of the warnings that the writer has been shown.
 WARNED = "warned"
 
 
 def preview_of(request: HttpRequest, form: Form) -> str | None:
-    """The text to show as it would look, when that is what the button said and the text is within its limits."""
+    """Return the text to preview, or None unless the preview button was pressed and the text is valid."""
     return form.cleaned_data.get("content") if PREVIEW in request.POST else None
 
 
 class Composer:
-    """One request to a form for a text. `audience` is who will read it, or None if that is not known."""
+    """Decides whether a submitted text may be published. `audience` is who will read it, or None if that is unknown."""
 
     def __init__(self, request: HttpRequest, user: User, form: Form, audience: str | None) -> None:
         self._request, self._audience, self._warnings = request, audience, Warnings([])
@@ -39,7 +39,7 @@ class Composer:
         self.may_publish = is_sent and not has_news
 
     def page(self, template: str, form: Form, **context: Any) -> HttpResponse:
-        """The form with its errors, its warnings and its preview."""
+        """Render the form with its errors, its warnings and its preview."""
         if self._request.POST.get(PREVIEW) == WARNINGS_ONLY:
             return render(self._request, "pages/_warnings.html", {"warnings": self._warnings})
         preview = preview_of(self._request, form)

@@ -1,4 +1,4 @@
-"""After a purge has cut the log: sessions forget what their visitors wrote before it. They are compressed, not encrypted."""
+"""Purge hook: it removes visitors' recent writes from their stored sessions, which are compressed but not encrypted."""
 
 from datetime import datetime
 from typing import Any
@@ -14,22 +14,22 @@ from board_web.ui import own_writes
 
 
 def forget_writes(began: datetime) -> None:
-    """Nobody is logged out."""
+    """Rewrite each session without the writes made before the purge began. Nobody is logged out."""
     sweep()
     store = SessionStore()
     for batch in batches(Session.objects.all()):
         for key, stored in batch.values_list("session_key", "session_data"):
-            # What an earlier key has signed is read as empty, and still has its contents.
+            # A session signed with an earlier key decodes as empty but still holds its data, so it is rewritten too.
             found = store.decode(stored)
             kept = _without_writes_before(found, began.timestamp())
             if kept != found or not found:
                 with write_lock():
-                    # Unless a request has stored it again meanwhile.
+                    # The filter skips a session that a request has saved meanwhile.
                     Session.objects.filter(session_key=key, session_data=stored).update(session_data=store.encode(kept))
 
 
 def _without_writes_before(session: dict[str, Any], time: float) -> dict[str, Any]:
-    """Writes have titles, and the last comment is stored as a hash, from which a short text could be guessed."""
+    """Drop earlier writes, which hold titles, and the last comment's hash, from which a short text could be guessed."""
     kept, now = dict(session), timezone.now().timestamp()
     # A time in the future was written before the clock was set back.
     if own_writes.KEY in kept:

@@ -19,7 +19,7 @@ from board_web.ui.forms import EmailField, Form, TextField, WholeField, explain
 
 
 class ContentField(TextField):
-    """The text of a post or a comment. Browsers are not told that it is required: a picture that comes with it is enough."""
+    """The text of a post or a comment. It has no `required` attribute, because an attached picture alone is enough."""
 
     def __init__(self, **options: Any) -> None:
         super().__init__(**options)
@@ -32,7 +32,7 @@ class _OptionalTextarea(forms.Textarea):
 
 
 class SignUpForm(Form):
-    """Looks at both fields, so that one try tells what is wrong with either."""
+    """Validates both the name and the password, so that one attempt reports the problems of both."""
 
     name = forms.CharField(
         label=_("Name"),
@@ -86,7 +86,7 @@ class PasswordForm(Form):
 
 
 class KeyField(forms.UUIDField):
-    """Made for one form as it was sent out: sent back twice, it has one effect. A bad one counts as a new one."""
+    """A hidden idempotency key, so that submitting a form twice has one effect. An invalid key is replaced by a new one."""
 
     def __init__(self) -> None:
         super().__init__(widget=forms.HiddenInput, initial=uuid.uuid4)
@@ -110,19 +110,19 @@ class PostForm(Form):
 
 
 class ArticleForm(PostForm):
-    # Django's own message repeats what was sent, however long it is.
+    # Django's own message would echo the submitted value, however long it is.
     board = forms.ChoiceField(label=_("Board"), error_messages={"invalid_choice": _("Choose one of these boards.")})
     key = KeyField()
 
     def __init__(self, data: Any, boards: list[tuple[str, str]], chosen: str, audiences: dict[str, str] | None = None) -> None:
-        """`audiences` says who reads each board, by slug."""
+        """`audiences` maps each board's slug to who may read it."""
         super().__init__(data, initial={"board": chosen})
         field, audiences, none = self.fields["board"], audiences or {}, _("Choose a board")
         assert isinstance(field, forms.ChoiceField)
         field.error_messages["required"] = field.error_messages["invalid_choice"]
         offered = {slug: audiences.get(slug, EVERYBODY) for slug, _label in boards}
         field.widget.attrs |= {"data-audiences": json.dumps(offered), "data-none": none}
-        # In place of a board that is not offered, a browser selects the first, which may have more readers.
+        # If the chosen board is not offered, a browser would select the first one, which may have more readers.
         is_missing = self["board"].value() not in offered and (self.is_bound or audiences.get(chosen, EVERYBODY) != EVERYBODY)
         field.choices = [("", none), *boards] if is_missing else boards
 
@@ -137,6 +137,6 @@ class CommentForm(Form):
 
 
 class CommentEditForm(Form):
-    # Pages of the release before have none.
+    # Optional, because pages rendered by the previous release do not send it.
     version = forms.IntegerField(widget=forms.HiddenInput, min_value=1, required=False)
     content = ContentField(label=_("Text"), max_length=COMMENT_MAX, rows=4)

@@ -1,4 +1,4 @@
-"""What every response of the pages has in common, and what happens when another service refuses or is down."""
+"""Middleware for the HTML pages: compression, security and cache headers, and error pages for failures of other services."""
 
 import gzip
 import io
@@ -26,7 +26,7 @@ POLICY = (
 
 
 class TextGZipMiddleware(GZipMiddleware):
-    """Pictures and most attachments are compressed already, and a download needs its length to show progress."""
+    """Compresses responses except uploads, which are mostly compressed already and need their length to show progress."""
 
     def process_response(self, request: HttpRequest, response: HttpResponseBase) -> HttpResponseBase:
         is_upload = response.get("Content-Type", "").startswith("image/") or request.path.startswith(FILE_PREFIX)
@@ -52,25 +52,25 @@ class TextGZipMiddleware(GZipMiddleware):
 
 
 class PagesMiddleware:
-    """The content security policy, and errors as pages."""
+    """Sets the content security policy, and turns errors of other services and of the database into error pages."""
 
     def __init__(self, get_response: Callable[[HttpRequest], HttpResponse]) -> None:
         self._get_response = get_response
 
     def __call__(self, request: HttpRequest) -> HttpResponse:
         if request.path.startswith(errors.API):
-            # Programs go by codes, and people who read their logs by one language.
+            # The REST API always responds in English: programs use the codes, and logs are easier to read in one language.
             with override("en"):
                 return self._get_response(request)
         has_body = request.method == "POST" and request.META.get("CONTENT_LENGTH", "") not in ("", "0")
         response = errors.no_form(request) if has_body and request.content_type not in FORMS else self._get_response(request)
         response["Content-Security-Policy"] = POLICY
-        # A page cached by the browser is asked for again; when nothing has changed the response is short.
+        # Browsers must revalidate a cached page, which costs only a 304 if it is unchanged.
         response.headers.setdefault("Cache-Control", "private, no-cache")
         return response
 
     def process_exception(self, request: HttpRequest, exception: Exception) -> HttpResponse | None:
-        """Of views; the REST API answers its errors itself."""
+        """Render an error page for a view's exception. The REST API handles its own errors."""
         if isinstance(exception, Refused):
             return errors.refused(request, exception)
         if isinstance(exception, Unavailable | OperationalError | InterfaceError):

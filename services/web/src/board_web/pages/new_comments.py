@@ -1,4 +1,4 @@
-"""Which comments are new to a member: those that others have written since the last visit. A thread never opened has none."""
+"""Finds the comments that others have written since a member last opened a post. A post never opened has no new ones."""
 
 import re
 from collections import Counter
@@ -15,19 +15,19 @@ from board_web.clients.schemas import Article, ThreadPage
 from board_web.visits.recording import Seen, visits
 
 Json = dict[str, Any]
-# In an address: the visit goes on, on another page of its thread, and what was new at its beginning still is.
+# This query parameter carries the time of the previous visit to later pages of the thread, so that comments stay marked.
 SINCE = "since"
 _TIME = re.compile(r"2\d{3}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z", re.ASCII)
 
 
 def count(article: Article, seen: Seen) -> int:
-    """For a list, which knows only totals: when some were deleted as well, it says too few."""
+    """Estimate the number of new comments from the totals. It is too low if comments were deleted meanwhile."""
     has_newer = (article.get("last_comment_at") or "") > seen.until and article["comment_count"] > 0
     return max(1, article["comment_count"] - seen.comment_count) if has_newer else 0
 
 
 def leave_out(blocked: frozenset[str], articles: list[Article], reader: User | None) -> None:
-    """Count `new_comments` without blocked people. That takes a request; without its whole response the totals stay."""
+    """Recount `new_comments` without blocked users. If that request fails or is truncated, the estimates stay."""
     marked = [one for one in articles if one.get("new_comments")]
     if reader is None or not blocked or not marked:
         return
@@ -53,9 +53,9 @@ def since_of(request: HttpRequest) -> str | None:
 
 
 def visit(request: HttpRequest, user: User, article: Article, comments: ThreadPage) -> Json:
-    """Put `is_new` into the comments of a page, and note the visit. The article has passed `read_counts.add_views`.
+    """Set `is_new` on a page's comments and record the visit. The post must have passed `read_counts.add_views`.
 
-    Returns `since` when they are new, those that are `here`, and whether `more` may be on later pages; nothing without any.
+    Return `since` (the previous visit), `here` (the new comments) and `more` (whether later pages may have some), or nothing.
     """
     seen: Seen | None = article.get("seen")
     since, reader_id = since_of(request) or (seen.until if seen is not None else None), str(user.id)

@@ -1,7 +1,7 @@
-"""The addresses of a board's pages.
+"""Pagination of a board's list of posts: it parses and builds the query strings.
 
-A link to a later page names the last post of this one, so that posts which arrive meanwhile push nothing onto it that was read
-already: `?page=2&before=CURSOR`, and `?page=4&before=CURSOR&skip=2` further on. `?page=2` alone counts from the top.
+A link to a later page has a cursor, the last post of this page, so that new posts do not push already read ones onto it:
+`?page=2&before=CURSOR`, or `?page=4&before=CURSOR&skip=2` further on. `?page=2` alone counts from the top.
 """
 
 from dataclasses import dataclass
@@ -12,13 +12,13 @@ from django.http import Http404, QueryDict
 
 from board_web.clients.board import NEWEST
 
-# Further back by cursor alone: counting rows would cost more with every page.
+# Older pages are reached only by cursor, because skipping rows costs more with every page.
 NUMBERED_PAGES = 10
 
 
 @dataclass(frozen=True)
 class Place:
-    """Where a page is in its list: `skip` whole pages behind the cursor, or behind the top. Older pages have no `number`."""
+    """A page's position: `skip` whole pages after the cursor, or after the top. Older pages have no `number`."""
 
     number: int | None
     cursor: str | None
@@ -26,7 +26,7 @@ class Place:
 
     @classmethod
     def of(cls, query: QueryDict) -> Self:
-        """Raises Http404 if no page has this number."""
+        """Parse a query string. Raises Http404 if `page` or `skip` is out of range."""
         cursor, number = query.get("before") or None, _number(query.get("page", "1"), range(1, NUMBERED_PAGES + 1))
         if cursor is None:
             return cls(number, None, number - 1)
@@ -34,11 +34,11 @@ class Place:
 
     @property
     def counted(self) -> int:
-        """The number of the page as read-view counts: from the cursor."""
+        """The page number relative to the cursor, as the read-view service expects it."""
         return self.skip + 1
 
     def address_of(self, number: int, sort: str, next_cursor: str | None = None) -> str:
-        """Of another numbered page. `next_cursor`: the end of this one."""
+        """Return the query string of another numbered page. `next_cursor` is the end of this page."""
         if self.number is not None:
             if number > self.number and next_cursor is not None:
                 return _address(sort, page=number, before=next_cursor, skip=number - self.number - 1)
@@ -47,14 +47,14 @@ class Place:
         return _address(sort, page=number)
 
     def numbers(self, pages: int, next_cursor: str | None, sort: str) -> list[tuple[int, str]]:
-        """The numbered pages with their addresses; none when there is only one. `pages`: how many the whole list fills."""
+        """Return the page numbers with their query strings, or none for a single page. `pages` is the list's total."""
         if self.number is not None:
             pages = self.number if next_cursor is None else max(pages, self.number + 1)
         numbers = range(1, min(pages, NUMBERED_PAGES) + 1) if pages > 1 else ()
         return [(number, self.address_of(number, sort, next_cursor)) for number in numbers]
 
     def older(self, next_cursor: str | None, sort: str) -> str | None:
-        """The address of the next page, where that has no number."""
+        """Return the query string of the next page if that is beyond the numbered ones."""
         return _address(sort, before=next_cursor) if next_cursor and self.number in (None, NUMBERED_PAGES) else None
 
 

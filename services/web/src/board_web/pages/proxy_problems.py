@@ -42,7 +42,7 @@ class ProxyRefusal(HttpResponse):
 
 
 class ProxyProblemsMiddleware:
-    """It has to stand before SecurityMiddleware, whose redirects it examines."""
+    """Detects the redirect loop. It must come before SecurityMiddleware, whose redirects it examines."""
 
     def __init__(self, get_response: Callable[[HttpRequest], HttpResponse]) -> None:
         self._get_response = get_response

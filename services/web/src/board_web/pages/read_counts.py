@@ -1,4 +1,4 @@
-"""Who has read articles, from this service's own rows: one query however many there are."""
+"""Adds view counts and unread markers to posts, from this service's own database, in one query for any number of posts."""
 
 from servicekit.db.plain_sql import places, rows
 
@@ -10,7 +10,7 @@ from board_web.visits.recording import Seen, visits
 
 
 def add_views(articles: list[Article], reader: User | None = None) -> None:
-    """Put `view_count` into each. Those that the reader has opened get `seen` and `new_comments`, and the others `is_unread`."""
+    """Set `view_count` on each post. Those the reader has opened get `seen` and `new_comments`, the others `is_unread`."""
     if not articles:
         return
     ids = {int(article["id"]) for article in articles}

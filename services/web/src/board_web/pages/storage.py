@@ -1,4 +1,4 @@
-"""Static files with their hashes in their names. Scripts and styles are joined: each file would cost a first visit a request."""
+"""The static files storage. It bundles all scripts and all styles into one file each, to save requests on a first visit."""
 
 import re
 from collections.abc import Iterator
@@ -13,9 +13,9 @@ from board_web.pages import icons
 SCRIPT, STYLESHEET = "board.js", "board.css"
 PARTS, STYLES = "scripts/", "styles/"
 PACKAGE = Path(__file__).resolve().parents[1]
-# The files that write HTML, and so can name icons.
+# The files that produce HTML, and so can name icons.
 NAMING_ICONS = ("*/templates/**/*.html", "*/templatetags/*.py", "pictures/presenting.py")
-# Comments would be a quarter of what a first visit downloads of the script. Their lines stay, and so do the line numbers.
+# Comments would be a quarter of the script's download. Their lines stay empty, which preserves the line numbers.
 _COMMENT_LINE = re.compile(r"^ *//.*", re.MULTILINE)
 _CSS_COMMENT_OR_INDENT = re.compile(r"/\*.*?\*/|^ +", re.DOTALL | re.MULTILINE)
 

@@ -1,30 +1,30 @@
-"""Comments as nested lists, from the list in thread order that the comment service answers."""
+"""Computes the nesting of comments for display, from the flat list in thread order that the comment service returns."""
 
 from dataclasses import dataclass
 from typing import Any
 
-# Deeper ones are not indented on a phone; there they say whom they answer.
+# Phones do not indent deeper replies, so those name the comment that they answer.
 PHONE_DEPTH = 2
 
 
 @dataclass
 class Entry:
-    """A comment, and what to open or close behind it."""
+    """A comment with its position in the tree."""
 
     comment: dict[str, Any]
     depth: int
-    # The comment that it answers, when that cannot be seen on a phone.
+    # The parent comment, if the nesting does not show it on a phone.
     answers: dict[str, Any] | None
-    # The id of the comment that it answers, when that is on an earlier page.
+    # The id of the parent comment, if that is on an earlier page.
     earlier: str | None
-    # How many are below it on this page, at any depth.
+    # The number of its descendants on this page.
     replies: int = 0
-    # One for each list that ends here.
+    # One element for each nested list that closes after this comment, for a template to loop over.
     ends: range = range(0)
 
 
 def build(comments: list[dict[str, Any]]) -> list[Entry]:
-    """In the same order. `writer` is in each comment. A reply whose parent is on the page before stands at the top."""
+    """Return an entry for each comment, in order. A reply whose parent is on an earlier page is at the top level."""
     entries: dict[str, Entry] = {}
     previous: Entry | None = None
     for comment in comments:

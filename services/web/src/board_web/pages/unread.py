@@ -1,7 +1,7 @@
-"""Which posts a member has not opened yet: lists mark them, and the sidebar counts them for each board.
+"""Finds the posts that a member has not opened yet. Lists mark them, and the sidebar counts them for each board.
 
-A post is unread for a week, unless it is the member's own or older than their account. The counts come from the newest posts of
-all boards, which a thread of the web process keeps at hand, so that no page has to ask for them.
+A post is unread for a week, unless it is the member's own or older than their account. The counts come from a cache of the newest
+posts, which a thread of the web process refreshes, so that no page has to request them.
 """
 
 import logging
@@ -27,7 +27,7 @@ from board_web.visits.recording import visits
 log = logging.getLogger(__name__)
 UNREAD_FOR = timedelta(days=7)
 NEWEST_MAX = 100
-# The posts are requested again this soon after an update, and after RELOAD_SECONDS while updates could be missed.
+# The cache is reloaded this soon after an update, and every RELOAD_SECONDS while there is no subscription to updates.
 CHECK_SECONDS, RELOAD_SECONDS = 2.0, 60.0
 
 
@@ -39,13 +39,13 @@ class Post(NamedTuple):
 
 
 class NewestPosts:
-    """`posts` is replaced, never changed. It has those of private boards too."""
+    """The cache, which includes private boards. `posts` is replaced and never mutated, so readers need no lock."""
 
     def __init__(self) -> None:
         self.posts: list[Post] = []
 
     def load(self) -> None:
-        """Raises Refused or Unavailable if read-view does not answer."""
+        """Fetch the newest posts from the read-view service. Raises Refused or Unavailable if that fails."""
         url, query = f"{settings.READ_VIEW_URL}/v1/articles", SHORT_VIEW | {"page_size": NEWEST_MAX}
         items = ask("GET", url, query=query, headers=service_key.headers()).body["items"]
         self.posts = [Post(int(one["id"]), one["board_id"], one["writer_id"], one["created_at"]) for one in items]
@@ -70,12 +70,12 @@ newest = NewestPosts()
 
 
 def follow() -> None:
-    """Keep the newest posts up to date until the process ends."""
+    """Start the thread that keeps the cache up to date."""
     threading.Thread(target=newest.run, name="newest posts", daemon=True).start()
 
 
 def since(reader: User) -> str:
-    """Only later posts can be unread. Times in the services' format are in order as texts too."""
+    """Return the time after which posts can be unread, in the services' format, which sorts chronologically as text."""
     return format_time(max(reader.created_at, timezone.now() - UNREAD_FOR))
 
 

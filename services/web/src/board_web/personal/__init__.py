@@ -1,1 +1,1 @@
-"""A person's own data: a forgotten password, the e-mail address, the download, and deleting the account."""
+"""A user's own data and mail: password resets, notification mail, the data export, and deleting the account."""

@@ -1,8 +1,8 @@
-"""Removes the pictures, comments, likes and posts of people who have left. A component of the worker.
+"""A background worker component that removes the pictures, comments, likes and posts of deleted accounts.
 
-A round can be repeated and interrupted anywhere: what is left to do is what the services still have. Rounds come again, at
-intervals that double, until the person's last token has expired. They find what was on its way when the account was deleted, and
-what a service accepted before it had heard of the revocation.
+A round is idempotent and can be interrupted anywhere, because it removes whatever the services still have. Rounds repeat at
+doubling intervals until the user's last token has expired. That catches writes that were in flight when the account was deleted,
+or that a service accepted before it learned of the revocation.
 """
 
 import logging
@@ -32,20 +32,20 @@ from board_web.pictures.removing import remove_files_of
 
 log = logging.getLogger(__name__)
 POLL_SECONDS = 1.0
-# After a failure, and between the first two rounds.
+# The pause after a failure, and between the first two rounds.
 PAUSE = timedelta(seconds=5)
-# A round that fails for longer needs the operator.
+# If the first round has not succeeded after this time, the operator is warned.
 WARN_AFTER = timedelta(minutes=10)
 
 
 class AccountEraser(LeaderPeriodic):
-    """Works through the departures that are due, the longest waiting first."""
+    """Processes the deleted accounts (`Departure` rows) that are due, oldest first."""
 
     name = "departures"
 
     def __init__(self) -> None:
         super().__init__(POLL_SECONDS)
-        # User id -> what the operator has to know, if anything.
+        # Maps the id of each user whose round fails to the warning for the operator, or None if it is too early for one.
         self._failing: dict[int, str | None] = {}
 
     def run_once(self, stop: threading.Event) -> None:
@@ -53,7 +53,7 @@ class AccountEraser(LeaderPeriodic):
             self.erase_due(stop)
 
     def erase_due(self, stop: threading.Event) -> None:
-        """One round for each. Raises DatabaseError if the database fails."""
+        """Run one round for each deleted account that is due."""
         # These times cannot occur unless the clock was set back, which must not postpone the erasure.
         is_too_late = Q(left_at__gt=now()) | Q(is_done=False, due_at__gt=now() + PAUSE)
         for departure in Departure.objects.filter(Q(due_at__lte=now()) | is_too_late, due_at__isnull=False).order_by("due_at"):
@@ -81,14 +81,11 @@ class AccountEraser(LeaderPeriodic):
 
 
 def _round(departure: Departure) -> Iterator[None]:
-    """Yields after each step.
-
-    Raises Refused if a service rejects a request, Unavailable if a service is down, and OSError if a file operation fails.
-    """
+    """Remove the user's data, yielding after each step. Raises Refused, Unavailable or OSError if a step fails."""
     remove_files_of(departure.user_id)
     export_files.remove_strays()
     user = User(id=departure.user_id, name="-", token_generation=revoking.generation_of(departure.user_id))
-    # First: a post that has comments afterwards has those of others.
+    # Comments go first, so that any comments left on the user's posts are those of other members.
     for step in writings.remove_in_batches(("comments", "likes"), user.id, by=user):
         for error in step.errors.values():
             raise error
@@ -104,10 +101,10 @@ def _round(departure: Departure) -> Iterator[None]:
 
 
 def _commented(user: User, articles: list[Article]) -> set[str]:
-    """Return the ids of those that have comments. Hidden ones count, because staff may show them again."""
+    """Return the ids of the posts that have comments. Hidden ones count, because staff may restore them."""
 
     def items(path: str, **query: str | int) -> list[Json]:
-        # Without the key, a post that is closed to its writer is `withheld` even if it has no comments.
+        # Without the service key, a post that its author may no longer read is `withheld` even if it has no comments.
         response = ask("GET", f"{settings.COMMENT_URL}/v1/{path}", user=user, query=query, headers=service_key.headers())
         return list(response.body["items"])
 
@@ -132,7 +129,7 @@ def _remove_article(user: User, article_id: str, *, keeps_shell: bool) -> None:
 
 
 def _delete_sessions(user: User) -> None:
-    """They ended with the account, but their rows hold the titles of the last posts."""
+    """Delete the user's sessions. They are already invalid, but their rows hold the titles of recent posts."""
     theirs = [one.pk for one in Session.objects.iterator() if one.get_decoded().get(SESSION_KEY) == str(user.id)]
     for key in theirs:
         Session.objects.filter(pk=key).delete()

@@ -1,4 +1,4 @@
-"""The download in the REST API."""
+"""The REST API endpoint from which a user downloads all their data."""
 
 from django.http import FileResponse
 from drf_spectacular.types import OpenApiTypes

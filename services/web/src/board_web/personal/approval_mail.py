@@ -1,4 +1,4 @@
-"""Tells an applicant that staff have let them in. They cannot log in before that, so the address need not be confirmed."""
+"""Mails an applicant that staff have approved their account. The address is unconfirmed, as they cannot log in before."""
 
 from datetime import timedelta
 
@@ -17,13 +17,13 @@ RETRY_TIMEOUT = timedelta(days=3)
 
 
 def note_language(user: User, **_: object) -> None:
-    """Keep the language of the applicant's page, as the language of their mail."""
+    """Signal handler: remember the language in which the applicant signed up, for their mail."""
     if user.email:
         subscriptions.choose(user, frequency=Frequency.NEVER, language=translation.get_language() or settings.LANGUAGE_CODE)
 
 
 def begin(user: User, **_: object) -> None:
-    """Enqueue the mail, in the transaction that approves the account."""
+    """Signal handler: enqueue the mail, in the transaction that approves the account."""
     if user.email and smtp.load() is not None:
         APPROVALS.begin(ApprovalMail(user=user))
 

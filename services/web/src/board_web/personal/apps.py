@@ -1,4 +1,4 @@
-"""The Django app."""
+"""Django app configuration of personal data and mail, with its worker components, maintenance hooks and signal handlers."""
 
 from django.apps import AppConfig
 

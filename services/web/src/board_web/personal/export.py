@@ -1,7 +1,7 @@
-"""A person's data as one JSON file that people and programs can read.
+"""Exports all of a user's data as one JSON file.
 
-It is written to a temporary file without a name, a page at a time, and sent only when it is complete. Pictures follow
-straight from their storage: a copy for each download would take more of the disk than the account's quota.
+The JSON is written to an anonymous temporary file, and sent only when it is complete. Pictures and attachments are then streamed
+from their storage, because a copy for each download would take more disk space than the account's quota.
 """
 
 import base64
@@ -43,11 +43,11 @@ PIECE_BYTES = 1 << 16
 
 
 class TooLarge(Exception):
-    """The file has reached the bound that it was given."""
+    """The export exceeds its size limit."""
 
 
 def download(user: User) -> FileResponse:
-    """Written while the request waits. Raises Unavailable if a service is down, and limits.TooMany if a rate limit is reached."""
+    """Export the data while the request waits. Raises Unavailable if a service is down, and limits.TooMany at the limit."""
     limits.count_download(user)
     with ExitStack() as until_complete:
         file = until_complete.enter_context(tempfile.TemporaryFile())
@@ -57,10 +57,7 @@ def download(user: User) -> FileResponse:
 
 
 def write(user: User, file: IO[bytes], bytes_max: float = math.inf) -> None:
-    """All that comes before the pictures; the file is then at its beginning.
-
-    Raises Unavailable if a service is down, and TooLarge if the file would be too large.
-    """
+    """Write everything but the uploads, and rewind the file. Raises Unavailable or TooLarge."""
     try:
         for piece in _pieces(user):
             file.write(piece)
@@ -72,7 +69,7 @@ def write(user: User, file: IO[bytes], bytes_max: float = math.inf) -> None:
 
 
 def response_with(user: User, file: IO[bytes]) -> FileResponse:
-    """What `write` has written, and the person's pictures and attachments. It closes the file."""
+    """Return a download of the file from `write`, followed by the user's uploads. The response closes the file."""
     pictures = list(Picture.objects.filter(owner=user).order_by("created_at"))
     name = f"{user.name}-{timezone.localdate()}.json"
     response = FileResponse(file, as_attachment=True, filename=name, headers={"Cache-Control": "no-store"})
@@ -112,7 +109,7 @@ def _with_pictures(beginning: Any, pictures: list[Picture]) -> Iterator[bytes]:
 
 
 def _uploads(key: str, pictures: list[Picture]) -> Iterator[bytes]:
-    """Each with its whole file in Base64, since its address ends with the account; null if the file is lost."""
+    """Yield the uploads as a JSON list. Each has its content in Base64 (null if lost), as its URL ends with the account."""
     yield f',\n  "{key}": ['.encode()
     comma = ""
     for picture in pictures:
@@ -139,7 +136,7 @@ def _base64(name: str) -> Iterator[bytes]:
         return
     with stored:
         yield b'"'
-        # Pieces of three times some bytes have no padding, and so can be joined.
+        # Chunks of a multiple of three bytes need no Base64 padding, so they can be concatenated.
         yield from map(base64.b64encode, stored.chunks(3 * PIECE_BYTES))
         yield b'"'
 
@@ -185,7 +182,7 @@ def _blocks(user: User) -> Iterator[Json]:
 
 
 def _visits(user: User) -> Iterator[Json]:
-    """The threads that the person has opened, and the time of the newest comment that they saw."""
+    """Yield the threads that the user has opened, with the time of the newest comment that they saw."""
     visits.write()
     for visit in Visit.objects.filter(user=user).order_by("article_id").iterator():
         yield {"article_id": str(visit.article_id), "comment_count": visit.comment_count, "seen_until": visit.until}
@@ -197,7 +194,7 @@ def _mail(user: User) -> Iterator[Json]:
 
 
 def _of_notifications(user: User) -> dict[str, Iterable[Json]]:
-    """Without the texts of others. While their service is stopped the file has the rest, and says what it lacks."""
+    """Return the notification data without others' texts. If that service is down, return a note about what is missing."""
     lists: dict[str, Iterable[Json]] = {}
     for name, path, fields in (
         ("notifications", "notifications/all", NOTIFICATION),
@@ -217,7 +214,7 @@ def _of_notifications(user: User) -> dict[str, Iterable[Json]]:
 
 
 def _reports(user: User) -> Iterator[Json]:
-    """Those that the person made."""
+    """Yield the reports that the user made."""
     for report in Report.objects.filter(reporter=user).order_by("id").iterator():
         yield {
             "kind": report.kind,

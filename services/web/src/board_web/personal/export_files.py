@@ -1,6 +1,6 @@
-"""A person's data as a file that a task writes, and that waits a day for its owner (`export` has its contents).
+"""Writes a user's data export in a Celery task, and keeps the file for a day. `export` produces its contents.
 
-Invariants: a person has one at most. A file's name begins with the id of its task, and a file without such a row is removed.
+Invariants: a user has at most one export. A file's name begins with the id of its task, and a file without such a row is removed.
 Backups leave the files out.
 """
 
@@ -25,22 +25,22 @@ from board_web.uploads.operations import hidden, listed
 from board_web.visits.recording import visits
 
 log = logging.getLogger(__name__)
-# In the storage of uploads, which the web process and the worker share. No web server may publish it.
+# A directory in the upload storage, which the web process and the worker share. No web server may publish it.
 DIRECTORY = "exports"
-# Pages and the docs name this time.
+# Pages and the docs mention this duration.
 RETENTION = timedelta(days=1)
 RETRY_TIMEOUT = timedelta(hours=6)
-# Without the pictures, which are added while the file is sent.
+# This limit excludes pictures and attachments, which are added while the file is sent.
 BYTES_MAX = 256 << 20
 ID_LENGTH = 32
 
 
 def request(user: User) -> None:
-    """A new file in place of the last one, unless one is being written. Raises limits.TooMany if a rate limit is reached."""
+    """Start an export that replaces the last one, unless one is in progress. Raises limits.TooMany at the rate limit."""
     # The latest visits are in this process's memory, which the task cannot see.
     visits.write()
     with unit_of_work():
-        # Of two clicks one is first.
+        # The row lock serializes concurrent requests.
         is_there = User.objects.select_for_update().filter(id=user.id).exists()
         if is_there and not _unexpired().filter(user=user, due_at__isnull=False).exists():
             limits.count_download(user)
@@ -49,13 +49,13 @@ def request(user: User) -> None:
 
 
 def latest(user: User) -> Export | None:
-    """None also when its file is gone, as after a restore."""
+    """Return the user's current export, or None if there is none or its file is gone, as after a restore."""
     found = _unexpired().filter(user=user).first()
     return None if found is None or (found.file_name and not default_storage.exists(found.file_name)) else found
 
 
 def open_file(user: User) -> IO[bytes] | None:
-    """None unless it is complete."""
+    """Open the user's export, or return None unless it is complete."""
     found = latest(user)
     with suppress(FileNotFoundError):
         return default_storage.open(found.file_name) if found is not None and found.file_name else None
@@ -67,13 +67,13 @@ def _unexpired() -> QuerySet[Export]:
 
 
 def prepare(wanted: Export) -> None:
-    """Raises task_rows.TryAgain if the attempt failed and may succeed later."""
+    """The task's work: write and store the file. Raises task_rows.TryAgain if a retry may succeed."""
     name, failed = f"{DIRECTORY}/{wanted.task_id.hex}.json", f"the data of user {wanted.user_id} was not exported"
     try:
         with tempfile.TemporaryFile() as file:
             export.write(wanted.user, file, BYTES_MAX)
             remove_strays()
-            # A directory chooses another name where an attempt that was killed has left a file.
+            # A directory storage chooses another name if a killed attempt has left a file.
             name = default_storage.save(name, File(file))
     except export.TooLarge:
         log.error("%s: it has more than %d MiB", failed, BYTES_MAX >> 20)
@@ -90,7 +90,7 @@ EXPORTS = task_rows.Kind("board_web.tasks.export_data", Export, prepare, RETRY_T
 
 
 def remove_expired() -> None:
-    """Raises OSError if a file operation fails."""
+    """Delete the expired exports and their files."""
     if (expired := Export.objects.filter(created_at__lte=now() - RETENTION)).exists():
         with unit_of_work():
             expired.delete()
@@ -98,11 +98,8 @@ def remove_expired() -> None:
 
 
 def remove_strays() -> None:
-    """The files of deleted accounts, of replaced exports and of attempts that were killed.
-
-    Raises OSError if a file operation fails.
-    """
-    # Before the rows: a file's row is older than the file.
+    """Delete the files without a row: those of deleted accounts, replaced exports and killed attempts."""
+    # List the files before reading the rows, because a row is always created before its file.
     if not (files := listed(default_storage, DIRECTORY)[1]):
         return
     rows = Export.objects.values_list("task_id", "file_name", "due_at")
@@ -113,10 +110,7 @@ def remove_strays() -> None:
 
 
 def erase(began: datetime) -> None:
-    """In a purge: earlier files may have what was deleted since. One that is being written begins again.
-
-    Raises OSError if a file operation fails.
-    """
+    """Purge hook: delete earlier exports, which may hold what was deleted since, and restart those in progress."""
     EXPORTS.renew(created_at__lt=began)
     EXPORTS.renew(created_at__gt=now())
     with unit_of_work():

@@ -1,4 +1,4 @@
-"""The forms of these pages."""
+"""Forms for password resets, the e-mail address, notification mail, and deleting an account."""
 
 from board_rules.decisions.models import REASON_MAX
 from django import forms
@@ -27,7 +27,7 @@ class ResetForm(Form):
 
 
 class ConfirmForm(Form):
-    """For what must not be done by somebody who finds a browser logged in."""
+    """Asks for the password again, for actions that somebody who finds a logged-in browser must not be able to take."""
 
     password = forms.CharField(
         label=_("Your password"),
@@ -37,7 +37,7 @@ class ConfirmForm(Form):
     )
 
     def is_confirmed_by(self, user: User, address: str) -> bool:
-        """Whether the form is valid, and has this person's password; else it says why not."""
+        """Return whether the form is valid and has this user's password. If not, the form has the error."""
         if not self.is_valid():
             return False
         try:

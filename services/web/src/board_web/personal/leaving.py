@@ -1,6 +1,6 @@
-"""Deleting an account: one transaction that needs no other service. `account_eraser` then removes what the person wrote.
+"""Deletes an account in one transaction that needs no other service. `account_eraser` later removes what the user wrote.
 
-Only the id stays, in a `Departure`. The name is free again, because keeping it from others would mean keeping it.
+Only the id remains, in a `Departure` row. The name becomes available again, because reserving it would mean storing it.
 """
 
 from servicekit.outbox.publishing import now, publish
@@ -12,7 +12,7 @@ from board_web.moderation import reports
 
 
 def account_delete(user: User, *, by: User | None, reason: str = "") -> None:
-    """`by`: the person, a member of staff, or None for the operator. What others do is in the log of decisions.
+    """Delete an account. `by` is the user, a member of staff, or None for the operator; the latter two are logged.
 
     Raises standing.LastStaff if no staff would be left, BadInput if an argument is not valid, PermissionDenied if `by` may not do
     this, and NotFound if the account does not exist.
@@ -25,7 +25,7 @@ def account_delete(user: User, *, by: User | None, reason: str = "") -> None:
         if user.is_staff and by is not None and not is_own:
             raise FieldForbidden("name", f"{user.name} is staff; take that away first", "is_staff")
         if user.is_staff and user.has_usable_password():
-            # The board has had its first person: the next one to sign up is a member.
+            # Record that the board has had its first staff, so that the next user to sign up is an ordinary member.
             FirstStaff.objects.get_or_create(only=1)
         if not is_own:
             decision.save(force_insert=True)
@@ -35,6 +35,6 @@ def account_delete(user: User, *, by: User | None, reason: str = "") -> None:
         publish(events.deleted(user_id, user.version + 1))
         # The other reports about the person stay open, with their copies, until staff have seen them.
         reports.close_without_copy(user)
-        # Rows that name the person go with it.
+        # This cascades to the rows that refer to the user.
         User.objects.filter(id=user_id).delete()
     selectors.forget_names()

@@ -1,8 +1,7 @@
-"""Sending reset links by e-mail.
+"""Sends password reset links by e-mail, from a Celery task.
 
-Every request writes one row and enqueues one task, so neither the response nor its time tells whether a name or an address
-exists. The task makes link and mail, and tries for a day. A mail arrives twice if its worker dies just after the server has taken
-it.
+Every request writes one row and enqueues one task, so neither the response nor its timing reveals whether an account exists. The
+task retries for a day. A mail is sent twice if the worker dies just after the mail server has accepted it.
 """
 
 import logging
@@ -35,17 +34,17 @@ JOIN_PAUSE_SECONDS = 0.1
 
 @dataclass(frozen=True)
 class Wish:
-    """What somebody typed, and the language of their page."""
+    """A request for a reset link: what the visitor typed, and the language of their page."""
 
     name_or_email: str
     language: str
 
 
 class Waiting:
-    """For programs that wait for their mails, as for a `queue.Queue`."""
+    """Lets programs wait for the pending reset mails, with the interface of `queue.Queue.join`."""
 
     def join(self) -> None:
-        """Until each has been tried once: by the worker, or here if none runs."""
+        """Block until each mail has been attempted once, by the worker, or by this process if no worker is running."""
         untried = ResetMail.objects.filter(due_at=F("created_at")).order_by("id")
         while (request := untried.first()) is not None:
             if lease.is_held():
@@ -55,12 +54,12 @@ class Waiting:
 
 
 class Sender:
-    """The pages' side."""
+    """Accepts requests for reset links from the views."""
 
     waiting = Waiting()
 
     def add(self, wish: Wish) -> None:
-        """Waits for neither broker nor mail server."""
+        """Enqueue the mail, without waiting for the broker or the mail server."""
         request = ResetMail(user_ids=_recipients(wish.name_or_email), language=wish.language)
         with unit_of_work():
             if ResetMail.objects.filter(due_at__isnull=False).count() < WAITING_MAX:
@@ -73,7 +72,7 @@ sender = Sender()
 
 
 def _recipients(name_or_email: str) -> list[int]:
-    """One query, whatever it finds."""
+    """Return the ids of the matching accounts. It makes the same query whether or not any exist."""
     if "@" in name_or_email:
         found = User.objects.filter(email__iexact=name_or_email)
     elif SHAPE.fullmatch(name := fold(name_or_email)):
@@ -84,7 +83,7 @@ def _recipients(name_or_email: str) -> list[int]:
 
 
 def deliver(request: ResetMail) -> None:
-    """To the addresses that the accounts have by now. Raises task_rows.TryAgain if the attempt failed and may succeed later."""
+    """The task's work: mail a link to each account's current address. Raises task_rows.TryAgain if a retry may succeed."""
     row, failure = ResetMail.objects.filter(task_id=request.task_id), None
     users = list(User.objects.filter(id__in=request.user_ids).exclude(email="").order_by("id"))
     if not request.is_counted:

@@ -1,6 +1,6 @@
-"""Collects new notifications from their service, and enqueues the tasks that mail them. A component of the worker.
+"""A background worker component that fetches new notifications from their service, and enqueues tasks to mail them.
 
-A notification is acknowledged only after its item is stored, and an item is unique. So a crash loses none and doubles none.
+A notification is acknowledged only after its unique `MailItem` is stored, so a crash neither loses nor duplicates any.
 """
 
 import threading
@@ -23,7 +23,7 @@ INTERVAL_SECONDS = 2.0
 
 
 class MailCollector(LeaderPeriodic):
-    """It does nothing on a board without a mail server."""
+    """Polls the notification service. It is idle on a board without a mail server."""
 
     name = "mail"
 

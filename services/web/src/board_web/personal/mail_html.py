@@ -1,4 +1,4 @@
-"""The HTML part of a mail, which says what its plain part says. It loads nothing, so it tracks nobody and needs no log-in."""
+"""Renders the HTML alternative of a mail. It loads no external resources, so it tracks nobody and needs no log-in."""
 
 from typing import Any, NamedTuple
 
@@ -19,7 +19,7 @@ ACCENTS = {
     "clay": "#924413",
     "ink": "#575e69",
 }
-# The ground and the letter of an avatar, by `people.colour_of`.
+# The background and text colour of an avatar, by `people.colour_of`.
 AVATARS = {
     "c0": ("#ffd9d5", "#883835"),
     "c1": ("#fddec5", "#804300"),
@@ -56,7 +56,7 @@ class Entry(NamedTuple):
 
     @property
     def lines(self) -> list[str]:
-        """Each gets an element, so that it has its own direction."""
+        """The text's lines. Each gets its own element, so that it has its own writing direction."""
         return self.text.splitlines()
 
 

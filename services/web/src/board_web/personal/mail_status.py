@@ -1,15 +1,15 @@
-"""What `./board status` says about mail that the server has not taken."""
+"""Reports why outgoing mail is stuck, for `./board status` and the staff's health page."""
 
 from board_web.personal.models import ApprovalMail, ConfirmationMail, MailItem, ResetMail
 
 
 def problem() -> str | None:
-    """Return `failure` with what happens next, for the shell."""
+    """Return the result of `failure`, with a note that the mail is retried."""
     return f"{found} (the mail is kept, and tried again)" if (found := failure()) is not None else None
 
 
 def failure() -> str | None:
-    """Return the failure of a waiting mail, or None if no waiting mail has one."""
+    """Return the latest error among the mails that wait for a retry, or None if there is none."""
     first, *others = (
         model._default_manager.filter(due_at__isnull=False, failure__isnull=False).values_list("due_at", "failure")
         for model in (MailItem, ResetMail, ConfirmationMail, ApprovalMail)

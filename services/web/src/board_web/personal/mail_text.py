@@ -1,6 +1,7 @@
-"""The text and headers of mails with notifications, in the active language.
+"""Builds the text and headers of notification mails, in the active language.
 
-Titles and texts are read from the services that own them, as the recipient. So a mail has no copy that could be out of date.
+Titles and texts are fetched from their services on behalf of the recipient just before sending, so they are never out of date. A
+notification's "cause" is the notification service's key for the event behind it.
 """
 
 from collections.abc import Iterable
@@ -25,12 +26,12 @@ from board_web.personal.models import Frequency, MailItem, Subscription
 
 # Every comment fits, with the marks of its lists. A longer post is cut.
 TEXT_MAX = COMMENT_MAX + 1000
-# People's text is indented, so that it cannot pass for another entry or for the board's own words.
+# Users' text is indented, so that it cannot pass for another entry or for the board's own words.
 INDENT = "  "
 
 
 class Mail(NamedTuple):
-    """A message, the causes that are done once it has been sent, and the keys of the posts whose text it has."""
+    """A message, the causes that it settles when it is sent, and the keys of the posts whose whole text it contains."""
 
     message: EmailMessage
     causes: set[str]
@@ -59,7 +60,7 @@ def _is_whole_post(item: Notification) -> bool:
 
 
 def _post_key(article: Article) -> str:
-    """Name a post in its present wording. An edit changes the key, and a move does not."""
+    """Return a key for the post's current text. An edit changes the key, and a move does not."""
     return f"post:{article['id']}-{datetime.fromisoformat(article['modified_at']).timestamp() * 1000:.0f}"
 
 
@@ -141,7 +142,7 @@ def _thread_headers(reader: User, items: list[Notification]) -> dict[str, str]:
     """The mail with the post begins the thread. The others refer to it, even if it was never sent (RFC 5322, 3.6.4)."""
     article_id = items[0]["article_id"]
     first = mailer.message_id(f"post.{article_id}.{reader.id}")
-    # A member is told of one cause only once, so no other mail has this id.
+    # A member is notified of each cause only once, so no other mail has this id.
     if any(item.get("cause") == f"article:{article_id}" for item in items):
         return {"Message-ID": first}
     return {"In-Reply-To": first, "References": first}

@@ -1,4 +1,4 @@
-"""Builds the board's mails and hands them to the operator's SMTP server. No address reaches the log."""
+"""Builds the board's mails and sends them through the operator's SMTP server. It never logs an e-mail address."""
 
 import logging
 import quopri
@@ -35,11 +35,11 @@ TEST_SECONDS = 20.0
 
 
 class Deferred(task_rows.TryAgain):
-    """The server works, but has not taken this mail. It may take others."""
+    """The server is reachable but has deferred this mail. It may accept others."""
 
 
 def _host_name() -> str:
-    """The board's name in HELO and Message-ID: that of its public address, or else of this machine."""
+    """Return the host name for HELO and Message-ID: that of the public URL, or else that of this machine."""
     host = urlsplit(settings.PUBLIC_URL).hostname
     if not host:
         return str(DNS_NAME)
@@ -74,14 +74,14 @@ class _Backend(EmailBackend):
         return Connection
 
     def abort(self) -> None:
-        """End the connection on which another thread waits."""
+        """Shut down the connection, to interrupt another thread that is waiting on it."""
         with suppress(OSError):
             if self._newest is not None and (connected := self._newest.sock) is not None:
                 connected.shutdown(socket.SHUT_RDWR)
 
 
 class _Message(EmailMultiAlternatives):
-    """A mail of 7-bit lines, which every server takes (RFC 6152)."""
+    """A mail with only 7-bit lines, which every server accepts (RFC 6152)."""
 
     def message(self, **options: Any) -> Any:
         made = super().message(**options)
@@ -148,15 +148,15 @@ class Mailer:
         self._close()
 
     def _close(self) -> None:
-        # A mail that the server has taken is sent, however the connection ends.
+        # A mail that the server has accepted is sent, however the connection ends.
         with suppress(OSError):
             if self._backend is not None:
                 self._backend.close()
 
     def send(self, what: str, user: User, message: EmailMessage) -> None:
-        """Send a mail, which the log calls `what`. This also returns when the server refuses the recipient for good.
+        """Send a mail, which the log calls `what`. A permanent rejection of the recipient is logged and not raised.
 
-        Raises Deferred if the server has not taken this mail, and task_rows.TryAgain if it takes none at present.
+        Raises Deferred if the server has deferred this mail, and task_rows.TryAgain if it accepts none at present.
         """
         failed = f"the {what} for user {user.id} was not sent through {URL_VARIABLE if settings.SMTP else 'the stored server'}"
         if self._backend is None:

@@ -1,4 +1,7 @@
-"""Work that a task owes to a person. The task's message has only its id; what it is about stays in these rows."""
+"""Database models for mail, mail subscriptions and data exports.
+
+Most of them hold the arguments of a Celery task, whose message carries only its id, so that no personal data gets into Kafka.
+"""
 
 from django.db import models
 
@@ -6,7 +9,7 @@ from board_web.accounts.models import EMAIL_MAX, User
 
 
 class TaskRow(models.Model):
-    """The row that is written with a task, so that a lost task can be enqueued again (`task_rows.Kind`)."""
+    """The base of rows that are saved with a task, so that a lost task can be enqueued again (`task_rows.Kind`)."""
 
     task_id = models.UUIDField(unique=True)
     created_at = models.DateTimeField()
@@ -20,12 +23,12 @@ class TaskRow(models.Model):
 
 
 class ResetMail(TaskRow):
-    """Somebody has asked for a reset link. What they typed is not kept."""
+    """A pending request for a password reset link. What the visitor typed is not stored."""
 
     # The accounts that have not got their mail yet; none if nobody has that name or address.
     user_ids = models.JSONField()
     language = models.CharField(max_length=16)
-    # Whether the limit of mails to an address has been applied: a retry is no further mail.
+    # Whether the rate limit on mails has been applied, so that a retry does not count again.
     is_counted = models.BooleanField(default=False)
 
     class Meta:
@@ -33,10 +36,10 @@ class ResetMail(TaskRow):
 
 
 class Export(TaskRow):
-    """The latest file with their data that a person has asked for."""
+    """A user's latest data export."""
 
     user = models.OneToOneField(User, on_delete=models.CASCADE, related_name="+")
-    # In the storage of uploads; empty until it is complete, and after a failure.
+    # The name in the upload storage. It is empty until the file is complete, and after a failure.
     file_name = models.CharField(max_length=100, default="")
 
     class Meta:
@@ -75,7 +78,7 @@ class Subscription(models.Model):
 
 
 class ConfirmationMail(TaskRow):
-    """A member waits for the link that confirms their address."""
+    """A pending mail with the link that confirms a member's address."""
 
     subscription = models.ForeignKey(Subscription, on_delete=models.CASCADE, related_name="+")
 
@@ -84,7 +87,7 @@ class ConfirmationMail(TaskRow):
 
 
 class ApprovalMail(TaskRow):
-    """Staff have approved an account, and its owner has yet to be told."""
+    """A pending mail that tells a user that staff have approved their account."""
 
     # Without a constraint, so that a process of an earlier release can delete the account.
     user = models.ForeignKey(User, on_delete=models.CASCADE, db_constraint=False, related_name="+")
@@ -94,19 +97,19 @@ class ApprovalMail(TaskRow):
 
 
 class MailItem(models.Model):
-    """A notification to be mailed. It has no text, and stays for some days afterwards so that it is not mailed twice.
+    """A notification to be mailed. It has no text, and is kept for some days afterwards to prevent duplicates.
 
-    A post that has been mailed gets an item of its own, which is never due, so that no other cause mails it again.
+    A post that has been mailed gets an extra item, which is never due, so that no other notification mails it again.
     """
 
     subscription = models.ForeignKey(Subscription, on_delete=models.CASCADE, db_index=False, related_name="+")
-    # The notification service's key of what happened, and the time of that.
+    # The notification service's key for the event, and the event's time.
     cause = models.CharField(max_length=40)
     at = models.DateTimeField(db_index=True)
     is_bulk = models.BooleanField()
     # This is null once the item has been sent or dropped.
     due_at = models.DateTimeField(null=True)
-    # As in `TaskRow`.
+    # Why the last attempt failed, if the operator has to know.
     failure = models.TextField(null=True)
 
     class Meta:
@@ -128,7 +131,7 @@ class MailServer(models.Model):
     """The mail server that staff have set: one row, or none. `board_web.smtp` reads and writes it."""
 
     id = models.SmallIntegerField(primary_key=True)
-    # Empty if the row only says that the server in BOARD_SMTP_URL was tested.
+    # Empty if the row only records that the server in BOARD_SMTP_URL was tested.
     host = models.TextField(default="")
     port = models.IntegerField(default=0)
     encryption = models.TextField(default="")
@@ -136,7 +139,7 @@ class MailServer(models.Model):
     # A Fernet token.
     password = models.TextField(default="")
     sender = models.TextField(default="")
-    # The board on which it was saved. On any other, and after a restore, it is paused.
+    # Identifies the deployment that saved it. On any other, and after a restore, mail is paused.
     place = models.TextField(default="")
     # A keyed hash of the settings with which a test message was last sent.
     tested = models.TextField(default="")

@@ -1,7 +1,7 @@
-"""The task that mails notifications (ADR 0100).
+"""The Celery task that mails due notifications in batches (ADR 0100).
 
 The content is fetched with the recipient's token just before each mail, so it has only what is still unread, not deleted, and
-readable by them. A mail arrives twice if its worker dies just after the server has taken it.
+readable by them. A mail is sent twice if the worker dies just after the mail server has accepted it.
 """
 
 import logging
@@ -23,12 +23,12 @@ if TYPE_CHECKING:
     from board_web.personal.mail_text import Mail
 
 log = logging.getLogger(__name__)
-# One task ends after so many mails or so long. Servers limit the mails of one connection.
+# A task ends after this many mails or seconds, because servers limit the mails of one connection.
 MAILS_MAX, BATCH_SECONDS = 50, 10.0
 # A digest stands for at most ITEMS_MAX items, and any mail shows at most ENTRIES_MAX. The notification service has the same
 # limits. Further items go into another mail.
 ITEMS_MAX, ENTRIES_MAX = 1000, 50
-# Items that a task has claimed become due again after this time, if it has died.
+# Items claimed by a task become due again after this time, in case the task has died.
 CLAIM = timedelta(minutes=2)
 # The shortest pause after the server has refused a mail.
 RETRY_MIN = timedelta(seconds=15)
@@ -42,7 +42,7 @@ def _due() -> QuerySet[MailItem]:
 
 
 def begin_batch(*, is_bulk: bool) -> None:
-    """Enqueue a task if mail of this kind is due and has none. Raises IntegrityError if another process does so at once."""
+    """Enqueue a task if mail of this kind is due and has none. Raises IntegrityError if another process is faster."""
     batches = MailBatch.objects.filter(is_bulk=is_bulk)
     if _due().filter(is_bulk=is_bulk).exists() and not batches.exclude(due_at=None).exists():
         with unit_of_work():
@@ -70,7 +70,7 @@ BATCHES = task_rows.Kind("board_web.tasks.send_notification_mail", MailBatch, _s
 
 
 class _Sending:
-    """The mails of one task. It counts those that were sent and those that the server has refused for now."""
+    """Sends the mails of one task, and counts those that were sent and those that the server deferred."""
 
     def __init__(self, server: mailer.Mailer, ends_at: float) -> None:
         self._server, self._ends_at = server, ends_at

@@ -1,6 +1,6 @@
-"""Links that set a new password. Nothing is stored: Django signs a link with the password's hash, so it ends with its use.
+"""Password reset links. Nothing is stored: Django's token depends on the password's hash, so using a link invalidates it.
 
-The key is in the query, because the paths of requests are logged.
+The key is in the query string, because request paths are logged.
 """
 
 from datetime import datetime, timedelta
@@ -15,36 +15,33 @@ from board_web import deployment
 from board_web.accounts import limits, services, standing
 from board_web.accounts.models import User
 
-# Not reversed from its name: the worker that sends the link would have to import the URLconf, and with it every view.
+# Hard-coded, because `reverse` would make the worker import the URLconf, and with it every view.
 PATH = "/reset"
 
 
 class LinkEnded(Exception):
-    """The link has been used or has expired, or never was one."""
+    """The link has been used, has expired, or was never valid."""
 
 
 class Tokens(PasswordResetTokenGenerator):
-    """Django's end with a change of password or address; these also when the person becomes staff."""
+    """Django's reset tokens expire when the password or address changes. These also do when staff status changes."""
 
     def _make_hash_value(self, user: User, timestamp: int) -> str:
         return f"{super()._make_hash_value(user, timestamp)}{user.is_staff}"
 
     def _now(self) -> datetime:
-        """The board's standard time. With Django's local time, a link lasts 23 or 25 hours across a change of the clocks."""
+        """Use standard time. With Django's local time, a link would last 23 or 25 hours across a daylight saving change."""
         local = datetime.now(timezone.get_default_timezone())
         return local.replace(tzinfo=None) - (local.dst() or timedelta())
 
 
 def link_for(user: User) -> str:
-    """Valid for PASSWORD_RESET_TIMEOUT. Never made from a request, whose Host header a stranger chooses."""
+    """Return a link that is valid for PASSWORD_RESET_TIMEOUT. It never uses a request's Host header, which can be forged."""
     return deployment.absolute(None, f"{PATH}?key={user.id}-{Tokens().make_token(user)}")
 
 
 def link_hand_out(user: User, *, by: User | None) -> str:
-    """A link from staff, or from the operator (None), and its entry in the log of decisions.
-
-    Raises PermissionDenied if `by` may not do this.
-    """
+    """Create a link as staff or as the operator (`by=None`), and log that. Raises PermissionDenied if `by` may not."""
     decision = standing.draft("reset_link", user, by, "")
     with standing.deciding(user, by):
         if by is not None and user.is_staff:
@@ -54,7 +51,7 @@ def link_hand_out(user: User, *, by: User | None) -> str:
 
 
 def owner_of(key: str) -> User:
-    """Raises LinkEnded if the link is no longer valid."""
+    """Return the user whom a link's key belongs to. Raises LinkEnded if it is not valid."""
     text, _, token = key.partition("-")
     user_id = parse_id(text)
     user = None if user_id is None else User.objects.filter(id=user_id).first()
@@ -64,16 +61,13 @@ def owner_of(key: str) -> User:
 
 
 def password_reset(key: str, *, new_password: str) -> User:
-    """Ends the person's sessions, tokens and limits on log-ins, but no suspension.
-
-    Raises LinkEnded if the link is no longer valid, and ValidationError if the password breaks a rule.
-    """
+    """Set a new password, ending the user's sessions, tokens and log-in limits. Raises LinkEnded or ValidationError."""
     user = owner_of(key)
     services.check_password_rules(new_password, user)
     unchanged = User.objects.filter(id=user.id, password=user.password)
     user.set_password(new_password)
     with unit_of_work():
-        # Of two who use the link at the same time, one is first.
+        # Compare-and-set, so that only one of two concurrent uses of the link succeeds.
         if not unchanged.update(password=user.password):
             raise LinkEnded
         standing.revoke_tokens(user)

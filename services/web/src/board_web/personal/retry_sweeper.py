@@ -1,4 +1,4 @@
-"""Sweeps the task rows: enqueues lost tasks again, and removes what has ended. A component of the worker."""
+"""A background worker component that enqueues lost mail and export tasks again, and deletes abandoned and expired work."""
 
 import logging
 import threading
@@ -18,13 +18,13 @@ from board_web.personal.subscriptions import CONFIRMATIONS
 
 log = logging.getLogger(__name__)
 INTERVAL_SECONDS = 60.0
-# A task that is this late counts as lost. One that was only slow ends without effect.
+# A task that is this late counts as lost. If it was only slow, it later finds no row and does nothing.
 OVERDUE = timedelta(minutes=15)
 KINDS = (RESET_MAILS, EXPORTS, CONFIRMATIONS, BATCHES, APPROVALS)
 
 
 class RetrySweeper(LeaderPeriodic):
-    """It waits before its first sweep, so that a worker that was stopped for long first does the tasks that it finds."""
+    """Its first sweep is delayed, so that a worker that was stopped for long first runs the tasks that are still queued."""
 
     name = "errands"
 
@@ -37,7 +37,6 @@ class RetrySweeper(LeaderPeriodic):
         self.sweep()
 
     def sweep(self) -> None:
-        """Raises DatabaseError if the database fails, and OSError if a file operation fails."""
         self._late_mails = ResetMail.objects.filter(due_at__isnull=False, created_at__lt=now() - OVERDUE).count()
         if (given_up := ResetMail.objects.filter(due_at__isnull=True)).exists():
             with unit_of_work():
@@ -47,7 +46,7 @@ class RetrySweeper(LeaderPeriodic):
             with unit_of_work():
                 count = too_old.update(due_at=None)
             log.error("%d notifications could not be mailed within %s, and are given up", count, AGE_MAX)
-        # While the relay is behind, a late task may not have left the outbox yet.
+        # While the outbox relay is behind, a late task may not have been sent to the queue yet.
         if not tasks.is_stuck(now() - OVERDUE):
             for kind in KINDS:
                 if count := kind.renew(due_at__lt=now() - OVERDUE):
@@ -63,7 +62,7 @@ class RetrySweeper(LeaderPeriodic):
 
 
 def renew_all() -> None:
-    """When the queue may have been lost."""
+    """Enqueue every unfinished task again, after the queue may have been lost."""
     for kind in KINDS:
         kind.renew()
 

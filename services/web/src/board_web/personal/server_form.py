@@ -22,7 +22,7 @@ from board_web.personal.forms import ConfirmForm
 from board_web.personal.mail_html import Link
 
 log = logging.getLogger(__name__)
-# For the whole board, in an hour.
+# The limit on test mails per hour, for the whole board.
 TESTS_MAX = 20
 PORT_MAX = 65535
 # Some providers use a long token as the password.
@@ -30,12 +30,12 @@ PASSWORD_MAX = 1000
 _VERBATIM = {"autocomplete": "off", "autocapitalize": "none", "spellcheck": "false"}
 _BAD_PORT = _("Enter a number from 1 to 65535, such as 587.")
 _BAD_ADDRESS = _("Enter an address such as name@example.org.")
-# Python's smtplib can send no others.
+# Python's smtplib can send only ASCII credentials.
 _ASCII = RegexValidator(r"\A[ -~]*\Z", _("Only Latin letters, digits and the signs of an English keyboard work here."))
 
 
 class ServerForm(ConfirmForm):
-    """With BOARD_SMTP_URL it shows that server, and takes only the address for a test."""
+    """The SMTP settings. If BOARD_SMTP_URL is set, they are read-only, and only the test's recipient can be entered."""
 
     host = forms.CharField(
         label=_("Mail server (SMTP)"),
@@ -95,7 +95,7 @@ class ServerForm(ConfirmForm):
             self.fields["password_of_server"].help_text = _("Leave it empty to keep the stored one.")
 
     def full_clean(self) -> None:
-        """Only the fields that the pressed button needs can be wrong."""
+        """Validate the form, and keep only the errors of the fields that the pressed button needs."""
         super().full_clean()
         if needed := "recipient" if self.is_fixed else "password" if self.turns_off else "":
             for name in set(self.errors) - {needed}:
@@ -144,7 +144,7 @@ class ServerForm(ConfirmForm):
             self.add_error("encryption", gettext("The password would be sent unencrypted. Choose STARTTLS or SSL/TLS."))
 
     def apply(self, user: User, address: str) -> bool:
-        """Do what the pressed button says, for this person at this IP address. If it returns False, the form says why."""
+        """Turn mail off, or test and store the server, for a user at this IP address. If False, the form has the error."""
         if not (self.is_valid() if self.is_fixed else self.is_confirmed_by(user, address)):
             return False
         if self.turns_off:

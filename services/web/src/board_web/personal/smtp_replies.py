@@ -1,7 +1,7 @@
-"""Interprets the errors of a mail server: whom a refusal concerns, and how to tell the operator about it.
+"""Interprets SMTP errors: whether a rejection is the recipient's fault, and how to explain it to the operator.
 
-A reply code alone does not say whom it concerns. Servers answer RCPT and DATA with 5xx also when the sender has exceeded a quota,
-may not relay, or is on a block list. So a refusal counts as the recipient's only if it says so.
+A reply code alone does not tell. Servers also answer RCPT and DATA with 5xx if the sender has exceeded a quota, may not relay, or
+is on a block list. So a rejection counts as the recipient's only if its text or enhanced status code says so.
 """
 
 import base64
@@ -86,7 +86,7 @@ def describe(error: Exception, username: str, password: str) -> str:
 def explain(error: Exception, username: str, password: str) -> str:
     """Tell staff why a test message has failed and what to change, in the active language."""
     code, words = _censored(error, username, password)
-    # What a program other than a mail server says is not shown, or the form could read the greetings of internal services.
+    # Only SMTP rejections are quoted, or the form could be used to read the banners of internal services.
     said = _("The server said: %(reply)s") % {"reply": f"{code} {words}"} if code in _REFUSALS else ""
     return f"{_advice(error, code)} {said}".strip()
 

@@ -18,7 +18,7 @@ from board_web.personal import mailer, task_rows
 from board_web.personal.mail_html import Link
 from board_web.personal.models import ApprovalMail, ConfirmationMail, Frequency, MailItem, MailServer, Subscription
 
-# Pages and mails name these two.
+# Pages and mails mention both values.
 DIGEST_HOUR = 8
 LINK_LIFETIME = timedelta(hours=24)
 
@@ -28,7 +28,7 @@ def subscription_of(user: User) -> Subscription | None:
 
 
 def next_mail_at(frequency: str) -> datetime | None:
-    """Return when something that happens now is mailed. Digests go by the board's time zone."""
+    """Return when a notification that arrives now is mailed, or None for never. Digests follow the board's time zone."""
     if frequency != Frequency.DAILY:
         return now() if frequency == Frequency.AT_ONCE else None
     today = timezone.localtime(now()).replace(hour=DIGEST_HOUR, minute=0, second=0, microsecond=0)
@@ -66,7 +66,7 @@ def ask_to_confirm(subscription: Subscription) -> bool:
 
 
 def address_changed(user: User) -> bool:
-    """Forget the former address and end its unsubscribe links. Then do as `ask_to_confirm` for the new one."""
+    """Forget the confirmed address and invalidate its unsubscribe links. Then call `ask_to_confirm` for the new one."""
     with unit_of_work():
         outdated = Subscription.objects.filter(user=user).exclude(confirmed_email=user.email)
         outdated.update(confirmed_email="", unsubscribe_key=secrets.token_hex(16))

@@ -1,7 +1,7 @@
-"""Tasks that must not be lost: each has a row, written in the transaction that enqueues it (ADR 0068).
+"""Makes Celery tasks durable: each has a database row, written in the transaction that enqueues it (ADR 0068).
 
-Invariants: a task works only while an unfinished row has its id, so one that comes twice, late, or from before a restore does
-nothing. A row whose task is lost, with the log or to the dead letters, gets a new task.
+Invariants: a task does its work only while an unfinished row has its id, so a duplicate, late or restored task does nothing. A
+row whose task was lost or dead-lettered gets a new task.
 """
 
 import logging
@@ -25,9 +25,9 @@ E = TypeVar("E", bound=TaskRow)
 
 
 class TryAgain(Exception):
-    """The work has failed, and may succeed later. The message is logged, and has nobody's data.
+    """The work has failed, and may succeed later. The message is logged, so it must contain no personal data.
 
-    `failure` is what the operator has to know of it. It is stored with the work, and `./board status` shows that of a mail.
+    `failure` is the cause for the operator. It is stored in the row, and `./board status` shows it for mail.
     """
 
     def __init__(self, message: str = "", failure: str | None = None) -> None:
@@ -42,7 +42,7 @@ def pause_after(age: timedelta) -> timedelta:
 
 @dataclass(frozen=True)
 class Kind(Generic[E]):
-    """`work` ends the row, or raises an exception. After `patience` it is not tried again."""
+    """A type of durable task. `work` finishes a row or raises an exception, and is retried until the row is `timeout` old."""
 
     task: str
     model: type[E]
@@ -56,7 +56,7 @@ class Kind(Generic[E]):
         errand.save(force_insert=True)
 
     def attempt(self, task_id: uuid.UUID) -> timedelta | None:
-        """Do the work; the pause before the next attempt, if one is needed."""
+        """Run the work for this task's row. Return the pause before the next attempt, or None if none is needed."""
         unfinished = self.model._default_manager.filter(task_id=task_id, due_at__isnull=False)
         try:
             row = unfinished.first()
@@ -84,7 +84,7 @@ class Kind(Generic[E]):
         return None, None
 
     def renew(self, **conditions: datetime) -> int:
-        """Replace the tasks of the unfinished rows that meet these conditions; how many."""
+        """Enqueue new tasks for the unfinished rows that match these filters, and return their number."""
         rows = self.model._default_manager.filter(due_at__isnull=False, **conditions)
         keys = list(rows.values_list("pk", flat=True))
         for key in keys:

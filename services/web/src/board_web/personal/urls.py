@@ -1,4 +1,4 @@
-"""Paths of these pages, and of the download in the REST API."""
+"""URL routes for password resets, mail, data exports and account deletion. `declare` attaches each route's access rule."""
 
 from board_rules.reading.routes import Rule, declare
 from django.urls import path

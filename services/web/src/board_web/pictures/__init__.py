@@ -1,1 +1,1 @@
-"""Pictures in posts and comments (ADR 0059). A text has the address of a picture; its files are in Django's default storage."""
+"""Pictures and attachments (ADR 0059). A text holds only their URL, and the files are in Django's default storage."""

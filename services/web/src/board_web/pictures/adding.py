@@ -1,4 +1,7 @@
-"""An uploaded file becomes a picture or an attachment of a member, within their quota. The cheap refusals come first."""
+"""Stores an uploaded file as a member's picture or attachment, within their quota. The cheap checks come first.
+
+An upload that is rejected raises NotTaken, with a code that gives the reason.
+"""
 
 import hashlib
 import logging
@@ -29,17 +32,14 @@ from board_web.pictures.refusals import NotTaken
 from board_web.uploads import operations
 
 log = logging.getLogger(__name__)
-# A smaller picture counts as this much, so the quota bounds rows and files as well.
+# A smaller file counts as this many bytes, so that the quota also limits the number of rows and files.
 COUNTED_BYTES_MIN = 20_000
-# A form that is sent twice writes the same files. A transaction around that would keep all other writers of SQLite waiting.
+# Serializes storing, as a form sent twice writes the same files. A transaction would block SQLite's other writers instead.
 _storing = threading.Lock()
 
 
 def picture_add(owner: User, upload: "UploadedFile[Any]", key: str | None = None) -> Picture:
-    """The same file with the same `key` is the same picture, as when a form is sent twice.
-
-    Raises NotTaken if the upload is refused.
-    """
+    """Re-encode and store a picture. The same file with the same idempotency `key` is stored only once."""
     if (upload.size or 0) > picture_sizes.BYTES_MAX:
         raise NotTaken("too_large")
     assert upload.file is not None, "an upload is open until its request ends"
@@ -54,10 +54,7 @@ def picture_add(owner: User, upload: "UploadedFile[Any]", key: str | None = None
 
 
 def attachment_add(owner: User, upload: "UploadedFile[Any]", name: str, key: str | None = None) -> Picture:
-    """Store a file unchanged. The same file with the same name and `key` is stored once.
-
-    Raises NotTaken if the upload is refused.
-    """
+    """Store a file unchanged. The same file with the same name and idempotency `key` is stored only once."""
     name, extension = file_names.clean(name), file_names.extension_of(name)
     if extension not in FILE_MEDIA_TYPES:
         raise NotTaken("file_type")
@@ -105,10 +102,7 @@ def quota_bytes() -> int:
 
 
 def _make_room(owner: User, needed: int) -> None:
-    """Who has just deleted a post has its room at once.
-
-    Raises NotTaken if the upload is refused, and OSError if a file operation fails.
-    """
+    """If the quota is exceeded, first remove the owner's unused files, so that deleting a post frees its space at once."""
     if used_bytes(owner) + needed > quota_bytes():
         with suppress(Refused, Unavailable):
             removing.remove_unused(owner, at_once=True)
@@ -143,10 +137,7 @@ def _store(picture: Picture, versions: "dict[str, File[Any]]") -> Picture:
 
 @transaction.atomic
 def _insert(picture: Picture) -> None:
-    """The uploads of one member are serialized here, and so does the deletion of the account.
-
-    Raises NotTaken if the upload is refused.
-    """
+    """Check the quota and insert the row. The owner's row lock serializes this with other uploads and account deletion."""
     if not User.objects.select_for_update().filter(id=picture.owner_id).exists():
         raise NotTaken("logged_out")
     _require_room(picture.owner, picture.stored_bytes)

@@ -1,4 +1,4 @@
-"""The REST API of pictures and attachments. Texts get them by their `markdown`, through the article and comment services."""
+"""The REST API for uploading pictures and attachments. A client puts the returned `markdown` into a post or comment."""
 
 import re
 from typing import Any
@@ -43,7 +43,7 @@ FILE_BODY = {"application/octet-stream": {"type": "string", "format": "binary", 
 
 
 class BodyParser(FileUploadParser):
-    """The body is the file, whatever type it is said to have."""
+    """Treats the whole request body as the file, whatever its Content-Type."""
 
     def get_filename(self, stream: Any, media_type: Any, parser_context: Any) -> str:
         return "picture"

@@ -1,4 +1,4 @@
-"""The Django app."""
+"""Django app configuration of pictures and attachments, with the purge hook and worker component that remove unused ones."""
 
 from django.apps import AppConfig
 

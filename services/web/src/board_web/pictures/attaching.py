@@ -1,4 +1,4 @@
-"""Pictures and attachments that come with the form of a post or a comment, as they do without JavaScript."""
+"""Handles pictures and attachments that are submitted with the form of a post or comment, as they are without JavaScript."""
 
 from typing import Any
 
@@ -17,12 +17,12 @@ from board_web.pictures.refusals import NotTaken
 FILES, ATTACHMENTS, ALT = "pictures", "files", "picture_alt"
 FILES_MAX = 20
 NAME_SHOWN = 60
-# These only choose the message of a refusal. A picture is recognized by its content.
+# These only select the error message. A picture is recognized by its content.
 PICTURE_EXTENSIONS = ("jpg", "jpeg", "png", "webp", "gif", "heic", "heif", "avif", "bmp", "svg", "tif", "tiff")
 
 
 def attach(request: HttpRequest, user: User, form: Form) -> None:
-    """Store them, and add them to the end of the text; one that is refused is an error of the form. Before `is_valid`."""
+    """Store the request's files and append their Markdown to the text, or add form errors. Call it before `is_valid`."""
     uploads, added, problems = request.FILES.getlist(FILES) + request.FILES.getlist(ATTACHMENTS), [], []
     try:
         receiving.require_whole(request)
@@ -32,7 +32,7 @@ def attach(request: HttpRequest, user: User, form: Form) -> None:
         uploads, problems = [], [_("Choose at most %(count)d files at a time.") % {"count": FILES_MAX}]
     for upload in uploads:
         try:
-            # Each page that is sent out has another token.
+            # The CSRF token differs for each rendered form, so it serves as the idempotency key.
             picture = upload_add(user, upload, request.POST.get("csrfmiddlewaretoken"))
             added.append(picture.address.markdown(picture.name or alt_of(request)))
         except NotTaken as refusal:
@@ -40,7 +40,7 @@ def attach(request: HttpRequest, user: User, form: Form) -> None:
     if added:
         typed = request.POST.copy()
         typed["content"] = "\n\n".join(filter(None, [request.POST.get("content", "").rstrip(), *added]))
-        # Pages of errors keep the text of the request.
+        # Update the request too, because error pages give its text back to the author.
         form.data = request.POST = typed  # type: ignore[assignment] # the stubs know it as immutable
         if not problems:
             request.FILES.pop(FILES, None)
@@ -69,10 +69,10 @@ def upload_add(user: User, upload: "UploadedFile[Any]", key: str | None = None, 
 
 
 def alt_of(request: HttpRequest) -> str:
-    """The description that was typed. Never the name of the file, which may tell a place or a time."""
+    """Return the typed alt text or a default. The file's name is never used, because it may reveal a place or a time."""
     return request.POST.get(ALT, "").strip() or _("Picture")
 
 
 def note_posted(user: User, form: Form) -> None:
-    """The form's text was saved: from here on its pictures go when it goes."""
+    """Mark the pictures in a saved text as posted. From now on they are removed when no text uses them."""
     uses.note_seen(user, uses.ids_in(form.cleaned_data["content"]))

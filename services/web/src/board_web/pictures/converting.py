@@ -1,6 +1,6 @@
-"""Has an uploaded file decoded by a process of its own (`decoding`), one at a time.
+"""Re-encodes an uploaded picture in a subprocess (`decoding`), one at a time.
 
-Its memory is returned when it ends, and a decoder that crashes or hangs costs one picture.
+That returns the decoder's memory afterwards, and a decoder that crashes or hangs affects only one picture.
 """
 
 import json
@@ -21,7 +21,7 @@ from board_web.pictures.refusals import NotTaken
 from board_web.pictures.slots import RETRY_SECONDS, Slots
 
 log = logging.getLogger(__name__)
-# The first bytes choose the one decoder that sees the file. Its name and its declared type say nothing.
+# The first bytes select the only decoder that sees the file. Its name and declared type are ignored.
 SIGNATURES = {
     "JPEG": rb"\xff\xd8\xff",
     "PNG": rb"\x89PNG\r\n\x1a\n",
@@ -33,7 +33,7 @@ SIGNATURES = {
     "HEIF": rb"....ftyp(hei[cxms]|hev[cxms]|mif1|msf1)",
 }
 WAIT_SECONDS, RUN_SECONDS = 240.0, 120.0
-# The process needs to find Python and its libraries, and learns nothing of keys and databases.
+# The subprocess gets only the variables that it needs to find Python and its libraries, and no secrets.
 INHERITED = ("PATH", "HOME", "PYTHON", "LD_LIBRARY_PATH", "NIX_LD")
 # Waiting here holds a request thread. Uploads queue in `receiving`, so this only bounds those that did not pass through it.
 _queue = Slots(total=8, each=4)
@@ -42,7 +42,7 @@ _decoder_lock = threading.Lock()
 
 @dataclass(frozen=True)
 class Converted:
-    """`page` is empty when the whole picture is small enough for a page."""
+    """The full picture and its smaller version for pages. `page` is empty if the full one is small enough."""
 
     size: Size
     ending: str
@@ -51,7 +51,7 @@ class Converted:
 
 
 def kind_of(file: IO[bytes]) -> str:
-    """Pillow's name of its format. Raises NotTaken if the upload is refused."""
+    """Return Pillow's name for the file's format. Raises NotTaken if it is not a supported picture."""
     file.seek(0)
     head = file.read(40)
     for kind, signature in SIGNATURES.items():
@@ -62,7 +62,7 @@ def kind_of(file: IO[bytes]) -> str:
 
 @contextmanager
 def converted(file: IO[bytes], kind: str, user_id: int) -> Iterator[Converted]:
-    """Its files are gone after the block. Raises NotTaken if the upload is refused, and OSError if a file operation fails."""
+    """Yield the converted picture in temporary files. Raises NotTaken if it is rejected, and OSError if decoding fails."""
     with tempfile.TemporaryFile() as whole, tempfile.TemporaryFile() as page:
         with _queue.take(user_id):
             if not _decoder_lock.acquire(timeout=WAIT_SECONDS):
@@ -77,7 +77,7 @@ def converted(file: IO[bytes], kind: str, user_id: int) -> Iterator[Converted]:
 
 
 def _decode(file: IO[bytes], kind: str, outputs: tuple[int, int]) -> Any:
-    # The process reads where the descriptor stands, which a buffered `seek` need not move.
+    # The subprocess reads from the descriptor's position, which a buffered `seek` need not move.
     file.flush()
     os.lseek(file.fileno(), 0, os.SEEK_SET)
     command = [sys.executable, "-P", "-m", "board_web.pictures.decoding", kind, *map(str, outputs)]

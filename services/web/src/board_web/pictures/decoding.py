@@ -1,8 +1,8 @@
-"""The process that makes a new picture of an uploaded one: `python -m board_web.pictures.decoding FORMAT WHOLE PAGE`.
+"""The subprocess that re-encodes an uploaded picture: `python -m board_web.pictures.decoding FORMAT WHOLE PAGE`.
 
-It reads standard input, and writes the two versions to the file descriptors WHOLE and PAGE; PAGE stays empty for a small picture.
-Its output is JSON: `{size, ending}`, or `{refused}` with a code of `refusals`. Only pixels are carried over, upright and in sRGB.
-Only this module and `portrait` import Pillow, and no other process imports this one.
+It reads standard input, and writes the full and the smaller version to the file descriptors WHOLE and PAGE; PAGE stays empty for
+a small picture. It prints JSON: `{size, ending}`, or `{refused}` with a code of `refusals`. Only the pixels are kept, upright and
+in sRGB. Only this module and `portrait` import Pillow, and no other process imports this one.
 """
 
 import io
@@ -23,11 +23,11 @@ from board_web.picture_sizes import Size
 # A photo of 200 megapixels needs 1.3 GB as a progressive JPEG without subsampling, and 0.2 GB as phones write it.
 MEMORY_BYTES, CPU_SECONDS = 1536 << 20, 60
 QUALITY = 85
-# A PNG that needs more bytes for each pixel is a photo, and a tenth of that as WebP.
+# A PNG with more bytes per pixel is probably a photo, which takes a tenth of that as WebP.
 DRAWING_BYTES_PER_PIXEL, DRAWING_BYTES_FREE = 0.5, 200_000
-# Of all frames together. They are in memory at once.
+# The limit on all frames together, which are in memory at once.
 ANIMATION_PIXELS_KEPT = 60_000_000
-# Browsers show a frame without a duration for so long.
+# Browsers show a frame without a duration for this long.
 FRAME_MS = 100
 STRIP_ROWS = 256
 JPEG_END = b"\xff\xd9"
@@ -44,11 +44,11 @@ UPRIGHT = {
 
 
 class Refused(Exception):
-    """Its text is the code."""
+    """The picture is rejected. The message is a code of `refusals`."""
 
 
 def convert(source: IO[bytes], kind: str, whole: IO[bytes], page: IO[bytes]) -> dict[str, Any]:
-    """Refused, and whatever a decoder raises."""
+    """Write both versions, and return their size and extension. Raises Refused, or any error of a decoder."""
     if kind == "HEIF":
         return _write_still(_read_heif(source), kind, whole, page)
     if kind == "AVIF":
@@ -71,7 +71,7 @@ def convert(source: IO[bytes], kind: str, whole: IO[bytes], page: IO[bytes]) -> 
 
 
 def _load(image: Image.Image) -> Image.Image:
-    # A JPEG is decoded at a half or a quarter of its size, where that is nearly what is kept.
+    # A JPEG is decoded at a half or a quarter of its size if that is close to the stored size.
     width, height = picture_sizes.kept(image.size)
     image.draft(None, (math.ceil(0.9 * width), math.ceil(0.9 * height)))
     image.load()
@@ -99,7 +99,7 @@ def _check_pixels(size: Size, megapixels: int) -> None:
 
 
 def _read_heif(source: IO[bytes]) -> Image.Image:
-    """libheif turns it upright. It is reduced in strips: a whole copy for Pillow would more than double the memory."""
+    """Read a HEIF, which libheif turns upright. It is reduced in strips, as a full copy would more than double the memory."""
     import pillow_heif  # noqa: PLC0415 - 26 MB of libraries
 
     pillow_heif.options.DECODE_THREADS = 1
@@ -117,10 +117,10 @@ def _read_heif(source: IO[bytes]) -> Image.Image:
 
 
 def _pixels(image: Image.Image, size: Size) -> Image.Image:
-    """A new image of this size in sRGB, without metadata; RGBA only if something is transparent."""
+    """Return a new image of this size in sRGB, without metadata. It is RGBA only if something is transparent."""
     profile = image.info.get("icc_profile")
     image = _eight_bits(image)
-    # Pillow copies an image even where nothing changes, and a copy of a long capture takes up to 256 MB.
+    # Pillow copies an image even if nothing changes, and a copy of a long screenshot takes up to 256 MB.
     if image.size != size:
         image = image.resize(size, Image.Resampling.LANCZOS, reducing_gap=2)
     alpha = image.getchannel("A") if image.mode in ("LA", "RGBA") else None
@@ -133,7 +133,7 @@ def _pixels(image: Image.Image, size: Size) -> Image.Image:
 
 
 def _eight_bits(image: Image.Image) -> Image.Image:
-    """In a mode that can be resized. Pillow's own conversion of 16 bits makes all but the darkest grey white."""
+    """Convert to an 8-bit mode that can be resized. Pillow's own conversion of 16 bits turns all but the darkest grey white."""
     if image.mode.startswith("I"):
         wide, clear = image.convert("I"), image.info.get("transparency")
         grey = wide.point([value >> 8 for value in range(1 << 16)], "L")
@@ -146,7 +146,7 @@ def _eight_bits(image: Image.Image) -> Image.Image:
 
 
 def _in_srgb(image: Image.Image, profile: bytes | None) -> Image.Image:
-    """A profile that is damaged, or is for other channels, is ignored, as browsers do."""
+    """Convert to sRGB. A damaged or mismatched colour profile is ignored, as browsers do."""
     if profile:
         with suppress(ImageCms.PyCMSError):
             converted = ImageCms.profileToProfile(image, io.BytesIO(profile), ImageCms.createProfile("sRGB"), outputMode="RGB")
@@ -156,7 +156,7 @@ def _in_srgb(image: Image.Image, profile: bytes | None) -> Image.Image:
 
 
 def _orientation(image: Image.Image) -> Any:
-    """Damaged metadata is no reason to refuse good pixels."""
+    """Return the EXIF orientation, or None if the metadata is damaged, which is no reason to reject the picture."""
     with suppress(Exception):
         return image.getexif().get(ExifTags.Base.Orientation)
     return None
@@ -167,8 +167,8 @@ def _upright(image: Image.Image, orientation: Any) -> Image.Image:
 
 
 def _write_still(image: Image.Image, kind: str, whole: IO[bytes], page: IO[bytes]) -> dict[str, Any]:
-    """Photos become JPEG, and drawings and screenshots PNG, which keeps their edges; all else WebP."""
-    # WebP cannot hold a long capture.
+    """Write photos as JPEG, drawings and screenshots as PNG to keep their edges sharp, and everything else as WebP."""
+    # WebP cannot hold a long screenshot.
     compact = "WEBP" if max(image.size) <= picture_sizes.KEPT_SIDE else "PNG" if image.mode == "RGBA" else "JPEG"
     name = "PNG" if kind in ("PNG", "GIF", "BMP") else compact if kind == "WEBP" or image.mode == "RGBA" else "JPEG"
     encoded = _encoded(image, name)
@@ -187,9 +187,9 @@ def _encoded(image: Image.Image, name: str) -> bytes:
 
 
 def _write_animation(image: Image.Image, whole: IO[bytes]) -> dict[str, Any]:
-    """One version, small enough for a page, as WebP."""
+    """Write an animation as one WebP file that is small enough for a page."""
     count: int = getattr(image, "n_frames", 1)
-    # A GIF that does not say is played once.
+    # A GIF without a loop count is played once.
     loop, orientation = image.info.get("loop", 1), _orientation(image)
     width = picture_sizes.PAGE_WIDTH * image.width // image.height if orientation in (5, 6, 7, 8) else picture_sizes.PAGE_WIDTH
     size = picture_sizes.fit(image.size, min(picture_sizes.KEPT_PIXELS, ANIMATION_PIXELS_KEPT // count), max(1, width))
@@ -208,14 +208,14 @@ def _write_animation(image: Image.Image, whole: IO[bytes]) -> dict[str, Any]:
 
 
 def _restrain() -> None:
-    """Pages get the processor first; and when the machine runs out of memory, Linux ends this process and no other."""
+    """Limit this process's memory and CPU, lower its priority, and make it the first victim of Linux's OOM killer."""
     os.nice(5)
     with suppress(OSError):
         Path("/proc/self/oom_score_adj").write_text("1000", encoding="ascii")
     for name, most in ((resource.RLIMIT_AS, MEMORY_BYTES), (resource.RLIMIT_CPU, CPU_SECONDS), (resource.RLIMIT_CORE, 0)):
         with suppress(ValueError):  # the operator's limit is lower
             resource.setrlimit(name, (most, most))
-    # Its warning begins below what phones produce; `_check_pixels` has the limits.
+    # Pillow's own limit is below what phones produce. `_check_pixels` applies ours.
     Image.MAX_IMAGE_PIXELS = None
     # Drawing programs keep their whole document in one text chunk. The bound on all chunks together remains.
     PngImagePlugin.MAX_TEXT_CHUNK = PngImagePlugin.MAX_TEXT_MEMORY
@@ -234,7 +234,7 @@ def main(kind: str, whole_descriptor: str, page_descriptor: str) -> None:
         raise
     except Exception:  # noqa: BLE001 - decoders raise all kinds, from OSError to SyntaxError
         result = {"refused": "damaged"}
-    # Only now, so that a full disk is not taken for a damaged picture.
+    # Written outside the `try`, so that a full disk is not reported as a damaged picture.
     for descriptor, version in ((whole_descriptor, whole), (page_descriptor, page)):
         with open(int(descriptor), "wb") as file:
             file.write(version.getbuffer())

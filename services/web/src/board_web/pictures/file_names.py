@@ -1,4 +1,4 @@
-"""The name under which an attachment is shown and downloaded. It is never a part of a path in the storage."""
+"""Sanitizes the name under which an attachment is shown and downloaded. It is never part of a path in the storage."""
 
 import re
 import unicodedata
@@ -18,14 +18,14 @@ _PLAIN = re.compile("[A-Za-z0-9 ._()-]+")
 def clean(sent: str) -> str:
     """Return the name without directories, and in NFC: macOS sends Hangul decomposed, which Windows shows as single letters."""
     parts = _CONTROLS.sub("", _DIRECTORIES.sub("", sent)).strip().rpartition(".")
-    # Normalizing takes time with the square of the length, so what cannot be kept is cut off first.
+    # Normalization takes quadratic time, so the excess is cut off first.
     name = unicodedata.normalize("NFC", "".join(part[: NAME_MAX * COMPOSED_MAX] for part in parts))
     stem, dot, extension = name.rpartition(".")
     return stem[: NAME_MAX - len(dot + extension)] + dot + extension
 
 
 def extension_of(name: str) -> str:
-    """Return it in lower case and without the dot. It is empty if the name has none."""
+    """Return the extension in lower case and without the dot, or an empty string if there is none."""
     _, dot, extension = clean(name).rpartition(".")
     return extension.lower() if dot else ""
 

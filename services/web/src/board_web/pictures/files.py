@@ -1,4 +1,4 @@
-"""Where files are: those of a request until it ends, and the stored ones."""
+"""Django's hooks for uploaded files: an upload handler with anonymous temporary files, and a storage that fsyncs."""
 
 import errno
 import os
@@ -14,7 +14,7 @@ from django.http.multipartparser import MultiPartParser
 
 from board_web.pictures import file_names
 
-# Pictures leave so much of the disk to the brokers and the databases.
+# Uploads leave this much disk space to the brokers and the databases.
 FREE_BYTES_MIN = 256 << 20
 
 
@@ -31,7 +31,7 @@ class _NameKeepingParser(MultiPartParser):
 
 
 class NamelessUploadHandler(FileUploadHandler):
-    """Django's handlers use memory, or a file with a name, which a crash would leave behind with the photo's location in it."""
+    """Uses an anonymous file. Django's use memory, or a named file that a crash would leave behind with a photo's GPS data."""
 
     _is_parsing = False
 
@@ -59,7 +59,7 @@ class NamelessUploadHandler(FileUploadHandler):
 
 
 class DurableStorage(FileSystemStorage):
-    """A file is on the disk when `save` returns, as the row that will name it is after its commit."""
+    """Syncs each file and its directories before `save` returns, so that it is as durable as the row that refers to it."""
 
     def _save(self, name: str, content: Any) -> str:
         root = Path(self.location)

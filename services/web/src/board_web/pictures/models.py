@@ -1,4 +1,4 @@
-"""Who owns which picture or attachment. Which texts show it is not stored: their services know (`uses`)."""
+"""The database model of uploaded pictures and attachments. Which texts use one is not stored; `uses` asks their services."""
 
 from django.conf import settings
 from django.db import models
@@ -10,7 +10,7 @@ NAME_MAX = 255
 
 
 def file_name(owner_id: int, path: str) -> str:
-    """In the storage. Each owner has a directory, so erasing an account needs no rows."""
+    """Return the file's name in the storage. Each owner has a directory, so erasing an account needs no rows."""
     return f"{DIRECTORY}/{owner_id}/{path.rpartition('/')[2]}"
 
 
@@ -29,12 +29,12 @@ class Picture(models.Model):
     ending = models.CharField(max_length=4)
     # Only an attachment has a name. Its width and height are 0.
     name = models.CharField(max_length=NAME_MAX, default="", db_default="")
-    # Of both versions.
+    # The size of both versions together.
     stored_bytes = models.PositiveIntegerField()
     created_at = models.DateTimeField()
-    # When it was last found in a text of its owner; None while it may be in a draft.
+    # When it was last found in a text of its owner. None if it has never been posted, and so may be in a draft.
     seen_at = models.DateTimeField(null=True)
-    # A small WebP file for lists; empty until one needs it. Being in the row, it is deleted by every release (ADR 0122).
+    # A small WebP file for lists, made on demand. It is in the row so that every release deletes it with that (ADR 0122).
     thumbnail = models.BinaryField(default=b"", db_default=b"")
 
     objects = _WithoutThumbnails()
@@ -50,5 +50,5 @@ class Picture(models.Model):
         return Address(self.id, (self.width, self.height), self.ending)
 
     def file_name(self, path: str) -> str:
-        """In the storage, of the version with this path."""
+        """Return the storage name of the version that is served at this path."""
         return file_name(self.owner_id, path)

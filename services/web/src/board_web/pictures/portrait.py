@@ -1,8 +1,7 @@
-"""The process that crops avatars and thumbnails: `python -m board_web.pictures.portrait`, from standard input to output.
+"""The subprocess that crops avatars and thumbnails: `python -m board_web.pictures.portrait`, from standard input to output.
 
-With `--whole` it cuts nothing off and keeps the shape, as a logo needs.
-
-Its input is what `decoding` has written, never an upload. It is a process so that the server does not load Pillow.
+With `--whole` it only scales the picture, as a logo needs. Its input is always the output of `decoding`, never an upload. It is a
+separate process so that the server does not load Pillow.
 """
 
 import io
@@ -10,7 +9,7 @@ import sys
 
 from PIL import Image, ImageOps
 
-# Three times the size on a page, for dense screens.
+# Three times the displayed size, for high-density screens.
 SIDE = 192
 LOGO_RATIO_MAX = 3
 

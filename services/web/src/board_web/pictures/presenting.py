@@ -1,6 +1,6 @@
-"""Shows pictures that follow each other as a gallery, and attachments in lines of their own as cards with type and size.
+"""Rewrites rendered HTML so that consecutive pictures form a gallery, and attachments on their own lines become cards.
 
-It works on the cleaned HTML of `markup.markdown`, in which people's `<` and `"` are escaped, so no text can look like these tags.
+It works on the sanitized HTML of `markup.markdown`, in which users' `<` and `"` are escaped, so no text can imitate these tags.
 """
 
 import re

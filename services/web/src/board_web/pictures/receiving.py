@@ -1,7 +1,7 @@
-"""Requests with uploads, before Django: the only ones that may be larger than 1 MiB. They go to a file, never into memory.
+"""ASGI middleware that receives uploads, the only requests that may exceed 1 MiB, into temporary files and queues them.
 
-One that is refused here is answered at once, and by Django all the same, which gets its beginning: a form's text stands before
-its files, so the response has the reason in the reader's language, and the text.
+A rejected upload is answered at once, but still by Django, which gets the beginning of the body and the reason under the key CUT.
+A form's text precedes its files, so the response can explain the reason in the user's language and keep the text.
 """
 
 import asyncio
@@ -36,20 +36,20 @@ _FILE_PART = re.compile(rb'; filename="[^"]')
 # Room for the longest text and the other fields of a form.
 BEGINNING_BYTES = 1 << 20
 REQUEST_BYTES_MAX = picture_sizes.BYTES_MAX + BEGINNING_BYTES
-# A body gets a second more for each so many bytes that have come: a weak mobile connection.
+# The slowest allowed upload rate, that of a weak mobile connection. Each such number of bytes extends the deadline by 1 s.
 BYTES_PER_SECOND_MIN = 16_000
-# So much of a refused body is read and dropped. A browser shows no response before it has sent everything.
+# This much of a rejected body is read and discarded, because a browser shows no response before it has sent everything.
 DROPPED_BYTES_MAX = 10 * picture_sizes.BYTES_MAX
 
 
 def require_whole(request: HttpRequest | Request) -> None:
-    """Raises NotTaken if the request was cut off here."""
+    """Raise NotTaken if this middleware rejected the upload and truncated the request."""
     if code := request.META.get(CUT):
         raise NotTaken(code, RETRY_SECONDS if code == "busy" else None)
 
 
 class Uploads:
-    """An ASGI application before `threads`, which gets all other requests as they come."""
+    """Receives uploads, and passes all requests on to the Django threads."""
 
     def __init__(self, threads: RequestThreads) -> None:
         self._threads = threads
@@ -79,12 +79,9 @@ class Uploads:
             await send({"type": "http.response.body"})
 
     async def _receive(self, pieces: AsyncIterator[bytes], declared: int, environ: Environ, stack: AsyncExitStack) -> IO[bytes]:
-        """The body, or its beginning with CUT in `environ`.
-
-        Raises TimeoutError if the client sends too slowly, and ConnectionError if the client disconnects.
-        """
+        """Return the whole body, or its beginning after setting CUT in `environ`. Raises TimeoutError or ConnectionError."""
         beginning = io.BytesIO()
-        # A program has no text to be kept, and need not send anything to be told.
+        # An API client has no form text to preserve, so it is rejected without reading anything.
         if declared > REQUEST_BYTES_MAX and environ["PATH_INFO"].startswith(API):
             environ[CUT] = "too_large"
             return beginning
@@ -97,7 +94,7 @@ class Uploads:
             sender = await self._threads.in_thread(_sender, environ)
             return await self._queue(sender, beginning, None if is_whole else pieces, stack)
         except NotTaken as refusal:
-            # The view answers a guest's small request, whose form may bring a name and a password along.
+            # A guest's small request goes to the view, because its form may include a name and a password.
             if not (is_whole and refusal.code == "logged_out"):
                 environ[CUT] = refusal.code
         except (TimeoutError, ConnectionError):
@@ -109,7 +106,7 @@ class Uploads:
     async def _queue(
         self, sender: int, beginning: io.BytesIO, rest: AsyncIterator[bytes] | None, stack: AsyncExitStack
     ) -> IO[bytes]:
-        """Return the whole body once it is this request's turn. Raises NotTaken if the upload is refused."""
+        """Receive the rest of the body, and return all of it once it is this request's turn. Raises NotTaken."""
         stack.enter_context(self._slots.take(sender))
         file = stack.enter_context(tempfile.TemporaryFile())  # noqa: SIM115 - the stack closes it
         size = file.write(beginning.getvalue())
@@ -137,15 +134,12 @@ def _may_have_pictures(scope: Scope) -> bool:
 
 
 def _declared_bytes(scope: Scope) -> int:
-    """0 for a body that comes in chunks. The HTTP parser has checked the number."""
+    """Return the Content-Length, which the HTTP parser has validated, or 0 for a chunked body."""
     return int(dict(scope["headers"]).get(b"content-length", 0))
 
 
 def _sender(environ: Environ) -> int:
-    """The id of a member, by token or session: guests get no room on the disk. The view checks the rest.
-
-    Raises NotTaken if the upload is refused.
-    """
+    """Return the member's id, by token or session. Raises NotTaken for a guest, who gets no disk space."""
     request = WSGIRequest(dict(environ))
     with suppress(AuthenticationFailed):
         if (found := TokenAuthentication().authenticate(Request(request))) is not None:
@@ -158,7 +152,7 @@ def _sender(environ: Environ) -> int:
 
 
 async def _pieces(receive: Receive) -> AsyncIterator[bytes]:
-    """Raises TimeoutError if the client sends too slowly, and ConnectionError if the client disconnects."""
+    """Yield the chunks of the body. Raises TimeoutError if the client is too slow, and ConnectionError if it disconnects."""
     loop = asyncio.get_running_loop()
     deadline, has_more = loop.time() + BODY_SECONDS, True
     while has_more:
@@ -175,7 +169,7 @@ async def _pieces(receive: Receive) -> AsyncIterator[bytes]:
 
 
 async def _copy(pieces: AsyncIterator[bytes], file: IO[bytes], most: int) -> bool:
-    """Whether the body has ended before the file had more than `most` bytes."""
+    """Copy the body to the file. Return False, and stop, once the file has more than `most` bytes."""
     async for piece in pieces:
         file.write(piece)
         if file.tell() > most:
@@ -184,7 +178,7 @@ async def _copy(pieces: AsyncIterator[bytes], file: IO[bytes], most: int) -> boo
 
 
 def _unfinished(send: Send) -> Send:
-    """The client gets the whole response, and the connection stays until the rest of its request has been dropped."""
+    """Wrap `send` so that the response stays open, and the rest of the request can be discarded before closing."""
 
     async def send_part(message: Message) -> None:
         if message["type"] == "http.response.start":

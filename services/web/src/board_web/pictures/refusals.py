@@ -1,4 +1,4 @@
-"""Why an upload is not taken, in the reader's language; programs go by the codes."""
+"""The exception for a rejected upload, with a code for programs and a translated message for people."""
 
 from http import HTTPStatus
 
@@ -9,7 +9,7 @@ from servicekit.rest.problems import BadInput
 from board_web import picture_sizes
 from board_web.markup.picture_addresses import FILE_MEDIA_TYPES
 
-# Of the others, the file is the cause.
+# All other codes are problems of the file itself, and get status 400.
 STATUSES = {
     "too_large": HTTPStatus.REQUEST_ENTITY_TOO_LARGE,
     "over_quota": HTTPStatus.CONFLICT,
@@ -21,7 +21,7 @@ STATUSES = {
 
 
 class NotTaken(BadInput):
-    """Nothing was stored. `retry_after`: seconds, when waiting helps."""
+    """The upload was rejected, and nothing was stored. `retry_after` is in seconds, if waiting would help."""
 
     def __init__(self, code: str, retry_after: int | None = None) -> None:
         super().__init__("file", _reason(code), code)

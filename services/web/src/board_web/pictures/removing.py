@@ -1,6 +1,7 @@
-"""Removes pictures that no text of their owner has, and files without a row: hourly in the worker, and at once in a purge.
+"""Removes pictures that no text of their owner uses, and files without a row: hourly in the worker, and in each purge.
 
-Invariant: the files of a picture in a reported text stay until the report's copy is erased, even without their row.
+Invariant: the files of a picture in a reported text stay until the report's copy is erased, even without their row. The functions
+raise OSError if the storage fails, and Refused or Unavailable if a service does.
 """
 
 import threading
@@ -26,7 +27,7 @@ from board_web.pictures import uses
 from board_web.pictures.models import DIRECTORY, Picture
 from board_web.uploads.operations import hidden, listed, walk
 
-# For a draft, and for a picture that is moved from one text to another. Pages and the docs name this time.
+# The grace period for drafts, and for a picture that is moved between texts. Pages and the docs mention this duration.
 UNUSED_RETENTION = timedelta(days=2)
 # A younger file may be about to get its row.
 STRAY_RETENTION = timedelta(minutes=10)
@@ -34,7 +35,7 @@ FIRST_SECONDS, INTERVAL_SECONDS = 60.0, 3600.0
 
 
 def remove(picture: Picture) -> None:
-    """Raises OSError if a file operation fails."""
+    """Delete a picture's row, and its files unless a report retains them."""
     with transaction.atomic():
         Picture.objects.filter(id=picture.id).delete()
     if ReportedPicture.objects.filter(picture_id=picture.id).exists():
@@ -44,11 +45,8 @@ def remove(picture: Picture) -> None:
 
 
 def remove_unused(owner: User, *, at_once: bool = False) -> None:
-    """`at_once`: those that had been posted get no further time.
-
-    Raises Refused if a service rejects a request, Unavailable if a service is down, and OSError if a file operation fails.
-    """
-    # Before the texts: what is posted meanwhile is not yet among those that had been posted.
+    """Remove the owner's unused pictures. With `at_once`, those that were once posted get no grace period."""
+    # Read the pictures before the texts, so that a picture posted in between still counts as a draft.
     pictures = list(Picture.objects.filter(owner=owner))
     used = uses.ids_used_by(owner)
     uses.note_seen(owner, used & {picture.id for picture in pictures})
@@ -64,10 +62,7 @@ def _is_due(picture: Picture, *, at_once: bool) -> bool:
 
 
 def _require_whole_databases() -> None:
-    """To a service that has lost its database all pictures are unused, until the operator restores it.
-
-    Raises Unavailable if a service is down.
-    """
+    """Raise Unavailable if a service may have lost its database, because all pictures would then seem unused."""
     for kind in uses.KINDS:
         state = board.outbox(uses.service_url(kind)).get("log")
         if state in (Fault.LOST_DATABASE, Fault.OLDER_DATABASE, NOT_EXAMINED):
@@ -75,10 +70,7 @@ def _require_whole_databases() -> None:
 
 
 def remove_files_of(owner_id: int, *, kept: Iterable[str] = (), before: datetime | None = None) -> None:
-    """All but those of the `kept` and the reported pictures; with `before`, only older ones.
-
-    Raises OSError if a file operation fails.
-    """
+    """Delete a user's files, except those of `kept` and of reported pictures. With `before`, delete only older ones."""
     directory = f"{DIRECTORY}/{owner_id}"
     kept = {*kept, *ReportedPicture.objects.filter(owner_id=owner_id).values_list("picture_id", flat=True)}
     for name in listed(default_storage, directory)[1]:
@@ -89,10 +81,7 @@ def remove_files_of(owner_id: int, *, kept: Iterable[str] = (), before: datetime
 
 
 def remove_released(owner_id: int, picture_ids: set[str]) -> None:
-    """A report no longer keeps these pictures: remove the files of those that were deleted meanwhile.
-
-    Raises OSError if a file operation fails.
-    """
+    """Delete the files of these pictures, which a report no longer retains, if the pictures were deleted meanwhile."""
     directory = f"{DIRECTORY}/{owner_id}"
     kept = {
         *Picture.objects.filter(id__in=picture_ids).values_list("id", flat=True),
@@ -105,7 +94,7 @@ def remove_released(owner_id: int, picture_ids: set[str]) -> None:
 
 
 def _remove_strays() -> None:
-    """A crash leaves them, and so does a backup during an upload. Those of unknown people may belong to a lost database."""
+    """Delete files without a row, as a crash leaves them. Those of unknown users stay: their database may have been lost."""
     for owner_id in (int(name) for name in listed(default_storage, DIRECTORY)[0] if name.isdecimal()):
         if _is_known(owner_id):
             kept = Picture.objects.filter(owner_id=owner_id).values_list("id", flat=True)
@@ -113,7 +102,7 @@ def _remove_strays() -> None:
 
 
 def sweep(*, at_once: bool = False, stop: threading.Event | None = None) -> None:
-    """Raises Refused if a service rejects a request, Unavailable if a service is down, and OSError if a file operation fails."""
+    """Remove the unused pictures of all users, and then the files without a row."""
     unsure = Q() if at_once else Q(seen_at=None) | Q(seen_at__lt=now() - uses.SEEN_PRECISION)
     for owner in User.objects.filter(id__in=Picture.objects.filter(unsure).values("owner_id")):
         if stop is not None and stop.is_set():
@@ -123,10 +112,7 @@ def sweep(*, at_once: bool = False, stop: threading.Event | None = None) -> None
 
 
 def erase_unused(began: datetime) -> None:
-    """In a purge: the pictures of what was deleted or edited.
-
-    Raises NotErased if the work cannot be finished, and OSError if a file operation fails.
-    """
+    """Purge hook: remove the pictures of deleted and edited texts. Raises NotErased if that cannot be completed."""
     try:
         sweep(at_once=True)
     except (Refused, Unavailable) as error:
@@ -146,7 +132,7 @@ def erase_unused(began: datetime) -> None:
 
 
 def _is_stray(name: str) -> bool:
-    """Return whether a file belongs to a known person, and to no picture or report."""
+    """Return whether a file belongs to a known user, but to no picture or report."""
     _, owner_id, file = name.split("/")
     picture_id = file[:ID_LENGTH]
     if Picture.objects.filter(id=picture_id).exists() or ReportedPicture.objects.filter(picture_id=picture_id).exists():
@@ -159,7 +145,7 @@ def _is_known(owner_id: int) -> bool:
 
 
 class Sweeper(LeaderPeriodic):
-    """Removes unused pictures once an hour. One that stays longer takes room, but is not served."""
+    """Removes unused pictures once an hour. Until then they take space, but are not served."""
 
     name = "pictures"
 

@@ -1,4 +1,4 @@
-"""Bounds on what members do at the same time, which no single one can use up."""
+"""Concurrency limits for uploads, with a total and a share for each member, so that one member cannot starve the others."""
 
 import asyncio
 import threading
@@ -14,7 +14,7 @@ QUEUE_SECONDS = 120.0
 
 
 class Slots:
-    """`total` places, of which one member gets `each`. Nobody waits for one."""
+    """Allows `total` concurrent holders, and `each` of them for one member. It rejects further ones without waiting."""
 
     def __init__(self, *, total: int, each: int) -> None:
         self._total, self._each = total, each
@@ -23,7 +23,7 @@ class Slots:
 
     @contextmanager
     def take(self, user_id: int) -> Iterator[None]:
-        """Raises NotTaken if the upload is refused."""
+        """Hold a slot during the block. Raises NotTaken if none is free."""
         with self._lock:
             if self._taken.total() >= self._total or self._taken[user_id] >= self._each:
                 raise NotTaken("busy", RETRY_SECONDS)
@@ -36,7 +36,7 @@ class Slots:
 
 
 class FairQueue:
-    """Like Slots, but a request waits for its place. It waits in the event loop, without a thread or a database connection."""
+    """Like Slots, but a request waits for its slot, in the event loop and without a thread or database connection."""
 
     def __init__(self, *, total: int, each: int) -> None:
         self._all, self._each = asyncio.Semaphore(total), each
@@ -44,7 +44,7 @@ class FairQueue:
 
     @asynccontextmanager
     async def take(self, user_id: int) -> AsyncIterator[None]:
-        """Raises NotTaken if no place is free within QUEUE_SECONDS."""
+        """Hold a slot during the block. Raises NotTaken if none is free within QUEUE_SECONDS."""
         own = self._by_member.setdefault(user_id, asyncio.Semaphore(self._each))
         async with AsyncExitStack() as held:
             try:

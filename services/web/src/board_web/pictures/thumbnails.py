@@ -1,6 +1,6 @@
-"""Makes small, square pictures: of an upload, and the thumbnail of a stored picture.
+"""Makes small WebP pictures: avatars and logos from uploads, and the thumbnails of stored pictures.
 
-A thumbnail is made when a list first needs it, so that pictures of every age have one.
+A thumbnail is made when a list first needs it, so that older pictures get one too.
 """
 
 import logging
@@ -61,9 +61,6 @@ def square_of(user: User, upload: IO[bytes], *, whole: bool = False) -> bytes:
 
 
 def crop(converted: bytes, *, whole: bool = False) -> bytes:
-    """Return the middle of a picture that `converting` has written, or with `whole` all of it in its own shape.
-
-    Raises OSError or SubprocessError if that fails.
-    """
+    """Crop a re-encoded picture to a square, or with `whole` only scale it. Raises OSError or SubprocessError on failure."""
     command = [sys.executable, "-P", "-m", "board_web.pictures.portrait", *(["--whole"] if whole else [])]
     return subprocess.check_output(command, input=converted, timeout=CROP_SECONDS)

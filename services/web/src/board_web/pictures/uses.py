@@ -1,6 +1,6 @@
-"""Which texts have a picture, and so who may see it. The article and comment services are asked, each time.
+"""Decides who may see a picture, by asking the article and comment services which texts use it.
 
-Invariant: only texts of the picture's owner count. Whoever else links it neither publishes it nor keeps it.
+Invariant: only the texts of the picture's owner count. A link by anybody else neither publishes it nor keeps it from deletion.
 """
 
 import threading
@@ -26,17 +26,17 @@ ARTICLES, COMMENTS = KINDS = ("articles", "comments")
 PAGE_SIZE = 25
 # For the warnings of one page, at most this many files of other members are looked up. Each takes up to four requests.
 LOOKUPS_MAX = 10
-# A picture that is seen again within this time costs no write.
+# `Picture.seen_at` is updated at most this often, to save writes.
 SEEN_PRECISION = timedelta(days=1)
-# Picture id -> kind and id of a text that showed it lately. Asking there first saves the search.
+# Maps a picture's id to the kind and id of a text that recently showed it. Checking that text first saves the search.
 _shown_in = LRUCache[str, tuple[str, int]](4096)
 _lock = threading.Lock()
 
 
 def may_see(picture: Picture, reader: User | None) -> bool:
-    """Whoever may read a text of the owner that has it; and the owner, until it has been posted.
+    """Allow those who may read a text of the owner that uses the picture, and the owner until it is posted.
 
-    Raises Unavailable if a service is down.
+    Raises Unavailable if a service that is down could have allowed it.
     """
     with _lock:
         known = _shown_in.get(picture.id)
@@ -57,10 +57,7 @@ def may_see(picture: Picture, reader: User | None) -> bool:
 
 
 def _search(kind: str, picture: Picture, reader: User | None) -> bool:
-    """Among the owner's newest texts that have it.
-
-    Raises Refused if a service rejects a request, and Unavailable if a service is down.
-    """
+    """Return whether the reader may read one of the owner's newest texts of this kind that use the picture."""
     found = next(_pages(kind, picture.owner, picture.id))
     if found and picture.seen_at is None:
         note_seen(picture.owner, {picture.id})
@@ -73,7 +70,7 @@ def _search(kind: str, picture: Picture, reader: User | None) -> bool:
 
 
 def _shows(kind: str, text_id: int, picture: Picture, reader: User | None) -> bool:
-    """The text is asked for as the reader, so its service decides. Raises Unavailable if a service is down."""
+    """Return whether the text uses the picture. It is fetched as the reader, so its service checks the permission."""
     try:
         text = board.article_source(text_id, reader) if kind == ARTICLES else board.comment(text_id, reader)
     except Refused:
@@ -90,10 +87,7 @@ class Visibility:
         self._is_open: dict[tuple[int, str], bool] = {}
 
     def closed_among(self, addresses: Collection[picture_addresses.Address]) -> list[picture_addresses.Address]:
-        """Return the addresses at which those readers would get 404.
-
-        Raises Refused if a service rejects a request, and Unavailable if a service is down.
-        """
+        """Return the addresses at which those readers would get 404. Raises Refused or Unavailable if a service fails."""
         stored = Picture.objects.select_related("owner").filter(id__in=[address.id for address in addresses])
         found = {picture.address: picture for picture in stored}
         return [address for address in addresses if address not in found or not self._may_open(found[address])]
@@ -110,7 +104,7 @@ class Visibility:
                 self._is_open |= {(picture.owner_id, picture_id): True for picture_id in ids_in(content)}
                 if self._is_open[key]:
                     break
-        # Beyond the bound a warning too many is better than a dead link.
+        # Beyond the limit of look-ups, a needless warning is better than a dead link.
         return self._is_open.get(key, False)
 
     def _readable_texts(self, picture: Picture) -> Iterator[str]:
@@ -127,10 +121,7 @@ def ids_in(text: str) -> set[str]:
 
 
 def ids_used_by(owner: User) -> set[str]:
-    """The pictures and attachments in all texts of this person, hidden ones too.
-
-    Raises Refused if a service rejects a request, and Unavailable if a service is down.
-    """
+    """Return the ids of the uploads in all of this user's texts, including hidden ones. Raises Refused or Unavailable."""
     prefixes = picture_addresses.PREFIX, picture_addresses.FILE_PREFIX
     texts = (text for kind in KINDS for prefix in prefixes for page in _pages(kind, owner, prefix) for text in page)
     return {picture_id for text in texts for picture_id in ids_in(text["content"])}
@@ -146,7 +137,7 @@ def _pages(kind: str, owner: User, containing: str) -> Iterator[list[Article | C
 
 
 def note_seen(owner: User, picture_ids: set[str]) -> None:
-    """These are in a text of this person. Those of others are ignored."""
+    """Record that these pictures are used in a text of this user. Pictures of other users are ignored."""
     due = Picture.objects.filter(Q(seen_at=None) | Q(seen_at__lt=now() - SEEN_PRECISION), owner=owner, id__in=picture_ids)
     if due.exists():
         with write_lock():

@@ -1,4 +1,4 @@
-"""Serves pictures and attachments, and takes those that the editor's script sends while the text is being written."""
+"""Views that serve pictures and attachments, and accept the uploads that the editor's script sends."""
 
 from http import HTTPStatus
 
@@ -22,7 +22,7 @@ BROWSER_CACHE_SECONDS = 3600
 
 @require_safe
 def show(request: HttpRequest, name: str) -> HttpResponseBase:
-    """Serve a picture, which the reader's own browser may cache. A hidden one is like one that never was."""
+    """Serve a picture, which only the reader's browser may cache. A forbidden picture gives 404, like a missing one."""
     return _cached_by_browser(_serve(request, picture_addresses.parse(request.path), name))
 
 
@@ -73,10 +73,7 @@ def _serve(request: HttpRequest, address: picture_addresses.Address | None, name
 
 
 def _owner_if_visible(address: picture_addresses.Address, reader: User | None) -> int | None:
-    """The id of the picture's owner, if this reader may see it. Staff see a reported one after its deletion too.
-
-    Raises Unavailable if a service is down.
-    """
+    """Return the owner's id if the reader may see the picture, or else None. Staff see a reported one even after deletion."""
     if reader is not None and reader.is_staff and (reported := ReportedPicture.objects.filter(picture_id=address.id).first()):
         return reported.owner_id
     picture = Picture.objects.select_related("owner").filter(id=address.id).first()
@@ -85,7 +82,7 @@ def _owner_if_visible(address: picture_addresses.Address, reader: User | None) -
 
 @require_POST
 def add(request: HttpRequest) -> JsonResponse:
-    """`{markdown, url}`, or `{code, problem}` in the reader's language."""
+    """Store an upload. Respond with `{markdown, url}`, or with `{code, problem}` in the reader's language."""
     user, upload = user_of(request), request.FILES.get(attaching.FILES)
     try:
         if user is None:

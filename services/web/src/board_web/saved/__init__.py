@@ -1,1 +1,1 @@
-"""Posts that members keep for later. Nobody else sees them, and they are no events."""
+"""Members' saved posts (bookmarks). They are private, and are not published as events."""

@@ -1,4 +1,4 @@
-"""The Django app."""
+"""Django app configuration of saved posts (bookmarks)."""
 
 from django.apps import AppConfig
 

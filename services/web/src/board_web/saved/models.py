@@ -1,4 +1,4 @@
-"""Rows of saved posts. They name a post by its id, and hold no copy of its title or text."""
+"""The database model of saved posts (bookmarks). It refers to a post by id, and holds no copy of its title or text."""
 
 from django.db import models
 
@@ -6,8 +6,6 @@ from board_web.accounts.models import User
 
 
 class SavedPost(models.Model):
-    """`user` wants to find this post again."""
-
     # The unique constraint's index begins with the user.
     user = models.ForeignKey(User, on_delete=models.CASCADE, related_name="+", db_index=False)
     article_id = models.BigIntegerField()

@@ -1,4 +1,4 @@
-"""Saving a post, and finding what was saved."""
+"""Adds, removes and lists a member's saved posts (bookmarks)."""
 
 from django.db import transaction
 from django.utils import timezone
@@ -16,8 +16,8 @@ class TooManySaved(Exception):
 
 @transaction.atomic
 def save(user: User, article_id: int) -> None:
-    """Doing it twice changes nothing. Raises TooManySaved if the member has saved too many posts."""
-    # The lock lets requests of one member count one after the other.
+    """Save a post, idempotently. Raises TooManySaved at the limit."""
+    # The row lock serializes this member's requests, so that they cannot exceed the limit.
     User.objects.select_for_update(no_key=True).filter(id=user.id).first()
     if SavedPost.objects.filter(user=user).exclude(article_id=article_id).count() >= SAVED_MAX:
         raise TooManySaved
@@ -29,13 +29,13 @@ def remove(user: User, article_id: int) -> None:
 
 
 def saved_by(user: User, *, before_id: int | None, limit: int) -> list[SavedPost]:
-    """The last one first; those with an id below `before_id`."""
+    """Return a page of saved posts, newest first, beginning below `before_id`."""
     found = SavedPost.objects.filter(user=user).order_by("-id")
     return list((found if before_id is None else found.filter(id__lt=before_id))[:limit])
 
 
 def saved_and_blocked(user: User | None, article_id: int) -> tuple[bool, frozenset[str]]:
-    """Whether the reader has saved this post, and `blocks.ids_blocked_by`: in one query, since a page may make five."""
+    """Return whether the user has saved this post, and whom they have blocked. One query serves both, to keep the page fast."""
     if user is None:
         return False, frozenset()
     sql = """SELECT blocked_id FROM block WHERE user_id = %s

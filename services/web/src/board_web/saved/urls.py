@@ -1,4 +1,4 @@
-"""Paths of saved posts."""
+"""URL routes of saved posts (bookmarks). `declare` attaches the rule for who may access each route."""
 
 from board_rules.reading.routes import Rule, declare
 from django.urls import path

@@ -1,4 +1,4 @@
-"""Pages of saved posts: the button below a post, and the list."""
+"""Views for saved posts (bookmarks): the button below a post, and the list."""
 
 from http import HTTPStatus
 
@@ -23,11 +23,11 @@ ROWS = 40
 @require_http_methods(["GET", "HEAD", "POST"])
 @signed_in
 def save(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
-    """Saves, or with `saved=0` removes. Who had to log in first comes here by GET, and finds the button."""
+    """Save a post, or remove it with `saved=0`. A GET, as after logging in, only redirects to the button."""
     if request.method == "POST" and request.POST.get("saved") == "0":
         posts.remove(user, article_id)
     elif request.method == "POST":
-        # Refused when there is no such post for this reader.
+        # This raises Refused if the post does not exist for this reader.
         board.article(article_id, user=user)
         try:
             posts.save(user, article_id)
@@ -49,7 +49,7 @@ def show(request: HttpRequest, user: User) -> HttpResponse:
 
 
 def _list(request: HttpRequest, user: User, before_id: int | None, *, is_full: bool = False) -> HttpResponse:
-    """A post that is deleted, hidden or by a blocked person keeps a row without its title: it may come back, or be removed."""
+    """Render the list. A deleted, hidden or blocked post keeps a row without a title, so that it can return or be removed."""
     saved = posts.saved_by(user, before_id=before_id, limit=ROWS + 1)
     if before_id is not None and not saved:
         return see_other(reverse("saved:list"))

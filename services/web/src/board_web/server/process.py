@@ -1,6 +1,6 @@
-"""The web process: uvicorn, the static files, the stream of updates, and Django in threads.
+"""Assembles and runs the web server: uvicorn, static files, the live update streams, uploads, and Django in threads.
 
-ASGI, because responses that stay open (`board_web.live`) must not hold a thread each. The views themselves are plain functions.
+It is ASGI because open event streams (`board_web.live`) must not hold a thread each. The views themselves are synchronous.
 """
 
 import asyncio
@@ -33,22 +33,22 @@ from board_web.site.current import current
 
 log = logging.getLogger(__name__)
 CONNECTIONS_MAX = 800
-# Of these, pages that are open and receive updates; some follow the cluster as well.
+# Of those connections, this many may be streams of post updates, and this many streams of console pages.
 VIEWERS_MAX, PAGE_VIEWERS_MAX = 300, 250
-# These are rendered again and again, and leave the other threads to people who open one. Some wait for a broker that is silent.
+# Live console pages are rendered in their own threads, so that waiting for a hung broker does not delay visitors.
 PAGE_THREADS = 8
 BACKLOG = 512
-# A client that acknowledges nothing for so long is gone, and its place is free. Linux itself would wait a quarter of an hour.
+# A client that acknowledges nothing for this long is disconnected. Linux's default is a quarter of an hour.
 GONE_MS = 60_000
 STOP_TIMEOUT_SECONDS = 6
-# Between two renewals of the header Date.
+# How often the Date header is refreshed.
 TICK_SECONDS = 1.0
 # The manifest storage writes the hash of a file into its name.
 HASHED_NAME = r"\.[0-9a-f]{12}\."
 
 
 class _Server(uvicorn.Server):
-    """Uvicorn, which follows the updates while it runs, and ends the streams before it waits for open responses."""
+    """Uvicorn with background tasks for live updates. On shutdown it ends the streams before it waits for open responses."""
 
     def __init__(self, config: uvicorn.Config, *followers: Feed | Pages | Presence) -> None:
         super().__init__(config)
@@ -56,7 +56,7 @@ class _Server(uvicorn.Server):
         self._on_exit: Callable[[], object] = lambda: None
 
     async def main_loop(self) -> None:
-        """Uvicorn's own wakes ten times a second to ask whether a signal has come."""
+        """Wait for a signal on an event. Uvicorn's own loop polls for it ten times a second."""
         signalled, loop = asyncio.Event(), asyncio.get_running_loop()
         self._on_exit = lambda: loop.call_soon_threadsafe(signalled.set)
         while not await self.on_tick(0):
@@ -91,14 +91,11 @@ class _Server(uvicorn.Server):
 
 
 def serve(host: str, port: int) -> None:
-    """Serve the pages until SIGTERM or SIGINT; requests that have begun are finished.
-
-    Raises CannotListen if the port cannot be bound.
-    """
+    """Serve until SIGTERM or SIGINT, and finish the requests in progress. Raises CannotListen if binding fails."""
     with bound(host, port):
         family = socket.AF_INET6 if ":" in host else socket.AF_INET
         listener = socket.create_server((host, port), family=family, backlog=BACKLOG)
-        # Connections have it from their listener.
+        # Accepted connections inherit this option.
         listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, GONE_MS)
 
     def end(number: int, frame: FrameType | None) -> None:
@@ -108,7 +105,7 @@ def serve(host: str, port: int) -> None:
     signal.signal(signal.SIGTERM, end)
     signal.signal(signal.SIGINT, end)
     try:
-        # DRF's are for its browsable API, which is off.
+        # DRF's static files are for its browsable API, which is turned off.
         call_command("collectstatic", interactive=False, verbosity=0, ignore_patterns=["rest_framework"])
         application = headers.bounded(get_wsgi_application())
         current.follow()
@@ -127,7 +124,7 @@ def serve(host: str, port: int) -> None:
             log_config=None,
             access_log=False,
             server_header=False,
-            # From anybody else, X-Forwarded-For could name any address, and bring as many guesses at passwords.
+            # Only trusted proxies may set X-Forwarded-For, or a client could forge addresses to evade the log-in limits.
             proxy_headers=bool(settings.PROXIES),
             forwarded_allow_ips=settings.PROXIES,
             limit_concurrency=CONNECTIONS_MAX,

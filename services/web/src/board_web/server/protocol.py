@@ -1,7 +1,6 @@
-"""How long, and how much, a client may say before its request is known.
+"""Limits the time and size of an HTTP request's head (request line and headers), against slow-client attacks.
 
-Uvicorn reads a request's head for ever, and counts connections that say nothing among those it serves: a few hundred of them
-would keep everybody else out.
+Uvicorn waits for a head indefinitely, and counts silent connections towards its limit, so a few hundred would lock everybody out.
 """
 
 import asyncio
@@ -15,7 +14,7 @@ HEAD_BYTES_MAX = 64 * 1024
 
 
 class BoundedHeadProtocol(HttpToolsProtocol):
-    """Uvicorn's protocol for one connection. It is closed when a head takes longer than HEAD_SECONDS, or HEAD_BYTES_MAX."""
+    """Uvicorn's protocol for one connection, which is closed if a head exceeds HEAD_SECONDS or HEAD_BYTES_MAX."""
 
     _head_end: asyncio.TimerHandle | None = None
     _head_bytes = 0

@@ -1,1 +1,1 @@
-"""What a board says about itself: its name, its tagline and its rules."""
+"""The site's own settings: its name, tagline, rules, appearance and mode."""

@@ -1,4 +1,4 @@
-"""The REST API of the site."""
+"""The REST API endpoint with the site's name, tagline, rules and URL."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""The Django app."""
+"""Django app configuration of the site's settings. It stores a new board's mode after the first migration."""
 
 from django.apps import AppConfig
 from django.db.models.signals import post_migrate

@@ -1,6 +1,6 @@
-"""The site as this process knows it. Every page shows it, and none asks the database for it.
+"""An in-process cache of the site's settings (name, rules, logo), so that pages need no query for them.
 
-The web process loads it before it serves, after each change, and once a minute for the changes of other processes.
+The web process loads it before serving, after each change, and once a minute to pick up the changes of other processes.
 """
 
 import logging
@@ -19,16 +19,16 @@ RETRY_SECONDS = 5.0
 
 
 class Current:
-    """`site` is replaced, never changed; `revision` is another one after each change."""
+    """The cache. `site` is replaced and never mutated, and `revision` increases with each change."""
 
     def __init__(self) -> None:
-        # Or a slow load could replace what a later one has found.
+        # Without the lock, a slow load could overwrite the result of a later one.
         self._lock = threading.Lock()
         self.site = Site()
         self.revision = 0
 
     def load(self) -> Site:
-        """What is stored now. For commands, which have no server that loads it."""
+        """Reload the settings from the database, and return them."""
         with self._lock:
             found, known = Site.objects.filter(id=ONLY_ID).first() or Site(), self.site
             if any(getattr(found, field.attname) != getattr(known, field.attname) for field in Site._meta.concrete_fields):
@@ -50,7 +50,7 @@ class Current:
         self.load()
 
     def follow(self) -> None:
-        """Load it and the mail server now and from time to time. While the database is away the last known one stays."""
+        """Load the site and the mail server now and periodically. While the database is down, the last values stay."""
         try:
             self.load()
             smtp.load()

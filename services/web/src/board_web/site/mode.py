@@ -1,9 +1,9 @@
-"""Who is told about the log behind the board.
+"""The site's mode, which decides who sees that the board runs on Kafka.
 
-- A learner's board shows everybody the brokers, the addresses of events, the lessons and the console.
-- A club's board shows none of them on its pages. Staff reach the console from their own area.
-- A board that began without a public URL, or before there were modes, has none until somebody chooses. With a public URL only its
-  staff see these things, and else everybody does.
+- In learner mode, everybody sees the brokers, the offsets of events, the lessons and the console.
+- In club mode, the pages show none of them. Staff reach the console from their own area.
+- A board that began without a public URL, or before modes existed, has no mode until somebody chooses one. With a public URL only
+  its staff see these things, and otherwise everybody does.
 """
 
 from django.conf import settings
@@ -11,12 +11,12 @@ from servicekit.runtime.board_mode import CLUB, LEARNER
 
 
 def fixed_mode() -> str:
-    """The value of BOARD_MODE, which wins over the choice of staff; empty without it."""
+    """Return the value of BOARD_MODE, which overrides the choice of staff, or an empty string."""
     return str(settings.MODE)
 
 
 def current_mode() -> str:
-    """One of `models.Mode`; empty on a board that never chose."""
+    """Return a value of `models.Mode`, or an empty string if none was chosen."""
     from board_web.site.current import current  # noqa: PLC0415 - it needs the models, and `live` is imported without Django
 
     return fixed_mode() or current.site.mode
@@ -27,10 +27,10 @@ def is_club() -> bool:
 
 
 def opens_console() -> bool:
-    """Whether the mode lets everybody read the console, also where that is not the default."""
+    """Return whether the mode makes the console public, even where that is not the default."""
     return current_mode() == LEARNER and not settings.CONSOLE_IS_FOR_STAFF
 
 
 def kafka_is_for_staff() -> bool:
-    """Whether the console, the lessons and the drills do not exist for members and guests."""
+    """Return whether the console, the lessons and the drills are hidden from members and guests."""
     return is_club() if current_mode() else bool(settings.KAFKA_IS_FOR_STAFF)

@@ -1,4 +1,4 @@
-"""The table of the site: one row at most. Without it, every field has its default."""
+"""The database model of the site's settings. It has at most one row; without it, every field has its default."""
 
 from django.db import models
 
@@ -7,7 +7,7 @@ ONLY_ID = 1
 
 
 class Mode(models.TextChoices):
-    """Whom the board is for. `site.mode` says what each of them sees."""
+    """The board's purpose. `site.mode` describes what each mode shows."""
 
     CLUB = "club"
     LEARNER = "learner"
@@ -26,7 +26,7 @@ class Accent(models.TextChoices):
 
 
 class Step(models.TextChoices):
-    """The steps of the checklist that are done by sending their form, because their defaults can be a choice too."""
+    """The steps of the set-up checklist that count as done once their form is saved, because keeping the defaults is valid."""
 
     LOOK = "look"
     ACCESS = "access"
@@ -35,7 +35,7 @@ class Step(models.TextChoices):
 
 
 class Site(models.Model):
-    """`rules` are Markdown."""
+    """The site's settings. `rules` is Markdown."""
 
     id = models.SmallIntegerField(primary_key=True, default=ONLY_ID)
     name = models.CharField(max_length=NAME_MAX, default="board")
@@ -44,7 +44,7 @@ class Site(models.Model):
     # Empty on a board from before there were modes, until staff choose one.
     mode = models.CharField(max_length=10, default="", db_default="")
     accent = models.CharField(max_length=10, default=Accent.INDIGO.value, db_default=Accent.INDIGO.value)
-    # A small WebP file, and the part of its address by which browsers notice a new one. Both are empty without a logo.
+    # A small WebP file, and the part of its URL by which browsers notice a new one. Both are empty without a logo.
     logo = models.BinaryField(default=b"", db_default=b"")
     logo_hash = models.CharField(max_length=16, default="", db_default="")
     # Values of `Step`, with a space before each.

@@ -1,4 +1,4 @@
-"""Paths of the site's REST API and of its logo."""
+"""URL routes of the site's REST API and logo. `declare` attaches the rule for who may access each route."""
 
 from board_rules.reading.routes import Rule, declare
 from django.urls import path

@@ -8,7 +8,7 @@ from board_web.site.current import current
 
 @require_safe
 def show_logo(request: HttpRequest, logo_hash: str) -> HttpResponse:
-    """Like the board's name, it is also on the log-in page of a site that only members read."""
+    """Serve the logo to everybody, because it is also on the log-in page of a members-only site."""
     # Another web process may have stored a logo that this one does not know yet.
     site = current.site if current.site.logo_hash == logo_hash else current.load()
     if site.logo_hash != logo_hash:

@@ -1,4 +1,4 @@
-"""The steps that set up a new board. Each is done by a fact, or because staff have saved its section of the settings."""
+"""The staff's checklist for setting up a new board. A step is done if its result exists, or its settings were saved."""
 
 from typing import NamedTuple
 

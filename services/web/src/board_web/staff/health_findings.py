@@ -1,4 +1,4 @@
-"""What one check of the board's health has found, in words for staff who know nothing about servers."""
+"""The result of one health check on the staff's system page, worded for people who do not know servers."""
 
 from dataclasses import dataclass
 from enum import StrEnum
@@ -12,7 +12,7 @@ class State(StrEnum):
 
 @dataclass(frozen=True)
 class Finding:
-    """`advice` says what to do. `command` is a line for the shell, and `link` an address with its text."""
+    """`advice` says what to do, `command` is a shell command for it, and `link` is a URL with its label."""
 
     state: State
     text: str

@@ -1,4 +1,7 @@
-"""Checks of the last backup and purge, by the notes that those commands leave (`board_cli.clients.notes`), and of the disk."""
+"""Health checks for the staff's system page: the last backup, the last purge of deleted content, and free disk space.
+
+The backup and purge commands record their results as JSON notes (`board_cli.clients.notes`), in the data directory or in Valkey.
+"""
 
 import json
 import shutil
@@ -19,14 +22,14 @@ from board_web.staff.health_findings import Finding, State
 
 KEY_PREFIX = "board:note:"
 TIMEOUT_SECONDS = 1.0
-# A nightly backup may fail once. The text names this time.
+# Two days allow a nightly backup to fail once. The message mentions this duration.
 BACKUP_AGE_MAX_SECONDS = 2 * 24 * 3600
 # A disk is nearly full when less than both of these is free.
 FREE_SHARE_MIN, FREE_BYTES_MIN = 0.1, 5 << 30
 
 
 def _read(name: str, *fields: str) -> list[Any] | None:
-    """The numbers in these fields of a note. None if there is no note, or it cannot be read."""
+    """Return these numeric fields of a note, or None if it is missing or unreadable."""
     try:
         if settings.HELM_RELEASE:
             with client_for(settings.VALKEY_URL, TIMEOUT_SECONDS) as client:
@@ -49,7 +52,7 @@ def backup() -> Finding:
         command = f"(umask 077; {board_command().replace(' --rm ', ' --rm -T ')} backup - > board-$(date +%F).zip)"
     advice = _("Make one with this command, and keep the file on another machine. The manual shows how to do that every night.")
     if (note := _read("backup", "at", "is_complete")) is None:
-        # Only a data directory keeps its notes for good.
+        # Only a data directory keeps notes permanently, so elsewhere a missing note proves nothing.
         state = State.NEEDS_ATTENTION if settings.DATA_DIRECTORY and not settings.HELM_RELEASE else State.UNKNOWN
         return Finding(state, _("No backup is on record."), advice, command)
     at, is_complete = note

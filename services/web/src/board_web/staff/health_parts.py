@@ -1,7 +1,6 @@
-"""Checks whether every part of the board answers: the services, their workers, the brokers and Valkey.
+"""The health check for the staff's system page that tests whether the services, workers, brokers and Valkey respond.
 
-All are asked at the same time, with one deadline. Workers have no address that is known here, so their consumer groups and
-outboxes speak for them.
+All are queried concurrently, with one deadline. Workers have no known address, so their consumer groups and outboxes are checked.
 """
 
 from concurrent.futures import Future, wait
@@ -27,9 +26,9 @@ from board_web.staff.health_findings import Finding, State
 
 T = TypeVar("T")
 DEADLINE_SECONDS = 3.0
-# An event is sent within a second, and a change of leader takes some more.
+# An event is normally sent within a second, and a leader change takes a few more.
 UNSENT_MAX = timedelta(minutes=1)
-# The setting with a service's address -> what members know it as.
+# Maps the setting with each service's URL to the name under which members know that service.
 SERVICES = {
     "ARTICLE_URL": gettext_lazy("Posts"),
     "COMMENT_URL": gettext_lazy("Comments"),
@@ -67,12 +66,12 @@ def parts() -> Finding:
 
 
 def _result(future: Future[T]) -> T | None:
-    """None for a request that has failed or is late."""
+    """Return the future's result, or None if it failed or is not done."""
     return future.result() if future.done() and future.exception() is None else None
 
 
 def _snapshot() -> snapshots.Snapshot:
-    """The first request may only wake the sampler. Raises Unavailable if there is no snapshot at all."""
+    """Return a cluster snapshot. It tries twice, because the first request may only wake the sampler. Raises Unavailable."""
     with suppress(Unavailable):
         if (first := snapshots.shown(HttpRequest())).is_current:
             return first
@@ -80,7 +79,7 @@ def _snapshot() -> snapshots.Snapshot:
 
 
 def _without_workers(snapshot: snapshots.Snapshot | None) -> set[str]:
-    """The keys of SERVICES whose consumer group is known to have no member."""
+    """Return the keys of SERVICES whose consumer group is known to have no member."""
     if snapshot is None or not snapshot.is_current or not snapshot.cluster.groups_complete:
         return set()
     groups = snapshot.cluster.groups

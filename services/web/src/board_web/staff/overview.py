@@ -1,4 +1,4 @@
-"""The first page of the staff area: the checklist of a new board, and what waits for staff."""
+"""The front page of the staff area: the set-up checklist, the oldest open reports, and the invitation form."""
 
 from django.http import HttpRequest, HttpResponse
 from django.urls import reverse

@@ -1,4 +1,4 @@
-"""The page with all settings of the site. It saves the mode; every other section is sent to the view that owns its form."""
+"""The staff's settings page. It saves only the site's mode; every other section submits to the view that owns its form."""
 
 from django.core.exceptions import ValidationError
 from django.http import HttpRequest, HttpResponse

@@ -1,4 +1,4 @@
-"""The page that says in plain words whether the board is well."""
+"""The staff's system page, which reports the board's health in plain words: services, backup, mail, purge, disk, reports."""
 
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render

@@ -1,4 +1,4 @@
-"""Paths of the staff area's own pages."""
+"""URL routes of the staff area's overview, settings and system pages. `declare` attaches each route's access rule."""
 
 from board_rules.reading.routes import Rule, declare
 from django.urls import path

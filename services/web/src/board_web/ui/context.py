@@ -1,4 +1,4 @@
-"""What every template has: the boards for the menu, and how this visitor wants to see the page."""
+"""The context processor for every page: the user, the boards for the menu, and the visitor's display preferences."""
 
 from typing import Any
 
@@ -12,8 +12,8 @@ from board_web.live.badges import badges
 from board_web.live.parts import PARTS_ALONE
 from board_web.ui.reversing import cached_reverse
 
-# What a visitor can choose: cookie -> its values. Without the cookie: the browser's language and theme, roomy rows, keys, and the
-# place of events.
+# Maps each preference cookie to its allowed values. The defaults are the browser's language and theme, spacious rows, keyboard
+# shortcuts, and showing the Kafka offsets of events.
 CHOICES = {
     settings.LANGUAGE_COOKIE_NAME: tuple(dict(settings.LANGUAGES)),
     "theme": ("light", "dark"),
@@ -33,15 +33,15 @@ def page(request: HttpRequest) -> dict[str, Any]:
         "user": request.user,
         "unseen": lambda: badges.of(request.user.pk or 0),
         "boards": boards.for_people(),
-        # What surrounds a page that people may keep open.
+        # The base template. A live update needs only the page's parts.
         "frame": "pages/parts.html" if request.META.get(PARTS_ALONE) else "pages/base.html",
-        # The part of the site that the menu marks.
+        # The menu entry to highlight.
         "section": request.path.split("/")[1],
         "language": get_language(),
         "languages": settings.LANGUAGES,
         "sends_mail": smtp.is_configured(),
         "in_compose": bool(settings.COMPOSE_BROKERS),
         "chosen": choices_of(request),
-        # Where a visitor comes back to after choosing a language or logging in. Some paths only take forms.
+        # Where the visitor returns to after choosing a language or logging in. Some paths accept only POST.
         "here": request.get_full_path() if request.method == "GET" else request.GET.get("next", cached_reverse("pages:home")),
     }

@@ -1,4 +1,4 @@
-"""Pages for what went wrong: what happened, what is kept, and the way on."""
+"""Error pages and Django's error handlers. If the failed request carried a user's text, the page gives it back."""
 
 import logging
 import sys
@@ -24,32 +24,32 @@ from board_web.ui.senders import Sender, sender_of
 
 log = logging.getLogger(__name__)
 API = "/v1/"
-# The code by which the comment service refuses everything about a hidden post.
+# The comment service's error code for any request about a hidden post.
 HIDDEN = "article_hidden"
-# And the one for changes of a locked post and its comments.
+# Its error code for changes to a locked post and its comments.
 LOCKED = "article_locked"
-# Fields of a form that must not be sent back, or whose names begin so.
+# Form fields with these prefixes are secret, and are never sent back.
 NOT_TEXT = ("csrfmiddlewaretoken", "password", "new_password", "login-")
-# In the environment of a request that Django gets only the beginning of: the code of the refusal.
+# The WSGI environment key with the error code of a rejected upload, whose body was truncated (`pictures.receiving`).
 CUT = "board.cut"
 
 
 def has_lost_files(request: HttpRequest) -> bool:
-    """Whether files came with it that no text has got."""
+    """Return whether the request had uploads that were not added to its text."""
     return bool(request.FILES or request.META.get(CUT))
 
 
 def _page(request: HttpRequest, status: int, title: str, text: str, *, alone: bool = False) -> HttpResponse:
-    """What happened; a text that was sent comes back with it."""
+    """Render an error page. If the request carried a text, the page includes it, so that it is not lost."""
     if "content" in request.POST and sender_of(request) != Sender.ANOTHER_SITE:
         return resend_page(request, title, status=status, alone=alone, is_final=status < HTTPStatus.INTERNAL_SERVER_ERROR)
     return _render(request, "pages/error.html", {"title": title, "text": text}, status, alone=alone)
 
 
 def _render(request: HttpRequest, template: str, context: dict[str, Any], status: int, *, alone: bool) -> HttpResponse:
-    """`alone`: without what a database or a service is needed for, such as the menu. They may be the trouble.
+    """Render a page. With `alone` it skips the context processors, whose database or service may be what failed.
 
-    So is every response to a form that may be of another site: the menu has a token as well.
+    They are also skipped for a form that may come from another site, because the menu contains a CSRF token.
     """
     if alone or sender_of(request) != Sender.THIS_BOARD:
         page = render_to_string(template, context | {"language": get_language()})
@@ -59,15 +59,15 @@ def _render(request: HttpRequest, template: str, context: dict[str, Any], status
 
 
 def is_about_the_post(refusal: Refused) -> bool:
-    """Whether a comment was refused because its post is deleted, hidden or locked: no other text would be taken."""
+    """Return whether a comment was rejected because its post is deleted, hidden or locked, so that editing would not help."""
     return refusal.status == HTTPStatus.GONE or refusal.problem.get("code") in (HIDDEN, LOCKED)
 
 
 def refused(request: HttpRequest, refusal: Refused) -> HttpResponse:
-    """A service said no, and the view had nothing better to say about it."""
+    """Render the error page for a service's 4xx response that the view did not handle."""
     if refusal.status == HTTPStatus.GONE:
         return _page(request, 410, _("This post was deleted."), _("The author or a moderator deleted it."))
-    # A bad request is one of an address that somebody changed: forms show what is wrong with them themselves.
+    # A 400 here comes from an edited URL, because forms show their own errors.
     if refusal.status in (HTTPStatus.NOT_FOUND, HTTPStatus.BAD_REQUEST):
         return _nothing_here(request)
     if refusal.problem.get("code") == LOCKED:
@@ -99,7 +99,7 @@ def staff_only(request: HttpRequest) -> HttpResponse:
 
 
 def not_accepted(request: HttpRequest) -> HttpResponse:
-    """For a form without a valid token that is not offered again."""
+    """Render the error page for a CSRF failure, if the form is not offered again."""
     if sender_of(request) == Sender.ANOTHER_SITE:
         return _page(request, 403, _("This form came from another site."), _("Nothing has been changed."))
     return _page(request, 403, _("This page has expired."), _("Go back, reload the page and try again."))
@@ -118,7 +118,7 @@ def _is_database_outage(error: BaseException | None) -> bool:
 
 
 def bad_request(request: HttpRequest, exception: Exception) -> HttpResponse:
-    """Django's handler400. The request itself may be unreadable, so nothing here looks at it again."""
+    """Django's handler400. The request may be unreadable, so its body is not accessed again."""
     if _is_database_outage(exception):
         return unavailable(request)
     text = _("Please go back and try again.")
@@ -136,7 +136,7 @@ def bad_request(request: HttpRequest, exception: Exception) -> HttpResponse:
 
 
 def no_form(request: HttpRequest) -> HttpResponse:
-    """For a body that no browser's form sends."""
+    """Render the 415 page for a POST whose body is not a form."""
     text = _("Pages accept only forms (application/x-www-form-urlencoded or multipart/form-data). Send JSON to the REST API.")
     return _render(request, "pages/error.html", {"title": _("Bad request."), "text": text}, 415, alone=True)
 
@@ -147,7 +147,7 @@ def forbidden(request: HttpRequest, exception: Exception) -> HttpResponse:
 
 
 def not_found(request: HttpRequest, exception: Exception) -> HttpResponse:
-    """Django's handler404. An address with a slash too many leads on."""
+    """Django's handler404. A URL with a superfluous trailing slash is redirected."""
     if request.path.startswith(API):
         return problems.not_found(request, exception)
     shorter = request.path.rstrip("/")
@@ -158,7 +158,7 @@ def not_found(request: HttpRequest, exception: Exception) -> HttpResponse:
 
 
 def nobody(request: HttpRequest) -> HttpResponse:
-    """For a name that no account has."""
+    """Render the 404 page for an unknown user name."""
     return _page(request, 404, _("User not found."), _("Please check the spelling of the name."))
 
 
@@ -182,9 +182,9 @@ def resend_page(
     alone: bool = False,
     is_final: bool = False,
 ) -> HttpResponse:
-    """What was typed, to be sent again with one click; with fields to log in when that is what was missing.
+    """Render the submitted form so that one click sends it again, with the `login` fields if the user was logged out.
 
-    `is_final`: to be copied, because it would be refused again. So is what may have come from another site.
+    With `is_final` the text can only be copied, because it would be rejected again. So it is for a form from another site.
     """
     is_final = is_final or sender_of(request) != Sender.THIS_BOARD
     context = {

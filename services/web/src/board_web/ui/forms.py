@@ -1,4 +1,4 @@
-"""The base form, which shows what another service refused, and the fields and forms that several apps use."""
+"""The base form, which can show another service's errors, and the fields and forms that several apps share."""
 
 from typing import Any
 
@@ -28,9 +28,9 @@ TOO_LONG = _("At most %(limit_value)d characters are allowed; this has %(show_va
 
 
 class Form(forms.Form):
-    """A form that can show what a service refused."""
+    """A form that can show the errors of a service, suspensions and rate limits."""
 
-    # Seconds until the person may post again, when that is why the form was refused.
+    # The seconds until the user may post again, if a rate limit rejected the form.
     retry_after: int | None = None
 
     def __init__(self, *args: Any, **options: Any) -> None:
@@ -41,7 +41,7 @@ class Form(forms.Form):
                 field.error_messages["required"] = REQUIRED[name]
 
     def add_refusal(self, refusal: Refused | Unavailable) -> None:
-        """Show each error beside its field, in the reader's language; what belongs to none stands above the form."""
+        """Add a service's errors to their fields, translated. Errors without a field go above the form."""
         self.is_valid()  # so that there are errors to add to
         if isinstance(refusal, Unavailable):
             self.add_error(None, gettext("Your text cannot be saved right now. It has been kept; please try again in a moment."))
@@ -75,7 +75,7 @@ class Form(forms.Form):
 
 
 def _waiting_time(seconds: int) -> str:
-    """Rounded up, so that who waits for so long is not refused again."""
+    """Format a waiting time, rounded up so that a user who waits that long is not rejected again."""
     minutes, hours = -(-seconds // 60), -(-seconds // 3600)
     if minutes < 120:
         return ngettext("%(count)d minute", "%(count)d minutes", minutes) % {"count": minutes}
@@ -83,7 +83,7 @@ def _waiting_time(seconds: int) -> str:
 
 
 def explain(code: str, problem: str = "") -> str:
-    """What a service's error code means for the one who typed."""
+    """Translate a service's error code into a message for the user."""
     sentence = {
         "blank": _("Enter some text."),
         "required": _("Enter some text."),
@@ -108,13 +108,13 @@ def explain(code: str, problem: str = "") -> str:
 
 
 class WholeField(forms.CharField):
-    """A text that people paste. Without `maxlength`: browsers would drop the rest of it, without a word."""
+    """A text field without the `maxlength` attribute, with which browsers would silently truncate pasted text."""
 
     def widget_attrs(self, widget: forms.Widget) -> dict[str, Any]:
         return {"dir": "auto"}
 
     def to_python(self, value: Any) -> str:
-        """As the services count and store it: a Mac may send each syllable as three characters."""
+        """Normalize to NFC, as the services count and store text. A Mac may send a Hangul syllable as three characters."""
         try:
             return nfc(str(super().to_python(value)))
         except TooManyMarks as error:
@@ -123,13 +123,13 @@ class WholeField(forms.CharField):
 
 
 class TextField(WholeField):
-    """A text of several lines, kept as it was typed; spaces alone are none."""
+    """A multi-line text that is kept as typed. White space alone counts as empty."""
 
     def __init__(self, *, label: Any, max_length: int, rows: int, **options: Any) -> None:
         super().__init__(label=label, max_length=max_length, strip=False, widget=forms.Textarea({"rows": rows}), **options)
 
     def to_python(self, value: Any) -> str:
-        """Browsers end lines with two characters, and count them as one."""
+        """Normalize CRLF, which browsers send but count as one character."""
         return str(super().to_python(value)).replace("\r\n", "\n")
 
     def validate(self, value: Any) -> None:
@@ -137,7 +137,7 @@ class TextField(WholeField):
 
 
 class LineField(WholeField):
-    """A short text that is shown in one line. It is typed into a box, where Enter presses none of the form's buttons."""
+    """A short text that is stored on one line. It uses a textarea, so that Enter does not press one of the form's buttons."""
 
     def __init__(self, **options: Any) -> None:
         super().__init__(widget=forms.Textarea({"rows": 2}), required=False, **options)
@@ -175,7 +175,7 @@ class LogInForm(Form):
 
 
 class ReasonForm(Form):
-    """Why staff decide something."""
+    """The reason for a decision of staff, which goes into the public moderation log."""
 
     reason = LineField(
         label=_("Reason"),

@@ -1,9 +1,8 @@
-"""One's own writes are visible at once, although lists and numbers come from events that may still be on their way.
+"""Read-your-writes consistency: visitors see their own changes at once, although lists are built from events and lag behind.
 
-Owns what a visitor's session stores of their writes for TTL_SECONDS, and how lists and articles are completed with it, for
-this visitor alone: a new article stands on top of its list and is marked, an edited one has its new title, a deleted one is left
-out, a like counts, and staff see what they have decided. Versions say which of the two is newer, so nothing is counted twice.
-Popular articles are never completed: their order is made of events.
+A visitor's session stores their writes for TTL_SECONDS, and they are merged into the posts and lists shown to that visitor: a new
+post is on top and marked `on_its_way`, an edited one has its new title, a deleted one is left out, a like counts, and staff see
+their decisions. Version numbers decide which copy is newer. The popular list is never adjusted, as events decide its order.
 """
 
 import json
@@ -24,14 +23,14 @@ Json = dict[str, Any]
 KEY = "writes"
 TTL_SECONDS = 60
 COMMENT = "comment"
-# The same comment at the same place once more within this time is an accident.
+# The same comment in the same place within this time is treated as an accidental duplicate.
 SAME_COMMENT_SECONDS = 600
-# Old enough to tell its writer that the event is still on its way.
+# After this time the author is told that their event is delayed.
 LATE_SECONDS = 5
 WRITES_MAX = 20
 LIKES = ("like_count", "like_version", "liked")
 ROW = ("id", "board_id", *POST_HEADINGS, "writer_id", "created_at", "version", "like_count", "like_version")
-# What staff decide without a new version of the article.
+# The fields that moderation changes without a new version of the post.
 MODERATION = ("locked", "pinned", "moderation_version")
 
 
@@ -41,17 +40,17 @@ def _row(article: Mapping[str, Any]) -> Json:
 
 
 def row_of(article: Article) -> Article:
-    """What a list shows of an article."""
+    """Return the fields of a post that a list shows."""
     return cast("Article", _row(article))
 
 
 def _all_of(writer_id: int | str) -> str:
-    """Stands in the place of an article's id, for all articles of a writer."""
+    """Return the key that stands for all posts of an author, in place of a post's id."""
     return f"writer {writer_id}"
 
 
 class OwnWrites:
-    """What this visitor wrote within the last minute: article id -> its row, its likes, or that it is gone."""
+    """This visitor's writes of the last minute. For each post it holds the list row, the likes, or a deletion marker."""
 
     def __init__(self, session: SessionBase) -> None:
         self._session = session
@@ -61,11 +60,11 @@ class OwnWrites:
         }
 
     def wrote(self, article: Article) -> None:
-        """An article as its own service answered it."""
+        """Record a new or edited post, as the article service returned it."""
         self._note(article["id"], row=_row(article))
 
     def decided(self, article: Article) -> None:
-        """An article as its own service answered it to staff who have hidden, shown, locked, pinned or moved it."""
+        """Record a post that this member of staff has hidden, restored, locked, pinned or moved."""
         self._note(article["id"], row=_row(article), is_decision=True)
 
     def removed_all_of(self, writer_id: int) -> None:
@@ -75,13 +74,13 @@ class OwnWrites:
         self._note(str(article_id), row=None, is_deleted=True)
 
     def liked(self, likes: Likes) -> None:
-        """What the article service answered to a like."""
+        """Record the article service's response to a like or unlike."""
         self._note(likes["article_id"], likes={name: likes.get(name) for name in LIKES})
 
     def comment_key(self, said: list[Any], key: str) -> str:
-        """The key of the form that has sent the same comment before, else this one.
+        """Return the idempotency key with which the same comment was recently sent, or else `key`.
 
-        After "back" the browser shows the text that was sent, in a new form.
+        After "back", the browser shows the submitted text in a new form with a new key.
         """
         text = str(uuid.uuid5(uuid.NAMESPACE_URL, json.dumps(said)))
         before = self._session.get(COMMENT, {})
@@ -91,7 +90,7 @@ class OwnWrites:
         return key
 
     def comment_edited(self) -> None:
-        """What it said before may be said again."""
+        """Forget the last comment, so that its former text may be posted again."""
         self._session.pop(COMMENT, None)
 
     def _note(self, article_id: str, **what: Any) -> None:
@@ -103,22 +102,22 @@ class OwnWrites:
         return bool(self._writes.get(str(article_id), {}).get("is_deleted"))
 
     def version_of(self, article_id: int, name: str = "version") -> int | None:
-        """The version that this visitor has seen of an article that they changed."""
+        """Return the version that this visitor last wrote of a post, or None."""
         row = self._writes.get(str(article_id), {}).get("row") or {}
         return row.get(name) or None
 
     def is_late(self, article_id: int) -> bool:
-        """Whether the visitor wrote this article long enough ago to wonder."""
+        """Return whether the visitor wrote this post more than LATE_SECONDS ago. Moderation does not count."""
         write = self._writes.get(str(article_id))
         return write is not None and not write.get("is_decision") and time.time() - write["at"] > LATE_SECONDS
 
     def is_old(self, article_id: int) -> bool:
-        """Whether this visitor changed the article long enough ago for its event to have arrived."""
+        """Return whether the visitor changed this post long enough ago for its event to have arrived."""
         write = self._writes.get(str(article_id))
         return write is not None and time.time() - write["at"] > LATE_SECONDS
 
     def complete(self, item: Article) -> Article:
-        """An article of a list or a page, with what this visitor changed since."""
+        """Return a post with this visitor's newer changes merged in."""
         write = self._writes.get(item["id"], {})
         row, likes = write.get("row"), write.get("likes")
         if row and row["version"] > item["version"]:
@@ -128,7 +127,7 @@ class OwnWrites:
         if row and row.get("moderation_version", 0) > item.get("moderation_version", 0):
             item = item | cast("Article", {name: row[name] for name in MODERATION})
         if row and item.get("event", row) is None:
-            # read-view has it from the article service, and still waits for its event.
+            # The read-view service has fetched it from the article service, and still waits for its event.
             item = item | {"on_its_way": True}
         if likes and likes["like_version"] > item["like_version"]:
             item = item | likes
@@ -137,26 +136,26 @@ class OwnWrites:
         return item
 
     def complete_list(self, items: list[Article], board_id: str | None) -> list[Article]:
-        """The newest articles of a board, or of all boards. What is not among them yet comes first, and has `on_its_way`."""
-        # What is older than the last row belongs to another page, and is not new.
+        """Merge the writes into a list of newest posts. Posts that it lacks come first, marked `on_its_way`."""
+        # A post older than the last row belongs to another page.
         oldest = min((int(item["id"]) for item in items), default=0)
         waiting = [row for row in self._missing_from(items) if int(row["id"]) > oldest]
         return self.complete_items(waiting + items, board_id)
 
     def complete_pinned(self, items: list[Article], board_id: str) -> list[Article]:
-        """Those of these articles, and of the ones that this visitor changed, that are pinned to a board; each once."""
+        """Return the board's pinned posts among these and those that this visitor changed, without duplicates."""
         pinned = self.complete_items(items + self._missing_from(items), board_id)
         return list({item["id"]: item for item in pinned if item.get("pinned")}.values())
 
     def _missing_from(self, items: list[Article]) -> list[Article]:
-        """The articles that this visitor changed and a list lacks, the last change first."""
+        """Return the posts that this visitor changed and the list lacks, most recently changed first."""
         known = {item["id"] for item in items}
         rows = [write["row"] for write in reversed(self._writes.values()) if write.get("row")]
         missing = reader.scope().readable(row["id"] for row in rows if row["id"] not in known)
         return [row | {"comment_count": 0, "on_its_way": True} for row in rows if row["id"] in missing]
 
     def complete_items(self, items: list[Article], board_id: str | None = None) -> list[Article]:
-        """The articles of any list, without those that this visitor deleted, hid, or moved away from its board."""
+        """Merge the writes into any list, leaving out posts that this visitor deleted, hid, or moved off its board."""
         left = [self.complete(item) for item in items if not self.has_deleted(int(item["id"])) and not self._was_removed(item)]
         return [item for item in left if not item.get("is_hidden") and board_id in (None, item["board_id"])]
 
@@ -166,5 +165,5 @@ class OwnWrites:
         return removal is not None and datetime.fromisoformat(item["created_at"]).timestamp() <= removal["at"]
 
     def any_late(self, items: list[Article]) -> bool:
-        """Whether an event has been on its way long enough for its writer to wonder."""
+        """Return whether the event of any of these posts is delayed enough to tell its author."""
         return any(self.is_late(int(item["id"])) for item in items if item.get("on_its_way"))

@@ -1,4 +1,4 @@
-"""Names beside articles and comments, joined by id in one query however many there are; each leads to the page of its person."""
+"""Adds authors' names to posts and comments, in one query for any number of them, and renders name links and avatars."""
 
 from collections.abc import Iterable, Mapping
 from functools import lru_cache
@@ -21,11 +21,11 @@ AVATARS_MAX = 1024
 
 
 def add_names(items: Iterable[Mapping[str, Any]], reader: User | None = None) -> None:
-    """Put `writer`, `has_page`, `by_staff` and `picture_hash` into each item that has a `writer_id`.
+    """Set `writer`, `has_page`, `by_staff` and `picture_hash` on each item that has a `writer_id`.
 
-    Writers from before there were accounts are known by number, and have none. Nothing is shown of what somebody wrote who has
-    left, also while its service still has it. A post without its text gets `is_emptied`, and a title in the reader's language.
-    The same query fills the cache for the avatar of `reader`, which is in the header.
+    Authors from before accounts existed are shown by number. The texts of a deleted account are blanked, even while a service
+    still has them. A post without its text gets `is_emptied` and a translated title. The same query caches the avatar of
+    `reader`.
     """
     # The items are TypedDicts of several kinds, and mypy has no writable type that covers them all.
     listed = cast("list[dict[str, Any]]", [item for item in items if item.get("writer_id")])
@@ -50,7 +50,7 @@ def _empty(item: dict[str, Any]) -> None:
 
 
 def link(item: dict[str, Any]) -> SafeString:
-    """The name of an item's writer, leading to their page if there is one."""
+    """Render the name of an item's author, linked to their page if they have one."""
     if not item["has_page"]:
         return format_html("{}", item["writer"])
     return format_html('<a class="person" href="{}">{}</a>', cached_reverse("pages:person", item["writer"]), item["writer"])
@@ -58,7 +58,7 @@ def link(item: dict[str, Any]) -> SafeString:
 
 @lru_cache(AVATARS_MAX)
 def avatar(user_id: int | str | None, name: str, picture_hash: str) -> SafeString:
-    """A person's picture, or else their initial on a colour of their own. Without a name it is a grey figure."""
+    """Render a user's picture, or else their initial on their colour. Without a name it is a grey figure."""
     if picture_hash:
         address = cached_reverse("members:picture", user_id, picture_hash)
         return format_html('<img class="avatar" src="{}" alt="" width="40" height="40" loading="lazy">', address)
@@ -68,10 +68,10 @@ def avatar(user_id: int | str | None, name: str, picture_hash: str) -> SafeStrin
 
 
 def initial(name: str) -> str:
-    """The first letter or digit of a name."""
+    """Return the first letter or digit of a name, in upper case."""
     return next((letter for letter in name if letter.isalnum()), name[:1]).upper()[:1]
 
 
 def colour_of(some_id: int | str) -> str:
-    """The CSS class of a person's or a board's colour. The prime mixes the bits, since most snowflake ids end in zeros."""
+    """Return the CSS class of a user's or board's colour. The prime mixes the bits, since most snowflake ids end in zeros."""
     return f"c{int(some_id) % 1009 * 3 % COLOURS}"

@@ -1,7 +1,7 @@
-"""Applies the rule that each route declares in its urls.py (docs/private.md).
+"""Middleware that enforces the access rule that each route declares in its urls.py (docs/private.md).
 
-It refuses routes without a rule, and leads guests of a members-only site to the log-in page. Single posts are withheld by the
-services, which get the reader's token (`clients.reader`).
+It rejects routes without a rule, and sends guests of a members-only site to the log-in page. Access to individual posts is
+checked by the services, which get the reader's token (`clients.reader`).
 """
 
 from collections.abc import Callable
@@ -39,14 +39,14 @@ def reader_of(request: HttpRequest) -> User | None:
         found = TokenAuthentication().authenticate(Request(request))
     except AuthenticationFailed:
         found = None
-    # The account also tells of a revocation that Valkey has not passed on.
+    # Checking the account also catches a revocation that Valkey has not passed on.
     user = User.objects.filter(id=found[0].id, token_generation__lte=found[0].generation).first() if found else user_of(request)
     return user if user is not None and user.is_active else None
 
 
 @receiver(user_logged_in)
 def _forget_the_guest(**arguments: Any) -> None:
-    """A form can bring a name and a password along, and its view then runs for that member."""
+    """Reset the cached reader after a log-in, because a form can include credentials and then runs for that member."""
     if (current := reader.current.get()) is not None:
         current.forget()
 
@@ -75,7 +75,7 @@ class ReadingMiddleware:
             return None
         is_api = request.path.startswith(errors.API)
         try:
-            # This reads the session now. The threads that ask the services for parts of a page must not use the database.
+            # Load the session now, because the threads that fetch the parts of a page must not use the database.
             reader.scope()
             if rule in (Rule.OWN, Rule.STAFF) or reader.require_scope().may_enter:
                 return None

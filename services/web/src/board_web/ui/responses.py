@@ -1,4 +1,4 @@
-"""The two responses of every form: on to the page that shows what was done, or back with what is wrong."""
+"""The two responses to a submitted form: a redirect after success, or the form again with its errors."""
 
 from http import HTTPStatus
 from typing import Any
@@ -9,17 +9,17 @@ from django.utils.functional import Promise
 
 from board_web.ui.forms import Form
 
-# In the address of the page that comes after a deletion, so that it says so.
+# The query string that makes a list confirm a deletion.
 DELETED = "deleted=1"
 
 
 def see_other(address: str | Promise) -> HttpResponseRedirect:
-    """A reload there sends nothing twice."""
+    """Redirect with status 303, so that reloading does not submit the form again."""
     return HttpResponseRedirect(str(address), status=HTTPStatus.SEE_OTHER)
 
 
 def form_page(request: HttpRequest, template: str, form: Form, **context: Any) -> HttpResponse:
-    """The form, with the text and the errors when it was sent and refused."""
+    """Render a form, with status 422 if it has errors, or 429 if a rate limit rejected it."""
     status = HTTPStatus.UNPROCESSABLE_ENTITY if form.errors else HTTPStatus.OK
     response = render(request, template, {"form": form, **context}, status=status)
     if form.retry_after is not None:

@@ -1,6 +1,6 @@
-"""Which site a form was sent from.
+"""Determines whether a form was submitted from this site or from another one.
 
-A page that offers a form again, with a new CSRF token, vouches for it. So that is done only for forms of this board's own pages.
+Offering a form again with a fresh CSRF token vouches for it, so error pages do that only for forms from this site's own pages.
 """
 
 from enum import Enum, auto
@@ -10,12 +10,12 @@ from django.conf import settings
 from django.http import HttpRequest
 
 SAFE_METHODS = ("GET", "HEAD")
-# To a browser, another port of this host is the same site. It gets our cookies, and is somebody else all the same.
+# To a browser, another port of this host is "same-site". It gets our cookies, but may be a different application.
 OTHER_SITES = ("cross-site", "same-site")
 
 
 class Sender(Enum):
-    """`UNKNOWN`: the browser does not say, or a proxy in between has changed the address."""
+    """Where a form came from. It is UNKNOWN if the browser does not say, or a proxy has changed the address."""
 
     THIS_BOARD = auto()
     ANOTHER_SITE = auto()
@@ -23,7 +23,7 @@ class Sender(Enum):
 
 
 def sender_of(request: HttpRequest) -> Sender:
-    """By what only a browser can set: pages cannot choose these headers. A request that sends no form is this board's."""
+    """Classify a request by headers that pages cannot forge. GET and HEAD count as coming from this board."""
     # Django sets the attribute once it has accepted the origin and the token.
     if request.method in SAFE_METHODS or getattr(request, "csrf_processing_done", False):
         return Sender.THIS_BOARD
@@ -39,7 +39,7 @@ def sender_of(request: HttpRequest) -> Sender:
 
 
 def _origin(request: HttpRequest) -> str | None:
-    """Older browsers name it only as a part of the Referer."""
+    """Return the request's origin. Older browsers send it only as part of the Referer."""
     if "Origin" in request.headers:
         return request.headers["Origin"]
     try:

@@ -1,4 +1,4 @@
-"""Who may write. Guests log in first, and nothing that was typed is lost on the way."""
+"""Decorators for views that require a member or staff. A guest is asked to log in, without losing a submitted form."""
 
 from collections.abc import Callable
 from functools import wraps
@@ -20,12 +20,12 @@ PREFIX = "login"
 
 
 def user_of(request: HttpRequest) -> User | None:
-    """Who is logged in; None for guests."""
+    """Return the logged-in user, or None for a guest."""
     return request.user if isinstance(request.user, User) else None
 
 
 def enter(request: HttpRequest, form: LogInForm) -> User | None:
-    """Log in with what is in the form, into a session with a new key; None when the form now says why not."""
+    """Log in with the form's credentials and return the user. On failure, add an error to the form and return None."""
     if not form.is_valid():
         return None
     try:
@@ -61,7 +61,7 @@ def ask_to_log_in(request: HttpRequest) -> HttpResponse | None:
 def signed_in(
     view: Callable[Concatenate[HttpRequest, User, P], HttpResponse],
 ) -> Callable[Concatenate[HttpRequest, P], HttpResponse]:
-    """The view gets the person as well. A guest who sends a form gets it back with fields to log in beside it."""
+    """Require a log-in, and pass the user to the view. A guest's submitted form comes back with log-in fields."""
 
     @wraps(view)
     def guarded(request: HttpRequest, /, *args: P.args, **kwargs: P.kwargs) -> HttpResponse:
@@ -77,7 +77,7 @@ def signed_in(
 def for_staff(
     view: Callable[Concatenate[HttpRequest, User, P], HttpResponse],
 ) -> Callable[Concatenate[HttpRequest, P], HttpResponse]:
-    """As `signed_in`; members are told that this is for staff."""
+    """Like `signed_in`, but members who are not staff get a 403 page."""
 
     @wraps(view)
     def guarded(request: HttpRequest, user: User, /, *args: P.args, **kwargs: P.kwargs) -> HttpResponse:

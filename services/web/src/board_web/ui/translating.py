@@ -1,4 +1,4 @@
-"""Django's library `i18n`, with a `{% translate %}` tag that remembers its result for each language.
+"""Replaces Django's `i18n` template library with one whose `{% translate %}` tag caches its result for each language.
 
 A page has about fifty such tags. Django looks each of them up and escapes it on every request, which is a tenth of a page's cost.
 """

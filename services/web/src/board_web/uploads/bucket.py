@@ -45,7 +45,7 @@ _REMEDIES = {
 
 
 class BucketUnavailable(OSError, Unavailable):
-    """The bucket refuses or does not answer. Pages and the REST API respond with 503, and workers try again."""
+    """The bucket rejects a request or does not respond. Pages and the REST API respond with 503, and workers retry."""
 
 
 def _is_unsupported(error: Any) -> bool:

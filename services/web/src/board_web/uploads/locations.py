@@ -1,4 +1,4 @@
-"""Turns a value of BOARD_UPLOADS into an entry of Django's STORAGES, without importing boto3."""
+"""Converts a value of BOARD_UPLOADS (a directory or an s3:// URL) into an entry of Django's STORAGES, without importing boto3."""
 
 import re
 from importlib.util import find_spec
@@ -11,12 +11,12 @@ _BUCKET_URL = re.compile(r"s3://(?P<bucket>[a-z0-9][a-z0-9.-]{1,61}[a-z0-9])(?P<
 
 
 def is_url(location: str) -> bool:
-    """Also true for a mistyped URL, which must not become the name of a directory."""
+    """Return whether the location is meant as a URL. A mistyped URL counts, so that it does not become a directory's name."""
     return "://" in location or location.lower().startswith("s3:")
 
 
 def bucket_settings(location: str) -> dict[str, Any]:
-    """Raises ImproperlyConfigured if this is not the URL of a bucket, or if the extra `s3` is not installed."""
+    """Return the STORAGES entry for a bucket's URL. Raises ImproperlyConfigured if it is invalid or boto3 is missing."""
     if (found := _BUCKET_URL.fullmatch(location)) is None:
         shown = re.sub(r"//.*@", "//…@", location)
         raise ImproperlyConfigured(

@@ -1,4 +1,4 @@
-"""The names of the files that the board stores. Any other object in a bucket is never listed, copied or deleted."""
+"""The name patterns of the files that the board stores. Any other object in a bucket is never listed, copied or deleted."""
 
 import re
 
@@ -7,7 +7,7 @@ PATTERNS = {
     "pictures": re.compile(r"\d+/[0-9a-f]{24}(-\d+x\d+[\w.]+|\.[a-z]{3,4})"),
     "exports": re.compile(r"[0-9a-f]{32}\w*\.json"),
 }
-# No purge could erase an export from a backup.
+# Exports are not backed up, because no purge could erase them from a backup.
 BACKED_UP = tuple(directory for directory in PATTERNS if directory != "exports")
 
 

@@ -1,4 +1,4 @@
-"""Operations on a storage of either kind, through Django's storage API. Each raises OSError if the storage fails."""
+"""File operations that work on both a directory and an S3 bucket, through Django's storage API. They raise OSError."""
 
 import hashlib
 import secrets
@@ -57,7 +57,7 @@ def probe(storage: Storage) -> None:
 
 
 def is_same(source: Storage, target: Storage) -> bool:
-    """Whether both are one place under two names, in which case a move would delete the only copies."""
+    """Return whether both storages are the same place under two names, in which case a move would delete the only copies."""
     with _test_file(target) as name:
         return source.exists(name)
 

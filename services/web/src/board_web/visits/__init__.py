@@ -1,1 +1,1 @@
-"""When a member last opened a thread, so that pages can mark what is new to them."""
+"""Records when a member last opened each thread, so that pages can mark the comments that are new to them."""

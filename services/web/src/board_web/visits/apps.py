@@ -1,4 +1,4 @@
-"""The Django app."""
+"""Django app configuration of visits: the record of which threads a member has read."""
 
 from django.apps import AppConfig
 

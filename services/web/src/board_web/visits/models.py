@@ -1,4 +1,4 @@
-"""Rows of visits."""
+"""The database model that records how far a member has read each thread of comments."""
 
 from django.db import models
 
@@ -11,7 +11,7 @@ class Visit(models.Model):
     user = models.ForeignKey(User, on_delete=models.CASCADE, db_index=False, related_name="+")
     article_id = models.BigIntegerField()
     comment_count = models.PositiveBigIntegerField()
-    # The time of its newest comment, as the services write times: such texts are in the order of their times.
+    # The time of the newest comment seen, in the services' format, which sorts chronologically as text.
     until = models.CharField(max_length=24)
     noted_at = models.DateTimeField(db_index=True)
 

@@ -1,6 +1,6 @@
-"""Takes from pages what a member has seen of a thread. No page waits for the database: a thread of the web process writes it.
+"""Records how far members have read each thread. Visits are buffered in memory, and a background thread writes them.
 
-Until then pages find it here. A process that is killed loses the visits of its last second, and their comments are new once more.
+Pages also read the buffer. A killed process loses the visits of its last second, whose comments then appear as new again.
 """
 
 import logging
@@ -18,10 +18,10 @@ from board_web.accounts.models import User
 from board_web.visits.models import Visit
 
 log = logging.getLogger(__name__)
-# After so long without a new visit a thread counts as never opened.
+# After this long without a visit, a thread counts as never opened.
 RETENTION = timedelta(days=180)
 WAITING_MAX = 10_000
-# Visits that follow each other are written together.
+# The pause between writes, which batches visits.
 PAUSE_SECONDS = 1.0
 
 
@@ -49,12 +49,12 @@ class Visits:
                 self._changed.notify()
 
     def waiting(self, user_id: int, article_ids: set[int]) -> dict[int, Seen]:
-        """Ask before reading the rows: a visit leaves here only when it is there."""
+        """Return the buffered visits. Call this before querying the table, because stored visits leave the buffer."""
         with self._changed:
             return {one: self._waiting[user_id, one] for one in article_ids if (user_id, one) in self._waiting}
 
     def write(self) -> None:
-        """Those that wait. After a failure they still do."""
+        """Write the buffered visits. After a database error they stay in the buffer."""
         with self._writing:
             with self._changed:
                 taken = dict(self._waiting)
@@ -70,7 +70,7 @@ class Visits:
                 self._waiting = dict(self._waiting.items() - taken.items())
 
     def follow(self) -> None:
-        """Write them as they come, until the process ends."""
+        """Start the thread that writes visits as they arrive."""
         threading.Thread(target=self._run, name="visits", daemon=True).start()
 
     def _run(self) -> None:

@@ -1,6 +1,6 @@
-"""What pages show of the cluster: `cluster_map`, the table of partitions and brokers, `lag_line`, and a snapshot's time.
+"""Template tags of the Kafka console: the table of partitions and brokers, lag charts, and a snapshot's time.
 
-The rows of the map are written here: they change with every snapshot, and as a template they cost a third of the page.
+The table's rows are built in Python: they change with every snapshot, and as a template they cost a third of the page's time.
 """
 
 import shlex
@@ -23,12 +23,12 @@ from board_web.ui.reversing import cached_reverse
 
 register = template.Library()
 CACHE_ENTRIES = 2048
-# The end of most names, which a phone leaves out.
+# Most topic names end with this, which is hidden on phones.
 SUFFIX = "-topic"
-# Topics by name below the map; the filter finds the others.
+# At most this many folded topics are named below the map. The filter finds the others.
 FOLDED_MAX = 40
 STEP_MS = 10_000
-# What a tile says of its replica.
+# The label of each replica state.
 STATES = {
     "leader": gettext_lazy("Leader"),
     "in-sync": gettext_lazy("In sync"),
@@ -41,14 +41,14 @@ STATES = {
 
 
 def listed(folded: Collection[maps.Folded]) -> list[maps.Folded]:
-    """Those with trouble get the room first. The order is by name, so that no line moves while replicas catch up."""
+    """Choose the folded topics to name, under-replicated ones first. Sort them by name, so that no line moves later."""
     chosen = sorted(folded, key=lambda one: (not one.short, one.topic))[:FOLDED_MAX]
     return sorted(chosen, key=lambda one: one.topic)
 
 
 @register.inclusion_tag("console/_map.html", takes_context=True)
 def cluster_map(context: template.Context, look: Snapshot, topics: Collection[str] = (), about: str = "") -> dict[str, Any]:
-    """`topics`: the names of those whose partitions are shown; without any, the board's own. `about`: groups, see `maps.draw`."""
+    """Render the table of partitions and brokers. `topics` and the groups in `about` are passed to `maps.draw`."""
     request, drawn, language = context["request"], maps.draw(look.cluster, topics, about.split()), get_language() or ""
     return {
         "request": request,
@@ -62,7 +62,7 @@ def cluster_map(context: template.Context, look: Snapshot, topics: Collection[st
 
 @register.inclusion_tag("console/_times.html", takes_context=True)
 def time_steps(context: template.Context, look: Snapshot) -> dict[str, Any]:
-    """Which moment the page shows, and the way to others. A page that follows the cluster needs this or `time_shown`."""
+    """Render the snapshot's time with links to earlier and later ones. A live page needs this tag or `time_shown`."""
     query = context["request"].GET.copy()
     query.pop("at", None)
     is_past = "at" in context["request"].GET
@@ -84,13 +84,13 @@ def time_steps(context: template.Context, look: Snapshot) -> dict[str, Any]:
 
 @register.inclusion_tag("console/_moment.html", takes_context=True)
 def time_shown(context: template.Context, look: Snapshot) -> dict[str, Any]:
-    """Whether the page shows the present, for one without a past."""
+    """Render whether the snapshot is current, for a live page that has no links to the past."""
     return {"request": context["request"], "snapshot": look, "seen": _time(look.seen_ms)}
 
 
 @register.inclusion_tag("console/_old.html")
 def time_if_old(look: Snapshot) -> dict[str, Any]:
-    """A warning when this is not the present, for a page that does not follow the cluster."""
+    """Render a warning if the snapshot is out of date, for a page without live updates."""
     return {"snapshot": look, "seen": _time(look.seen_ms), "trouble": "" if look.cluster.alive else trouble(look)}
 
 
@@ -100,7 +100,7 @@ def _time(at_ms: int) -> SafeString:
 
 @register.simple_tag
 def lag_line(look: Snapshot, group: str, seconds: int = 60) -> SafeString:
-    """How far a group was behind in the last seconds, as a line; up to ten minutes are known."""
+    """Render a line chart of a group's lag in the last `seconds`, up to ten minutes."""
     known = look.lags.get(group, ())[-(seconds // LAG_SECONDS) :]
     positions = look.cluster.groups[group].positions if group in look.cluster.groups else ()
     return _lag(group, known, sum(one.lag or 0 for one in positions), seconds // LAG_SECONDS, get_language() or "")
@@ -108,7 +108,7 @@ def lag_line(look: Snapshot, group: str, seconds: int = 60) -> SafeString:
 
 @lru_cache(CACHE_ENTRIES)
 def _lag(group: str, known: tuple[int | None, ...], now: int, spans: int, language: str) -> SafeString:
-    """`language` is that of the texts in the template."""
+    """`language` is only a part of the cache key."""
     most, wide = max((lag or 0 for lag in known), default=0), 300 / (spans - 1)
     places = range(spans - len(known), spans)
     points = [
@@ -116,14 +116,14 @@ def _lag(group: str, known: tuple[int | None, ...], now: int, spans: int, langua
         for place, lag in zip(places, known, strict=True)
         if most and lag is not None
     ]
-    # Nothing moves while there is no lag, although time does.
+    # Without lag the line is constant, so that the page does not change as time passes.
     context = {"group": group, "points": " ".join(points) or "0,38 300,38", "most": most, "now": now}
     return mark_safe(get_template("console/_lag.html").render(context))  # noqa: S308 - a rendered template
 
 
 @lru_cache(CACHE_ENTRIES)
 def _row(row: maps.Row, language: str) -> str:
-    """`language` is that of the words on the tiles. The name of the topic is the only text that comes from outside."""
+    """Render a row. `language` is part of the cache key. The topic's name is the only untrusted text."""
     topic = escape(row.topic)
     name = f'{topic.removesuffix(SUFFIX)}<span class="long">{SUFFIX}</span>' if topic.endswith(SUFFIX) else topic
     records, transactions = cached_reverse("console:partition", row.topic, row.index), cached_reverse("console:transactions")
@@ -139,7 +139,7 @@ def _row(row: maps.Row, language: str) -> str:
 
 @lru_cache(CACHE_ENTRIES)
 def _words(language: str) -> dict[str, str]:
-    """STATES in the active language, which is this one."""
+    """Return STATES in the active language. `language` is only the cache key."""
     return {state: escape(str(word)) for state, word in STATES.items()}
 
 
@@ -154,7 +154,7 @@ def _tile(tile: maps.Tile | None, words: dict[str, str]) -> str:
 def _reader(reader: maps.Reader | None) -> str:
     if reader is None:
         return "<td></td>"
-    # Always in a span: an open page would keep a bare text as the sign behind the next number, and it would move.
+    # Numbers are always in a span. A live update would reuse a bare text node for the sign, which would shift the cell.
     if reader.committed is None:
         return "<td><span>–</span></td>"
     if reader.lag is None:
@@ -165,12 +165,12 @@ def _reader(reader: maps.Reader | None) -> str:
 
 @register.simple_tag
 def elapsed(begin_ms: int, end_ms: int) -> str:
-    """The time between two moments, in milliseconds while that is short."""
+    """Format the time between two moments, in milliseconds if it is short."""
     took_ms = max(0, end_ms - begin_ms)
     return f"{took_ms:,} ms" if took_ms < 10_000 else f"{took_ms // 1000:,} s"
 
 
 @register.filter
 def shell_word(name: str) -> str:
-    """A name as one argument of a command. `shlex.quote` alone would also quote every Korean name."""
+    """Quote a name as a shell argument. `shlex.quote` alone would also quote every Korean name."""
     return name if name.isalnum() else shlex.quote(name)

@@ -1,12 +1,11 @@
-"""`{% live "tbody" "map" %}…{% endlive %}`: an element whose content changes while the page is open.
+"""Template tags for pages that update while they are open: `live` and `memoized`.
 
-The element is written with `data-live`, and its content is noted in the request, so that the stream can send what has changed
-without taking a page apart. What belongs to one reader alone must stand outside.
+`{% live "tbody" "map" %}…{% endlive %}` renders an element with `data-live`, and records its content in the request, so that the
+event stream can send changed parts without parsing the page. Content that is specific to one reader must be outside it.
 
-`{% memoized a b %}…{% endmemoized %}` caches its content, with these values and the language as the cache key: an open page is
-rendered twice a second, and most of it stays the same. The values must be hashable and must be all that the content depends on,
-and the content must have no `live` tag. Django's `cache` tag would turn the values into text and hash that, which takes about as
-long as rendering a small part.
+`{% memoized a b %}…{% endmemoized %}` caches its content by these values and the language, because an open page is rendered twice
+a second. The values must be hashable and determine the content, which must have no `live` tag. Django's `cache` tag would convert
+the values to text and hash that, which takes about as long as rendering a small part.
 """
 
 from django import template
@@ -19,7 +18,7 @@ from board_web.console.access import may_read
 from board_web.live.parts import KEY, Parts
 
 register = template.Library()
-# For each use of the `memoized` tag. A full cache is emptied.
+# The cache size of each `memoized` tag. A full cache is emptied.
 CACHE_ENTRIES = 64
 
 

@@ -1,4 +1,4 @@
-"""How the console writes moments and lengths of time."""
+"""Template filters that format timestamps and durations for the Kafka console."""
 
 from datetime import UTC, datetime
 
@@ -14,7 +14,7 @@ MINUTE, HOUR = 60, 3600
 
 @register.filter
 def moment(at_ms: int | None) -> SafeString | str:
-    """To the millisecond, with the zone, and with the day unless it is today. A record may have any number as its time."""
+    """Format a time with milliseconds and zone, and with the date unless it is today. A record's time may be out of range."""
     try:
         time = timezone.localtime(datetime.fromtimestamp((at_ms or 0) / 1000, UTC))
     except (ValueError, OverflowError, OSError):
@@ -26,7 +26,7 @@ def moment(at_ms: int | None) -> SafeString | str:
 
 @register.filter
 def duration(seconds: float | None) -> str:
-    """Such as 0.4 s, 12 s, 5 min or 3 h."""
+    """Format a duration as 0.4 s, 12 s, 5 min or 3 h."""
     if seconds is None:
         return "–"
     if seconds < MINUTE:

@@ -1,4 +1,4 @@
-"""The count of an article's first day is kept."""
+"""Adds the columns for a post's view count on its first day."""
 
 from django.db import migrations, models
 

@@ -1,4 +1,4 @@
-"""How the lessons' own texts are written: in the reader's language."""
+"""Template filters that show the bilingual texts of the lessons and drills in the reader's language."""
 
 from typing import Any
 
@@ -14,28 +14,29 @@ register = template.Library()
 
 @register.filter
 def told(text: Text) -> str:
+    """Return a lesson's text in the active language."""
     return text.of(get_language() or "ko")
 
 
 @register.filter
 def step(found: dict[str, Any]) -> str:
-    """What a drill has said at this step."""
+    """Return the message of one step of a drill in the active language."""
     return str(found[get_language() or "ko"])
 
 
 @register.filter
 def facts(outcome: dict[str, Any]) -> list[str]:
-    """Everything that was measured."""
+    """Describe everything that the drill measured."""
     return results(outcome["facts"], get_language() or "ko")
 
 
 @register.filter
 def cleaned_up(outcome: dict[str, Any]) -> list[str]:
-    """What the drill has removed afterwards."""
+    """Describe what the drill cleaned up afterwards."""
     return cleaning_up(outcome["facts"], get_language() or "ko")
 
 
 @register.filter
 def path(text: str) -> SafeString:
-    """A path that may continue on the next line after each of its parts."""
+    """Escape a path, and allow a line break after each slash and colon."""
     return mark_safe(escape(text).replace("/", "/<wbr>").replace(":", ":<wbr>"))  # noqa: S308 - escaped first

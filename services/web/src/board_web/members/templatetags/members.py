@@ -1,4 +1,4 @@
-"""The parts about members that other apps' pages show."""
+"""Template tags for a member's profile card, and for the number of accounts that wait for approval."""
 
 from typing import Any
 

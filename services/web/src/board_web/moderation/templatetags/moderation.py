@@ -1,4 +1,4 @@
-"""What waits for staff, for the pages of their area."""
+"""Template tags for the staff area: the current sidebar entry, the number of open reports, and pending applicants."""
 
 from typing import Any
 
@@ -31,7 +31,7 @@ register.simple_tag(reports.count_cases)
 
 @register.simple_tag
 def staff_place(request: HttpRequest) -> str:
-    """The entry of the sidebar to mark. On the settings page, the address names the section."""
+    """Return the sidebar entry to highlight. On the settings page, the query string names the section."""
     view = request.resolver_match.view_name if request.resolver_match else ""
     if view == "staff:settings":
         return request.GET.get("at") or request.GET.get("saved") or "look"
@@ -40,7 +40,7 @@ def staff_place(request: HttpRequest) -> str:
 
 @register.inclusion_tag("moderation/_applicants.html")
 def applicants() -> dict[str, Any]:
-    """Those who have waited longest for approval."""
+    """Render the accounts that have waited longest for approval."""
     found = list(User.objects.filter(is_waiting=True).order_by("id")[: APPLICANTS + 1])
     # One query fills the cache for all avatars.
     selectors.people_of(one.id for one in found)

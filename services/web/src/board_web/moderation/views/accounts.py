@@ -1,4 +1,4 @@
-"""Pages of staff about accounts: finding one, suspending it, removing what it wrote, and making it staff."""
+"""Staff pages for accounts: finding one, suspending it, removing what it wrote, and granting staff rights."""
 
 from django.db.models import Q
 from django.http import HttpRequest, HttpResponse
@@ -27,7 +27,7 @@ ACCOUNTS = 30
 @require_safe
 @for_staff
 def find(request: HttpRequest, user: User) -> HttpResponse:
-    """By name, or among those that staff look for most."""
+    """Redirect to the account with the given name, or list the newest, suspended and staff accounts."""
     name = request.GET.get("name", "")
     if person := user_by_name(name):
         return see_other(reverse("moderation:account", args=[person.name]))
@@ -45,7 +45,7 @@ def find(request: HttpRequest, user: User) -> HttpResponse:
 @require_http_methods(["GET", "HEAD", "POST"])
 @for_staff
 def show(request: HttpRequest, user: User, name: str) -> HttpResponse:
-    """Two forms: one suspends, the buttons of the other lift a suspension and change who is staff."""
+    """Show an account with two forms: one suspends it, and the other has the buttons for all other changes."""
     person = user_by_name(name)
     if person is None:
         return nobody(request)
@@ -63,7 +63,7 @@ def show(request: HttpRequest, user: User, name: str) -> HttpResponse:
     except NotFound:
         return nobody(request)
     if form.is_valid():
-        # Who has just resigned may no longer see this page.
+        # A user who has just given up their staff rights may no longer see this page.
         page = "pages:person" if person == user and not person.is_staff else "moderation:account"
         return see_other(reverse(page, args=[person.name]))
     context = {"person": person, "suspension": suspension, "change": change}

@@ -1,4 +1,4 @@
-"""The pages on which staff create boards, change them, and put them in order. The article service owns them."""
+"""Staff pages for creating, editing and reordering boards, which the article service stores."""
 
 from typing import Any
 
@@ -22,7 +22,7 @@ from board_web.ui.forms import Form, WholeField
 from board_web.ui.responses import form_page, see_other
 from board_web.ui.signed_in import for_staff
 
-# As the article service has them.
+# The same limits as in the article service.
 NAME_MAX = SLUG_MAX = 50
 SLUG = r"^[A-Za-z0-9]+(-[A-Za-z0-9]+)*\Z"
 SAVED = reverse_lazy("staff:settings", query={"saved": "boards"}, fragment="boards")
@@ -30,7 +30,7 @@ AUDIENCE_NAMES = {EVERYBODY: _("Everybody"), MEMBERS: _("Members only"), STAFF: 
 
 
 class BoardForm(Form):
-    """One name is enough: it stands for both languages."""
+    """A board's settings. If only one name is given, it is used for both languages."""
 
     name_ko = WholeField(label=_("Name in Korean"), max_length=NAME_MAX, required=False)
     name_en = WholeField(label=_("Name in English"), max_length=NAME_MAX, required=False, help_text=_("One name is enough."))
@@ -101,12 +101,12 @@ def show_all(request: HttpRequest, user: User) -> HttpResponse:
 
 
 def list_context() -> dict[str, Any]:
-    """What _boards.html needs."""
+    """Return the template context of _boards.html."""
     return {"rows": _rows(), "is_for_members": reader.scope().policy.site == MEMBERS}
 
 
 def _rows() -> list[tuple[Board, int | None, int | None]]:
-    """Each board with the positions of its neighbours on the page, between which there may be boards of machines."""
+    """Return each board with the positions of its visible neighbours, skipping the boards of drills and load tests."""
     shown = [(at, one) for at, one in enumerate(board.boards.all(), 1) if one["slug"] not in board.MACHINES]
     positions = [None, *(at for at, _one in shown), None]
     return [(one, positions[index], positions[index + 2]) for index, (_at, one) in enumerate(shown)]
@@ -140,7 +140,7 @@ def move(request: HttpRequest, user: User, slug: str) -> HttpResponse:
 
 
 def _find(slug: str) -> Board:
-    """As it is now: a form would otherwise undo what was changed through the REST API."""
+    """Load the board bypassing the cache, or a form could undo a change made through the REST API."""
     board.boards.reload()
     found = board.boards.by_slug(slug)
     if found is None:

@@ -1,4 +1,4 @@
-"""Pages of staff with the copies of reported texts: one whole copy, and the reports that were closed lately."""
+"""Staff pages that show the saved copy of a reported text, and list the recently closed reports."""
 
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import get_object_or_404, render
@@ -22,7 +22,7 @@ def show(request: HttpRequest, user: User, text_id: int) -> HttpResponse:
 @require_safe
 @for_staff
 def show_closed(request: HttpRequest, user: User) -> HttpResponse:
-    """All of them, or with `about` those about one person's texts."""
+    """List the recently closed reports, or with `?about=NAME` those about one user's texts."""
     number, name = page_number(request), request.GET.get("about", "")
     closed = reports.recently_closed().select_related("text", "reporter", "writer")
     if name:

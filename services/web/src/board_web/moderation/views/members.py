@@ -1,4 +1,4 @@
-"""Pages of members: reporting a post or a comment, and blocking a person."""
+"""Pages on which members report a post or a comment, and block or unblock another user."""
 
 from http import HTTPStatus
 
@@ -27,10 +27,10 @@ BLOCKS = reverse_lazy("moderation:blocks")
 @require_http_methods(["GET", "HEAD", "POST"])
 @signed_in
 def report(request: HttpRequest, user: User, kind: Kind, subject_id: int) -> HttpResponse:
-    """The form, or that this member has sent it."""
+    """Show and process the report form, or confirm that this member has already sent it."""
     signed, back = request.POST.get(shown.FIELD, ""), subjects.address_of(kind, subject_id)
     if subject := shown.read(signed, user, kind, subject_id):
-        # Only the name and the avatar are taken from it: if the writer has left, `add_names` also blanks the text.
+        # Take only the name and avatar from the result: for a deleted account, `add_names` also blanks the text.
         people.add_names([named := dict(subject)])
         subject |= {key: named[key] for key in ("writer", "has_page", "picture_hash")}
     else:
@@ -64,7 +64,7 @@ def report(request: HttpRequest, user: User, kind: Kind, subject_id: int) -> Htt
 @require_http_methods(["GET", "HEAD", "POST"])
 @signed_in
 def block(request: HttpRequest, user: User, name: str) -> HttpResponse:
-    """Blocks, or with `blocked=0` unblocks. Who had to log in first comes here by GET, and finds the button."""
+    """Block a user, or unblock them with `blocked=0`. A GET, as after logging in, redirects to the page with the button."""
     person = user_by_name(name)
     if person is None:
         return nobody(request)

@@ -1,7 +1,7 @@
-"""The log of what staff have decided, without the decisions about posts that the reader may not read.
+"""The public moderation log page. It leaves out decisions about posts that the reader may not read.
 
-Each service keeps its own decisions. Their ids grow with time, so the logs merge by id, and one id is the cursor of all. A
-decision has ids alone: names are joined here, and no title or text is shown, since it may have been hidden or deleted.
+Each service stores its own decisions. Their ids increase with time, so the logs are merged by id, and one id is the cursor for
+all. A decision has only ids: names are added here, and titles are not shown, because they may have been hidden or deleted.
 """
 
 from functools import partial
@@ -74,7 +74,7 @@ def _newest_of(url: str, before: int | None) -> list[Decision]:
 
 
 def _entry(decision: Decision) -> Json:
-    """An action of a later release is shown by its name."""
+    """Build the template's entry for a decision. An unknown action from a later release is shown by its name."""
     kind, action = decision["kind"], decision["action"]
     has_page = kind in (log.ARTICLE, log.COMMENT) and action != "delete"
     return {

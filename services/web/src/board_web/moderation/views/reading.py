@@ -1,4 +1,4 @@
-"""The form in which staff choose who may read the site, which the article service stores, and who may join."""
+"""The staff form for who may read the site (stored by the article service) and who may sign up."""
 
 from typing import Any
 
@@ -53,7 +53,7 @@ class AccessForm(ReadingForm):
         super().__init__(None if sent is None else stored | sent, initial=stored)
         self.fields["reading"].required = policy["site"] is not None
         self.variable = f"BOARD_SIGN_UP={settings.SIGN_UP}" if settings.SIGN_UP else ""
-        # Field -> the variable that fixes it.
+        # Maps each field that cannot be changed to the environment variable that fixes it.
         self.fixed = {"reading": f"BOARD_READING={MEMBERS}"} if policy["site_is_fixed"] else {}
         # An upgraded board relies on staff being able to overrule BOARD_SIGN_UP, and `manage.py signup` always can.
         if stored["mode"] == settings.SIGN_UP and not current.site.is_upgraded:

@@ -1,4 +1,4 @@
-"""The board's rules, and the form in which staff write them and choose its name and its look."""
+"""The page with the site's rules, and the staff form for its name, tagline, colour, logo and rules."""
 
 import hashlib
 from typing import Any
@@ -30,12 +30,12 @@ ACCENT_NAMES = {
     Accent.CLAY: _("Clay"),
     Accent.INK: _("Ink"),
 }
-# The column of each field that is stored as it is sent.
+# Maps each form field that is stored unchanged to its database column.
 COLUMNS = {"site_name": "name", "tagline": "tagline", "accent": "accent", "content": "rules"}
 
 
 class SiteForm(Form):
-    """The rules are its `content`, which pages about errors give back."""
+    """The field for the rules is called `content`, because error pages give a field of that name back to its author."""
 
     site_name = WholeField(label=_("Site name"), max_length=NAME_MAX, help_text=_("At most 40 characters."))
     tagline = WholeField(label=_("Tagline"), max_length=TAGLINE_MAX, required=False, help_text=_("One line on the home page."))
@@ -47,7 +47,7 @@ class SiteForm(Form):
 
 
 def site_form(request: HttpRequest | None = None) -> SiteForm:
-    """Two sections send this form, so a field that a POST leaves out has its stored value."""
+    """Build the form. Two page sections submit it, so a field that a POST leaves out keeps its stored value."""
     site = current.load()
     stored = {field: getattr(site, column) for field, column in COLUMNS.items()}
     if request is None or request.method != "POST":
@@ -81,7 +81,7 @@ def edit(request: HttpRequest, user: User) -> HttpResponse:
 
 
 def _logo_columns(user: User, given: dict[str, Any]) -> dict[str, Any]:
-    """Empty if the logo stays as it is. Raises NotTaken if the upload is refused."""
+    """Return the logo columns to update, or none if it is unchanged. Raises NotTaken if the upload is rejected."""
     if given["logo"]:
         logo = thumbnails.square_of(user, given["logo"].file, whole=True)
         return {"logo": logo, "logo_hash": hashlib.sha256(logo).hexdigest()[:16]}

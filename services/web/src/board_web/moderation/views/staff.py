@@ -1,4 +1,4 @@
-"""Pages of staff about posts and comments: the queue of reports, and the decisions about one of them."""
+"""Staff pages for posts and comments: the queue of reports, and the form for hiding, locking, pinning or moving one."""
 
 import re
 from collections.abc import Sequence
@@ -29,14 +29,14 @@ from board_web.ui.signed_in import for_staff
 
 CASES = 20
 QUEUE = reverse_lazy("moderation:queue")
-# In the address of a decision's page: staff came from the queue, or with the value `overview` from there, and go back.
+# This query parameter sends staff back to the queue after a decision, or with the value `overview` to the overview.
 FROM_QUEUE = "queue"
-# What has become of a reported text, for the template _case.html. UNKNOWN: its service is down.
+# The state of a reported text, for the template _case.html. It is UNKNOWN while its service is down.
 UNCHANGED, EDITED, GONE, UNKNOWN = "unchanged", "edited", "gone", "unknown"
 
 
 def page_number(request: HttpRequest) -> int:
-    """Raises Http404 if the address names nothing that exists."""
+    """Return the value of `?page=`. Raises Http404 if it is not a valid page number."""
     if not re.fullmatch("[1-9][0-9]{0,5}", page := request.GET.get("page", "1")):
         raise Http404
     return int(page)
@@ -54,7 +54,7 @@ def queue(request: HttpRequest, user: User) -> HttpResponse:
 
 
 def cards_of(cases: list[reports.Case], user: User) -> list[dict[str, Any]]:
-    """The `entry` of _card.html for each case."""
+    """Build the `entry` of _card.html for each case."""
     found = _subjects_of(cases, user)
     # One query fills the cache for all avatars.
     selectors.people_of(one.writer_id for case in cases for one in case.reports if one.writer_id)
@@ -70,12 +70,12 @@ def cards_of(cases: list[reports.Case], user: User) -> list[dict[str, Any]]:
 
 
 def _origin(request: HttpRequest) -> str:
-    """The page that had the card on which staff decided."""
+    """Return the page from which staff came: the overview or the queue."""
     return reverse("staff:overview") if request.GET.get(FROM_QUEUE) == "overview" else str(QUEUE)
 
 
 def _change_since(case: reports.Case, subject: Article | Comment | None) -> str:
-    """What has become of the text since it was reported. `subject` is None when its service no longer shows it."""
+    """Return how the text has changed since it was reported. `subject` is None if its service no longer has it."""
     if subject is None or subject.get("deleted") or subject.get("is_emptied"):
         return GONE
     present = reports.wording_of(subject)
@@ -83,13 +83,13 @@ def _change_since(case: reports.Case, subject: Article | Comment | None) -> str:
 
 
 def _last_seen(request: HttpRequest) -> int | None:
-    """The newest report that the page with this form accounted for; 0 when it had none."""
+    """Return the id of the newest report that the submitted page included, or 0 if it had none."""
     seen = request.POST.get("up_to", "")
     return 0 if seen == "0" else parse_id(seen)
 
 
 def _subjects_of(cases: list[reports.Case], user: User) -> dict[str, dict[str, Article | Comment] | None]:
-    """Kind -> id -> subject, without those that are gone; None for a kind whose service is down. One request for each kind."""
+    """Fetch the cases' existing posts and comments, by kind and id. A kind maps to None if its service is down."""
     ids = {kind: [str(case.subject_id) for case in cases if case.kind == kind] for kind in Kind}
     asked: dict[Kind, Future[Sequence[Article | Comment]]] = {
         Kind.ARTICLE: part(lambda: board.article_states(ids[Kind.ARTICLE]) if ids[Kind.ARTICLE] else []),
@@ -111,7 +111,7 @@ def dismiss(request: HttpRequest, user: User, kind: Kind, subject_id: int) -> Ht
 @require_http_methods(["GET", "HEAD", "POST"])
 @for_staff
 def decide(request: HttpRequest, user: User, kind: Kind, subject_id: int) -> HttpResponse:
-    """Each button of the form is an action."""
+    """Show the form whose buttons are the moderation actions, and carry out the chosen one."""
     address, action = subjects.address_of(kind, subject_id), request.POST.get("action", "")
     form = ReasonForm(request.POST if request.method == "POST" else None, is_required=action == "hide")
     origin = _origin(request) if FROM_QUEUE in request.GET else address
@@ -122,7 +122,7 @@ def decide(request: HttpRequest, user: User, kind: Kind, subject_id: int) -> Htt
     except Unavailable:
         if not form.is_bound:
             raise
-        # The reason that was typed comes back all the same.
+        # Show the form without the subject, so that the typed reason is not lost.
         return form_page(request, "moderation/decide_again.html", form, action=action, board_id=request.POST.get("board", ""))
     # The other buttons need no reason, so the browser must not ask for one.
     form.use_required_attribute = False
@@ -140,7 +140,7 @@ def decide(request: HttpRequest, user: User, kind: Kind, subject_id: int) -> Htt
 
 
 def _carry_out(request: HttpRequest, user: User, kind: Kind, subject_id: int, form: ReasonForm) -> bool:
-    """Whether it was done; if not, the form says why."""
+    """Apply the action and close the reports. Return False after adding an error to the form if it fails."""
     action, board_id = request.POST.get("action", ""), request.POST.get("board", "")
     if action not in subjects.ACTIONS[kind]:
         form.add_error(None, CHOOSE)

@@ -1,4 +1,4 @@
-"""The table of changed blocks; the notification service has yet to hear of all that there are."""
+"""Creates the table of changed blocks, and marks all existing blocks for sending to the notification service."""
 
 from typing import Any
 

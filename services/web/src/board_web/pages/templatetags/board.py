@@ -1,6 +1,6 @@
-"""How the board writes times, numbers, people's text, the rows of its lists and comments.
+"""Template tags and filters for times, numbers, users' texts, the rows of post lists, and comment threads.
 
-What looks the same for everybody is rendered once and cached: a list of 40 rows costs little more than an empty one.
+Fragments that look the same for everybody are cached, so a list of 40 rows costs little more than an empty one.
 """
 
 from collections.abc import Iterator, Mapping
@@ -43,7 +43,7 @@ CACHE_BYTES = 16 << 20
 THREADS_BYTES = 4 << 20
 MINUTE, HOUR = 60, 3600
 DAY = 24 * HOUR
-# What is shown of an article in a list, and of a comment. What a template shows besides has to be added here.
+# The fields of a list row and of a comment that the cached templates receive. Any field that they show must be listed.
 ROW = (
     "id",
     *POST_HEADINGS,
@@ -77,13 +77,13 @@ COMMENT = (
     "warning",
 )
 BOARD = ("id", "name_ko", "name_en", "reading")
-# What else decides how a comment looks in its thread.
+# The fields that determine how a comment looks in its thread.
 IN_THREAD = (*COMMENT, "parent_id", "created_at")
 Shown = tuple[tuple[str, Any], ...]
 
 
 class _Reader(NamedTuple):
-    """What a thread shows of its reader. Only those who wrote in it have an `id`, so that all others share one rendering."""
+    """The reader as part of a thread's cache key. Only its commenters have an `id`, so all others share one rendering."""
 
     id: int | None
     is_authenticated: bool
@@ -92,13 +92,13 @@ class _Reader(NamedTuple):
 
 @register.filter
 def as_called(text: str) -> str:
-    """The text with the board's command as its owner calls it: `./board` in a checkout, `board` where it is installed."""
+    """Replace `./board` in the text by the command's real name, which is `board` in an installed release."""
     return text.replace("./board", PROGRAM)
 
 
 @register.simple_tag
 def article_rows(items: list[Article], with_boards: bool) -> SafeString:
-    """The articles of a list, with their boards where there are several."""
+    """Render the rows of a list of posts. `with_boards` adds each post's board."""
     now, language, scope = _this_minute(), _language(), reader_scope()
     # While anything is private, only staff read the console.
     is_open = mode.opens_console() or (settings.CONSOLE_IS_PUBLIC and not mode.is_club())
@@ -121,9 +121,9 @@ def article_rows(items: list[Article], with_boards: bool) -> SafeString:
 
 @register.simple_tag
 def thread_items(comments: list[Comment], reader: Any, is_closed: bool, deleted: str) -> SafeString:
-    """The nested items of a page of comments. Its cache key is all that it shows, so it is never out of date.
+    """Render a page of comments as nested list items. The cache key has all that is shown, so it is never stale.
 
-    `deleted`: the id of the comment before which one was just deleted, or "1" for the end.
+    `deleted` places the notice about a deletion: the id of the comment that follows it, or "1" for the end.
     """
     now, reader_id = timezone.localtime(), str(reader.id)
     own = [one for one in comments if one["writer_id"] == reader_id]
@@ -138,7 +138,7 @@ def thread_items(comments: list[Comment], reader: Any, is_closed: bool, deleted:
 
 
 def _completed(html: SafeString) -> SafeString:
-    """Add to rendered texts what their caches must not keep, because it depends on the database."""
+    """Add mention links, galleries and file cards. They depend on the database, so they are applied after the caches."""
     return mention_links.with_links(presenting.with_galleries_and_cards(html))
 
 
@@ -161,7 +161,7 @@ def _thread(
 
 
 def thread_entry(entry: Entry, reader: Any, is_closed: bool = False, time: SafeString | None = None) -> SafeString:
-    """Render one comment for this reader, up to where its replies begin. `is_closed`: the reader may not write here."""
+    """Render one comment for this reader, up to where its replies begin. `is_closed` means that they may not write here."""
     time, language = time or ago(entry.comment["created_at"]), _language()
     is_mine = str(reader.id) == entry.comment["writer_id"]
     answers = people.link(entry.answers) if entry.answers else None
@@ -195,13 +195,13 @@ def _language() -> str:
 
 
 def _this_minute() -> datetime:
-    """Without seconds, so that what was written for it can be used again."""
+    """Return the current time without seconds, for use in cache keys."""
     return timezone.localtime().replace(second=0, microsecond=0)
 
 
 @lru_cache(CACHE_ENTRIES)
 def short_time(text: str, now: datetime, language: str) -> SafeString:
-    """For a day the age, which is the same in every zone; then the day. A list has no room for a time with its zone."""
+    """Format a time for a list: as an age during the first day, and then as a date. There is no room for a time zone."""
     time = _local(text)
     seconds = int(now.timestamp() - time.timestamp())
     if seconds < MINUTE:
@@ -217,26 +217,26 @@ def short_time(text: str, now: datetime, language: str) -> SafeString:
 
 @register.simple_tag
 def short(text: str) -> SafeString:
-    """As the lists write a time."""
+    """Format a time in the short form of lists."""
     return short_time(text, _this_minute(), _language())
 
 
 @register.simple_tag
 def ago(text: str) -> SafeString:
-    """A time as people say it: for an hour in minutes, for a day in hours, then the day."""
+    """Format a time as minutes or hours ago, or after a day as a date."""
     now = timezone.localtime()
     return _ago(text, _age(text, now), now.year, _language())
 
 
 def _age(text: str, now: datetime) -> int:
-    """In seconds, but no more exact than `ago` says it."""
+    """Return the age in seconds, rounded down to the precision that `ago` shows, so that it can be a cache key."""
     seconds = max(0, int((now - datetime.fromisoformat(text)).total_seconds()))
     return DAY if seconds >= DAY else seconds - seconds % (MINUTE if seconds < HOUR else HOUR)
 
 
 @lru_cache(CACHE_ENTRIES)
 def _ago(text: str, seconds: int, year: int, language: str) -> SafeString:
-    """`year` and `language` are the present ones."""
+    """`year` and `language` are the current ones, and only part of the cache key."""
     time = _local(text)
     if seconds < MINUTE:
         return _time(time, _("just now"))
@@ -254,7 +254,7 @@ def _local(text: str) -> datetime:
 
 
 def _day_and_time(time: datetime) -> str:
-    """Of this year with the time and its zone, of others with the year."""
+    """Format a date of this year with its time and zone, and any other with its year."""
     is_this_year = time.year == timezone.localdate().year
     if _language() == "ko":
         return f"{time:%m.%d %H:%M %Z}" if is_this_year else f"{time:%Y.%m.%d}"
@@ -273,51 +273,51 @@ def _time(time: datetime, shown: str) -> SafeString:
 
 @register.filter
 def name(board: Board | None) -> str:
-    """The name of a board in the reader's language."""
+    """Return the name of a board in the reader's language."""
     return direction.isolated(board["name_ko"] if _language() == "ko" else board["name_en"]) if board else ""
 
 
 @register.filter
 def audience(board: Board | None) -> str:
-    """Who may read a private board, in the reader's language. Empty for a public one."""
+    """Return who may read a private board, in the reader's language, or an empty string for a public one."""
     reading = (board and board.get("reading")) or EVERYBODY
     return "" if reading == EVERYBODY else str(AUDIENCE_NAMES[reading])
 
 
 @register.filter
 def private_mark(board: Board | None) -> str:
-    """The mark that stands behind the name of a private board."""
+    """Render the tag that follows the name of a private board."""
     return format_html(' <span class="tag private icon-lock">{}</span>', label) if (label := audience(board)) else ""
 
 
 @register.filter
 def option_label(board: Board) -> str:
-    """A board's name in a list of choices, with its audience if it is private."""
+    """Return a board's name for a drop-down list, with its audience if it is private."""
     return f"{name(board)} ({label})" if (label := audience(board)) else name(board)
 
 
 @register.filter
 def writer(item: dict[str, Any]) -> SafeString:
-    """Who wrote an article or a comment, as a link."""
+    """Render the author of a post or comment as a link."""
     return people.link(item)
 
 
 @register.filter
 def number(value: int) -> str:
-    """With a comma after each three digits, in both languages."""
+    """Format a number with commas as thousands separators, in both languages."""
     return f"{value:,}"
 
 
 @register.filter
 @stringfilter
 def dir_attribute(text: str) -> SafeString:
-    """For the element around people's text, where that may have another direction than the page."""
+    """Return ` dir="auto"` if the text has right-to-left letters, for the element around it."""
     return mark_safe(' dir="auto"' if direction.RIGHT_TO_LEFT.search(text) else "")  # noqa: S308 - one of two literals
 
 
 @register.filter
 def excerpt(text: str) -> str:
-    """The beginning of people's text in one line, without the marks of Markdown."""
+    """Return the beginning of a user's text on one line, without Markdown syntax."""
     return texts.excerpt(text)
 
 
@@ -326,25 +326,25 @@ register.filter(excerpts.with_ellipsis)
 
 @register.filter
 def shortened(text: str, limit: int) -> str:
-    """People's text as Markdown of about `limit` characters at most."""
+    """Shorten a user's Markdown to about `limit` characters."""
     return excerpts.shorten(excerpts.lines_of(text), limit)
 
 
 @register.filter
 def markdown(text: str, top_heading: int = 2) -> SafeString:
-    """People's text as safe HTML."""
+    """Render a user's Markdown as safe HTML."""
     return _completed(texts.render(text, top_heading=top_heading))
 
 
 @register.filter
 def cacheable_markdown(text: str, top_heading: int) -> SafeString:
-    """As `markdown`, for a cached template. Its output must still pass through `_completed`."""
+    """Like `markdown`, for a cached template. The output must still pass through `_completed`."""
     return texts.render(text, top_heading=top_heading)
 
 
 @register.simple_tag
 def mention_warning(author: Any, *parts: str | None) -> str:
-    """Tell the author if the text that consists of these parts mentions more members than are notified."""
+    """Render a warning for the author if these parts of a text mention more members than are notified."""
     if not mention_links.exceeds_limit("\n\n".join(filter(None, parts)), author.name):
         return ""
     text = _("Too many mentions: at most the first %(count)d members are notified. Mention the others in a new comment.")
@@ -353,5 +353,5 @@ def mention_warning(author: Any, *parts: str | None) -> str:
 
 @register.filter
 def staff_mark(is_staff: bool) -> str:
-    """The mark that stands beside the name of a member of staff."""
+    """Render the badge beside the name of a member of staff."""
     return format_html(' <span class="staff">{}</span>', _("Staff")) if is_staff else ""

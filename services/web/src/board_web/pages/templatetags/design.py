@@ -1,4 +1,4 @@
-"""The small components that pages share: avatars, the logo, and the label of a board."""
+"""Template filters for small shared components: avatars, the site's logo, and the label of a board."""
 
 from typing import Any
 
@@ -20,7 +20,7 @@ register.filter("colour", people.colour_of)
 
 @register.filter
 def avatar(who: User | dict[str, Any]) -> SafeString:
-    """The avatar of an account, or of the writer of an item that has passed `people.add_names`."""
+    """Render the avatar of a user, or of the author of an item that has passed `people.add_names`."""
     if isinstance(who, dict):
         return people.avatar(who.get("writer_id"), who["writer"] if who.get("has_page") else "", who.get("picture_hash") or "")
     return people.avatar(who.id, who.name, selectors.people_of([who.id])[who.id].picture_hash)
@@ -28,7 +28,7 @@ def avatar(who: User | dict[str, Any]) -> SafeString:
 
 @register.filter
 def logo(site: Site) -> SafeString:
-    """The board's logo, or else the initial of its name."""
+    """Render the site's logo, or else the initial of its name."""
     if site.logo_hash:
         return format_html('<img class="logo" src="{}" alt="" height="32">', cached_reverse("site:logo", site.logo_hash))
     return format_html('<span class="logo" data-initial="{}" aria-hidden="true"></span>', people.initial(site.name))
@@ -36,14 +36,14 @@ def logo(site: Site) -> SafeString:
 
 @register.filter
 def lock(board: Board | None) -> str:
-    """The icon behind the name of a private board, which says who reads it."""
+    """Render the lock icon of a private board, with its audience as the tooltip."""
     readers = audience(board)
     return format_html('<span class="lock icon-lock" title="{0}"><span class="sr">{0}</span></span>', readers) if readers else ""
 
 
 @register.filter
 def label(board: Board | None) -> str:
-    """The name of a board with its colour, and with a lock if it is private."""
+    """Render the name of a board in its colour, with a lock if it is private."""
     if not board:
         return ""
     return format_html('<span class="board {}">{}{}</span>', people.colour_of(board["id"]), name(board), lock(board))

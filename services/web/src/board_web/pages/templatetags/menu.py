@@ -1,4 +1,4 @@
-"""Decides whether the boards fit in one row of a header. The sidebar has no need of it, but releases up to 0.14 offered it."""
+"""A template filter that tests whether the boards' names fit into one header row. It remains for templates written for 0.14."""
 
 from collections.abc import Sequence
 from unicodedata import east_asian_width
@@ -9,7 +9,7 @@ from board_web.clients.schemas import Board
 from board_web.pages.templatetags.board import name
 
 register = template.Library()
-# What a desktop has room for beside the rest of the header. A Korean syllable takes two columns.
+# The room on a desktop beside the rest of the header. A Korean syllable takes two columns.
 BOARDS_MAX, COLUMNS_MAX = 8, 56
 
 

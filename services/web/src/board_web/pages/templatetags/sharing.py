@@ -1,4 +1,4 @@
-"""What other programs read in the head of a page: its feed, and the preview of a link to it (Open Graph, ogp.me)."""
+"""Template tags for a page's `<head>`: the link to its Atom feed, and Open Graph tags for link previews (ogp.me)."""
 
 import re
 
@@ -20,13 +20,13 @@ from board_web.ui.reversing import cached_reverse
 
 register = template.Library()
 CACHE_BYTES = 1 << 20
-# In rendered text; an address in code or in a link is no picture of the post.
+# Matches rendered HTML, so that a picture's URL in code or in a link does not count.
 _PICTURE = re.compile(r'<img [^>]*?src="([^"]+)"')
 
 
 @register.simple_tag
 def list_head(request: HttpRequest, title: str, feed: str, board_id: str | None = None) -> SafeString:
-    """For a list of posts. `feed` is the path of its feed, which is advertised only if a feed reader can fetch it as a guest."""
+    """Render the tags for a list of posts. The link to `feed` is included only if a guest may fetch it."""
     policy = reader.scope().policy
     audience = policy.site if board_id is None else policy.audience_of_board(int(board_id))
     site, title = current.site, one_line(str(title))
@@ -37,7 +37,7 @@ def list_head(request: HttpRequest, title: str, feed: str, board_id: str | None 
 
 @register.simple_tag
 def post_head(request: HttpRequest, article: Article) -> SafeString:
-    """Nothing for a hidden post."""
+    """Render the tags for a post, or nothing if it is hidden."""
     if article.get("hidden_reason"):
         return mark_safe("")
     said = article["id"], article["title"], article["content"], article["created_at"]
@@ -46,7 +46,7 @@ def post_head(request: HttpRequest, article: Article) -> SafeString:
 
 @memoized(CACHE_BYTES)
 def _post_head(site_name: str, origin: str, post: tuple[str, str, str, str], language: str | None) -> SafeString:
-    """`language` is a part of the cache's key, because an excerpt names pictures in the active one."""
+    """`language` is part of the cache key, because an excerpt describes pictures in the active language."""
     article_id, title, content, created_at = post
     said = {"og:type": "article", "og:title": title, "og:description": description(content), "article:published_time": created_at}
     shown = _PICTURE.search(markdown.render(content, top_heading=2))
@@ -58,7 +58,7 @@ def _post_head(site_name: str, origin: str, post: tuple[str, str, str, str], lan
 
 @register.filter
 def description(content: str) -> str:
-    """The `excerpt` filter with a cache, because it reads the whole text."""
+    """Like the `excerpt` filter but cached, because it parses the whole text."""
     return _description(content, get_language())
 
 

@@ -1,4 +1,4 @@
-"""The links of the sidebar. They are on every page, so each state of them is rendered once."""
+"""The template tag for the navigation sidebar. It is on every page, so its HTML is cached by everything that it shows."""
 
 from collections import Counter
 from typing import Any
@@ -19,7 +19,7 @@ SHOWN = ("id", "slug", "name_ko", "name_en", "reading", "staff_only")
 
 @register.simple_tag(takes_context=True)
 def sidebar(context: template.Context) -> SafeString:
-    """A page about an error may have no context, and then has the links that everybody gets."""
+    """Render the sidebar. An error page may have no context, and then gets only the links that everybody sees."""
     user, boards, current = context.get("user"), context.get("boards") or [], context.get("board") or {}
     is_member, is_staff = bool(user and user.is_authenticated), bool(user and user.is_staff)
     counts = unread.counts_by_board(user) if user and is_member and boards else Counter()

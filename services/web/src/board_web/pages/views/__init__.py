@@ -1,1 +1,1 @@
-"""One function per page. Each asks other services at most twice, at the same time where it can."""
+"""The views of the main pages, one function for each. They call the other services concurrently where they can."""

@@ -1,4 +1,4 @@
-"""Pages to sign up, log in, log out and change the password, and what happens to forms whose token is not that of the session."""
+"""Views for signing up, logging in and out and changing the password, and the handler for CSRF failures."""
 
 import logging
 import re
@@ -32,15 +32,15 @@ from board_web.ui.senders import Sender, sender_of
 from board_web.ui.signed_in import PREFIX, enter, signed_in, user_of
 
 log = logging.getLogger(__name__)
-# The address to which a guest is sent who clicks on the heart.
+# The `next` path of a guest who clicked the like button.
 LIKE = re.compile(r"/a/([0-9]{1,19})/like")
-# What else guests want to do when they are asked to log in, by the address where they go on.
+# Why a guest is asked to log in, by the pattern of the `next` path.
 REASONS = {
     LIKE: gettext_lazy("Log in to like posts."),
     re.compile(r"/b/[^/?]+/new"): gettext_lazy("Log in to write a post."),
     re.compile(r"/c/[0-9]+/reply|/a/.*#composer"): gettext_lazy("Log in to write a comment."),
 }
-# A password is typed again, so these forms are shown again, not sent again.
+# After a CSRF failure these forms are shown again rather than resubmitted, because a password must be retyped.
 PASSWORD_FORMS = {
     "pages:sign-up": ("pages/sign_up.html", SignUpForm),
     "pages:set-up": ("pages/set_up.html", SignUpForm),
@@ -50,14 +50,14 @@ PASSWORD_FORMS = {
 
 
 def safe_next(request: HttpRequest) -> str:
-    """Where the visitor came from, if that is a page of this board; else the home page."""
+    """Return the `next` parameter if it is a URL of this site, and otherwise the home page."""
     address = request.POST.get("next") or request.GET.get("next") or reverse("pages:home")
     is_ours = url_has_allowed_host_and_scheme(address, {request.get_host()}, require_https=request.is_secure())
     return address if is_ours else reverse("pages:home")
 
 
 def _go_on(request: HttpRequest, user: User) -> HttpResponse:
-    """Back to where the visitor came from; who came to like an article has done so."""
+    """Redirect to `next` after a log-in. If the visitor had clicked a like button, apply that like first."""
     address = safe_next(request)
     if article := LIKE.fullmatch(address):
         with suppress(Refused, Unavailable):
@@ -75,13 +75,13 @@ def sign_up(request: HttpRequest) -> HttpResponse:
         admission.admit(invitation)
         return _sign_up(request, SignUpForm(request.POST or None, initial={"invitation": invitation}))
     except admission.NotAdmitted as error:
-        # Who only followed the link in the menu has asked for nothing that could be refused.
+        # A visitor who only followed the menu's link has tried nothing, so that is not a 403.
         status = HTTPStatus.FORBIDDEN if invitation or request.method == "POST" else HTTPStatus.OK
         return render(request, "pages/not_admitted.html", {"code": error.code, "next": safe_next(request)}, status=status)
 
 
 def _sign_up(request: HttpRequest, form: SignUpForm) -> HttpResponse:
-    """Raises admission.NotAdmitted if somebody else has just used the invitation."""
+    """Process the sign-up form. Raises admission.NotAdmitted if somebody else has just used up the invitation."""
     if form.is_valid():
         try:
             user = services.sign_up(
@@ -130,7 +130,7 @@ def log_out(request: HttpRequest) -> HttpResponse:
 @require_http_methods(["GET", "HEAD", "POST"])
 @signed_in
 def change_password(request: HttpRequest, user: User) -> HttpResponse:
-    """Ends the person's sessions in other browsers."""
+    """Change the password, which ends the user's sessions in other browsers."""
     form = PasswordForm(request.POST or None)
     if form.is_valid():
         try:
@@ -152,14 +152,14 @@ def change_password(request: HttpRequest, user: User) -> HttpResponse:
 
 
 def csrf_failure(request: HttpRequest, reason: str = "") -> HttpResponse:
-    """Django's CSRF_FAILURE_VIEW: a form from before a log-in in another tab, or one of another site. Nothing was done yet."""
+    """Django's CSRF_FAILURE_VIEW. A stale form of this site is offered again, and one from another site is rejected."""
     if request.headers.get("Origin") == f"https://{request.get_host()}" and not request.is_secure():
         log.warning("a form came over HTTPS, but not to this process: name the proxy in between in BOARD_PROXY")
     view_name = request.resolver_match.view_name if request.resolver_match else ""
     if sender_of(request) != Sender.THIS_BOARD or not (view_name in PASSWORD_FORMS or "content" in request.POST):
         return not_accepted(request)
     if view_name not in PASSWORD_FORMS:
-        # With all cookies gone the session is as well.
+        # If all cookies are gone, so is the session, and the page needs log-in fields.
         return resend_page(request, _("This page has expired."), LogInForm(prefix=PREFIX) if user_of(request) is None else None)
     template, kind = PASSWORD_FORMS[view_name]
     form = kind(request.POST)

@@ -1,4 +1,4 @@
-"""The page on which staff make and revoke invitations."""
+"""The staff page for creating and revoking invitations."""
 
 from typing import Any
 
@@ -62,7 +62,7 @@ def _page(request: HttpRequest, form: InvitationForm, **context: Any) -> HttpRes
 @require_http_methods(["GET", "HEAD", "POST"])
 @for_staff
 def show(request: HttpRequest, user: User) -> HttpResponse:
-    """A POST chooses the mode, as `manage.py signup` does. Only programs send it: the settings page has its own form."""
+    """List the invitations. A POST sets the sign-up mode; only scripts send it, as the settings page has its own form."""
     if request.POST.get("mode") in MODES:
         admission.set_approval("approval" in request.POST)
         admission.set_mode(request.POST["mode"])
@@ -74,7 +74,7 @@ def show(request: HttpRequest, user: User) -> HttpResponse:
 @require_http_methods(["GET", "HEAD", "POST"])
 @for_staff
 def invite(request: HttpRequest, user: User) -> HttpResponse:
-    """The link is in this response alone: a redirect would have to store it."""
+    """Create an invitation. Its link is shown in this response, because a redirect would require storing it."""
     if request.method != "POST":
         return see_other(PAGE)
     form = InvitationForm(request.POST)

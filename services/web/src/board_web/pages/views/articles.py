@@ -1,4 +1,4 @@
-"""Pages about one article: reading with its thread, writing, editing, deleting, liking."""
+"""Views for a single post (article): reading it with its comments, writing, editing, deleting and liking."""
 
 import uuid
 from http import HTTPStatus
@@ -38,7 +38,7 @@ from board_web.ui.signed_in import signed_in, user_of
 
 COMMENTS = 100
 PARTICIPANTS_MAX = 16
-# Before a post is deleted, so many pages of its thread are searched for a comment of another member.
+# Before a post is deleted, this many pages of its thread are searched for a comment by another member.
 PAGES_SEARCHED_MAX = 10
 
 
@@ -52,7 +52,7 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
     if not article.get("hidden_reason"):
         readers.reads(request, article_id)
     if cursor and comments is not None and not comments["items"]:
-        # They were deleted.
+        # The comments of this page have been deleted.
         return see_other(reverse("pages:latest-comment", args=[article_id]))
     add_views([article], user)
     written: list[Article | Comment] = [article, *(comments["items"] if comments is not None else [])]
@@ -77,7 +77,7 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
         "is_mine": user is not None and str(user.id) == article["writer_id"],
         "is_closed": bool(article.get("hidden_reason") or (article.get("locked") and not (user and user.is_staff))),
         "is_late": article.get("event") is None and own.is_late(article_id),
-        # Made only if the template needs them.
+        # These are lazy: the template calls them only if it needs them.
         "form": CommentForm,
         "key": uuid.uuid4,
     }
@@ -88,13 +88,13 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
 
 
 def _participants(written: list[Article | Comment]) -> list[Article | Comment]:
-    """One item of each person whose name the page shows, the first PARTICIPANTS_MAX of them."""
+    """Return one item for each author whose name the page shows, up to PARTICIPANTS_MAX."""
     shown = {one["writer_id"]: one for one in written if not one.get("deleted")}.values()
     return [one for one in shown if one.get("has_page") and not one["is_blocked"]][:PARTICIPANTS_MAX]
 
 
 def _add_warnings(readers: audiences.Readers, own_texts: list[Article | Comment]) -> None:
-    """A published text is checked too, because its post may have been moved, or it came through the REST API."""
+    """Add warnings to the user's published texts, because a post may have been moved, or written through the REST API."""
     for text in own_texts:
         warnings = readers.warnings(text.get("content") or "", str(text.get("title", "")))
         if warnings.sentences:
@@ -104,10 +104,7 @@ def _add_warnings(readers: audiences.Readers, own_texts: list[Article | Comment]
 def _read(
     visit: hot_posts.PageView, article_id: int, cursor: str | None, user: User | None, own: OwnWrites
 ) -> tuple[Article, ThreadPage | None]:
-    """The article and a page of its comments, which is None while their service is down.
-
-    Raises Refused if a service rejects a request, and Unavailable if a service is down.
-    """
+    """Fetch the post and a page of its comments, which is None while their service is down. Raises Refused or Unavailable."""
     comments = visit.comments()
     thread = part(lambda: board.comments(article_id, page_size=COMMENTS, cursor=cursor, user=user)) if comments is None else None
     version, moderation = own.version_of(article_id), own.version_of(article_id, "moderation_version")
@@ -121,7 +118,7 @@ def _read(
 @require_http_methods(["GET", "HEAD", "POST"])
 @signed_in
 def write(request: HttpRequest, user: User, slug: str) -> HttpResponse:
-    """The board of the address is only the first choice, and none when it is for staff."""
+    """Write a post. The board in the URL is only preselected, and only if the user may post there."""
     shown = board.boards.by_slug(slug)
     if shown is None:
         raise Http404
@@ -150,7 +147,7 @@ def write(request: HttpRequest, user: User, slug: str) -> HttpResponse:
 @require_http_methods(["GET", "HEAD", "POST"])
 @signed_in
 def edit(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
-    """The text of another version, written meanwhile, is shown below the own one; sending again replaces it."""
+    """Edit a post. After a conflicting edit, the other version is shown below the form, and submitting again replaces it."""
     newer = None
     if request.method != "POST":
         article = board.article_source(article_id, user)
@@ -182,7 +179,7 @@ def edit(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
 @require_http_methods(["GET", "HEAD", "POST"])
 @signed_in
 def delete(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
-    """Asks first. An author cannot take the comments of others along, nor close the reports about the post."""
+    """Delete a post after confirmation. An author's deletion keeps other members' comments, and leaves reports open."""
     article = board.article_source(article_id, user)
     shown = board.boards.by_id(article["board_id"])
     is_mine = article["writer_id"] == str(user.id)
@@ -207,7 +204,7 @@ def delete(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
 
 
 def _may_have_comments_of_others(article_id: int, user: User) -> bool:
-    """Hidden ones count. In doubt it has some: when the thread is very long, or the comment service is down."""
+    """Hidden comments count. The answer is also True if the thread is too long to search, or the comment service is down."""
     cursor = None
     for _page_number in range(PAGES_SEARCHED_MAX):
         try:
@@ -224,7 +221,7 @@ def _may_have_comments_of_others(article_id: int, user: User) -> bool:
 @require_http_methods(["GET", "HEAD", "POST"])
 @signed_in
 def like(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
-    """Who logged in to like something comes here by GET, and finds the article with its button."""
+    """Like a post, or unlike it with `liked=0`. A GET, as after logging in, only redirects to the button."""
     if request.method == "POST":
         OwnWrites(request.session).liked(board.like(user, article_id, liked=request.POST.get("liked") != "0"))
     return see_other(reverse("pages:article", args=[article_id], fragment="like"))

@@ -1,4 +1,4 @@
-"""Pages about one comment: its place in the thread, replying, editing, deleting."""
+"""Views for comments: redirecting to a comment's place in its thread, writing, replying, editing and deleting."""
 
 from contextlib import suppress
 from http import HTTPStatus
@@ -33,16 +33,16 @@ from board_web.ui.own_writes import OwnWrites
 from board_web.ui.responses import form_page, see_other
 from board_web.ui.signed_in import signed_in, user_of
 
-# Says that no page has both the comment and the one it answers.
+# This query parameter means that no page holds both the reply and its parent, which prevents a redirect loop.
 ALONE = "alone"
-# Says that a comment was deleted behind which the page has no other.
+# The value of `?deleted=` if the deleted comment was the last on its page.
 LAST = "1"
 QUOTE, QUOTED_MAX = "quote", 500
 
 
 @require_safe
 def show(request: HttpRequest, comment_id: int) -> HttpResponse:
-    """The comment in its thread, on whichever page that is."""
+    """Redirect to the page of the thread that holds this comment."""
     place = board.comment_place(comment_id, page_size=COMMENTS, user=user_of(request))
     if place["cursor"] and ALONE not in request.GET:
         page = {one["id"]: one for one in _page(request, place)}
@@ -54,7 +54,7 @@ def show(request: HttpRequest, comment_id: int) -> HttpResponse:
 
 @require_safe
 def show_below(request: HttpRequest, comment_id: int, parent_id: int) -> HttpResponse:
-    """A reply on a page that begins with the comment it answers, unless there are too many others between them."""
+    """Redirect to a reply on a page that begins with its parent, unless too many comments lie between them."""
     place = board.comment_place(parent_id, page_size=1, user=user_of(request))
     if any(one["id"] == str(comment_id) for one in _page(request, place)):
         return see_other(_address(place, f"c{comment_id}"))
@@ -63,7 +63,7 @@ def show_below(request: HttpRequest, comment_id: int, parent_id: int) -> HttpRes
 
 @require_safe
 def show_before(request: HttpRequest, comment_id: int) -> HttpResponse:
-    """The comment before this one, which is the last of an earlier page when this is the first of its own."""
+    """Redirect to the previous comment, which may be the last one of an earlier page."""
     place, page = _around(request, comment_id)
     before = list(takewhile(lambda one: one["id"] != str(comment_id), page))
     return see_other(reverse("pages:comment", args=[before[-1]["id"]]) if before else _thread_address(place["article_id"]))
@@ -71,18 +71,18 @@ def show_before(request: HttpRequest, comment_id: int) -> HttpResponse:
 
 @require_safe
 def show_latest(request: HttpRequest, article_id: int) -> HttpResponse:
-    """The last comment of a thread."""
+    """Redirect to the last comment of a thread."""
     last_id = board.last_comment_id(article_id, user_of(request))
     return see_other(reverse("pages:comment", args=[last_id]) if last_id else _thread_address(article_id))
 
 
 @require_safe
 def show_new(request: HttpRequest, article_id: int) -> HttpResponse:
-    """The first comment that is new to this member; with `after`, the first on the pages from there on."""
+    """Redirect to the first comment that is new to this member; with `?after=`, the first one after that cursor."""
     user, since, after = user_of(request), new_comments.since_of(request), request.GET.get("after")
     if user is not None and since is None and (seen := seen_by(user, article_id)) is not None:
         since = seen.until
-    # Without the comment service there is still the post.
+    # If the comment service is down, the post is still shown.
     with suppress(Unavailable):
         if user is not None and since is not None:
             place = board.first_comment_since(article_id, user, since=since, cursor=after, page_size=COMMENTS)
@@ -92,9 +92,9 @@ def show_new(request: HttpRequest, article_id: int) -> HttpResponse:
 
 
 def _around(request: HttpRequest, comment_id: int) -> tuple[CommentPlace, list[Comment]]:
-    """Where a page begins that has this comment and the one before it, and what is on it.
+    """Return the position and the comments of a page that holds both this comment and the previous one.
 
-    The comment service names the page behind another, but none before it. Pages of another size begin at other comments.
+    The comment service has no cursor to a previous page. But pages of another size begin at other comments, so those are tried.
     """
     for size in (COMMENTS, COMMENTS - 1, COMMENTS - 2):
         place = board.comment_place(comment_id, page_size=size, user=user_of(request))
@@ -106,7 +106,7 @@ def _around(request: HttpRequest, comment_id: int) -> tuple[CommentPlace, list[C
 
 
 def _page(request: HttpRequest, place: CommentPlace) -> list[Comment]:
-    """The comments that are shown together from there on."""
+    """Fetch the page of comments that begins at this position."""
     page = board.comments(int(place["article_id"]), page_size=COMMENTS, cursor=place["cursor"], user=user_of(request))
     return list(page["items"])
 
@@ -123,7 +123,7 @@ def _thread_address(article_id: int | str) -> str:
 @require_http_methods(["GET", "HEAD", "POST"])
 @signed_in
 def write(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
-    """A comment on an article, or a reply to the comment that `parent_id` names."""
+    """Post a comment, or a reply to the comment in the form's `parent_id`."""
     if request.method != "POST":
         return see_other(_thread_address(article_id))
     form, parent_id = CommentForm(request.POST), request.POST.get("parent_id") or None
@@ -150,7 +150,7 @@ def write(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
 
 
 def _require_article(article_id: int, user: User) -> None:
-    """Raises Refused if there is no such article, for which the comment service would take a comment."""
+    """Raise Refused if the post does not exist or is hidden. The comment service would accept a comment on an unknown post."""
     try:
         board.article_source(article_id, user)
     except Refused as refusal:
@@ -164,7 +164,7 @@ def _require_article(article_id: int, user: User) -> None:
 @require_safe
 @signed_in
 def reply(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
-    """The form for a reply, below the comment; `write` takes it. With `?quote` the text begins with a quotation of it."""
+    """Show the reply form, which submits to `write`. With `?quote`, the text begins with a quotation of the comment."""
     parent = board.comment(comment_id, user)
     people.add_names([parent])
     context = {"parent": parent, "parent_id": parent["id"], "article_id": parent["article_id"]}
@@ -173,7 +173,7 @@ def reply(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
 
 
 def _quotation(comment: Comment) -> str:
-    """Return Markdown that names the author, and has the beginning of their own words. Hidden words are not published again."""
+    """Return Markdown that quotes the beginning of a comment with its author, or nothing if it is hidden or deleted."""
     if comment["deleted"] or comment.get("hidden_reason"):
         return ""
     lines = list(excerpts.lines_of(comment["content"]))
@@ -185,7 +185,7 @@ def _quotation(comment: Comment) -> str:
 @require_http_methods(["GET", "HEAD", "POST"])
 @signed_in
 def edit(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
-    """As for an article, the text of another version is shown below the own one."""
+    """Edit a comment. After a conflicting edit, the other version is shown below the form."""
     newer = None
     if request.method != "POST":
         comment = board.comment(comment_id, user)
@@ -217,7 +217,7 @@ def edit(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
 
 
 def _audience_of_comment(comment_id: int, user: User) -> str | None:
-    """None if it cannot be found out. Saving the comment then reports why."""
+    """Return who may read the comment, or None if that cannot be determined. Saving it then reports the error."""
     if reader.scope().policy.is_public:
         return EVERYBODY
     try:
@@ -229,7 +229,7 @@ def _audience_of_comment(comment_id: int, user: User) -> str | None:
 @require_http_methods(["GET", "HEAD", "POST"])
 @signed_in
 def delete(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
-    """Asks first. Where the comment was, which is before the one that followed it, the page says that it is gone."""
+    """Delete a comment after confirmation, and redirect to a notice in its former place in the thread."""
     comment = board.comment(comment_id, user)
     is_mine = comment["writer_id"] == str(user.id)
     if not user.is_staff and not is_mine:
@@ -242,7 +242,7 @@ def delete(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
         if not is_mine:
             reports.close(Kind.COMMENT, comment_id)
         if following and following[0]["parent_id"] == str(comment_id):
-            # With replies it keeps its place, and says so itself.
+            # A comment with replies stays in the thread as a placeholder, so no notice is needed.
             return see_other(_address(place, f"c{comment_id}"))
         return see_other(_address(place, "deleted", deleted=following[0]["id"] if following else LAST))
     back = reverse("pages:comment", args=[comment_id])

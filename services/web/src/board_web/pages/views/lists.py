@@ -1,4 +1,7 @@
-"""Pages with lists: the home page, a board, what a person wrote, and the popular articles of a day."""
+"""Views for lists: the home page, a board, a user's posts and comments, and the popular posts of a day.
+
+Lists come from the read-view service, which lags behind writes. `OwnWrites` adds the visitor's recent changes from the session.
+"""
 
 from collections.abc import Callable, Sequence
 from datetime import date, timedelta
@@ -32,24 +35,24 @@ from board_web.ui.signed_in import user_of
 Listed = TypeVar("Listed", Article, PopularArticle)
 HOME_POPULAR = 5
 HOME_NEWEST = 25
-# Asked for those who have blocked somebody, so that enough are left.
+# The page size requested for a user who has blocked somebody, so that enough posts are left after filtering.
 HOME_NEWEST_MAX = 100
 ROWS = 40
 SORTS = {board.NEWEST: _("Newest"), "active": _("Recently commented"), "liked": _("Most liked")}
 PERSON_ROWS = 20
-# A person is shown which of so many of their newest posts are hidden.
+# Authors are shown the hidden posts among this many of their newest.
 HIDDEN_AMONG = 50
 POPULAR_DAYS = 7
-# As the popular service counts; a view is one point.
+# The weights that the popular service uses. A view is one point.
 LIKE_POINTS, COMMENT_POINTS = 3, 2
-# What takes no longer is how the board works, and not worth a notice.
+# A shorter lag is normal, and is not worth a notice.
 NOTICED_MS = 2000
 
 
 @require_safe
 @cached_for_guests
 def home(request: HttpRequest) -> HttpResponse:
-    """Later pages have only posts: those behind the cursor `before`, and of these the ones with an id `below` this."""
+    """Show the popular and newest posts. Later pages have only the posts after the cursor `before` with an id under `below`."""
     cursor, below = request.GET.get("before") or None, parse_id(request.GET.get("below", str(ID_MAX)))
     if below is None:
         raise Http404
@@ -61,7 +64,7 @@ def home(request: HttpRequest) -> HttpResponse:
     own, items, older = OwnWrites(request.session), None, None
     if newest is not None:
         items, older = _page_of_home(newest, cursor, below, blocked)
-        # The session also has the posts of others that staff have decided about.
+        # The session also holds other users' posts that this member of staff has moderated.
         items = _without(blocked, _with_own(own, items, None)) if is_first else own.complete_items(items)
     _complete([*(popular or []), *(items or [])], user_of(request))
     add_views(items or [], user_of(request))
@@ -82,12 +85,12 @@ def home(request: HttpRequest) -> HttpResponse:
 def _page_of_home(
     found: ArticlePage, cursor: str | None, below: int, blocked: frozenset[str]
 ) -> tuple[list[Article], str | None]:
-    """The posts to show, and the address of the next page. Who has blocked somebody gets several pages out of one response."""
+    """Return the posts to show and the URL of the next page. One large response can supply several pages."""
     items = [item for item in _without(blocked, found["items"]) if int(item["id"]) < below]
     if len(items) > HOME_NEWEST:
         place = ({"before": cursor} if cursor else {}) | {"below": items[HOME_NEWEST - 1]["id"]}
     elif found["next_cursor"] is not None:
-        # So many posts may have come meanwhile that the whole response was read already.
+        # So many posts may have arrived meanwhile that the visitor has already seen this whole response.
         is_read = bool(found["items"]) and int(found["items"][-1]["id"]) > below
         place = {"before": found["next_cursor"]} | ({"below": str(below)} if is_read else {})
     else:
@@ -96,12 +99,12 @@ def _page_of_home(
 
 
 def _with_own(own: OwnWrites, items: list[Article], board_id: str | None) -> list[Article]:
-    """The newest articles, with those of this visitor that are on their way."""
+    """Add the visitor's own recent posts that the list does not have yet."""
     return _confirmed(own, own.complete_list(items, board_id), items, board_id)
 
 
 def _confirmed(own: OwnWrites, listed: list[Article], projected: list[Article], board_id: str | None) -> list[Article]:
-    """Check the rows that only the session has, once they are some seconds old. Only then is the article service asked.
+    """Verify with the article service the posts that only the session has, once they are a few seconds old.
 
     Somebody else may have hidden, moved, deleted, emptied or unpinned such a post since this visitor changed it.
     """
@@ -124,7 +127,7 @@ def _are_all_by(blocked: frozenset[str], items: list[Article]) -> bool:
 
 
 def _behind(found: ArticlePage) -> int:
-    """By how many seconds a list is behind what was written; 0 as long as nobody would notice."""
+    """Return the list's lag in seconds, or 0 if it is too short to notice."""
     return int(found["lag_ms"]) // 1000 if found["lag_ms"] >= NOTICED_MS else 0
 
 
@@ -143,7 +146,7 @@ def show_board(request: HttpRequest, slug: str) -> HttpResponse:
     if number is not None and number > 1 and not found["items"]:
         if not cursor:
             raise Http404
-        # The list is shorter behind the cursor than the numbers promised.
+        # Fewer posts follow the cursor than the page numbers suggested.
         return see_other(request.path + place.address_of(number - 1, sort))
     own = OwnWrites(request.session)
     has_newest = sort == board.NEWEST and number == 1 and not cursor
@@ -179,7 +182,7 @@ def show_board(request: HttpRequest, slug: str) -> HttpResponse:
 
 
 def _of_person(view: Callable[[HttpRequest, User, str | None], HttpResponse]) -> Callable[..., HttpResponse]:
-    """A page about the person whose name the address has, from a cursor on."""
+    """Decorate a view about the user named in the URL. The view receives that user and the page's cursor."""
 
     @require_safe
     def show(request: HttpRequest, name: str) -> HttpResponse:
@@ -195,7 +198,7 @@ def _of_person(view: Callable[[HttpRequest, User, str | None], HttpResponse]) ->
 
 @_of_person
 def show_person(request: HttpRequest, person: User, cursor: str | None) -> HttpResponse:
-    """Their posts; for themselves also those that staff have hidden, to which no list leads."""
+    """List a user's posts. On their own page they also see their hidden posts, which no other list shows."""
     has_newest_of_mine = person == request.user and not cursor
     asked = part(lambda: board.hidden_articles_by(person.id, person, among=HIDDEN_AMONG)) if has_newest_of_mine else None
     posts = part_or_none(part(lambda: board.articles_by(person.id, page_size=PERSON_ROWS, cursor=cursor)))
@@ -203,7 +206,7 @@ def show_person(request: HttpRequest, person: User, cursor: str | None) -> HttpR
     items = posts["items"] if posts is not None else []
     items = _with_own(own, items, None) if has_newest_of_mine and posts is not None else own.complete_items(items)
     hidden = {post["id"]: post for post in (asked and part_or_none(asked)) or []}
-    # The session also has what staff decided about the posts of others, and does not know what others decided.
+    # The session also holds other users' posts that this visitor moderated, and may lack what other staff have hidden.
     items = [item for item in items if item["writer_id"] == str(person.id) and item["id"] not in hidden]
     _complete(items)
     add_views(items, user_of(request))
@@ -222,14 +225,14 @@ def show_person(request: HttpRequest, person: User, cursor: str | None) -> HttpR
 
 @_of_person
 def show_comments_of(request: HttpRequest, person: User, cursor: str | None) -> HttpResponse:
-    """Their comments, each with the post that it is about."""
+    """List a user's comments, each with its post."""
     comments = part_or_none(part(lambda: board.comments_by(person.id, page_size=PERSON_ROWS, cursor=cursor)))
     items = _with_posts(comments["items"], OwnWrites(request.session)) if comments is not None else []
     return render(request, "pages/person_comments.html", {"person": person, "comments": comments, "items": items})
 
 
 def _with_posts(comments: list[Comment], own: OwnWrites) -> list[Comment]:
-    """Those whose posts can be read, with `post`; all of them, without, while read-view is down."""
+    """Add `post` to each comment, and drop those on unreadable posts. While read-view is down, return them unchanged."""
     article_ids = sorted({comment["article_id"] for comment in comments})
     found = part_or_none(part(lambda: board.articles_by_id(article_ids))) if article_ids else None
     if found is None:
@@ -240,7 +243,7 @@ def _with_posts(comments: list[Comment], own: OwnWrites) -> list[Comment]:
 
 
 def _complete(items: Sequence[Article | PopularArticle], reader: User | None = None) -> None:
-    """Names of writers and boards, which the other services know by id."""
+    """Add the authors' names and the boards, of which the other services return only ids."""
     people.add_names(items, reader)
     for item in items:
         item["board"] = board.boards.by_id(item["board_id"])

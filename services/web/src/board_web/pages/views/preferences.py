@@ -1,4 +1,4 @@
-"""How a visitor wants to see the board: language, theme, rows, keys and events, kept in cookies, with or without an account."""
+"""Views for display preferences (language, theme, row density, shortcuts, event details), which are stored in cookies."""
 
 from django.conf import settings
 from django.http import HttpRequest, HttpResponse
@@ -22,7 +22,7 @@ def show(request: HttpRequest) -> HttpResponse:
 @csrf_exempt  # Another site could at most change a colour; and a page for guests needs no token, so it is the same for all.
 @require_http_methods(["GET", "HEAD", "POST"])
 def choose(request: HttpRequest) -> HttpResponse:
-    """Each choice is a field with the name of its cookie; an empty one goes back to what is usual."""
+    """Set each submitted preference as a cookie of the same name. An empty value restores the default."""
     if request.method != "POST":
         return see_other(reverse("pages:settings"))
     response = see_other(safe_next(request))

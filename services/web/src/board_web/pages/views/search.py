@@ -1,4 +1,4 @@
-"""The search page. The service knows what everybody may read; what this visitor is not to see is left out here."""
+"""The search page. It queries the search service, and removes results by blocked users and deleted accounts."""
 
 import unicodedata
 from datetime import date, datetime, time, timedelta
@@ -24,7 +24,7 @@ from board_web.ui import people
 from board_web.ui.signed_in import user_of
 
 ROWS = 20
-# The service reads so many characters. A Hangul syllable that is not composed has up to three.
+# The search service reads LENGTH_MAX characters. Before normalization, a Hangul syllable may take three.
 LENGTH_MAX, UNCOMPOSED_MAX = 200, 600
 SORTS = {"relevance": gettext_lazy("Best match"), "newest": gettext_lazy("Newest")}
 PERIODS = {
@@ -37,7 +37,7 @@ FIELDS = ("q", "in", "by", "since", "sort")
 
 
 class BadFilter(Exception):
-    """A filter names nothing that there is; the message is for the visitor."""
+    """A filter names something that does not exist. The message is shown to the visitor."""
 
 
 @require_safe
@@ -67,18 +67,18 @@ def show(request: HttpRequest) -> HttpResponse:
 
 
 def _boards(slug: str) -> list[Board]:
-    """Those of the menu, and the chosen one."""
+    """Return the boards for the filter: those in the menu, and the chosen one."""
     return [one for one in board.boards.all() if one in board.boards.for_people() or one["slug"] == slug]
 
 
 def _periods(since: str) -> dict[str, Any]:
-    """An address may also name a day."""
+    """Return the choices of the period filter, including a date that was given in the URL."""
     names: dict[str, Any] = {key: name for key, (name, _length) in PERIODS.items()}
     return names | ({since: since} if since and since not in names else {})
 
 
 def _filters(typed: dict[str, str]) -> Json:
-    """As the service takes them. Raises BadFilter if a filter is not valid, and Unavailable if a service is down."""
+    """Convert the filters to the service's parameters. Raises BadFilter, or Unavailable if the boards are unknown."""
     filters: Json = {}
     if typed["in"]:
         if (chosen := board.boards.by_slug(typed["in"])) is None:
@@ -94,18 +94,18 @@ def _filters(typed: dict[str, str]) -> Json:
 
 
 def _since(typed: str) -> datetime:
-    """Raises BadFilter if a filter is not valid."""
+    """Convert a period's name or an ISO date to a time. Raises BadFilter if it is neither."""
     if typed in PERIODS:
         return timezone.now() - PERIODS[typed][1]
     try:
-        # Zones of earlier centuries have seconds, which no address may have.
+        # UTC offsets of earlier centuries include seconds, which the API does not accept.
         return timezone.make_aware(datetime.combine(max(date.fromisoformat(typed), date(2000, 1, 1)), time()))
     except ValueError:
         raise BadFilter(_("There is no such period. Choose one from the list.")) from None
 
 
 def _for_visitor(found: list[SearchHit], blocked: frozenset[str]) -> list[SearchHit]:
-    """Without what blocked people wrote and those who have left; comments below their posts stay, without the title."""
+    """Drop results by blocked users and deleted accounts. Others' comments on their posts stay, without the title."""
     names = selectors.names_of(int(item[field]) for item in found for field in ("writer_id", "article_writer_id"))
     left = {str(user_id) for user_id, name in names.items() if name == selectors.LEFT}
     items = [item for item in found if item["writer_id"] not in blocked | left]
@@ -124,7 +124,7 @@ def _for_visitor(found: list[SearchHit], blocked: frozenset[str]) -> list[Search
 
 
 def _pieces(text: str, marks: list[list[int]]) -> list[tuple[str, str]]:
-    """What stands before each mark, and what is marked. The last has no mark."""
+    """Split a text into pairs of unmarked and highlighted text. The last pair has no highlight."""
     cuts = [0, *(cut for mark in marks for cut in mark), len(text), len(text)]
     parts = [direction.one_line(text[start:stop]) for start, stop in pairwise(cuts)]
     return list(zip(parts[::2], parts[1::2], strict=True))

@@ -1,4 +1,4 @@
-"""The page on which the link of `./board up` creates the first staff account."""
+"""The page that creates the first staff account, reached by the one-time link that `./board up` prints."""
 
 from http import HTTPStatus
 
@@ -26,7 +26,7 @@ SESSION_KEY = "set_up"
 @require_http_methods(["GET", "HEAD", "POST"])
 def show(request: HttpRequest) -> HttpResponse:
     if "key" in request.GET:
-        # No page is shown under the secret address, so it gets into no Referer header and no link. The session has only the hash.
+        # Redirect at once, so that the secret URL appears in no Referer header or link. The session stores only its hash.
         if set_up.is_valid(digest := set_up.digest_of(request.GET["key"].strip())):
             request.session[SESSION_KEY] = digest
         return see_other(reverse("pages:set-up"))
@@ -40,7 +40,7 @@ def show(request: HttpRequest) -> HttpResponse:
 
 
 def _create_account(request: HttpRequest, digest: str) -> HttpResponse:
-    """Raises set_up.InvalidLink if the link does not work, or somebody else has just used it."""
+    """Process the form. Raises set_up.InvalidLink if the link is not valid, or somebody else has just used it."""
     if not set_up.is_valid(digest):
         raise set_up.InvalidLink
     form = SignUpForm(request.POST or None)

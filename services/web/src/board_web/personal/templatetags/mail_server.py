@@ -1,4 +1,4 @@
-"""The section for the mail server, for the page with all settings."""
+"""The template tag that renders the mail server form on the staff's settings page."""
 
 from typing import Any
 

@@ -1,1 +1,1 @@
-"""The pages, one module for each part."""
+"""The views for password resets, mail settings, data exports and account deletion."""

@@ -1,4 +1,4 @@
-"""Pages for the e-mail address, the download, and deleting an account."""
+"""Views for changing the e-mail address, downloading one's data, and deleting an account."""
 
 from contextlib import suppress
 from http import HTTPStatus
@@ -26,7 +26,7 @@ from board_web.ui.signed_in import for_staff, signed_in
 @require_http_methods(["GET", "HEAD", "POST"])
 @signed_in
 def change_email(request: HttpRequest, user: User) -> HttpResponse:
-    """An empty field removes the address."""
+    """Change the e-mail address after checking the password. An empty field removes it."""
     form = EmailForm(request.POST or None, initial={"email": user.email})
     if form.is_confirmed_by(user, request.META["REMOTE_ADDR"]):
         services.email_change(user, form.cleaned_data["email"])
@@ -68,7 +68,7 @@ def _no_download(request: HttpRequest, text: str, status: int) -> HttpResponse:
 @require_http_methods(["GET", "HEAD", "POST"])
 @signed_in
 def delete(request: HttpRequest, user: User) -> HttpResponse:
-    """Says what will happen, and asks for the password."""
+    """Explain the consequences, ask for the password, and delete the user's own account."""
     form = ConfirmForm(request.POST or None)
     if form.is_confirmed_by(user, request.META["REMOTE_ADDR"]):
         try:
@@ -87,7 +87,7 @@ def delete(request: HttpRequest, user: User) -> HttpResponse:
 @require_http_methods(["GET", "HEAD", "POST"])
 @for_staff
 def delete_for(request: HttpRequest, user: User, name: str) -> HttpResponse:
-    """For somebody who cannot log in, such as a suspended member who asks for it."""
+    """Let staff delete the account of a user who cannot log in, such as a suspended member who asks for it."""
     person = user_by_name(name)
     if person is None:
         return nobody(request)

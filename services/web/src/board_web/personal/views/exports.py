@@ -1,4 +1,4 @@
-"""Pages for the file with a person's data: asking for it, waiting, and fetching it. No address names a file."""
+"""Views for requesting a data export, waiting for it, and downloading it. The file is found by user, never by URL."""
 
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
@@ -16,7 +16,7 @@ from board_web.ui.responses import see_other
 from board_web.ui.signed_in import signed_in
 
 PATH = reverse_lazy("personal:export")
-# The page loads itself again only at first, when most files are done: it would interrupt a screen reader.
+# The page refreshes itself only at first, when most exports finish, because refreshing interrupts a screen reader.
 REFRESH_SECONDS, REFRESHING_SECONDS = 2, 10
 
 

@@ -1,6 +1,6 @@
-"""Pages for notifications by mail: choosing them, confirming the address, and unsubscribing.
+"""Views for notification mail: choosing its frequency, confirming the address, and unsubscribing.
 
-The links in mails need no login. Opening one changes nothing, because mail programs open links to check them.
+The links in mails need no log-in. A GET changes nothing, because mail programs open links to scan them.
 """
 
 import re
@@ -67,7 +67,7 @@ def unsubscribe(request: HttpRequest) -> HttpResponse:
 
 
 def _key(request: HttpRequest) -> str:
-    """Mail programs may take a full stop or a bracket for a part of the link."""
+    """Return the link's key, without a full stop or bracket that a mail program may have included."""
     return re.sub(r"[^A-Za-z0-9_.-]", "", request.GET.get("key", "")).strip(".")
 
 

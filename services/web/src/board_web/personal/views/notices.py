@@ -1,4 +1,4 @@
-"""A page that only says something, and leads on."""
+"""Renders a simple page with a message and one link."""
 
 from http import HTTPStatus
 
@@ -8,7 +8,7 @@ from django.urls import reverse
 
 
 def notice(request: HttpRequest, title: str, text: str, onward: tuple[str, str], status: int = HTTPStatus.OK) -> HttpResponse:
-    """`onward`: the address and the words of a link. Who logs in from here does not come back."""
+    """`onward` is the link's URL and label. Logging in from this page leads to the home page, not back here."""
     link_url, link_text = onward
     context = {"title": title, "text": text, "link_url": link_url, "link_text": link_text, "here": reverse("pages:home")}
     return render(request, "personal/notice.html", context, status=status)

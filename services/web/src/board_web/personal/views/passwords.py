@@ -1,4 +1,4 @@
-"""Pages for a forgotten password: asking for a link, making one as staff, and using it."""
+"""Views for a forgotten password: requesting a reset link, creating one as staff, and using it."""
 
 from http import HTTPStatus
 
@@ -28,7 +28,7 @@ KEY = "reset_key"
 
 @require_http_methods(["GET", "HEAD", "POST"])
 def forgot(request: HttpRequest) -> HttpResponse:
-    """The same response, whether or not there is such a person."""
+    """Accept a request for a reset link. The response is the same whether or not the account exists."""
     form = ForgotForm(request.POST or None)
     if form.is_bound and smtp.load() is not None and form.is_valid():
         try:
@@ -54,16 +54,16 @@ def sent(request: HttpRequest) -> HttpResponse:
 @never_cache
 @require_http_methods(["GET", "HEAD", "POST"])
 def reset(request: HttpRequest) -> HttpResponse:
-    """As in Django's PasswordResetConfirmView the key moves to the session, so that no Referer and no link of the page has it.
+    """Set a new password. Opening the link does not use it up, because mail programs open links to scan them.
 
-    Opening a link does not use it up: mail programs open links to check them.
+    As in Django's PasswordResetConfirmView, the key moves to the session, so that it appears in no Referer header or link.
     """
     try:
         if "key" in request.GET:
             # Mail and chat programs may take a full stop or a bracket for a part of the link.
             key = request.GET["key"].strip(" .,)>")
             resetting.owner_of(key)
-            # Django empties a session that has ended when it first looks for its user: the key must not be in it by then.
+            # Django flushes an invalid session when it first loads its user, so do that before storing the key.
             user_of(request)
             request.session[KEY] = key
             return see_other(resetting.PATH)
@@ -73,7 +73,7 @@ def reset(request: HttpRequest) -> HttpResponse:
 
 
 def _choose_password(request: HttpRequest, key: str) -> HttpResponse:
-    """Raises LinkEnded if the link is no longer valid."""
+    """Process the form. Raises LinkEnded if the link is no longer valid."""
     person, form = resetting.owner_of(key), ResetForm(request.POST or None)
     if form.is_valid():
         try:
@@ -104,7 +104,7 @@ def ended(request: HttpRequest) -> HttpResponse:
 @require_http_methods(["GET", "HEAD", "POST"])
 @for_staff
 def hand_out(request: HttpRequest, user: User, name: str) -> HttpResponse:
-    """Asks first. The link is in this response and nowhere else."""
+    """Let staff create a reset link for a member, after confirmation. The link is shown only in this response."""
     person = user_by_name(name)
     if person is None:
         return nobody(request)

@@ -1,4 +1,4 @@
-"""What the frame of every page needs. Tags, not a context processor: pages about errors are rendered without those."""
+"""Template tags for the site's settings. They are not a context processor, because error pages are rendered without those."""
 
 from django import template
 

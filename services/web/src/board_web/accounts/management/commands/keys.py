@@ -1,4 +1,4 @@
-"""`manage.py keys`: make the key files that are absent."""
+"""`manage.py keys`: create the missing key files for tokens and sessions."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""`manage.py signup [MODE]`: say or choose who may sign up."""
+"""`manage.py signup [MODE]`: print or set who may sign up."""
 
 from typing import Any
 

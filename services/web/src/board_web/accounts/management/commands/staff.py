@@ -1,4 +1,4 @@
-"""`manage.py staff NAME`: make a person who has signed up staff; `--revoke` undoes it."""
+"""`manage.py staff NAME`: give an existing account staff rights, or take them away with `--revoke`."""
 
 from typing import Any
 

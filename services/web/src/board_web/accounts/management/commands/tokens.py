@@ -1,6 +1,6 @@
-"""`manage.py tokens NAME…`: tokens for the shell, for seeds and for load. JSON on standard output: {name: {id, token}}.
+"""`manage.py tokens NAME…`: print API tokens for scripts, sample data and load tests, as JSON: {name: {id, token}}.
 
-The limits on posting do not apply to them. With `--ids`, a deleted account also has `left: true`.
+The tokens are exempt from the posting limits. With `--ids`, a deleted account also has `left: true`.
 """
 
 import json
@@ -20,7 +20,7 @@ MINUTES_MAX = revoking.LIFETIME_MAX // timedelta(minutes=1)
 
 
 def minutes(text: str) -> int:
-    """A lifetime on the command line."""
+    """Parse the value of `--minutes`."""
     if not (text.isascii() and text.isdigit()) or not 1 <= int(text[:9]) <= MINUTES_MAX:
         raise ValueError(text)
     return int(text)
@@ -68,7 +68,7 @@ class Command(BaseCommand):
 
 
 def _token_of_id(text: str, lifetime: timedelta) -> str:
-    """Of whoever has this id: writers from before there were accounts have nothing else."""
+    """Sign a token for a bare user id. Authors from before accounts were introduced have only an id."""
     user_id = parse_id(text)
     if user_id is None:
         raise CommandError(f"{text!r} is not a user id")

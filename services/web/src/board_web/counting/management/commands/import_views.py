@@ -1,4 +1,4 @@
-"""`manage.py import_views`: see `servicekit.upkeep.importing`."""
+"""`manage.py import_views`: import the view counts of posts from another system; see `servicekit.upkeep.importing`."""
 
 from servicekit.upkeep.importing import ImportCommand
 

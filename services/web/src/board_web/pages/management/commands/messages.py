@@ -1,7 +1,7 @@
-"""`manage.py messages`: bring the translations up to what the code and the templates say, and compile them.
+"""`manage.py messages`: extract the translatable texts from code and templates, and compile the translations.
 
-Django's own `makemessages` and `compilemessages` need GNU gettext; this needs Babel, as the tests do, and the service neither.
-Run it after a change of any text, translate what is new in the .po file, and run it again.
+Unlike Django's `makemessages` and `compilemessages`, it needs only Babel, not GNU gettext. Run it after changing any text,
+translate the new entries in the .po file, and run it again.
 """
 
 import io
@@ -23,12 +23,12 @@ def catalog_path(language: str) -> Path:
 
 
 def languages() -> list[str]:
-    """All but English, which is what the sources are written in."""
+    """Return the languages other than English, in which the source is written."""
     return [code for code, _ in settings.LANGUAGES if code != "en"]
 
 
 def sources() -> Any:
-    """A catalog with every text of the package, without translations."""
+    """Return an untranslated catalog of every text in the package."""
     from babel.messages.catalog import Catalog  # noqa: PLC0415 - the service runs without it
     from babel.messages.extract import extract  # noqa: PLC0415
 
@@ -37,7 +37,7 @@ def sources() -> Any:
         for _, message, _, _ in extract("python", io.BytesIO(path.read_bytes()), KEYWORDS):
             found.add(message)
     for path in sorted(PACKAGE.rglob("*.html")):
-        # Django turns a template into something like code, whose calls of gettext JavaScript's lexer finds.
+        # `templatize` turns a template into pseudo-code, in which Babel's JavaScript extractor finds the gettext calls.
         code = templatize(path.read_text(encoding="utf-8"), origin=str(path))
         for _, message, _, _ in extract("javascript", io.BytesIO(code.encode()), KEYWORDS):
             found.add(message)
@@ -45,7 +45,7 @@ def sources() -> Any:
 
 
 def updated(language: str) -> Any:
-    """The catalog of a language with what the sources say now; what is new has no translation yet."""
+    """Return a language's catalog, updated from the source. New entries have no translation."""
     from babel.messages.pofile import read_po  # noqa: PLC0415
 
     with catalog_path(language).open("rb") as file:

@@ -1,4 +1,4 @@
-"""`manage.py mail_status`: why mail is waiting, as JSON. `board status` runs it where it cannot reach the worker."""
+"""`manage.py mail_status`: print as JSON why mail is stuck. `board status` runs it if it cannot reach the worker."""
 
 import json
 from typing import Any

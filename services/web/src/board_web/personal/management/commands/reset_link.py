@@ -1,4 +1,4 @@
-"""`manage.py reset_link NAME`: a link that sets a new password, alone on standard output."""
+"""`manage.py reset_link NAME`: print a link with which that user can set a new password."""
 
 from typing import Any
 

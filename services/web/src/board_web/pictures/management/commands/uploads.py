@@ -37,7 +37,7 @@ class Command(BaseCommand):
         parser.add_argument("--to", metavar="LOCATION", help="for copy and move: a directory, or s3://bucket/prefix")
 
     def handle(self, *args: Any, action: str, to: str | None, **options: Any) -> None:
-        # Log lines would get between the answers.
+        # Log lines would corrupt the output.
         logging.disable()
         try:
             match action:

@@ -1,4 +1,4 @@
-"""`manage.py web --host HOST --port PORT`: the web process of a service with pages."""
+"""`manage.py web --host HOST --port PORT`: start the background threads, and serve the pages until the process is stopped."""
 
 from typing import Any
 
@@ -29,7 +29,7 @@ class Command(BaseCommand):
         keys.require()
         revocations.known.follow()
         lease.follow()
-        # Apps that stand on the pages name what has to run beside them.
+        # Apps name in `beside_pages` the functions that start their background threads.
         for path in (path for app in apps.get_app_configs() for path in getattr(app, "beside_pages", ())):
             import_string(path)()
         visits.follow()
