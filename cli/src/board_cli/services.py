@@ -32,8 +32,6 @@ class BadManifest(Exception):
 
 @dataclass(frozen=True)
 class Service:
-    """One service, as its manifest describes it."""
-
     # Also the name of its directory, process, container and database.
     name: str
     # The Python package, whose `settings` are Django's.
@@ -82,10 +80,7 @@ class Service:
 
 
 def load(directory: Path) -> dict[str, Service]:
-    """Return the services in a checkout's directory by name, in the order of their ports.
-
-    Raises BadManifest if a `[tool.board]` is invalid, or if two services have the same port.
-    """
+    """Return a checkout's services by name, ordered by port. Raises BadManifest for an invalid manifest or a shared port."""
     return _by_port(sorted(directory.glob("*/pyproject.toml")))
 
 

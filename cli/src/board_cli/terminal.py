@@ -14,8 +14,6 @@ WIDTH_MIN = 180
 
 
 class Terminal(Console):
-    """Standard output, or standard error."""
-
     def __init__(self, *, stderr: bool = False) -> None:
         super().__init__(stderr=stderr, highlight=False)
         # Tables keep all their columns; a narrow window wraps them by itself.

@@ -1,7 +1,4 @@
-"""The exceptions of the command line, and readable messages for Kafka's error codes.
-
-A command prints a `Failure` or a `KafkaError` as one line on standard error, and exits with status 1.
-"""
+"""The command line's exceptions, which it prints on standard error (exit status 1), and messages for Kafka's error codes."""
 
 from tinykraft_wire.client.retriable import error_of
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError

@@ -1,8 +1,7 @@
 """Real brokers for tests: `BrokerThread` runs in this process, `BrokerProcess` in its own, and `Cluster` starts several.
 
-On all three, `client()` returns the `ClientSettings` for a Kafka client, `faults()` injects errors (`Faults`), and the argument
-`security` turns on TLS, SASL and ACLs (`Security`). Each class is imported on first use. The pytest fixtures are in
-`pytest_tinykraft`.
+On all three, `client()` returns `ClientSettings` for a Kafka client, `faults()` injects errors (`Faults`), and `security=` turns
+on TLS, SASL and ACLs (`Security`). Each class is imported on first use. The pytest fixtures are in `pytest_tinykraft`.
 """
 
 import importlib

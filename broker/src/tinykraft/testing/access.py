@@ -1,7 +1,4 @@
-"""The methods that test brokers and clusters share: client settings, and granting and revoking ACLs.
-
-A change of ACLs returns only when every live broker has applied it, so it holds for the test's next request.
-"""
+"""The methods that test brokers and clusters share: client settings, and ACL changes that wait for every live broker."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Iterable
@@ -58,10 +55,7 @@ class Access(ABC):
         self.change_acls(add=acls_of(user, rights))
 
     def revoke(self, user: str, *rights: str) -> None:
-        """Take back rights, worded as they were granted, or all of the user's rights if none is named.
-
-        Raises LookupError if the user does not have one of them.
-        """
+        """Revoke rights, worded as they were granted, or all if none is named. Raises LookupError if the user lacks one."""
         self._secured().security.check_user(user)
         held, named = {acl for acl in self.acls() if acl.principal == f"User:{user}"}, set(acls_of(user, rights))
         if not named <= held:

@@ -1,12 +1,11 @@
 """Simulates a full disk for a broker process: the real storage, with a switch that a test sets from outside (docs/adr/0013).
 
-It behaves like a full ext4 file system. A file can grow to the end of its last block; a write beyond that fails
-with ENOSPC. New files stay empty, and no directory can be created. Reading, fsync, truncate, rename and remove still work, but
-the space that they free is not available until the switch is reset. Only the space that is cut off the broker's reserve file can
-be used again, so that the broker goes on following the metadata, as on a real disk.
+As on a full ext4 file system, a file can grow only to the end of its last block (then ENOSPC), new files stay empty, and no
+directory can be created. Reading, fsync, truncate, rename and remove still work, but free no space until the switch is reset.
+Only space cut off the broker's reserve file can be reused, so that the broker goes on following the metadata, as on a real disk.
 
-The switch is one byte in a file that the broker has memory-mapped. So checking it costs almost nothing, and it applies from the
-next write on and survives a restart. `BrokerProcess.fill_disk` sets it.
+`BrokerProcess.fill_disk` sets the switch, one byte in a file that the broker has memory-mapped. So checking it costs almost
+nothing, and it applies from the next write on and survives a restart.
 """
 
 import errno

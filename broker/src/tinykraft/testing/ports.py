@@ -1,8 +1,7 @@
 """Reserves ports for servers that must know theirs in advance, and listen on the same one after a restart.
 
-The ports lie below the kernel's ephemeral range, in which an outgoing connection could take a port that was free a moment ago. A
-file lock reserves each for this process until it exits or releases it, so no other test run takes the port of a server that is
-about to start or restart.
+The ports lie below the kernel's ephemeral range, where an outgoing connection could take one at any moment. A file lock keeps
+other test runs from taking a port until this process releases it or exits.
 """
 
 import errno

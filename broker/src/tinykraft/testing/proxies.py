@@ -1,7 +1,6 @@
-"""Runs TCP proxies between brokers, so that a test can cut the network from one broker to another.
+"""Runs TCP proxies between brokers on a background thread, so that a test can cut the network from one broker to another.
 
-While a route is cut, its data and new connections stall without an error. The proxies run on their own thread and event loop. If
-the target is not listening, the incoming connection is closed at once.
+While a route is cut, its data and new connections stall without an error. If the target is not listening, they close at once.
 """
 
 import asyncio

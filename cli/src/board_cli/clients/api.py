@@ -1,7 +1,6 @@
 """The commands' client for the board's REST API. Each thread needs its own `Board`, and every request has a timeout.
 
-An error status raises `Refused` with the service's message. `NoResponse` means that it is unknown whether the request took
-effect.
+An error status raises `Refused` with the service's message. After `NoResponse`, the request may or may not have taken effect.
 """
 
 from collections.abc import Callable, Iterator, Sequence

@@ -1,7 +1,4 @@
-"""Issues tokens and manages staff for the commands, by running `manage.py` of the service that owns the accounts.
-
-This needs the private key in the data directory, so only the owner of that directory can do it.
-"""
+"""Issues tokens and manages staff through the accounts service's `manage.py`, with the private key in the data directory."""
 
 import json
 import subprocess
@@ -28,12 +25,11 @@ def log_in(
     minutes: int = MINUTES_DEFAULT,
     sample: bool = False,
 ) -> dict[str, str]:
-    """Return a token for each name, by user id and in the order of the names. Missing accounts are created without a password.
+    """Return a token for each name, by user id and in the order of the names. Raises CliError if manage.py fails or times out.
 
-    With `staff` the accounts become staff; those that have a password only with `existing` as well. With `suspended`, suspended
-    accounts get a token too, so that trying moderation on the sample people stops no seed, load or drill. `sample` marks names
-    that the board makes up: if a member has such a name, another account is used. Raises CliError if manage.py fails or times
-    out.
+    Missing accounts are created without a password. `staff` makes the accounts staff (those with a password only with
+    `existing`). `suspended` includes suspended accounts, so that moderating the sample users stops no seed, load or drill.
+    `sample` marks generated names: if a member has such a name, another account is used.
     """
     options = [*(["--staff"] if staff else []), *(["--existing"] if existing else []), *(["--suspended"] if suspended else [])]
     return _tokens(layout, *names, *options, *(["--sample"] if sample else []), "--minutes", str(minutes))

@@ -135,7 +135,7 @@ def _walk(directory: Path) -> Iterator[Path]:
 
     for parent, directories, names in os.walk(directory, onerror=fail, followlinks=True):
         here = Path(parent).resolve()
-        # A link to a directory above would never end.
+        # Following a link to a parent directory would recurse forever.
         directories[:] = sorted(name for name in directories if not here.is_relative_to(Path(parent, name).resolve()))
         paths = (Path(parent, name) for name in sorted(names) if not name.startswith(output.DRAFT_PREFIX))
         yield from (path for path in paths if path.is_file())

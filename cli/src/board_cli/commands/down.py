@@ -1,7 +1,4 @@
-"""`./board down`: send SIGTERM to the supervisor, and wait until it has released its lock.
-
-If the supervisor was killed, its processes have died with it, and this removes the files that it has left.
-"""
+"""`./board down`: send SIGTERM to the supervisor and wait for it, or remove the files that a killed supervisor has left."""
 
 import argparse
 import os

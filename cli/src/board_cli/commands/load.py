@@ -1,9 +1,7 @@
-"""`./board load`: mixed reads and writes at a steady rate, with a ledger of every write that got a 2xx.
+"""`./board load`: mixed reads and writes at a steady rate, with a ledger of every write that got a 2xx, even after Ctrl-C.
 
-Each thread owns the articles it wrote, so that the ledger's order per article is the order of the writes. The delay from
-event to view is measured on a sample of the writes: from the response to the write until the projection shows it. Only a
-response with `X-Source: projection` counts as shown. Ctrl-C ends the load early; the ledger has all writes acknowledged until
-then.
+Each thread owns the articles it wrote, so the ledger has each article's writes in order. For a sample of the writes, the delay is
+measured from the response until a read with `X-Source: projection` shows the change.
 """
 
 import argparse

@@ -1,7 +1,4 @@
-"""Generates the services' part of docker-compose.yml from their manifests (`board_cli.services`).
-
-The rest of that file, outside the markers BEGIN and END, is written by hand: brokers, databases and shared settings.
-"""
+"""Generates the services' part of docker-compose.yml, between the markers BEGIN and END. The rest is written by hand."""
 
 from collections.abc import Iterable, Iterator
 

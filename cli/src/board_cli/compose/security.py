@@ -29,8 +29,7 @@ HOSTS = (*(f"broker-{node}" for node in range(1, BROKERS + 1)), HOST, "localhost
 def start(places: Secrets, keys: Path, brokers: Path) -> None:
     """Decide whether the board is secured, and write its secrets, or empty files if it is not.
 
-    `brokers` contains the data directories of the brokers. Raises CliError if BOARD_SECURE is invalid, and OSError if a file
-    cannot be written.
+    `brokers` contains the brokers' data directories. Raises CliError if BOARD_SECURE is invalid, and OSError if a write fails.
     """
     is_public, is_new = bool(os.environ.get("BOARD_PUBLIC_URL", "").strip()), not any(brokers.glob("*/meta.properties"))
     is_secure = choice.decide(keys, choice.wished(), is_new_and_public=is_new and is_public)

@@ -14,7 +14,7 @@ from board_cli.files import write_atomically
 
 VARIABLE = "BOARD_PUBLIC_URL"
 TIMEOUT_SECONDS = 10.0
-# Among the keys, so that a backup has it too.
+# It is stored with the keys, so that a backup includes it.
 FILE = Path("keys", "public-url.json")
 
 

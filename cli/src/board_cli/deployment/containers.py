@@ -1,7 +1,4 @@
-"""Lets the commands run inside a container of docker-compose.yml or of the Helm chart.
-
-That container has the services' variables, keys and database passwords, so the commands can run `manage.py` there.
-"""
+"""Lets the commands run inside a Compose or Helm container, which has the variables, keys and passwords for `manage.py`."""
 
 import os
 import socket

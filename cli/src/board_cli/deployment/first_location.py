@@ -1,7 +1,4 @@
-"""Records where a data directory was first used, to detect a copy that runs next to its original.
-
-Such a copy has both another path and other ports. The file is written once. Brokers check their own directories.
-"""
+"""Records the path and ports with which a data directory was first used, to detect a copy, which differs in both."""
 
 import json
 from pathlib import Path
@@ -12,7 +9,7 @@ FILE = Path("keys", "origin.json")
 
 
 def note(data: Path, port_base: int) -> None:
-    """Record the present location, unless one is recorded already."""
+    """Record the data directory's present location, unless one is recorded already."""
     _write(data, str(data.resolve()), port_base)
 
 

@@ -1,7 +1,6 @@
-"""The environment variables that the board's processes inherit from the shell of `./board up`: an allow list.
+"""The allow list of environment variables that the board's processes inherit from the shell of `./board up`.
 
-All others are meant for other programs, and some would break ours: the Django settings, PYTHONPATH or DATABASE_URL of another
-project, a proxy, KAFKA_* of another broker. `layout` sets the variables that a service needs.
+Others could break them: another project's Django settings, PYTHONPATH or DATABASE_URL, a proxy, another broker's KAFKA_*.
 ALLOWED_HOSTS and DJANGO_SECRET_KEY keep their defaults: the board listens only on this machine, and signs nothing with the key.
 """
 

@@ -1,7 +1,4 @@
-"""Describes a board that runs on one machine: its directories, its ports, and the command and settings of every process.
-
-Nothing is started here; `supervisor` does that.
-"""
+"""Describes a board on one machine: its directories, its ports, and each process that `supervisor` starts."""
 
 import os
 import sys
@@ -62,8 +59,6 @@ JAAS_OPTION = Secrets(Path(DIRECTORY)).jaas_option
 
 @dataclass(frozen=True)
 class ProcessSpec:
-    """How to start one child process of the supervisor."""
-
     name: str
     command: tuple[str, ...]
     cwd: Path
@@ -88,8 +83,6 @@ class ProcessSpec:
 
 @dataclass(frozen=True)
 class Layout:
-    """The paths, ports and processes of one embedded board."""
-
     data: Path
     port_base: int = PORT_BASE
     # The host:port of an external cluster (BOARD_BOOTSTRAP_SERVERS). If it is empty, the board starts its own brokers.
@@ -239,7 +232,6 @@ class Layout:
         return f"http://{HOST}:{self.web_port(service)}"
 
     def urls(self) -> dict[str, str]:
-        """Return the base URL of each service by its name."""
         return {service.name: self.url(service) for service in SERVICES.values()}
 
     def ports(self) -> dict[int, str]:

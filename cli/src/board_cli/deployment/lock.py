@@ -1,8 +1,7 @@
-"""The lock of a data directory: a file with the holder's process id, which the holder keeps locked while it lives.
+"""The lock of a data directory: a file with the holder's process id, locked with flock (so only on local disks).
 
-Invariants: the lock, not the file, shows that a board runs, so a killed holder blocks nothing; the file gets its name only once
-it is locked and written, so a process that finds it locked reads the right process id; the holder removes the file when it ends.
-Only on local disks (flock).
+The lock, not the file, shows that a board runs, so a killed holder blocks nothing. The file gets its name only once it is locked
+and written, so readers always find the right process id. The holder removes the file when it ends.
 """
 
 import contextlib
@@ -27,8 +26,6 @@ class Held(Exception):
 
 
 class Lock:
-    """A lock held by this process until `release`."""
-
     def __init__(self, path: Path, handle: IO[str]) -> None:
         self._path = path
         self._handle = handle

@@ -1,7 +1,4 @@
-"""Stores when the next purge is due and how the last one went, in two small files that survive restarts.
-
-The schedule is written when the board starts. Only the purge that holds the lock writes the history.
-"""
+"""Stores the purge's schedule (written at each start) and history (written by the purge that holds the lock) in two files."""
 
 import json
 import os

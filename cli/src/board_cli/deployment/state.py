@@ -1,7 +1,4 @@
-"""The supervisor's state: a small JSON file that the other commands read.
-
-Only the supervisor writes it, atomically. The lock next to it, not the file, shows whether the supervisor still runs.
-"""
+"""The JSON file, written atomically, in which the supervisor publishes its state. Only its lock shows that it still runs."""
 
 import json
 import os
@@ -17,8 +14,6 @@ from board_cli.installation import PROGRAM
 
 @dataclass
 class ProcessState:
-    """One child as the supervisor sees it."""
-
     name: str
     status: str = "waiting"  # waiting | starting | ready | held | restarting | stopped
     pid: int | None = None

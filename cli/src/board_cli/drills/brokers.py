@@ -1,7 +1,6 @@
 """Drills (failure experiments) that kill, suspend or restart brokers while simulated users post.
 
-Each drill answers a multiple-choice question of `board_lessons.drills`. The constants before a drill are the indexes of its
-answers, and the small function after it chooses one from the measurements, or returns None if none fits.
+Each drill picks the answer to its question in `board_lessons.drills`, by the indexes defined above it, or None if none fits.
 """
 
 import time

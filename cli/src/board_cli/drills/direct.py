@@ -42,15 +42,13 @@ class Writer:
         return time.monotonic() - began if answers == [None] else None
 
     def known_brokers(self) -> list[int]:
-        """Return the ids of the brokers in the producer's metadata."""
         return sorted(self._producer.list_topics(timeout=TIMEOUT_SECONDS).brokers)
 
 
 def has_enough_replicas(bootstrap_servers: str, topic: str) -> bool:
     """Write with acks=all. Return True if that is acknowledged, and False if the leader responds with NOT_ENOUGH_REPLICAS.
 
-    Other errors, such as those of a former leader, say nothing about the replicas. Raises CliError if only such errors arrive
-    before the timeout.
+    Raises CliError if only other errors, such as those of a former leader, arrive before the timeout.
     """
     # With retries, the error would be hidden behind a timeout.
     settings = {"acks": "all", "retries": 0, "request.timeout.ms": ATTEMPT_MS}

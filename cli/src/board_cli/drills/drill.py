@@ -51,8 +51,6 @@ class Outcome:
 
 
 class Drill:
-    """One run of a drill."""
-
     def __init__(
         self,
         layout: Layout,

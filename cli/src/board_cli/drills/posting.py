@@ -59,7 +59,6 @@ class Posting:
         return max((seconds for written, seconds in self._waits if began <= written < ended), default=0.0)
 
     def stop(self) -> None:
-        """Write no further posts."""
         self._stop.set()
         for thread in self._writers:
             thread.join()
@@ -114,7 +113,7 @@ class Posting:
                     self.silence_seconds = max(self.silence_seconds, waited)
                     self.newest_shown = max(self.newest_shown, since)
                     self.shown += 1
-                    # Last, because `lost` returns when nothing is waited for.
+                    # This comes last, because `lost` returns as soon as no post is waiting.
                     with self._lock:
                         del self._waiting[item["id"]]
         except (Refused, NoResponse):

@@ -1,7 +1,6 @@
 """Drills (experiments) that write posts, comments and likes, and find their records, which are keyed by the post's id.
 
-Each drill answers a multiple-choice question of `board_lessons.drills`. The constants before a drill are the indexes of its
-answers, and a small function after it chooses one from the measurements.
+Each drill picks the answer to its multiple-choice question in `board_lessons.drills`, by the indexes defined above it.
 """
 
 import os

@@ -1,7 +1,4 @@
-"""The report of the latest drill (failure experiment): a file with a line of JSON for its start, each step, and its end.
-
-The web pages read it while the drill runs, through `drill_lock.latest`. The next run replaces it.
-"""
+"""The report of the latest drill (failure experiment), which the web pages follow: a JSON line per start, step and end."""
 
 import contextlib
 import json
@@ -23,7 +20,7 @@ PROBLEM_CHARACTERS_MAX = 2000
 
 @dataclass(frozen=True)
 class Run:
-    """A run of a drill, in the shape of its JSON."""
+    """One run of a drill, with the fields of its JSON report."""
 
     id: str
     name: str

@@ -68,7 +68,6 @@ class Tail:
         self._consumer.close()
 
     def read(self, seconds: float) -> None:
-        """Read for this long."""
         self._poll_until(lambda: False, seconds)
 
     def read_to_the_end(self, timeout_seconds: float) -> bool:
@@ -76,10 +75,7 @@ class Tail:
         return self._poll_until(lambda: not self._unread, timeout_seconds)
 
     def of(self, keys: Collection[str], count: int = 0, timeout_seconds: float = TIMEOUT_SECONDS) -> list[Record]:
-        """Read until `count` records have these keys or the timeout passes, and return them.
-
-        View events are left out, because any visitor may open a drill's post.
-        """
+        """Return `count` records with these keys, or fewer at the timeout. Views are skipped: any visitor may cause them."""
 
         def found() -> list[Record]:
             return [record for record in self.records if record.key in keys and record.event["type"] != VIEWED]

@@ -1,7 +1,4 @@
-"""Polls the cluster during a drill (failure experiment), waits for states, and reports changes of brokers, leaders and ISRs.
-
-`tinykraft_cluster` takes the snapshots and compares them. This module turns the differences into messages.
-"""
+"""Polls the cluster during a drill (failure experiment), waits for states, and reports changes of brokers, leaders and ISRs."""
 
 import asyncio
 from collections import Counter, defaultdict
@@ -118,7 +115,6 @@ class ClusterView:
         return found
 
     def ends(self, *topics: str) -> dict[Place, int]:
-        """Return the end offset of each partition of these topics."""
         return self._known(lambda snapshot: _ends(snapshot, topics), f"the ends of {', '.join(topics)}")
 
     def committed(self, group: str, place: Place) -> int:

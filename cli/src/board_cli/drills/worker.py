@@ -17,10 +17,7 @@ TRANSACTION_TIMEOUT_MS = 120_000
 
 
 def take_over(bootstrap_servers: str) -> Producer:
-    """Return a producer that has fenced all earlier ones with this id, which aborts their open transaction.
-
-    Raises KafkaException if the coordinator refuses or does not respond.
-    """
+    """Return a producer that has fenced all earlier ones with this id, aborting their transaction. Raises KafkaException."""
     settings = {"transactional.id": TRANSACTIONAL_ID, "transaction.timeout.ms": TRANSACTION_TIMEOUT_MS}
     producer = Producer(kafka_clients.for_producer(bootstrap_servers, settings))
     producer.init_transactions(TIMEOUT_SECONDS)

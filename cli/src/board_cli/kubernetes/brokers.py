@@ -1,7 +1,6 @@
-"""Moves the replicas when the StatefulSet of the brokers grows or shrinks.
+"""Moves the replicas when the Kubernetes StatefulSet of the brokers grows or shrinks. A broker's id is its pod's ordinal.
 
-A broker's id is the ordinal of its pod, so a set of `count` brokers has the ids below `count`. Every function raises CliError if
-it fails, and continues where it was when it is called again.
+Every function raises CliError if it fails, and resumes where it stopped when it is called again.
 """
 
 import socket
@@ -19,7 +18,6 @@ CORDON, UNCORDON = "--add-config=cordoned.log.dirs=*", "--delete-config=cordoned
 
 
 def wait_until_alive(layout: Layout, count: int) -> None:
-    """Wait until at least this many brokers run."""
     wait_for(f"{count} brokers", lambda: len(RunningCluster(layout).snapshot().alive) >= count)
 
 

@@ -1,7 +1,6 @@
 """One process of the board: starting it, checking that it is ready, sending signals, and noticing its end.
 
-Invariants: it has a session of its own, so Ctrl-C reaches only the supervisor; it dies with the supervisor, even when that is
-killed with -9 (on Linux; elsewhere it keeps running). `supervisor` decides when to restart it.
+It has its own session, so Ctrl-C reaches only the supervisor. On Linux it dies with the supervisor, even after `kill -9`.
 """
 
 import contextlib

@@ -1,10 +1,8 @@
 """Manages the supervisor's fork servers, which save memory by forking processes after their imports (ADR 0060).
 
-The main server has the libraries, and runs as long as the board. During startup, each service also has a server with its Django
-apps, forked from the main one, and the brokers have one. These end once the board is up: their processes keep sharing memory, and
-a restarted process reads its code and settings anew.
-
-If a fork server fails, only the saving is lost: the process is forked from the main server, or started as a new program.
+The main server has the libraries, and runs as long as the board. During startup, the brokers have a server too, and so does each
+service, forked from the main one. These then end: their processes keep sharing memory, and a restarted one rereads its code and
+settings. If a server fails, the process is forked from the main server or started as a new program.
 """
 
 import json
@@ -74,10 +72,7 @@ class ForkServer:
 
 
 class Forks:
-    """Starts and ends the fork servers of one board, and forks each process from the server that suits it best.
-
-    `modules` are the libraries that the long-lived fork server imports.
-    """
+    """Manages a board's fork servers, and forks each process from the best one. The main server imports `modules`."""
 
     def __init__(
         self, layout: Layout, check: Callable[[], None], say: Callable[[str], None], modules: tuple[str, ...] = MODULES
@@ -127,7 +122,7 @@ class Forks:
             return None
 
     def close_startup_servers(self) -> None:
-        """Call this once the board has started."""
+        """End the fork servers that are needed only until the board has started."""
         while self._startup_servers:
             self._startup_servers.popitem()[1].close()
 

@@ -1,7 +1,6 @@
 """Generates the sample data of `board seed`: ten days of posts, comments, likes and views, from a fixed random seed.
 
-It does no I/O apart from reading its templates. The records are for `manage.py import_articles`, `import_comments` and
-`import_views`.
+The records are for `manage.py import_articles`, `import_comments` and `import_views`. The only I/O is reading the templates.
 """
 
 import random
@@ -38,8 +37,6 @@ Record = dict[str, Any]
 
 @dataclass(frozen=True)
 class History:
-    """The generated articles, comments and views of the sample board."""
-
     articles: list[Record]
     comments: list[Record]
     views: list[Record]

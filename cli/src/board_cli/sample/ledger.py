@@ -1,8 +1,7 @@
-"""The writes of the load generator: one line per write that got a 2xx, and one per write without a response.
+"""The load generator's ledger, which `verify` reads: one line per write that got a 2xx, and one per write without a response.
 
-A write is recorded before it is sent, so that even after a killed load every write of unknown outcome is listed.
-The line with the outcome is written before the next write to that article is sent (one writer per article), so the
-order of an article's lines is the order of its writes. `verify` reads the file.
+A write is recorded before it is sent, so even a killed load lists every write of unknown outcome. Each article has one writer,
+which records an outcome before it sends the next write, so an article's lines are in the order of its writes.
 """
 
 import errno
@@ -44,10 +43,7 @@ class Ledger:
         self.count = 0
 
     def sent(self, entry: Entry) -> None:
-        """Record a write that is about to be sent; `add` or `refused` completes it.
-
-        Raises OSError if the line cannot be written.
-        """
+        """Record a write that is about to be sent; `add` or `refused` completes it. Raises OSError if that fails."""
         self._append({SENT: asdict(entry)})
 
     def refused(self, entry: Entry) -> None:
@@ -55,10 +51,7 @@ class Ledger:
         self._append({REFUSED: asdict(entry)})
 
     def add(self, entry: Entry) -> None:
-        """Record a write.
-
-        Raises OSError if the line cannot be written; later calls then fail too, so that no line hides the gap.
-        """
+        """Record a write. Raises OSError if that fails; later calls then fail too, so that no line hides the gap."""
         self._append(asdict(entry))
         with self._lock:
             self.count += 1

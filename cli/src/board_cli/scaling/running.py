@@ -1,7 +1,4 @@
-"""Observes and changes a running board, for the steps that add or remove a broker.
-
-The supervisor starts and stops every process. This module stores which brokers there should be, and waits for the result.
-"""
+"""Observes a running board while it is scaled: stores which brokers it should have, and waits for the supervisor to comply."""
 
 import asyncio
 import contextlib

@@ -44,7 +44,6 @@ def needed_by(service: Service) -> Iterator[Right]:
 
 
 def needed() -> list[Right]:
-    """Return the rights that all services together need."""
     return sorted({right for service in SERVICES.values() for right in needed_by(service)})
 
 
@@ -74,10 +73,7 @@ def _allow(service: Service, right: Right, pattern: PatternType = PatternType.LI
 
 
 def grant(bootstrap_servers: str, check: Callable[[], None]) -> None:
-    """Give the services exactly the ACLs of `wanted`, and wait until every broker has them. The ACLs of other users stay.
-
-    Raises CliError if they cannot be set.
-    """
+    """Give the services exactly the ACLs of `wanted`, leaving other users', and wait for every broker. Raises CliError."""
     deadline = time.monotonic() + GRANT_SECONDS
     security = kafka_clients.security(bootstrap_servers)
     for server in bootstrap_servers.split(","):

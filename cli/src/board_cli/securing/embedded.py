@@ -21,10 +21,7 @@ class Security:
         self._tuning: dict[str, str] = {}
 
     def prepare(self) -> None:
-        """Store the choice and write the secrets. Call this before any process starts.
-
-        Raises OSError if a file cannot be written, and CliError if the client properties are invalid.
-        """
+        """Store the choice and write the secrets, before any process starts. Raises OSError, or CliError for bad properties."""
         choice.store(self._layout.public_key_file.parent, self._layout.secure)
         if self._layout.secure:
             if self._layout.kafka_config and not self._layout.external_broker:
@@ -33,10 +30,7 @@ class Security:
         kafka_clients.use(self._layout)
 
     def admit(self, check: Callable[[], None]) -> None:
-        """Grant the ACLs on the board's own brokers, or check them on external ones. Call this once the brokers listen.
-
-        Raises CliError if they cannot be set, or are missing.
-        """
+        """Once the brokers listen, grant the ACLs, or check them on external brokers. Raises CliError if either fails."""
         layout = self._layout
         if layout.has_secured_brokers or (layout.external_broker and layout.kafka_config):
             from board_cli.securing import acls  # noqa: PLC0415 - see the class

@@ -58,13 +58,11 @@ def create_topics(
     *,
     is_stopped: bool = False,
 ) -> None:
-    """Create missing topics, check the others, and raise their partitions to BOARD_PARTITIONS.
+    """Create missing topics, check the others, and raise their partitions to BOARD_PARTITIONS. Raises CliError if a step fails.
 
-    Raises CliError if that fails, or if a topic does not fit the board. `is_stopped` promises that no service runs, so that
-    new partitions can be used at once.
-
-    Kafka checks the right to create a topic before it looks whether the topic exists, so the topics are described first.
-    `classic_queues`: the topics for periodic jobs without share groups, if not all. With them a worker makes its own topics.
+    `is_stopped` promises that no service runs, so new partitions can be used at once. `classic_queues` selects the topics for
+    periodic jobs without share groups (default: all); with share groups, a worker creates its own. The topics are described
+    first, because Kafka checks the right to create a topic even if it exists.
     """
     admin = AdminClient(kafka_clients.for_producer(bootstrap_servers))
     for _ in attempts(CREATE_TIMEOUT_SECONDS, POLL_SECONDS):
@@ -243,10 +241,9 @@ def _check_retention(
 
 
 def check_cluster(layout: Layout) -> None:
-    """Check that the brokers are the cluster that the data directory was first used with: its offsets fit no other.
+    """Check that the brokers, once they listen, are the data directory's original cluster: its offsets fit no other.
 
-    Call this once the brokers listen. With a republish pending, any cluster is accepted. Raises CliError if another cluster
-    responds, or none.
+    With a republish pending, any cluster is accepted. Raises CliError if another cluster responds, or none.
     """
     admin = AdminClient(kafka_clients.for_producer(layout.bootstrap_servers))
     try:
@@ -293,7 +290,6 @@ def make_keys(layout: Layout, check: Check, fork: Fork | None = None) -> None:
 
 
 def migrate(layout: Layout, service: Service, check: Check, fork: Fork | None = None) -> None:
-    """Migrate the service's database to the newest schema."""
     (layout.data / service.name).mkdir(parents=True, exist_ok=True)
     _manage(layout, service, check, fork, "migrate", "--no-input", "--verbosity", "0")
 

@@ -1,7 +1,6 @@
-"""Starts a dynamic quorum on other ports, or without its directories.
+"""Lets a dynamic metadata quorum (KIP-853) start on other ports than before, or without its directories.
 
-Its metadata log has the addresses of the voters. On other ports the brokers are given the new ones in `controller.quorum.voters`,
-until the controllers have written them to that log.
+Its log has the voters' old addresses, so `controller.quorum.voters` has the new ones until the controllers have logged them.
 """
 
 import contextlib

@@ -93,10 +93,7 @@ class Control:
         return Response(HTTPStatus.CREATED, self._latest() or {})
 
     def _start(self, name: str, replicas: int, by: str) -> None:
-        """Start a drill as a child that inherits the drill lock.
-
-        Raises Busy if another drill is running, and CliError if this one cannot start.
-        """
+        """Start a drill as a child that inherits the drill lock. Raises Busy if another one runs, or CliError on failure."""
         taken = drill_lock.take(self._layout, name, by=by, replicas=replicas)
         drill = Child(self._layout.drill(name, replicas, taken.lock.descriptor), self._layout.log_directory / "drill.log")
         try:

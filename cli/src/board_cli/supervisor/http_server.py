@@ -37,8 +37,6 @@ class Request:
 
 @dataclass(frozen=True)
 class Response:
-    """A status and a JSON body."""
-
     status: HTTPStatus
     body: Mapping[str, Any]
 
@@ -70,7 +68,6 @@ class Server:
         self._selector.register(wakeup, selectors.EVENT_READ, wakeup)
 
     def serve(self, seconds: float) -> None:
-        """Serve requests for this long."""
         until = time.monotonic() + seconds
         while (left := until - time.monotonic()) > 0:
             for key, _ in self._selector.select(left):
@@ -144,8 +141,6 @@ class Server:
 
 
 class _Connection:
-    """The state of one client's request and response."""
-
     def __init__(self, accepted: socket.socket) -> None:
         self.socket = accepted
         self.deadline = time.monotonic() + CONNECTION_SECONDS

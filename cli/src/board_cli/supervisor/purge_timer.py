@@ -16,7 +16,7 @@ POLL_SECONDS = 1.0
 
 
 class Timer:
-    """Starts the job, and ends it with the board."""
+    """Starts the periodic purge when it is due, and ends it with the board."""
 
     def __init__(self, layout: Layout, seconds: int) -> None:
         """Store the schedule, with a purge every `seconds`. Raises OSError if it cannot be written."""

@@ -49,10 +49,7 @@ def repair(layout: Layout, say: Callable[[str], None], *, accept_loss: bool = Fa
 def republish_service(
     layout: Layout, service: Service, *options: str, check: Check = lambda: None, progress: Progress | None = None
 ) -> dict[str, Any]:
-    """Run `manage.py republish --json`, and return its result. Without `progress` it shows a bar of its own.
-
-    Raises CliError if the command fails.
-    """
+    """Run `manage.py republish --json`, and return its result, or raise CliError. Without `progress` it shows its own bar."""
     return follow(layout, service, ("republish", "--json", *options), check, progress)
 
 

@@ -21,10 +21,9 @@ def fold(text: str) -> str:
 
 @dataclass(slots=True)
 class Text:
-    """A post or a comment.
+    """A post or a comment. `content` is kept only if it has an `@`.
 
-    `beginning` is the title or the first words, and None if the text is deleted or hidden. `content` is kept only if it has an
-    `@`.
+    `beginning` is the title or the first words, and None if the text is deleted or hidden.
     """
 
     article_id: str

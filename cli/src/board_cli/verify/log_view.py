@@ -34,8 +34,6 @@ VIEW_TYPES = ("article.viewed",)
 
 @dataclass
 class Count:
-    """An absolute count and the version it belongs to."""
-
     version: int = 0
     count: int = 0
 
@@ -46,8 +44,6 @@ class Count:
 
 @dataclass
 class LogArticle:
-    """One article, according to the events."""
-
     article_id: str
     board_id: str = ""
     title: str = ""

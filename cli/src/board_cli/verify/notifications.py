@@ -15,7 +15,7 @@ from board_cli.verify import excerpts
 from board_cli.verify.causes import Causes, Key, Text, fold
 from board_cli.verify.compare import Differences
 
-# The service keeps them a day longer.
+# One day less than the service keeps notifications.
 RETENTION = timedelta(days=89)
 MENTIONS_MAX = 10
 ABOUT_ALL_TEXTS = ("remove_articles", "remove_comments")

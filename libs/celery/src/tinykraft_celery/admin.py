@@ -1,8 +1,7 @@
 """Administers queues: creates, counts and purges them, and lists, requeues or discards their dead tasks.
 
-This module does not import Celery, so a web page can use it to show queues. Each step of a call is retried for up to
-`send_timeout` seconds, and then raises `Unavailable`. An error that a retry cannot fix, such as a missing ACL, raises `Refused`
-at once.
+It does not import Celery, so a web page can use it. Each step of a call is retried for up to `send_timeout` seconds, and then
+raises `Unavailable`. An error that a retry cannot fix, such as a missing ACL, raises `Refused` at once.
 """
 
 import time
@@ -54,10 +53,9 @@ class Counts(NamedTuple):
 
 
 class DeadTask(NamedTuple):
-    """A task in the dead-letter topic.
+    """A task in the dead-letter topic, at `offset`.
 
-    `id` is Celery's task id, or the record's key if the task could not be parsed. `task` is the task's name, and `offset` is the
-    record's offset in the dead-letter topic.
+    `id` is Celery's task id, or the record's key if the task could not be parsed. `task` is the task's name.
     """
 
     id: str
@@ -75,10 +73,7 @@ class DeadTask(NamedTuple):
 
 
 def can_create(options: Options, name: str) -> bool:
-    """Try to set up a queue as a worker would, and return whether the cluster allowed it. If so, the queue now exists.
-
-    Raises Unavailable if the cluster cannot be reached.
-    """
+    """Try to create a queue as a worker would, and return whether that is allowed. Raises Unavailable in an outage."""
     with closing(Cluster(options)) as cluster:
         try:
             Queue(cluster, name)._create_required()
@@ -114,8 +109,7 @@ class Queue:
     def create(self, *, priorities: bool = False) -> None:
         """Create the queue's topics and configure their share groups, for senders and workers that are not allowed to.
 
-        It is safe to repeat, and raises the size limits of existing topics. `priorities` also creates a topic for each priority
-        level.
+        It is safe to repeat, and raises the size limits of existing topics. `priorities` adds a topic for each priority level.
         """
         self._cluster.persist(partial(require_share_groups, self._cluster))
         for topic in self.topics.always:

@@ -1,7 +1,6 @@
 """The transport's view of a Kafka cluster: cached metadata, a connection pool, and topics that are created on first use.
 
-All threads of a process share it. The cached leaders and coordinators are dropped whenever a broker was unavailable. It takes no
-lock, so it stays usable after a fork at any moment.
+All threads share it without a lock, so a fork is always safe. An unavailable broker clears the cached leaders and coordinators.
 """
 
 import time
@@ -118,10 +117,7 @@ class Cluster:
         raise Unavailable("; ".join(failures))
 
     def persist(self, attempt: Callable[[], T], seconds: float | None = None) -> T:
-        """Call `attempt`, and retry with exponential backoff while it raises Unavailable.
-
-        The last error is raised after `seconds`, which defaults to the option `send_timeout`.
-        """
+        """Call `attempt`, and retry Unavailable with exponential backoff for `seconds` (default: `send_timeout`)."""
         pause_s = BACKOFF_S[0]
         with within(self.options.send_timeout if seconds is None else seconds):
             while True:

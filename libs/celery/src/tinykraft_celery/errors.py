@@ -50,8 +50,7 @@ _FIXES = {
 def check(code: int, operation: str, resource: str, detail: str | None = None) -> None:
     """Raise the exception that belongs to a Kafka error code, or do nothing if the code is 0.
 
-    `operation` and `resource` name the ACL that the request needs, e.g. "Read" and "topic orders". They appear in the message, as
-    does the broker's `detail`.
+    The message has the broker's `detail`, and the required ACL as `operation` ("Read") and `resource` ("topic orders").
     """
     if not code:
         return

@@ -1,7 +1,4 @@
-"""A background thread that calls a few step functions repeatedly, and sleeps until one is due or it is woken.
-
-A step that raises is logged and retried with exponential backoff, while the thread's other steps continue.
-"""
+"""A background thread that calls step functions when they are due, and retries a failing one with backoff while others go on."""
 
 import logging
 import math
@@ -27,8 +24,6 @@ Step = Callable[[], float]
 
 @dataclass
 class _Failure:
-    """The retry state of a step that keeps failing."""
-
     since: float
     log_at: float
     pause_s: float = BACKOFF_S[0]

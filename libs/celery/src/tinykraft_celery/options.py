@@ -64,10 +64,7 @@ _BOOLEANS = {"true": True, "yes": True, "on": True, "1": True, "false": False, "
 
 @dataclass(frozen=True)
 class Options:
-    """The validated options of the transport. Create them with `parse`.
-
-    The README describes each option. `send_timeout` and `idle_wait` are in seconds.
-    """
+    """The transport's validated options (see the README), from `parse`. `send_timeout` and `idle_wait` are in seconds."""
 
     servers: tuple[Address, ...]
     namespace: str = "celery"

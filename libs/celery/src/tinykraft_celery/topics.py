@@ -1,7 +1,6 @@
 """The names and settings of the Kafka topics behind Celery's queues and exchanges.
 
-A name is NAMESPACE.KIND.QUEUE. The kind comes first, so that the topics of two queues cannot collide. Each topic of waiting tasks
-has a share group of the same name.
+A name is NAMESPACE.KIND.QUEUE, so two queues cannot collide. Each topic of waiting tasks has a share group of the same name.
 """
 
 import hashlib

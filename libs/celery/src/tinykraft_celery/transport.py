@@ -1,7 +1,6 @@
 """The kombu transport, which hands messages from the background threads that talk to Kafka over to Celery's thread.
 
-The background threads reconnect by themselves, so Celery's connection stays open while brokers fail and return, and a worker
-keeps its tasks meanwhile.
+Those threads reconnect by themselves, so a worker keeps its connection and its tasks while brokers fail and return.
 """
 
 import os
@@ -25,8 +24,7 @@ from tinykraft_celery.loop import log
 from tinykraft_celery.options import DEFAULT_PORT, SECRET, Options, without_secrets
 from tinykraft_celery.threads import setter_of
 
-# Delivering returns to Celery's event loop after this time. With the solo pool, which runs a task inline, that is after each
-# task.
+# Delivery returns to Celery's event loop after this time: after each task with the solo pool, which runs tasks inline.
 TURN_S = 0.005
 
 

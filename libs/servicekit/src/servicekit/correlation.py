@@ -32,7 +32,6 @@ def require_id() -> str:
 
 @contextmanager
 def correlated(correlation_id: str) -> Iterator[None]:
-    """Use this id for everything inside the block."""
     token = _current.set(correlation_id)
     try:
         yield

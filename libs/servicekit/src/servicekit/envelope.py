@@ -62,7 +62,6 @@ class Kind:
         return f"{self.subject}_id"
 
     def schema(self, version: int) -> Mapping[str, Any]:
-        """Return the JSON Schema of this version of the data."""
         return cast("Mapping[str, Any]", self.validator(version).schema)
 
     def upcast(self, version: int, data: dict[str, Any]) -> tuple[int, dict[str, Any]]:
@@ -205,12 +204,9 @@ def _path_of_error(value: Any, path: tuple[str, ...] = ()) -> str:
 
 
 def decode(value: bytes | None, types: Container[str] = KINDS) -> Envelope:
-    """Parse and validate the value of a Kafka record. `types` are the event types that the caller handles.
+    """Parse and validate the value of a Kafka record, and upcast its data to the newest version.
 
-    If the type has upcasters, the event is returned in the newest version of its data.
-
-    Raises UnknownType if the event has another type, NewerVersion if its data is too new for this release, and BadEvent if it is
-    invalid.
+    Raises UnknownType if its type is not in `types`, NewerVersion if its data is too new, and BadEvent if it is invalid.
     """
     return from_fields(parse_object(value), types, {})
 
@@ -218,8 +214,7 @@ def decode(value: bytes | None, types: Container[str] = KINDS) -> Envelope:
 def from_fields(fields: dict[str, Any], types: Container[str], defaults: Mapping[str, str]) -> Envelope:
     """Do what `decode` does, for an event that is already parsed.
 
-    `defaults` can supply the `subject` and `time` of an event whose type is not in KINDS. Without them, a missing subject is
-    empty, and a missing time is now.
+    For a type that is not in KINDS, a missing `subject` or `time` is taken from `defaults`, or else is empty or now.
     """
     event_type = fields.get("type")
     if isinstance(event_type, str) and event_type not in types:

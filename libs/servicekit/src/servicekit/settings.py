@@ -1,7 +1,6 @@
-"""The Django settings that all services have in common.
+"""The Django settings that all services have in common. Everything that varies comes from the environment.
 
 A service's settings module begins with `from servicekit.settings import *`, and sets at least SERVICE and INSTALLED_APPS.
-Everything that varies comes from the environment. Nothing here is specific to one service.
 """
 
 import secrets

@@ -1,6 +1,6 @@
-"""The paths of every service: its own, from `<SERVICE>.urls`, then its OpenAPI document and its health. Errors are problem+json.
+"""The URL patterns of every service: those of `<SERVICE>.urls`, its OpenAPI document and its health checks.
 
-A service with pages of its own has a ROOT_URLCONF of its own: `from servicekit.urls import urlpatterns`, and other handlers.
+Errors are problem+json. A service that serves pages imports `urlpatterns` into its own ROOT_URLCONF, with other error handlers.
 """
 
 from django.conf import settings

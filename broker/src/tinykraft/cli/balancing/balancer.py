@@ -210,7 +210,6 @@ class Balancer:
         return was_on_one & (source.before if cost == 1 else target.before)
 
     def _nearest(self, candidates: int, size: int) -> int:
-        """The index of the candidate whose size is nearest to `size`."""
         cut = bisect_left(self._sizes, size)
         larger = candidates >> cut
         below = (candidates ^ (larger << cut)).bit_length() - 1

@@ -1,8 +1,7 @@
 """Validates the plans of `rebalance` and `decommission` without I/O, so that the commands fail before they change anything.
 
-They give a move a new target instead of cancelling it. Cancelling drops the new replicas at once, and those may be the only
-ones in sync. A new target is always safe: the controller drops replicas only when the target is in sync. Only `stuck_moves` are
-cancelled.
+Except for `stuck_moves`, they give a move a new target instead of cancelling it. Cancelling drops the new replicas at once, and
+those may be the only ones in sync. With a new target, the controller drops replicas only when that target is in sync.
 """
 
 from collections import Counter
@@ -25,10 +24,7 @@ Planner = Callable[[Sequence[Broker], Sequence[Partition]], Assignment]
 
 
 def redirections(layout: Layout, leaving: int | None) -> Moves:
-    """New targets for the moves in progress that wait for a broker that leaves or is not registered.
-
-    Raises Failure if too few brokers remain.
-    """
+    """Return new targets for the moves that wait for a leaving or unregistered broker. Raises Failure if too few remain."""
     staying = {broker.id: broker for broker in layout.brokers if broker.id != leaving}
     load = Counter(broker for partition in layout.partitions for broker in partition.replicas)
     redirected = {}

@@ -32,8 +32,6 @@ GROUP_KEY, TRANSACTION_KEY = 0, 1
 
 
 class Node(NamedTuple):
-    """A broker and its address."""
-
     node_id: int
     host: str
     port: int

@@ -39,8 +39,6 @@ RESETS = {"earliest": EARLIEST, "latest": LATEST}
 
 
 class Consumed(NamedTuple):
-    """A fetched record with its topic and partition."""
-
     topic: str
     partition: int
     timestamp_type: TimestampType

@@ -54,8 +54,6 @@ def with_coordinator_retries(cluster: Cluster, group: str, ask: Callable[[], T])
 
 
 def committed(cluster: Cluster, group: str) -> dict[TopicPartition, Committed]:
-    """Return all committed offsets of a group."""
-
     def ask() -> dict[TopicPartition, Committed]:
         request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=group, topics=None)])
         response = cluster.coordinator(group).ask(request, OffsetFetchResponse, version_max=OFFSET_FETCH_VERSION)

@@ -160,7 +160,6 @@ class Member:
         self._ask(lambda: request, HeartbeatResponse, lambda response: response.error_code)
 
     def committed(self) -> dict[TopicPartition, int]:
-        """Return the group's committed offsets."""
         return {partition: stored.offset for partition, stored in committed(self._cluster, self._group).items()}
 
     def commit(self, positions: Mapping[TopicPartition, int]) -> None:

@@ -109,7 +109,7 @@ def _reassignable(index: int, target: Sequence[int] | None) -> ReassignableParti
 
 
 def partition_states(cluster: Cluster, topics: Collection[str] | None = None, *, must_exist: bool = False) -> PartitionStates:
-    """Leader, replicas and ISR of the partitions of some topics, or of all."""
+    """Return the leader, replicas and ISR of the partitions of these topics, or of all."""
     found = {}
     for topic in cluster.metadata(None if topics is None else sorted(set(topics))).topics:
         if topic.error_code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
@@ -129,7 +129,6 @@ def log_directories(cluster: Cluster, broker: int) -> list[DescribeLogDirsResult
 
 
 def replica_sizes(directories: Iterable[DescribeLogDirsResult]) -> dict[TopicPartition, int]:
-    """The bytes of each replica in these directories."""
     return {
         (topic.name, partition.partition_index): partition.partition_size
         for directory in directories

@@ -1,7 +1,4 @@
-"""The console consumer's sources of records: a single partition, or the partitions that a consumer group assigns.
-
-Unless auto-commit is off, a group's offsets are committed periodically, before every rebalance, and on close.
-"""
+"""The console consumer's sources of records: a single partition, or the partitions that a consumer group assigns."""
 
 import time
 from collections.abc import Callable, Iterator, Mapping
@@ -17,7 +14,7 @@ from tinykraft.cli.failures import Unavailable
 
 
 class Source(Protocol):
-    """What the console consumer reads from."""
+    """The interface of a source of records for the console consumer."""
 
     def poll(self, max_wait_ms: int) -> Iterator[Consumed]:
         """Yield the records that arrive within the wait, if any."""
@@ -43,8 +40,8 @@ class OnePartition:
 class GroupSubscription:
     """Reads the partitions that a consumer group assigns to this member, and follows rebalances.
 
-    `topics` returns the topics to subscribe to. They and their partition counts are refreshed every `metadata_max_age_ms`. A
-    `commit_interval_ms` of None turns auto-commit off.
+    `topics` returns the topics to subscribe to; they and their partition counts are refreshed every `metadata_max_age_ms`.
+    Offsets are committed every `commit_interval_ms`, before each rebalance and on close; None turns that off.
     """
 
     def __init__(
@@ -109,7 +106,6 @@ class GroupSubscription:
         self._refresh_at = now + self._metadata_max_age_s
 
     def _run_due_tasks(self) -> None:
-        """Send a heartbeat, commit, and refresh the topics, each if it is due."""
         self._member.beat()
         now = time.monotonic()
         if self._commit_interval_s is not None and now >= self._commit_at:

@@ -1,7 +1,4 @@
-"""Builds the error response to a request of any API, as Kafka's ``AbstractRequest.getErrorResponse`` does.
-
-The response mirrors the request: it has an element with the error code for each topic, partition or group that was named.
-"""
+"""Builds the error response to any request, for each topic, partition or group in it, like Kafka's ``getErrorResponse``."""
 
 import importlib
 from collections.abc import Iterator

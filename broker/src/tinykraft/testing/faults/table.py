@@ -25,10 +25,7 @@ REQUESTS_BYTES_MAX = 64 * 1024 * 1024
 
 @dataclass
 class SeenRequest:
-    """A recorded client request.
-
-    `api` is Kafka's name of the API, `fault` is the action that was applied, if any, and `time` is in seconds, like `time.time`.
-    """
+    """A recorded request: Kafka's name of its `api`, the `fault` that was applied, if any, and its `time` in Unix seconds."""
 
     api: str
     version: int

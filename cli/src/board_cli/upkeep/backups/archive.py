@@ -55,7 +55,7 @@ class _Stream:
 
 
 def write(output: Callable[[bytes], object], members: Iterable[tuple[str, Iterable[bytes]]], missing: Iterable[str] = ()) -> None:
-    """Give `output` the bytes of an archive of these names and contents. After an exception they are no ZIP file.
+    """Write a ZIP archive of these names and contents to `output`. After an exception the output is not a valid archive.
 
     `missing` names the files that the archive should have and lacks. It is read after the last member.
     """
@@ -79,10 +79,7 @@ def write(output: Callable[[bytes], object], members: Iterable[tuple[str, Iterab
 
 
 class Archive:
-    """An archive with a valid manifest and valid names; `check` reads the rest.
-
-    Opening or reading it raises CliError if it is damaged, or has a newer format.
-    """
+    """An archive with a valid manifest and names; `check` reads the rest. Raises CliError if it is damaged or too new."""
 
     def __init__(self, file: IO[bytes], shown_name: str) -> None:
         self._name = shown_name
@@ -133,7 +130,6 @@ class Archive:
 
     @property
     def services(self) -> list[str]:
-        """The names of the services whose databases are in the archive."""
         return [name.removesuffix(".jsonl") for name in self.below(DATABASES)]
 
     def below(self, directory: str) -> list[str]:

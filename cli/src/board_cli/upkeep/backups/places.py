@@ -21,7 +21,6 @@ def key_directories(layout: Layout) -> tuple[Path, Path]:
 
 
 def path_of(layout: Layout, member: str) -> Path:
-    """Return the path to which a member of an archive is restored."""
     directory, _, name = member.partition("/")
     if directory == KEYS:
         public, private = key_directories(layout)

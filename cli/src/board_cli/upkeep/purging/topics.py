@@ -56,7 +56,6 @@ class Topics:
         return ends
 
     def append_again(self, records: Iterable[Message]) -> None:
-        """Append a copy of each record to its partition."""
         fields = ("topic", "partition", "key", "value", "headers")
         self._append({name: getattr(record, name)() for name in fields} for record in records)
 

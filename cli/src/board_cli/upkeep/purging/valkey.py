@@ -1,7 +1,4 @@
-"""Replaces Valkey's files, on the primary and on every replica, by ones that have only the present values.
-
-An append-only file has every value that a key ever had, and an RDB snapshot those of its moment.
-"""
+"""Rewrites the files of Valkey's primary and replicas for a purge, since AOF files and RDB snapshots keep old values."""
 
 import time
 from collections.abc import Callable

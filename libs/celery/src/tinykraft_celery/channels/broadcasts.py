@@ -68,8 +68,6 @@ class Mailbox:
 
 
 class _Listener(Reader):
-    """The reader of an exchange's topic."""
-
     def begin_again(self) -> None:
         log.warning(
             "Topic %s has deleted messages that this process may not have read: results, events or commands", self.topic.name

@@ -1,9 +1,8 @@
 """The kombu channel, which implements AMQP's operations (declare, bind, publish, consume, acknowledge) on Kafka.
 
-A durable queue (the connection's `lasting_queues`) is a topic with a share group, and its bindings are stored in the cluster
-(`bindings.py`). A temporary queue (`passing_queues`) is a `Mailbox` in this process, which also keeps its bindings
-(`broadcasts.py`). A queue is temporary if it is exclusive, a reply queue, one of Celery's control or event queues, or
-auto-deleted and bound to a topic or fanout exchange.
+A durable queue (the connection's `lasting_queues`) is a topic with a share group, with its bindings in the cluster (`bindings`).
+A temporary queue (`passing_queues`) is a `Mailbox` in this process (`broadcasts`). A queue is temporary if it is exclusive, a
+reply queue, one of Celery's control or event queues, or auto-deleted and bound to a topic or fanout exchange.
 """
 
 import os

@@ -1,8 +1,7 @@
 """Tracks the record locks of one share group member (KIP-932) and its unsent acknowledgements. It does no I/O.
 
-A broker applies all acknowledgements of a partition or none, so one expired lock fails a whole request; each is then retried
-alone. A record that is redelivered, after a change of leader or an expired lock, is not run again if this member still holds it
-or has finished it.
+One expired lock fails all acknowledgements of its partition in a request, so each is then retried alone. A record that is
+redelivered, after a change of leader or an expired lock, is not run again if this member still holds it or has finished it.
 """
 
 import math
@@ -20,8 +19,6 @@ RENEWALS_PER_LOCK = 3
 
 
 class Position(NamedTuple):
-    """The location of a record."""
-
     topic_id: UUID
     partition: int
     offset: int

@@ -85,10 +85,7 @@ class Membership:
 
 
 class Session:
-    """Fetches and acknowledges records for one member at one broker, with its own thread and connection.
-
-    `on_failure` is called when the broker may not be the right one any more.
-    """
+    """One member's share session at one broker. It calls `on_failure` when that may no longer be the right broker."""
 
     def __init__(
         self, membership: Membership, on_failure: Callable[[], None], broker: Address, topic_id: UUID, partitions: tuple[int, ...]

@@ -2,11 +2,10 @@
 
 Flow control: each share session (one per topic and broker) asks for credit, the number of records that it may fetch.
 
-Poison messages: a task that kills its worker also raises the delivery count of the other tasks there, and the broker cannot tell
-which one is to blame. So a task that was delivered three times is written to its queue again as a suspect, and only the
-deliveries of a suspect lead to the dead-letter topic. During a suspect's first seconds the worker takes no other task. After that
-it does, since a long task may only have been interrupted by three deployments. But a suspect's last delivery never shares a
-worker with another suspect.
+Poison messages: a task that kills its worker also raises the delivery count of the other tasks there. So a task that was
+delivered three times is written to its queue again as a suspect, and only a suspect's deliveries lead to the dead-letter topic.
+The worker takes no other task during a suspect's first seconds, but does afterwards, since a long task may only have been
+interrupted by three deployments. A suspect's last delivery never shares a worker with another suspect.
 """
 
 import time

@@ -1,12 +1,10 @@
 """Moves tasks from a queue's delayed topic to the queue when they are due. Every worker reads the topic; one at a time sends.
 
-The sender is elected through the topic itself. A worker writes a claim with the offset up to which it has read. The claim wins
-only if no other claim or release lies between that offset and the claim. The winner sends a round of tasks, deletes them, and
-releases its claim. If it dies in between, the others wait for LEASE_S, and those tasks are sent twice. Nothing is written while
-nothing is due.
+The sender is elected through the topic itself. When tasks are due, a worker writes a claim with the offset up to which it has
+read. It wins if no other claim or release lies between that offset and its claim. The winner sends a round of tasks, deletes
+them, and releases its claim. If it dies in between, the others wait for LEASE_S, and those tasks are sent twice.
 
-A due task must not wait behind a backlog. So once a queue has had a backlog, due tasks go to a separate topic (the priority level
-DUE), which workers consume first.
+Once a queue has had a backlog, due tasks skip it through a separate topic (the priority level DUE), which is consumed first.
 """
 
 import heapq

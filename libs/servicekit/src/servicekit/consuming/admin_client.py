@@ -1,7 +1,6 @@
 """An admin client for queries, which is replaced when a request times out.
 
-librdkafka keeps sending an admin client's requests to a broker that hangs, because a timeout does not make it refresh its list of
-brokers. A new client starts with the present list.
+A timeout does not make librdkafka refresh its list of brokers, so the old client would keep asking a broker that hangs.
 """
 
 from collections.abc import Iterator, Mapping

@@ -26,10 +26,7 @@ class TakesBatches(Protocol):
     types: Container[str]
 
     def apply_all(self, steps: Sequence[Step], envelopes: Sequence[Envelope]) -> None:
-        """Apply the events in their order, and take one step in each partition, all in one transaction.
-
-        Raises PositionMoved and DependencyDown as `Projection.apply` does.
-        """
+        """Apply the events in order, and advance each partition, in one transaction. Raises as `Projection.apply` does."""
 
 
 @dataclass

@@ -22,10 +22,7 @@ class CommittedOffsets:
         self._lock = threading.Lock()
 
     def read(self, topics: Sequence[str], timeout_seconds: float) -> dict[tuple[str, int], int]:
-        """Return the group's offsets in these topics, or in all topics if one of the names is a pattern.
-
-        Raises KafkaException if a request fails, or takes longer than the timeout.
-        """
+        """Return the group's offsets in these topics (in all if one is a pattern). Raises KafkaException on failure."""
         names: Sequence[str | None] = [None] if any(topic.startswith("^") for topic in topics) else topics
         with self._lock:
             # Events about connections queue up in the client until it is polled.

@@ -117,8 +117,6 @@ def _short(value: Any) -> str:
 
 @dataclass
 class Report:
-    """The result of a run."""
-
     began: str
     compared: int = 0
     repaired: int = 0

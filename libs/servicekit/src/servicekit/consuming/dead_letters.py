@@ -1,7 +1,6 @@
 """Copies records that a group cannot handle to its dead letter topic, `<topic>.<group>.dlt`, with headers that say why.
 
-A record that is too large with these headers is sent without its value, and if necessary also without its key and its own
-headers. The original topic still has them.
+A copy that is too large omits the value, and if necessary the key and the original headers. The original topic still has them.
 """
 
 import logging

@@ -79,8 +79,7 @@ class GroupProtocol:
     def check_fatal(self, messages: Iterable[Message]) -> None:
         """Raise KafkaException for a fatal error among the messages, which librdkafka reports only once.
 
-        If a KIP-848 consumer fails before it has joined, the next client uses the classic protocol. The brokers may have KIP-848
-        turned off, or refuse to convert the group.
+        After a failed first join with KIP-848, which brokers may have off or refuse for this group, the next client is classic.
         """
         for message in messages:
             if (error := message.error()) is not None and error.code() == KafkaError._FATAL:

@@ -43,10 +43,9 @@ def write(producer: Producer, partitions: Iterable[Partition], mark: Envelope) -
 
 
 def make(mark_type: str, source: str, time: datetime, **data: str) -> Envelope:
-    """Create a mark.
+    """Create a mark. The data of BEGAN and ENDED has the `run` and, in a repair, the `fault`.
 
-    The data of BEGAN and ENDED has the `run` and, in a repair, the `fault`. INCOMPLETE has a `reason`, and its time is when the
-    fault was noticed.
+    INCOMPLETE has a `reason`, and its time is when the fault was noticed.
     """
     return Envelope(str(uuid.uuid4()), source, mark_type, 1, time, source, None, None, require_id(), dict(data))
 
@@ -93,8 +92,7 @@ class Coverage:
         """Return why the partition lacks part of the state, or None. `is_replaced` says that its topic was recreated."""
         for source, incomplete in self._incomplete_marks.items():
             began = self._complete_republishes.get(source)
-            # An INCOMPLETE can land after the BEGAN of the republish that repairs it. So it counts only if it is later by offset
-            # and by time.
+            # An INCOMPLETE can land after the BEGAN of its own repair, so it counts only if it is later by offset and time.
             if began is None or (began.offset < incomplete.offset and began.mark.time < incomplete.mark.time):
                 return f"{self._name} does not have the state of {source}: {incomplete.mark.data.get('reason')}"
         if self.safe_cut() is not None:

@@ -1,7 +1,6 @@
 """Reports the lag of a worker's consumer groups as a Prometheus metric, by asking the brokers at each scrape.
 
-A consumer's own figure would stop growing when it matters: one that is paused, stuck or out of its group fetches nothing, and so
-learns of no new records.
+A consumer's own figure would freeze when it matters: one that is paused, stuck or out of its group learns of no new records.
 """
 
 from collections.abc import Iterator, Sequence

@@ -50,10 +50,7 @@ class Positions(Protocol):
 
 
 class Progress(NamedTuple):
-    """How far a consumer is in one partition.
-
-    `end` is the partition's end offset as of the last fetch. `is_at_end` says that the consumer has just caught up with it.
-    """
+    """A consumer's progress in a partition, which ended at `end` in the last fetch. `is_at_end`: it has just caught up."""
 
     position: int
     end: int
@@ -69,10 +66,9 @@ class KeepsProgress(Protocol):
 
 
 class PositionMoved(Exception):
-    """The stored position is not the one that the consumer expected.
+    """The stored position is not the one that the consumer expected, so the consumer seeks to it and continues from there.
 
-    The store was emptied, restored or rebuilt, or another consumer has written to it. The consumer seeks to the stored position
-    and continues from there.
+    The store was emptied, restored or rebuilt, or another consumer has written to it.
     """
 
 
@@ -84,10 +80,9 @@ class NewerShape(Exception):
 
 
 class DependencyDown(Exception):
-    """The projection's store, or something else that the consumer needs, is not available.
+    """The projection's store, or another dependency, is not available. The failed write may or may not have happened.
 
-    The failed write may or may not have happened. The consumer pauses, and later continues from the stored position. This never
-    counts against the retries of an event.
+    The consumer pauses, and later continues from the stored position. This never counts against the retries of an event.
     """
 
 

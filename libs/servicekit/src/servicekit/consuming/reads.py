@@ -139,9 +139,8 @@ UNREAD = 0
 class Ranking:
     """A page of a sorted index: `limit` documents after the first `skip`, by descending score and then by descending id.
 
-    For keyset pagination, `before` and `score` are the id and the score of the last document of the previous page. That document
-    need not be in the index any more. `beside` names a second index, whose first BESIDE_MAX documents are read in the same round
-    trip, such as the pinned posts of a list.
+    For keyset pagination, `before` and `score` are the id and score of the previous page's last document, which may be gone.
+    `beside` names a second index, such as a list's pinned posts, whose first BESIDE_MAX documents are read along.
     """
 
     # Several indexes are read as one. They must have no document in common.

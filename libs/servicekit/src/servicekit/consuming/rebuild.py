@@ -54,9 +54,7 @@ class Rebuilt:
 class Rebuild(Protocol):
     """The signature of the function that the setting REBUILD names, and that `manage.py rebuild` calls.
 
-    `is_republished` says that the log has just been republished, so the live positions prove nothing about it. The function calls
-    `progress` with the number of records read and their total. It raises RebuildFailed, DependencyDown or KafkaException if it
-    cannot finish.
+    Its arguments are those of `rebuild`. It raises RebuildFailed, DependencyDown or KafkaException if it cannot finish.
     """
 
     def __call__(self, *, is_republished: bool, progress: Callable[[int, int], None]) -> Rebuilt: ...
@@ -78,13 +76,11 @@ def rebuild(
     is_republished: bool = False,
     progress: Callable[[int, int], None] = lambda done, total: None,
 ) -> Rebuilt:
-    """Fill a new generation from the log, make it the live one, and delete the others.
+    """Fill a new generation from the log, make it the live one, and delete the others. `stop` aborts it.
 
-    `stop` aborts it. With `is_republished`, the log is not checked against the live positions, and a running rebuild is waited
-    for. `progress` gets the number of records read and their total.
-
-    Raises RebuildFailed if another rebuild is running or the log is incomplete or unusable, DependencyDown if Valkey fails, and
-    KafkaException if Kafka does.
+    `is_republished` says that the live positions prove nothing about the log, so they are not checked, and a running rebuild is
+    waited for. `progress` gets the number of records read and their total. Raises RebuildFailed if another rebuild is running or
+    the log is incomplete or unusable, DependencyDown if Valkey fails, and KafkaException if Kafka does.
     """
     with live.rebuild_lock(LOCK_SECONDS, WAIT_SECONDS if is_republished else 0) as lock:
         if lock is None:

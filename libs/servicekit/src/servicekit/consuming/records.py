@@ -1,7 +1,6 @@
 """Decodes a Kafka record into an `Envelope`, in the same way for the live consumer, a rebuild and a replay.
 
-Both modes of the Kafka binding of CloudEvents are accepted. In structured mode the value is the whole event. In binary mode the
-value is only the data, and the attributes are in `ce_` headers.
+It accepts both modes of CloudEvents: structured (the value is the event) and binary (the attributes are in `ce_` headers).
 """
 
 import re
@@ -22,8 +21,7 @@ Headers = list[tuple[str, bytes | str | None]]
 def open_record(message: Message, types: Container[str]) -> Envelope:
     """Return the event in a record. Its subject and time default to the record's key and timestamp.
 
-    Raises UnknownType if its type is not in `types`, NewerVersion if its data is too new for this release, and BadEvent if it is
-    invalid.
+    Raises UnknownType if its type is not in `types`, NewerVersion if its data is too new, and BadEvent if it is invalid.
     """
     key = message.key()
     defaults = {"subject": (key or b"").decode(errors="replace"), "time": _time(message)}

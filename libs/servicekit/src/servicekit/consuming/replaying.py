@@ -31,8 +31,7 @@ class StillFails(Exception):
 def replay(bootstrap_servers: str, projection: Projection, topic: str, partition: int, offset: int) -> Envelope:
     """Read the record at this offset, apply it to the projection, and return its event.
 
-    Raises NoRecord if the log does not have it, StillFails if it is unreadable or fails again, and DependencyDown if Kafka or the
-    store is not available.
+    Raises NoRecord if it is gone, StillFails if it is unreadable or fails again, and DependencyDown in an outage.
     """
     envelope = open_again(read_record(bootstrap_servers, topic, partition, offset), projection)
     apply_again(projection, Step(topic, partition, offset, offset + 1, is_repeated=True), envelope)

@@ -1,7 +1,6 @@
 """Detects a consumer that makes no progress although it has lag, whatever the cause, so that /readyz can report it.
 
-The consumer's thread reports what it does, and the health server's thread judges by the clock. So a consumer is also found
-stalled when its thread hangs in a handler.
+The health server's thread judges by the clock, so a consumer is also found stalled when its own thread hangs in a handler.
 """
 
 import time

@@ -43,10 +43,9 @@ _Method = TypeVar("_Method", bound=Callable[..., Any])
 
 @dataclass
 class Change:
-    """The effect of an event: the aggregate's new document, and its places in sorted indexes.
+    """The effect of an event: the aggregate's new document, or an empty one to delete it, and its places in sorted indexes.
 
-    An empty `document` deletes the stored one. `places` maps the name of an index to the document's score there, or to None to
-    remove it from that index.
+    `places` maps the name of an index to the document's score there, or to None to remove it from that index.
     """
 
     document: Document
@@ -60,10 +59,7 @@ Tell = Callable[[Document], Document | None]
 
 
 def replace_document(change: Callable[[Document], Change], before: Document | None, after: Document) -> Change:
-    """Return `change(after)`, extended to leave the indexes in which only `before` had a place.
-
-    For example, an article that has moved must leave the lists of its former board.
-    """
+    """Return `change(after)`, extended to leave the indexes that only `before` was in, such as a moved article's old board."""
     former: Iterable[str] = ()
     # A damaged document says nothing about its places, and has to be replaced all the same.
     with suppress(LookupError, TypeError, ValueError, AttributeError):
@@ -228,8 +224,7 @@ class ProjectionStore:
     def apply(self, step: Step, kind: str, aggregate_id: str, decide: Decide, event_ms: int) -> None:
         """Change one document as `decide` says, and advance the position, in one transaction. `event_ms` is the event's time.
 
-        Raises PositionMoved if the stored position is not `step.expected`, and NewerShape if a newer release has rebuilt the
-        projection.
+        Raises PositionMoved unless `step.expected` is stored, and NewerShape if a newer release has rebuilt the projection.
         """
         self._transact((kind, aggregate_id), decide, step, event_ms)
 

@@ -44,10 +44,7 @@ class TopicWatch(Periodic):
         log.debug("the topics were not checked: %s", error)
 
     def check(self) -> None:
-        """Compare the topics with what the projection needs, and their ids with the stored ones.
-
-        Raises KafkaException if the cluster does not respond. The errors of the store propagate.
-        """
+        """Check the topics' partitions and ids. Raises KafkaException if the cluster does not respond, or the store's errors."""
         needed = Counter(topic for topic, _ in self._partitions)
         found = self._topics.describe(needed)
         problem = "; ".join(text for name, count in needed.items() if (text := _fault(name, count, found.get(name)))) or None

@@ -1,7 +1,6 @@
 """Runs raw SQL, for the few hot queries where building the SQL in the ORM costs several times as much as running it.
 
-The SQL must work on both SQLite and PostgreSQL. Values are not converted, so a time is a string on SQLite and a `datetime` on
-PostgreSQL.
+It must work on SQLite and PostgreSQL. Values are not converted: a time is a string on SQLite, and a `datetime` on PostgreSQL.
 """
 
 from collections.abc import Collection

@@ -1,8 +1,7 @@
 """A write lock for an SQLite database, for which writers queue across threads and processes.
 
-SQLite allows one writer at a time; the others retry after pauses, and any of them may be next. At 50 writes a second some wait
-for seconds. Here they queue in the kernel, for WAIT_SECONDS at most. A writer that skips the queue does no harm: SQLite's own
-lock still applies.
+SQLite's own waiting writers retry after pauses, in no order, so at 50 writes a second some wait for seconds. Here they queue in
+the kernel, for WAIT_SECONDS at most. A writer that skips the queue does no harm: SQLite's own lock still applies.
 """
 
 import fcntl

@@ -10,5 +10,4 @@ TIME_BITS, WORKER_BITS, SEQUENCE_BITS = 41, 10, 12
 
 
 def made_at(snowflake: int) -> datetime:
-    """Return the time at which an id was generated."""
     return EPOCH + timedelta(milliseconds=snowflake >> (WORKER_BITS + SEQUENCE_BITS))

@@ -186,8 +186,7 @@ class BatchInbox(Inbox):
 def _check_transaction(key: str) -> None:
     """Raise HandlerFailed unless the row that was written before the handlers ran can still be read.
 
-    Django does not notice when raw SQL aborts or ends a transaction, and PostgreSQL turns the COMMIT of an aborted transaction
-    into a silent rollback.
+    Django does not notice when raw SQL aborts or ends a transaction, whose COMMIT PostgreSQL then silently rolls back.
     """
     try:
         is_intact = deduplication.exists(key)

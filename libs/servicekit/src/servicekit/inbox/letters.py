@@ -108,8 +108,7 @@ class Letters:
     def replay(self, letter: Letter) -> None:
         """Handle the event, unless it has taken effect already, and close the letter.
 
-        Raises StillFails if the event is unreadable, has no handler, or fails again. Raises NoRecord if the letter was too large
-        to hold the event, and the original record is gone.
+        Raises StillFails if it is unreadable, has no handler or fails again, and NoRecord if neither letter nor log has it.
         """
         message = letter.message
         if not letter.has_value:

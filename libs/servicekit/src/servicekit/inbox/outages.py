@@ -26,10 +26,9 @@ MISTAKE = re.compile("no such|has no column|syntax error")
 
 
 def is_outage(error: Error, *, of_handler: bool) -> bool:
-    """Return whether waiting may help.
+    """Return whether waiting may help. `of_handler` says that a handler raised the error.
 
-    `of_handler` says that a handler raised the error. A statement timeout then counts as the event's fault, whereas one in the
-    inbox's own statements counts as an outage.
+    A statement timeout in a handler is the event's fault, whereas one in the inbox's own statements counts as an outage.
     """
     cause = error.__cause__
     if isinstance(cause, sqlite3.Error):

@@ -54,10 +54,7 @@ def path_of(app: Celery) -> str | None:
 
 
 def at(path: str | None) -> Celery:
-    """Import the app at a path from `path_of`. Without a path, or if the app has moved since, return the project's app.
-
-    Raises ImproperlyConfigured if there is no app.
-    """
+    """Import the app at a path from `path_of`, or else return the project's app. Raises ImproperlyConfigured without one."""
     if path is not None:
         module, _, variable = path.partition(":")
         with suppress(ModuleNotFoundError, AttributeError):

@@ -55,10 +55,8 @@ def is_presumed(alias: str) -> bool:
 def of_transaction(using: str | None, what: str, *, is_needed: bool = True, function: str = "function") -> str:
     """Return the alias of the caller's transaction: `using`, or a database with an open transaction, preferably the main one.
 
-    `what` ("an event is published") and `function` ("publish") are used in error messages.
-
-    Raises TransactionManagementError if `is_needed` and no transaction is open, or if it is ambiguous which one is meant. Raises
-    ImproperlyConfigured if the database is unknown or has no outbox.
+    Raises TransactionManagementError if `is_needed` and none is open, or if the choice is ambiguous, and ImproperlyConfigured if
+    the database is unknown or has no outbox. The messages contain `what` ("an event is published") and `function` ("publish").
     """
     if using is not None and using not in list(connections):
         raise ImproperlyConfigured(f"using must be a name in DATABASES ({', '.join(connections)}), found {using!r}")
@@ -125,8 +123,7 @@ def _is_callers(connection: BaseDatabaseWrapper) -> bool:
 def _routed() -> list[str]:
     """Return the databases that the routers write to.
 
-    A router may decide by the current request or tenant, which the relay does not have. So it is called in a new thread with an
-    empty context.
+    They run in a new thread with an empty context, because the relay has no current request or tenant by which they could decide.
     """
     found: list[str] = []
     if not router.routers:

@@ -1,7 +1,6 @@
-"""Produces one batch of outbox rows to Kafka, and keeps the order of each key.
+"""Produces one batch of outbox rows to Kafka, and keeps the order of each key while different keys are in flight together.
 
-A row is produced only after Kafka has acknowledged the previous row of the same topic and key, so no row overtakes one that
-fails. Rows of different keys are in flight at the same time.
+A row is produced only after Kafka has acknowledged the previous row of its topic and key, so it cannot overtake a failed one.
 """
 
 from collections import defaultdict, deque

@@ -1,7 +1,6 @@
 """Implements the header `Idempotency-Key`, so that a client can retry a POST without creating a second object.
 
-The key is stored in the transaction that creates the object, so neither is committed without the other. Each caller has its own
-keys, and the relay deletes them after a day.
+A key is committed together with its object. Each caller has its own keys, and the relay deletes them after a day.
 """
 
 import hashlib

@@ -1,7 +1,6 @@
-"""Converts between an event's subject, the outbox's column `key`, and the key of the Kafka record.
+"""Converts between an event's subject, the outbox's column `key`, and the key of the Kafka record, which is always the subject.
 
-The record's key is always the subject. The column is short, so a subject that does not fit is stored there as a hash, and is read
-from the event itself when the row is sent.
+A subject that is too long for the column is stored there as a hash, and is read from the event itself when the row is sent.
 """
 
 import hashlib

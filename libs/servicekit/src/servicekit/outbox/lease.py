@@ -81,7 +81,6 @@ def is_held_here() -> bool:
 
 
 def is_held_elsewhere() -> bool:
-    """Return whether a relay of another process holds the lease."""
     return not is_held_here() and is_held()
 
 

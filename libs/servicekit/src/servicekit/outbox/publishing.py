@@ -1,7 +1,4 @@
-"""Writes events into the outbox table, in the same transaction as the rows that they describe.
-
-Nothing here connects to Kafka. The relay (`servicekit.outbox.relay`) sends the rows after the commit.
-"""
+"""Writes events into the outbox table, in the transaction of the rows that they describe. `relay` sends them to Kafka later."""
 
 import logging
 import re
@@ -61,22 +58,16 @@ class NewEvent:
 
 
 def now() -> datetime:
-    """Return the current time in UTC, truncated to milliseconds.
-
-    Events carry times with this precision, so a row that stores this time agrees exactly with its event.
-    """
+    """Return the UTC time truncated to milliseconds, as events carry it, so that a row agrees exactly with its event."""
     found = datetime.now(UTC)
     return found.replace(microsecond=found.microsecond // 1000 * 1000)
 
 
 @contextmanager
 def unit_of_work(using: str | None = None) -> Iterator[None]:
-    """Open a transaction that writes, like `transaction.atomic(using)`.
+    """Open a transaction that writes, like `transaction.atomic(using)`, with the crash tests' points around its commit.
 
-    On SQLite it first queues for the write lock, so that no writer starves. It also marks the points before and after the commit
-    at which crash tests kill the process.
-
-    Raises OperationalError if SQLite's write lock does not become free in time.
+    On SQLite it first queues for the write lock, so that no writer starves, and raises OperationalError if that takes too long.
     """
     with write_lock(using), transaction.atomic(using):
         yield
@@ -111,10 +102,7 @@ def publish(event: NewEvent | str, *after_topic: NewEvent, time: datetime | None
 
 
 def outbox_row(event: NewEvent, time: datetime, *, republished: datetime | None = None) -> OutboxEvent:
-    """Wrap the event in its envelope, and return an unsaved row of the outbox.
-
-    Raises ValueError if the topic is missing or invalid, and BadEvent if the event is invalid or too large.
-    """
+    """Wrap the event in its envelope, and return an unsaved outbox row. Raises ValueError and BadEvent as `publish` does."""
     subject: object = event.subject
     if subject is None:
         log.warning('an event of type %s gets the subject "None"; save the row before you publish its event', event.type)

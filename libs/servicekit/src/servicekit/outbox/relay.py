@@ -48,8 +48,7 @@ from servicekit.runtime.project import bootstrap_servers, kafka_options, outbox_
 log = logging.getLogger(__name__)
 BATCH_ROWS = 500
 POLL_SECONDS = 0.5
-# Once the outbox has been empty for IDLE_AFTER_SECONDS and wake-ups are reliable, the relay polls only as often as it has to
-# renew its lease.
+# With reliable wake-ups, a relay that has been idle for IDLE_AFTER_SECONDS polls only as often as it must renew its lease.
 IDLE_AFTER_SECONDS, IDLE_POLL_SECONDS = 10.0, RENEW_AFTER_MS / 1000
 # How long a batch waits for its next delivery report, and how long it may still take once the worker is stopping.
 FLUSH_SECONDS = 30.0
@@ -151,10 +150,7 @@ class Relay:
         connections[self._alias].close()
 
     def _run_once(self, stop: threading.Event) -> int:
-        """Send one batch if this relay holds the lease, and return the number of rows read.
-
-        After a database or delivery error it records the problem, waits with backoff, and returns 0.
-        """
+        """Send one batch if this relay holds the lease, and return the rows read. After an error, back off and return 0."""
         # Assume that the relay is not idle. The time is put back below if this call finds nothing to do.
         idle_since, self._idle_since = min(self._idle_since, time.monotonic()), math.inf
         try:
@@ -210,8 +206,7 @@ class Relay:
     def _prepare_connection(self) -> None:
         """Replace an obsolete database connection, as Django does between requests, and turn autocommit on.
 
-        Django's default CONN_MAX_AGE of 0 would make the relay reconnect at every poll, so it keeps such a connection for
-        CONNECTION_SECONDS.
+        With Django's default CONN_MAX_AGE of 0 it is kept for CONNECTION_SECONDS, or the relay would reconnect at every poll.
         """
         connection, now = connections[self._alias], time.monotonic()
         commits = connection.settings_dict["AUTOCOMMIT"]
@@ -224,9 +219,8 @@ class Relay:
     def drain_once(self, task_wait_seconds: float = 5.0) -> int:
         """Send one batch of unsent rows, mark them as sent or refused, and return how many were read.
 
-        Tasks that take longer than `task_wait_seconds` to be sent are marked by a later call.
-
-        Raises DeliveryFailed after a temporary error, a timeout or the loss of the lease. Finished rows are marked nevertheless.
+        Tasks that take longer than `task_wait_seconds` to be sent are marked by a later call. Raises DeliveryFailed after a
+        temporary error, a timeout or the loss of the lease; finished rows are marked nevertheless.
         """
         is_busy = self._sender.is_busy
         # An idle relay runs only this query, which is much cheaper without the ORM.

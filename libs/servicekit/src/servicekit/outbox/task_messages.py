@@ -30,8 +30,6 @@ _NOT_STORED = ("connection", "producer", "publisher", "retry", "retry_policy", "
 
 @dataclass(frozen=True)
 class Message:
-    """A task as it is stored."""
-
     name: str
     id: uuid.UUID
     value: bytes

@@ -1,7 +1,6 @@
 """Celery tasks in the outbox: a task is enqueued if, and only if, its transaction commits (ADR 0068).
 
-The relay hands these rows to Celery instead of its Kafka producer. This module imports Celery only when a task needs it, so a
-project without tasks need not install it.
+The relay hands these rows to Celery, which is imported only when needed, so a project without tasks need not install it.
 """
 
 import logging

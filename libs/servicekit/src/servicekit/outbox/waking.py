@@ -1,7 +1,4 @@
-"""Wakes the relay after a commit through Valkey's pub/sub, so that events do not wait for its next poll.
-
-Wake-ups are only an optimization. Without Valkey, or if a message is lost, the relay finds the rows by polling.
-"""
+"""Wakes the outbox relay after a commit through Valkey's pub/sub. If a wake-up is lost, its next poll finds the rows."""
 
 import logging
 import math

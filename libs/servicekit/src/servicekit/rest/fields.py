@@ -1,7 +1,6 @@
 """Serializer fields for ids, times and texts, which validate exactly the patterns that they declare in the OpenAPI document.
 
-Ids are 64-bit integers, but strings in JSON, because JavaScript's numbers have only 53 bits. A request may send an id that fits
-into 53 bits as a number.
+Ids are 64-bit integers, but strings in JSON, because JavaScript's numbers have 53 bits. Requests may send smaller ids as numbers.
 """
 
 import re

@@ -52,7 +52,6 @@ class Caller:
 
 
 def sign(caller: Caller, private_key: Ed25519PrivateKey, lifetime: timedelta) -> str:
-    """Return a token for `caller` that expires after `lifetime`."""
     now = datetime.now(UTC)
     claims = {
         "iss": ISSUER,

@@ -56,7 +56,6 @@ def page(found: Sequence[T], size: int, position: Callable[[T], str]) -> tuple[S
 
 
 def listed(items: Sequence[Any], next_cursor: str | None) -> dict[str, Any]:
-    """Return the body of a list response."""
     return {"items": items, "next_cursor": next_cursor}
 
 

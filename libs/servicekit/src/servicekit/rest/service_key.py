@@ -67,5 +67,4 @@ def headers_for(authorization: str) -> dict[str, str]:
 
 
 def is_valid(sent: str) -> bool:
-    """Whether this value of the header is the key."""
     return _stored(valkey_url()).matches(sent.encode())

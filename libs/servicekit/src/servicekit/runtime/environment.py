@@ -87,7 +87,6 @@ def choice(name: str, choices: tuple[str, ...], default: str) -> str:
 
 
 def whole_number(name: str, default: int, *, smallest: int, largest: int) -> int:
-    """Return an integer within these bounds."""
     value = text(name, str(default))
     if not (value.isascii() and value.isdigit()) or not smallest <= int(value[:20]) <= largest:
         refuse(name, value, f"a whole number from {smallest} to {largest}")
@@ -95,7 +94,6 @@ def whole_number(name: str, default: int, *, smallest: int, largest: int) -> int
 
 
 def zone(name: str, default: str) -> str:
-    """Return the name of a time zone."""
     value = text(name, default)
     try:
         ZoneInfo(value)

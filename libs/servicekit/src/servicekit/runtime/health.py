@@ -34,7 +34,6 @@ def readyz(request: HttpRequest) -> JsonResponse:
 
 
 def has_database() -> bool:
-    """Whether the service's settings name a database."""
     return connection.vendor != "unknown"  # the vendor of Django's dummy backend
 
 

@@ -1,7 +1,4 @@
-"""Returns freed heap memory to the operating system.
-
-glibc keeps what is freed in the middle of its heap, so a process would stay as large as it was at its busiest moment.
-"""
+"""Returns freed heap memory to the operating system. Otherwise glibc keeps a process as large as at its busiest moment."""
 
 import ctypes
 import sys

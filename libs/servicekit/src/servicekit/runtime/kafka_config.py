@@ -1,7 +1,6 @@
-"""Reads the file of Kafka client properties that BOARD_KAFKA_CONFIG names, which applies to every Kafka client of a project.
+"""Reads the file of Kafka client properties that BOARD_KAFKA_CONFIG names, once, when a project's first client needs it.
 
-Its settings override ours and KAFKA_OPTIONS; those that would break a guarantee are refused. It is read once, when the first
-client needs it. A project without it imports nothing for it.
+Its settings override ours and KAFKA_OPTIONS in every client; those that would break a guarantee are refused.
 """
 
 import os
@@ -18,10 +17,7 @@ NAME = "BOARD_KAFKA_CONFIG"
 
 
 def client_file() -> "ClientFile | None":
-    """Return the file that the Django setting or else the environment variable names, or None if it is unset or empty.
-
-    Raises ImproperlyConfigured if the file is unreadable or invalid.
-    """
+    """Return the file that the Django setting or else the variable names, or None. Raises ImproperlyConfigured if it is bad."""
     path = str(getattr(settings, NAME, "") or os.environ.get(NAME, "")).strip()
     return _read(path) if path else None
 

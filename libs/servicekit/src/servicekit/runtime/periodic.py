@@ -45,7 +45,6 @@ class Periodic(ABC):
         return False
 
     def run(self, stop: threading.Event) -> None:
-        """Run until `stop` is set."""
         pause_seconds = self._initial_delay_seconds
         while not stop.wait(pause_seconds):
             try:

@@ -77,8 +77,6 @@ def bound(host: str, port: int) -> Iterator[None]:
 
 
 class Worker:
-    """Runs a service's components, each in its own thread."""
-
     def __init__(self, components: Sequence[Component]) -> None:
         self._components = components
         self._stop = threading.Event()
@@ -109,7 +107,6 @@ class Worker:
         return 1 if self._failed else 0
 
     def subscriptions(self) -> list[tuple[str, Sequence[str]]]:
-        """Return the group and the topics of each consumer."""
         return [component.subscription() for component in self._components if isinstance(component, Subscribes)]
 
     def has_abandoned(self) -> bool:
@@ -145,10 +142,7 @@ class Worker:
 
 
 def make_worker() -> Worker:
-    """Create the service's worker from the factory functions that the installed apps list in `worker_components`.
-
-    Raises ImproperlyConfigured if there is no component, or if one has a bad setting.
-    """
+    """Create the worker from the apps' `worker_components`. Raises ImproperlyConfigured if there is none, or a bad setting."""
     paths = [path for app in apps.get_app_configs() for path in getattr(app, "worker_components", ())]
     components = [component for path in paths if (component := import_string(path)()) is not None]
     if not components:

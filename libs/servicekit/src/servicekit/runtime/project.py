@@ -55,7 +55,7 @@ def _seconds(name: str, found: object, smallest: int = 0) -> float:
 
 
 def bootstrap_servers() -> str:
-    """KAFKA_BOOTSTRAP_SERVERS (or a list); without it, `bootstrap.servers` of BOARD_KAFKA_CONFIG.
+    """Return KAFKA_BOOTSTRAP_SERVERS (a string or a list), or else `bootstrap.servers` of the file BOARD_KAFKA_CONFIG.
 
     Raises ImproperlyConfigured if there is neither, or if the setting has another type.
     """

@@ -190,7 +190,7 @@ def wait_for_cluster(stop: threading.Event) -> Celery | None:
 
 
 def _keep_logging(**_: Any) -> None:
-    """Celery sets up no logging of its own when there is a receiver for this."""
+    """Do nothing: Celery leaves logging alone if its signal `setup_logging` has a receiver."""
 
 
 def _end_now(**_: Any) -> None:

@@ -30,7 +30,6 @@ def queue() -> str:
 
 
 def group() -> str:
-    """The share group of the queue."""
     return topics()[0]
 
 

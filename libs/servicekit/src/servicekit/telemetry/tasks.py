@@ -9,7 +9,7 @@ from servicekit.telemetry import metrics, tracing
 
 
 def observe_tasks() -> None:
-    """Call this in a process that runs tasks."""
+    """Connect metrics and tracing to Celery's signals. Call this in a process that runs tasks."""
     signals.task_prerun.connect(_begin)
     signals.task_postrun.connect(_end)
 

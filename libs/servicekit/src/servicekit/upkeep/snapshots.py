@@ -1,7 +1,7 @@
-"""A snapshot of a service's database that is of the same moment as those of other services (ADR 0047).
+"""Takes a snapshot of a service's database at the same moment as those of the other services, for a backup (ADR 0047).
 
-Each service holds its writers and begins to read; when all of them hold, all let go. Nothing has changed in any database since
-its reader began, so the readers see one moment, however long they read.
+Each service blocks its writers and opens a read transaction. When all have done so, the writers are released. No database has
+changed since its transaction began, so all readers see the same moment, however long they read.
 """
 
 from collections.abc import Iterator

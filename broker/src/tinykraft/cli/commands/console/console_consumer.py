@@ -255,8 +255,6 @@ def _topics(cluster: Cluster, options: argparse.Namespace, *, create: bool) -> C
 
 
 class _Printer:
-    """Prints the records of a source to standard output, and counts them."""
-
     def __init__(self, formatter: Formatter, options: argparse.Namespace) -> None:
         self._formatter, self._options = formatter, options
         self._out = sys.stdout.buffer

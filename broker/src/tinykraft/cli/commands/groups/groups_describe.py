@@ -25,7 +25,6 @@ class OffsetRow(NamedTuple):
 
 
 def print_offsets(cluster: Cluster, group: Group, *, verbose: bool) -> None:
-    """Print the committed offset, log end offset and lag of each partition."""
     rows = offset_rows(cluster, group)
     if not _note_state(group) or not rows:
         return
@@ -122,7 +121,6 @@ def assignment_text(partitions: Sequence[TopicPartition]) -> str:
 
 
 def print_state(group: Group, *, verbose: bool) -> None:
-    """Print the group's coordinator, assignor, state and number of members."""
     if not _note_state(group):
         return
     node = group.coordinator

@@ -141,7 +141,6 @@ def _print_dependencies(pairs: list[str] | None) -> None:
 
 
 def _wanted(options: argparse.Namespace) -> dict[str, int]:
-    """Return the feature levels that the options ask for."""
     pairs = options.feature or []
     if options.release_version is not None:
         if pairs or options.metadata is not None:

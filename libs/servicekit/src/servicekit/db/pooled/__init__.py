@@ -20,10 +20,7 @@ class PoolExhausted(OperationalError):
 
 
 def use_pools() -> None:
-    """Switch this process to pools of DATABASE_POOL_SIZE connections. Call it before any thread starts.
-
-    It does nothing in a project without that setting, and for other databases than PostgreSQL.
-    """
+    """Switch this process to PostgreSQL pools of DATABASE_POOL_SIZE connections, if that is set. Call it before any thread."""
     size = getattr(settings, "DATABASE_POOL_SIZE", None)
     for alias, database in connections.settings.items():
         if not size or database["ENGINE"] not in _ENGINES or "pool" in database["OPTIONS"]:

@@ -1,7 +1,6 @@
 """`manage.py wait_for_setup`: wait until another process has migrated the database and created the topics.
 
-It is for deployments that start everything at once, such as Kubernetes, where it runs as an init container. A shell loop around
-`migrate --check` would load Django for every attempt.
+Kubernetes runs it as an init container. A shell loop around `migrate --check` would load Django for every attempt.
 """
 
 import time

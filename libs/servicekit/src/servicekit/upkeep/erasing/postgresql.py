@@ -1,9 +1,8 @@
 """Erases what a PostgreSQL database still has of deleted rows: dead tuples, and samples in the planner's statistics.
 
-Plain VACUUM frees the space of dead tuples and leaves their bytes, so tables with texts are rewritten by VACUUM FULL. That locks
-a table, and is given up before a waiting request would be refused. The WAL stays: only a superuser can erase it.
-
-Invariant: `scrub` returns only when the catalog shows that every table was rewritten without the rows deleted before the call.
+Plain VACUUM leaves the bytes of dead tuples, so tables with texts are rewritten by VACUUM FULL. That locks a table, and is
+aborted before a waiting request would fail. The WAL stays: only a superuser can erase it. `scrub` returns only when the catalog
+shows that every table was rewritten without the rows deleted before the call.
 """
 
 import threading
@@ -46,7 +45,7 @@ _STATISTICS = "pg_statistic"
 
 
 def scrub() -> list[str]:
-    """Erase the deleted rows, and return in words what is beyond the reach of the database's owner.
+    """Erase the deleted rows, and return a description of what the database's owner has no right to erase.
 
     Raises NotErased, which names the cause, if something holds the rows for too long or a table cannot be rewritten.
     """

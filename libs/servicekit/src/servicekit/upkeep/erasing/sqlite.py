@@ -1,12 +1,11 @@
-"""Removes what an SQLite database still has of deleted rows, while others write: the write-ahead log, and gaps in pages.
+"""Erases what an SQLite database still has of deleted rows, while others write: the write-ahead log, and gaps in pages.
 
-`PRAGMA secure_delete` overwrites a row where it is deleted, but not the copies that rebalancing has left in the unused middle of
-pages: of a thousand deleted rows about one stays readable. VACUUM removes those, and stops all writers for as long as it takes
-to copy the database. Here the gaps are zeroed in place, a few megabytes at a time, as SQLite's scrub.c does in a copy.
+`PRAGMA secure_delete` misses the copies that rebalancing leaves in the unused middle of pages: about one deleted row in a
+thousand stays readable. VACUUM removes those, but blocks all writers while it copies the database. So the gaps are zeroed in
+place, a few megabytes at a time, as SQLite's scrub.c does in a copy (https://www.sqlite.org/fileformat2.html#b_tree_pages).
 
 Invariants: the file is written only under SQLite's write lock and with an empty log, so it has the newest pages and nobody else
-writes it. Only bytes that mean nothing are changed, so readers and a crash at any moment see the same database.
-Source: https://www.sqlite.org/fileformat2.html#b_tree_pages
+writes it. Only unused bytes are changed, so readers and a crash at any moment see the same database.
 """
 
 import os

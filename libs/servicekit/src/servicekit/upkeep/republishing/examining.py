@@ -47,7 +47,7 @@ class Examiner:
         self._confirmed: dict[Partition, tuple[int, int]] = {}
         # The id of each partition's topic at the last examination.
         self.topic_ids: dict[Partition, str] = {}
-        # And its offsets.
+        # The range of each partition's offsets at the last examination.
         self.ranges: dict[Partition, range] = {}
 
     def close(self) -> None:

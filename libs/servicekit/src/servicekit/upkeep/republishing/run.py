@@ -1,9 +1,8 @@
 """Republishes a service's database: its current state goes to Kafka as events, between a begin mark and an end mark.
 
-Invariants: the first mark is written before any row is read, so every change is either in the rows or behind the mark. Rows are
-read under their locks and published through the outbox, so each key keeps its order while people write. Nothing needs undoing
-after a kill: a beginning without an end means nothing, and the next run does all again. In a purge, events that only repeat
-the log bypass the outbox (`bulk`).
+The begin mark is written before any row is read, so every change is either in the rows or after the mark. Rows are read under
+their locks and published through the outbox (or `bulk`, in a purge), so each key keeps its order during concurrent writes. A
+killed run needs no cleanup: a begin mark without an end mark is ignored, and the next run starts over.
 """
 
 import sqlite3
@@ -77,8 +76,8 @@ def republish(
 ) -> Result:
     """Republish this service. Raises RepublishFailed if it is refused or cannot finish. An exception of `progress` ends it.
 
-    `routine`: only if log and database agree. `accept_loss`: even if the log is all that is left of a lost database.
-    With `consumed`, a routine run sends what the consumers already have in bulk, and lets them skip it.
+    A `routine` run requires that log and database agree; with `consumed`, it sends what the consumers already have in bulk, and
+    lets them skip it. `accept_loss` republishes even if the log is all that is left of a lost database.
     """
     publisher = configured_publisher()
     if publisher is None:

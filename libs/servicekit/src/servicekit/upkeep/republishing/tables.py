@@ -57,8 +57,6 @@ def is_recent(time: datetime) -> bool:
 
 
 class Count(NamedTuple):
-    """The value and the version of a counter at some time."""
-
     time: datetime
     version: int
     number: int
