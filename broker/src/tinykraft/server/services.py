@@ -1,10 +1,10 @@
 """The parts of the node that handlers may use, and how a handler may end."""
 
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from tinykraft_wire.protocol.codec import MalformedMessage
 from tinykraft_wire.protocol.errors import KafkaError
@@ -38,6 +38,7 @@ if TYPE_CHECKING:
     from tinykraft.share.persister import StatePersister
 
 log = logging.getLogger("tinykraft.connection")
+T = TypeVar("T")
 OnDone = Callable[[Any], None]
 # Called with a request, its `RequestContext` and the `BrokerServices`.
 Handler = Callable[..., Any]
@@ -212,6 +213,13 @@ class BrokerServices(NodeServices):
         broker = self.metadata.image.brokers.get(node_id)
         endpoint = broker.endpoint(listener_name) if broker is not None and not broker.fenced else None
         return (broker, endpoint) if broker is not None and endpoint is not None else None
+
+    def endpoints(self, node_ids: Iterable[int], listener_name: str, endpoint_class: Callable[..., T]) -> list[T]:
+        """Return the addresses of the reachable ones among these brokers, for the leader hints of a response (KIP-951)."""
+        return [
+            endpoint_class(node_id=broker.broker_id, host=endpoint.host, port=endpoint.port, rack=broker.rack)
+            for broker, endpoint in filter(None, (self.reachable(node_id, listener_name) for node_id in sorted(node_ids)))
+        ]
 
     def offline_replicas(self, partition: PartitionImage, listener_name: str) -> list[int]:
         """The replicas whose brokers are not `reachable` (KIP-112). Kafka also counts those in a failed log directory."""

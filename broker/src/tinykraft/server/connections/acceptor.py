@@ -72,9 +72,8 @@ class Acceptor:
     def listen(self) -> None:
         """Bind every listener. Raises OSError that names the address that is taken."""
         for endpoint in self.config.listeners:
-            self.listeners[endpoint.name] = self.network.listen(
-                endpoint.host, endpoint.port, partial(self._protocol, endpoint.name)
-            )
+            factory = partial(self._protocol, endpoint.name)
+            self.listeners[endpoint.name] = self.network.listen(endpoint.host, endpoint.port, factory)
         self.clock.call_at(self.clock.monotonic_ms() + SWEEP_MS, self._sweep)
 
     def _protocol(self, name: str) -> asyncio.BufferedProtocol:

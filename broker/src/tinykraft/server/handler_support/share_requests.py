@@ -129,12 +129,7 @@ class ShareRequest:
         return LeaderIdAndEpoch(leader_id=leader_id, leader_epoch=leader_epoch)
 
     def endpoints(self, hints: Iterable[LeaderIdAndEpoch]) -> list[NodeEndpoint]:
-        nodes = sorted({hint.leader_id for hint in hints})
-        reachable = [self._broker.reachable(node, self._context.listener_name) for node in nodes]
-        return [
-            NodeEndpoint(node_id=broker.broker_id, host=endpoint.host, port=endpoint.port, rack=broker.rack)
-            for broker, endpoint in filter(None, reachable)
-        ]
+        return self._broker.endpoints({hint.leader_id for hint in hints}, self._context.listener_name, NodeEndpoint)
 
 
 def _validate(batches: Sequence[AcknowledgementBatch], *, may_renew: bool) -> None:

@@ -37,19 +37,20 @@ def refuse_bad_stores(
     stored = broker.metadata.image.config(BROKER_RESOURCE, str(broker.node_id))
     is_incremental = isinstance(request, IncrementalAlterConfigsRequest)
     before = _of_stores(dict(stored))
-    named = _of_stores({item.name: None if _deletes(item) else item.value for item in own[0].configs})
+    configs = own[0].configs
+    named = _of_stores({config.name: None if _applies(config, Operation.DELETE) else config.value for config in configs})
     after = before | named if is_incremental else named
     touched = [*named, *(before.keys() - after.keys())]
-    cordons = [item for item in own[0].configs if item.name == CORDONED_LOG_DIRS and _adds(item)]
-    listeners = {item.name: item.value or "" for item in own[0].configs if item.name in LISTENER_SETTINGS and _sets(item)}
+    cordons = [new for new in configs if new.name == CORDONED_LOG_DIRS and _applies(new, Operation.SET, Operation.APPEND)]
+    listeners = {new.name: new.value or "" for new in configs if new.name in LISTENER_SETTINGS and _applies(new, Operation.SET)}
     try:
         if touched or cordons or listeners:
             # Before any file is read that the client has named.
             broker.authorizer.check(context, ALTER_CLUSTER_CONFIGS)
         if listeners:
             check_listeners(broker.config, {**stored, **listeners} if is_incremental else listeners)
-        for item in cordons:
-            broker.config.check_cordon(BY_NAME[CORDONED_LOG_DIRS].parse(item.value or ""))
+        for cordon in cordons:
+            broker.config.check_cordon(BY_NAME[CORDONED_LOG_DIRS].parse(cordon.value or ""))
         given = {name: text for name, text in after.items() if text is not None}
         for name, text in given.items():
             if setting := find_override(name):
@@ -67,16 +68,9 @@ def _of_stores(settings: dict[str, str | None]) -> dict[str, str | None]:
     return {name: text for name, text in settings.items() if name.endswith(_STORES) and find_override(name)}
 
 
-def _sets(item: object) -> bool:
-    return getattr(item, "config_operation", Operation.SET) == Operation.SET
-
-
-def _adds(item: object) -> bool:
-    return getattr(item, "config_operation", Operation.SET) in (Operation.SET, Operation.APPEND)
-
-
-def _deletes(item: object) -> bool:
-    return getattr(item, "config_operation", Operation.SET) == Operation.DELETE
+def _applies(config: object, *operations: Operation) -> bool:
+    """Whether the change is one of these operations. AlterConfigs, which is not incremental, can only set values."""
+    return getattr(config, "config_operation", Operation.SET) in operations
 
 
 def _with_refusal(respond: Callable[[Any], None], broker: str, code: ErrorCode, problem: str) -> Callable[[Any], None]:

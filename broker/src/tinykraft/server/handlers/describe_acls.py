@@ -35,10 +35,8 @@ def _describe(request: DescribeAclsRequest, broker: NodeServices) -> Steps[Reply
         if not wanted.matches(acl):
             continue
         kind, name, pattern_type, principal, host, operation, permission_type = acl
-        if (kind, name, pattern_type) not in resources:
-            resources[kind, name, pattern_type] = DescribeAclsResource(
-                resource_type=kind, resource_name=name, pattern_type=pattern_type
-            )
+        if (key := (kind, name, pattern_type)) not in resources:
+            resources[key] = DescribeAclsResource(resource_type=kind, resource_name=name, pattern_type=pattern_type)
         entry = AclDescription(principal=principal, host=host, operation=operation, permission_type=permission_type)
-        resources[kind, name, pattern_type].acls.append(entry)
+        resources[key].acls.append(entry)
     return DescribeAclsResponse(resources=list(resources.values()))

@@ -54,26 +54,16 @@ def _mismatch(wanted: int, kind: int, context: RequestContext) -> DescribeCluste
 
 
 def _brokers(request: DescribeClusterRequest, context: RequestContext, broker: NodeServices) -> list[DescribeClusterBroker]:
-    found = []
-    for _, registered in sorted(broker.metadata.image.brokers.items()):
-        endpoint = registered.endpoint(context.listener_name)
-        if endpoint is not None and (not registered.fenced or request.include_fenced_brokers):
-            found.append(
-                DescribeClusterBroker(
-                    broker_id=registered.broker_id,
-                    host=endpoint.host,
-                    port=endpoint.port,
-                    rack=registered.rack,
-                    is_fenced=registered.fenced,
-                )
-            )
-    return found
+    return [
+        DescribeClusterBroker(broker_id=node_id, host=endpoint.host, port=endpoint.port, rack=node.rack, is_fenced=node.fenced)
+        for node_id, node in sorted(broker.metadata.image.brokers.items())
+        if (endpoint := node.endpoint(context.listener_name)) is not None and (not node.fenced or request.include_fenced_brokers)
+    ]
 
 
 def _controllers(context: RequestContext, broker: NodeServices) -> list[DescribeClusterBroker]:
-    found = []
-    for _, registered in sorted(broker.metadata.image.controllers.items()):
-        endpoint = registered.endpoint(context.listener_name)
-        if endpoint is not None:
-            found.append(DescribeClusterBroker(broker_id=registered.controller_id, host=endpoint.host, port=endpoint.port))
-    return found
+    return [
+        DescribeClusterBroker(broker_id=node_id, host=endpoint.host, port=endpoint.port)
+        for node_id, node in sorted(broker.metadata.image.controllers.items())
+        if (endpoint := node.endpoint(context.listener_name)) is not None
+    ]

@@ -329,7 +329,7 @@ class PendingFetch:
                 if is_incremental and session is not None:
                     session.serve_last(one.key)
         session_id = session.session_id if session is not None else NO_SESSION
-        endpoints = self._endpoints(leaders) if leaders else []
+        endpoints = self._broker.endpoints(leaders, self._context.listener_name, NodeEndpoint) if leaders else []
         self._context.respond(
             FetchResponse(
                 throttle_time_ms=self._context.throttle_ms,
@@ -358,11 +358,13 @@ class PendingFetch:
         self._context.respond(FetchResponse(throttle_time_ms=self._context.throttle_ms, session_id=session_id))
 
     def _partition_data(self, one: Found) -> PartitionData:
+        # The high watermark, and with it the last stable offset, may have moved since the partition was read.
+        stable = one.high_watermark if one.partition is None else min(one.high_watermark, one.partition.last_stable_offset)
         data = PartitionData(
             partition_index=one.key[2],
             error_code=one.error,
             high_watermark=one.high_watermark,
-            last_stable_offset=_last_stable_offset(one),
+            last_stable_offset=stable,
             log_start_offset=one.log_start_offset,
             aborted_transactions=_aborted(one) if self._reader.read_committed and not one.error else None,
             records=b"" if one.batches is None else [one.batches],
@@ -372,19 +374,6 @@ class PendingFetch:
         if one.redirect:
             data.preferred_read_replica = one.redirect.replica_id
         return data
-
-    def _endpoints(self, nodes: set[int]) -> list[NodeEndpoint]:
-        """The endpoints of the leaders that the reader should have asked (KIP-951)."""
-        reachable = [self._broker.reachable(node, self._context.listener_name) for node in sorted(nodes)]
-        return [
-            NodeEndpoint(node_id=broker.broker_id, host=endpoint.host, port=endpoint.port, rack=broker.rack)
-            for broker, endpoint in filter(None, reachable)
-        ]
-
-
-def _last_stable_offset(one: Found) -> int:
-    """Asked only for what is reported. The high watermark may have moved since the partition was read."""
-    return one.high_watermark if one.partition is None else min(one.high_watermark, one.partition.last_stable_offset)
 
 
 def _aborted(one: Found) -> list[AbortedTransaction]:

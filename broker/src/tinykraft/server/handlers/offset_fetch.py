@@ -111,33 +111,18 @@ def _refused(topic: OffsetFetchRequestTopics, code: ErrorCode) -> OffsetFetchRes
 
 def _single(found: OffsetFetchResponseGroup, request: OffsetFetchRequest, version: int) -> OffsetFetchResponse:
     """The response of the versions for one group. Version 1 has no top-level error: each partition repeats it."""
-    topics = [
-        OffsetFetchResponseTopic(
-            name=topic.name,
-            partitions=[
-                OffsetFetchResponsePartition(
-                    partition_index=one.partition_index,
-                    committed_offset=one.committed_offset,
-                    committed_leader_epoch=one.committed_leader_epoch,
-                    metadata=one.metadata,
-                    error_code=one.error_code,
-                )
-                for one in topic.partitions
-            ],
-        )
-        for topic in found.topics
-    ]
+    topics = found.topics
     if found.error_code and version < GROUP_ERROR_SINCE:
-        topics = [
-            OffsetFetchResponseTopic(
-                name=topic.name,
-                partitions=[
-                    OffsetFetchResponsePartition(
-                        partition_index=index, committed_offset=NO_OFFSET, metadata="", error_code=found.error_code
-                    )
-                    for index in topic.partition_indexes
-                ],
-            )
-            for topic in request.topics or []
-        ]
-    return OffsetFetchResponse(topics=topics, error_code=found.error_code)
+        topics = [_refused(topic, ErrorCode(found.error_code)) for topic in _only_group(request).topics or []]
+    results = [OffsetFetchResponseTopic(name=topic.name, partitions=list(map(_partition, topic.partitions))) for topic in topics]
+    return OffsetFetchResponse(topics=results, error_code=found.error_code)
+
+
+def _partition(found: OffsetFetchResponsePartitions) -> OffsetFetchResponsePartition:
+    return OffsetFetchResponsePartition(
+        partition_index=found.partition_index,
+        committed_offset=found.committed_offset,
+        committed_leader_epoch=found.committed_leader_epoch,
+        metadata=found.metadata,
+        error_code=found.error_code,
+    )

@@ -157,11 +157,7 @@ def _append_all(
             if code is ErrorCode.NOT_LEADER_OR_FOLLOWER and broker.replicas.name_of(partition.topic_id) is not None:
                 _name_leader(result, partition.topic, context, broker)
         if left == 0:
-            context.respond(
-                ProduceResponse(
-                    responses=responses, throttle_time_ms=context.throttle_ms, node_endpoints=_leaders(responses, context, broker)
-                )
-            )
+            context.respond(_response(responses, context, broker))
 
     count = 0
     for topic in request.topic_data:
@@ -188,13 +184,7 @@ def _append_all(
             raise CloseConnection(f"an acks=0 produce failed with {ErrorCode(failed[0]).name}")
         return NO_RESPONSE
     left -= 1
-    return (
-        DEFERRED
-        if left
-        else ProduceResponse(
-            responses=responses, throttle_time_ms=context.throttle_ms, node_endpoints=_leaders(responses, context, broker)
-        )
-    )
+    return DEFERRED if left else _response(responses, context, broker)
 
 
 def _append(
@@ -257,20 +247,16 @@ def _find(
     return partition
 
 
-def _leaders(responses: list[TopicProduceResponse], context: RequestContext, broker: BrokerServices) -> list[NodeEndpoint]:
-    """The endpoints of the leaders that the producer should have asked (KIP-951)."""
-    if context.api_version < LEADERS_SINCE:
-        return []
-    nodes = {
-        response.current_leader.leader_id
-        for topic in responses
-        for response in topic.partition_responses
-        if response.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
-    }
-    if not nodes:
-        return []
-    reachable = [broker.reachable(node, context.listener_name) for node in sorted(nodes)]
-    return [
-        NodeEndpoint(node_id=found.broker_id, host=endpoint.host, port=endpoint.port, rack=found.rack)
-        for found, endpoint in filter(None, reachable)
-    ]
+def _response(topics: list[TopicProduceResponse], context: RequestContext, broker: BrokerServices) -> ProduceResponse:
+    """Build the response, with the endpoints of the leaders that the producer should have asked (KIP-951)."""
+    endpoints: list[NodeEndpoint] = []
+    if context.api_version >= LEADERS_SINCE:
+        leaders = {
+            result.current_leader.leader_id
+            for topic in topics
+            for result in topic.partition_responses
+            if result.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+        }
+        if leaders:
+            endpoints = broker.endpoints(leaders, context.listener_name, NodeEndpoint)
+    return ProduceResponse(responses=topics, throttle_time_ms=context.throttle_ms, node_endpoints=endpoints)

@@ -10,6 +10,7 @@ from tinykraft_wire.protocol.messages.offset_commit import (
     OffsetCommitRequestPartition,
     OffsetCommitRequestTopic,
     OffsetCommitResponse,
+    OffsetCommitResponsePartition,
 )
 from tinykraft_wire.protocol.messages.txn_offset_commit import (
     TxnOffsetCommitRequest,
@@ -112,25 +113,15 @@ def _as_commit(request: TxnOffsetCommitRequest) -> OffsetCommitRequest:
 
 
 def _response(response: OffsetCommitResponse, version: int) -> TxnOffsetCommitResponse:
-    return TxnOffsetCommitResponse(
-        topics=[
-            TxnOffsetCommitResponseTopic(
-                name=topic.name,
-                partitions=[
-                    TxnOffsetCommitResponsePartition(
-                        partition_index=one.partition_index, error_code=_known(one.error_code, version)
-                    )
-                    for one in topic.partitions
-                ],
-            )
-            for topic in response.topics
-        ]
-    )
+    def convert(result: OffsetCommitResponsePartition) -> TxnOffsetCommitResponsePartition:
+        since, substitute = LATER_ERRORS.get(result.error_code, (0, ErrorCode.NONE))
+        code = result.error_code if version >= since else substitute
+        return TxnOffsetCommitResponsePartition(partition_index=result.partition_index, error_code=code)
 
-
-def _known(code: int, version: int) -> int:
-    since, before = LATER_ERRORS.get(code, (0, ErrorCode.NONE))
-    return code if version >= since else before
+    result = TxnOffsetCommitResponse()
+    for topic in response.topics:
+        result.topics.append(TxnOffsetCommitResponseTopic(name=topic.name, partitions=list(map(convert, topic.partitions))))
+    return result
 
 
 def refuse(request: TxnOffsetCommitRequest, version: int, error: KafkaError) -> TxnOffsetCommitResponse:

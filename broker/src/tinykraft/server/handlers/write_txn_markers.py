@@ -55,11 +55,8 @@ def _write_all(request: WriteTxnMarkersRequest, context: RequestContext, broker:
         # The coordinators of both kinds of broker have such a client id. Whoever else writes a marker is an operator.
         if not (context.client_id or "").startswith("broker-"):
             aborted = [codes.get(marker.producer_id, {}) for marker in request.markers if not marker.transaction_result]
-            warn(
-                of_abort(
-                    (name, index) for topics in aborted for name in topics for index, code in topics[name].items() if not code
-                )
-            )
+            written = ((name, index) for topics in aborted for name in topics for index, code in topics[name].items() if not code)
+            warn(of_abort(written))
         return _response(codes)
 
     count = 0
