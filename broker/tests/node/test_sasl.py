@@ -19,7 +19,7 @@ from tinykraft.node.broker import Broker
 from tinykraft.node.identity import format_directory
 from tinykraft.server.connections.authentication import LOGIN_MS
 from tinykraft.server.connections.connection import Connection
-from tinykraft.server.connections.frames import STRANGER_BYTES
+from tinykraft.server.connections.frames import LOGIN_READ_BYTES
 from tinykraft.server.quotas.connection_quotas import NEWCOMERS_MAX
 from tinykraft_wire.client.exchange import LoginFailed, Outcome
 from tinykraft_wire.client.login import PlainLogin, SaslLogin, ScramLogin
@@ -196,7 +196,7 @@ def test_unauthenticated_connection_gets_little_memory_and_time(machine: Machine
     machine.run()
     connection.get_buffer(-1)[:5] = (500_000).to_bytes(4) + b"x"
     connection.buffer_updated(5)
-    assert len(connection.get_buffer(-1)) < STRANGER_BYTES
+    assert len(connection.get_buffer(-1)) < LOGIN_READ_BYTES
     assert broker.acceptor.budget.used_bytes == 0
     assert until(machine, lambda: not broker.acceptor.connections) <= LOGIN_MS
     assert broker.acceptor.sasl["PLAINTEXT"].budget.used_bytes == 0

@@ -301,7 +301,7 @@ def test_sockets_without_a_handshake_displace_nobody_who_has_shown_a_certificate
         cluster.client.connect("b1", 9092, End, lambda error: None)
     cluster.run(2000)
     assert "User:CN=Alice,OU=shop" in cluster.principals()
-    assert sum(connection.is_stranger for connection in cluster[1].broker.acceptor.connections) == NEWCOMERS_MAX
+    assert sum(connection.is_unauthenticated for connection in cluster[1].broker.acceptor.connections) == NEWCOMERS_MAX
 
 
 @pytest.mark.full
@@ -322,5 +322,5 @@ def test_the_time_for_a_login_begins_with_the_end_of_the_handshake(tmp_path: Pat
     layer = TlsLayer(End(), side, cluster.failures.append, on_secured=cluster.shown.append, host="b1")
     cluster.client.connect("b1", 9092, lambda: layer, lambda error: None)
     cluster.until(lambda: bool(cluster.shown))
-    (stranger,) = (connection for connection in connections if connection.is_stranger)
+    (stranger,) = (connection for connection in connections if connection.is_unauthenticated)
     assert LOGIN_MS <= cluster.until(lambda: stranger not in connections) < LOGIN_MS + 100

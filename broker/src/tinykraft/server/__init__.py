@@ -1,1 +1,1 @@
-"""Requests in, responses out, in order: connections, the table of APIs, one handler per API."""
+"""The broker's Kafka protocol server: client connections, the table of APIs, and one handler for each API."""

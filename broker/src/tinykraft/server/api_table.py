@@ -1,9 +1,8 @@
-"""The APIs of this broker as data. Handlers and codecs are loaded with the first request of their kind.
+"""The table of the Kafka APIs that this broker serves. A handler and its codecs are imported on their first request.
 
 ApiVersions is built from this table, so the broker advertises what it serves, except `UNADVERTISED`.
-
-Every row names its permission. A plain one is that of the whole request, and is checked here before the handler runs; the handler
-may ask for more. With `each` the handler, or the controller, checks every resource that the request names, as its API demands.
+Every row names its permission. A single `Permission` applies to the whole request and is checked here before the handler runs;
+the handler may require more. With `each(...)`, the handler or the controller checks every resource that the request names.
 """
 
 import importlib
@@ -49,12 +48,12 @@ CLIENTS = frozenset({BROKER})
 NODES = frozenset({CONTROLLER})
 # The field of a request that names the resource of its permission.
 NAMED_BY = {ResourceType.GROUP: "group_id", ResourceType.TRANSACTIONAL_ID: "transactional_id"}
-# Of a row that a program has made without the column: only nodes may use it. No row of `TABLE` has it.
+# The default for an `Api` that is constructed without a permission: only cluster nodes may use it.
 UNSTATED = Permission(*CLUSTER_ACTION)
 
 
 def each(*permissions: Permission) -> tuple[Permission, ...]:
-    """One API that this broker serves: its versions, its permission and its handler."""
+    """Mark permissions that are checked for each resource in the request instead of once for the whole request."""
     return permissions
 
 
@@ -63,7 +62,7 @@ OPEN = each()
 
 @dataclass(frozen=True)
 class Api:
-    """One row. It repeats the versions, so that ApiVersions needs no codec; a test compares them with the declarations."""
+    """A row of the table. It repeats the versions, so that ApiVersions needs no codec; a test compares them with the codecs."""
 
     key: ApiKey
     first: int
@@ -78,7 +77,7 @@ class Api:
 
     @cached_property
     def title(self) -> str:
-        """Its name in Kafka."""
+        """The API's name in Kafka, such as `ListOffsets`."""
         return "".join(part.capitalize() for part in self.key.name.split("_"))
 
     @cached_property
@@ -94,7 +93,7 @@ class Api:
 
     @cached_property
     def handler(self) -> Callable[..., Any]:
-        """With the check of a plain permission in front of it."""
+        """The API's `handle` function, wrapped in the check of a whole-request permission if there is one."""
         handle: Callable[..., Any] = self._handlers.handle
 
         @wraps(handle)
@@ -104,7 +103,7 @@ class Api:
         return checked if isinstance(self.permission, Permission) else handle
 
     def denial(self, request: Request, context: RequestContext, broker: BrokerServices) -> Response | None:
-        """The response to a client that lacks a plain permission: by the handler's `refuse`, or else an error of the whole."""
+        """Return the error response for a client that lacks the whole-request permission, or else None."""
         permission = self.permission
         if not broker.authorizer.is_enabled or not isinstance(permission, Permission):
             return None
@@ -117,8 +116,8 @@ class Api:
             refusal: Response = refuse(request, context.api_version, error)
             return refusal
         cls = response_class(self.request)
-        words = {one.name: error.message for one in cls.FIELDS if one.name == "error_message"}
-        return cls(error_code=error.code, **words)
+        message = {declared.name: error.message for declared in cls.FIELDS if declared.name == "error_message"}
+        return cls(error_code=error.code, **message)
 
 
 TABLE = (

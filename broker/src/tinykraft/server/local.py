@@ -1,4 +1,4 @@
-"""Runs a request that this node sends to itself: straight to its handler, without bytes or a connection."""
+"""Runs a request that this node sends to itself by calling its handler directly, without encoding or a connection."""
 
 from collections.abc import Iterator
 from types import GeneratorType
@@ -12,7 +12,7 @@ from tinykraft.server.services import BrokerServices, RequestContext, closing_re
 
 
 def run_locally(request: Request, on_done: OnDone, broker: BrokerServices) -> None:
-    """In its newest version. `on_done` gets a `RequestFailed` where a connection would have been closed."""
+    """Run the request in its newest version. `on_done` gets the response, or `RequestFailed` if the handler raises."""
     api = BY_KEY[request.API_KEY]
     context = RequestContext(
         api.last, f"broker-{broker.node_id}", "this node", broker.config.inter_broker_listener_name, on_done, principal=THIS_NODE

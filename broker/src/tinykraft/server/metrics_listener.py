@@ -1,8 +1,7 @@
-"""The metrics of a node over HTTP, for Prometheus: `GET /metrics`, one request for each connection.
+"""A minimal HTTP server that exposes a node's metrics to Prometheus at `GET /metrics`.
 
-Every connection has a buffer for its request, and a time after which it is closed, whatever its client does.
-Bounds: `CONNECTIONS_MAX`, `REQUEST_BYTES_MAX`, `CONNECTION_MS`; a new text is made once in `TEXT_MS`, however many ask.
-Not done: TLS, authentication, connections that stay open.
+Each connection serves one request, and is closed after `CONNECTION_MS` whatever its client does. The page is cached for
+`TEXT_MS`. There is no TLS, authentication or keep-alive.
 """
 
 import asyncio
@@ -15,7 +14,7 @@ from tinykraft.network.port import Network
 
 log = logging.getLogger("tinykraft.metrics")
 PATH = "/metrics"
-# One more closes the oldest of them.
+# A connection beyond this limit closes the oldest one.
 CONNECTIONS_MAX = 20
 REQUEST_BYTES_MAX = 8 * 1024
 CONNECTION_MS = 10_000
@@ -24,16 +23,13 @@ END = b"\r\n\r\n"
 
 
 class MetricsListener:
-    """An HTTP listener for `GET /metrics` that serves from `accept` on.
-
-    It binds its port at once, and raises OSError if that fails.
-    """
+    """Serves `GET /metrics` once `accept` is called. It binds its port at once, and raises OSError if that fails."""
 
     def __init__(self, network: Network, clock: Clock, host: str, port: int, make_text: Callable[[], str]) -> None:
         self.clock = clock
         self._make_text = make_text
         self._text = ""
-        # When the text was made; None before the first.
+        # When the cached page was rendered; None before the first request.
         self._made_ms: int | None = None
         self._connections: dict[MetricsConnection, None] = {}
         self._listener = network.listen(host, port, lambda: MetricsConnection(self))
@@ -67,7 +63,7 @@ class MetricsListener:
 
 
 class MetricsConnection(asyncio.BufferedProtocol):
-    """One request and its response."""
+    """Reads one HTTP request, writes the response and closes the connection."""
 
     def __init__(self, listener: MetricsListener) -> None:
         self._listener = listener
@@ -121,7 +117,7 @@ class MetricsConnection(asyncio.BufferedProtocol):
         try:
             text = self._listener.text()
         except Exception:
-            # A defect of ours must not take the node with it.
+            # A bug in the metrics must not stop the node.
             log.exception("the metrics could not be read")
             return _response("500 Internal Server Error", "the log of the broker says why\n")
         return _response("200 OK", text, f"Content-Type: {CONTENT_TYPE}\r\n")

@@ -1,4 +1,8 @@
-"""The parts of the node that handlers may use, and how a handler may end."""
+"""What API handlers work with: the node's components, the context of a request, and the results that a handler may return.
+
+A handler that needs much time returns a generator (`Steps`), which the event loop runs a few steps at a time between other
+requests. The time-sliced runner of such generators is `slices`.
+"""
 
 import logging
 from collections.abc import Callable, Iterable
@@ -42,9 +46,9 @@ T = TypeVar("T")
 OnDone = Callable[[Any], None]
 # Called with a request, its `RequestContext` and the `BrokerServices`.
 Handler = Callable[..., Any]
-# Gives the handler for one request; it gets the request's row of the API table, and what closes the connection with a reason.
+# A test hook that chooses a request's handler. It gets the API's row and a function that closes the connection with a reason.
 Intercept = Callable[[Any, Callable[[str], None]], Handler]
-# A request that has more partitions is handled in steps of so many, where each may cost a system call.
+# A request with more partitions than the first limit is handled in steps, because each partition may cost a system call.
 PARTITIONS_AT_ONCE, PARTITIONS_PER_STEP = 100, 10
 
 
@@ -52,7 +56,7 @@ class Controller(Protocol):
     """The active controller, on this node or another."""
 
     def submit(self, request: Request, version: int, on_done: OnDone, caller: Caller | None = None) -> None:
-        """Decide, append, and call `on_done(response)` when the decision is committed. Without `caller` this node asks."""
+        """Call `on_done(response)` when the controller's decision is committed. Without `caller`, this node is the sender."""
 
 
 class LocalController(Controller, Protocol):
@@ -65,7 +69,7 @@ class LocalController(Controller, Protocol):
 
 
 class NodeServices:
-    """What a node of any role has. The handlers of a controller listener use nothing else.
+    """The components that a node of any role has. The handlers of a controller listener use nothing else.
 
     It is not a dataclass, because its fields would then change the order of the arguments of `BrokerServices`.
     """
@@ -117,13 +121,13 @@ class NodeServices:
 
     @property
     def slices(self) -> Slices:
-        """For steps that hold little memory, and must not wait for the decoders."""
+        """Runs steps that hold little memory and must not queue behind the `decoders`."""
         return self.decoders.slices
 
 
 @dataclass
 class BrokerServices(NodeServices):
-    """A node with the broker role as its handlers see it."""
+    """The components of a node with the broker role, as its handlers see them."""
 
     config: BrokerConfig
     cluster_id: str
@@ -144,7 +148,7 @@ class BrokerServices(NodeServices):
     on_peer_lost: Callable[[int], None]
     # Whether another node's connections have just ended, so that clients should not be directed to it.
     in_doubt: Callable[[int], bool]
-    # ConfigError when the listener of this name could not use the key store or trust store of these settings.
+    # Raises ConfigError if the named listener could not use the key store or trust store of these settings.
     check_stores: Callable[[str, BrokerConfig], None] = lambda listener, config: None
     # Topics that are being created automatically.
     creating: dict[str, None] = field(default_factory=dict)
@@ -152,9 +156,9 @@ class BrokerServices(NodeServices):
     refused: dict[str, None] = field(default_factory=dict)
     refused_batches: Refusals = field(default_factory=Refusals)
     authorizer: Authorizer = field(default_factory=Authorizer)
-    # Since the start, by the name of the quota.
+    # The total throttle time since the start, by the name of the quota.
     throttled_ms: dict[str, int] = field(default_factory=lambda: {PRODUCER_BYTE_RATE: 0, CONSUMER_BYTE_RATE: 0})
-    # Only `tinykraft.testing` has one.
+    # Only `tinykraft.testing` sets this.
     intercept: Intercept | None = None
     # Whether neither the quorum nor any other broker responds to this node.
     is_cut_off: Callable[[], bool] = lambda: False
@@ -165,7 +169,7 @@ class BrokerServices(NodeServices):
 
     @cached_property
     def persister(self) -> "StatePersister":
-        """With this node's share coordinator. Most clusters have no share groups, and never load either."""
+        """The client of the share coordinators. It is created lazily, because most clusters have no share groups."""
         return self.make_persister()
 
     @property
@@ -188,11 +192,11 @@ class BrokerServices(NodeServices):
 
     @property
     def share_partitions_in_use(self) -> "SharePartitionManager | None":
-        """None until a share consumer has come."""
+        """The manager of share partitions, or None if no share consumer has used this broker yet."""
         return vars(self).get("share_partitions")
 
     def throttle(self, context: "RequestContext", key: str, throttle_ms: int) -> None:
-        """A client has exceeded the quota `key`: run none of its connection's requests for so long."""
+        """Pause the connection of a client that has exceeded the quota `key` for `throttle_ms`."""
         if throttle_ms:
             self.throttled_ms[key] += throttle_ms
             context.throttle_ms = throttle_ms
@@ -203,19 +207,19 @@ class BrokerServices(NodeServices):
         return LatelyFenced(self.clock, self.config.broker_session_timeout_ms)
 
     def leader_of(self, topic: str, index: int) -> tuple[int, int]:
-        """The id and epoch of a partition's leader; -1 and -1 when unknown (KIP-951)."""
+        """Return the id and epoch of a partition's leader, or (-1, -1) if they are unknown (KIP-951)."""
         found = self.metadata.image.topics.get(topic)
         partition = found.partitions.get(index) if found is not None else None
         return (partition.leader, partition.leader_epoch) if partition is not None else (-1, -1)
 
     def reachable(self, node_id: int, listener_name: str) -> tuple[BrokerImage, EndpointImage] | None:
-        """A live broker and its endpoint for the clients of a listener."""
+        """Return a broker and its endpoint on a listener, or None if it is fenced or has no such endpoint."""
         broker = self.metadata.image.brokers.get(node_id)
         endpoint = broker.endpoint(listener_name) if broker is not None and not broker.fenced else None
         return (broker, endpoint) if broker is not None and endpoint is not None else None
 
     def endpoints(self, node_ids: Iterable[int], listener_name: str, endpoint_class: Callable[..., T]) -> list[T]:
-        """Return the addresses of the reachable ones among these brokers, for the leader hints of a response (KIP-951)."""
+        """Return the addresses of the reachable brokers among these, for the leader hints of a response (KIP-951)."""
         return [
             endpoint_class(node_id=broker.broker_id, host=endpoint.host, port=endpoint.port, rack=broker.rack)
             for broker, endpoint in filter(None, (self.reachable(node_id, listener_name) for node_id in sorted(node_ids)))
@@ -228,10 +232,10 @@ class BrokerServices(NodeServices):
 
 @dataclass(slots=True)
 class RequestContext:
-    """One request: its client, listener and version; `respond` is called exactly once.
+    """The client, listener and version of one request. `respond` must be called exactly once.
 
-    A handler that responds later may set `abandon`, which is called when the client disconnects before the response. `is_peer`
-    says that the client is another node of the cluster, so that the end of the connection is a sign of its death.
+    A handler that responds later may set `abandon`, which is called if the client disconnects first. A handler calls `is_peer`
+    with the node id of a client that is another cluster node, so that losing the connection alerts the failure detector.
     """
 
     api_version: int
@@ -244,11 +248,11 @@ class RequestContext:
     # Set by a handler whose steps hold decompressed records: they wait for one of the `decoders`.
     decodes: bool = False
     principal: Principal = ANONYMOUS
-    # For quotas: the size of the request, what its response is to say, and how its connection is made to wait.
+    # For quotas: the size of the request, the throttle time for its response, and a function that pauses its connection.
     frame_bytes: int = 0
     throttle_ms: int = 0
     mute: Callable[[int], None] = lambda milliseconds: None
-    # The connection's own: it calls these when it ends, whether or not a request waits.
+    # Callbacks that the connection calls when it closes, whether or not a request is waiting.
     on_close: dict[Callable[[], None], None] = field(default_factory=dict)
     # A handler that could answer sooner may set it. It is called when a request of another kind waits behind this one.
     hurry: Callable[[], None] | None = None
@@ -288,11 +292,11 @@ class Waiting:
 
 
 class CloseConnection(Exception):
-    """A handler wants the connection closed; the message is logged."""
+    """Raised by a handler to close the connection. The message is logged."""
 
 
 def closing_reason(error: Exception, request: object, context: RequestContext) -> str:
-    """Why a connection is closed after its handler has raised `error`."""
+    """Return the reason to log when a connection is closed because its handler raised `error`."""
     name = type(request).__name__
     if isinstance(error, CloseConnection | MalformedMessage):
         return str(error)

@@ -2,7 +2,7 @@
 
 import pytest
 from tinykraft.replication.partition import Partition
-from tinykraft.server.producing.refusals import ENTRIES_MAX, PASSING, Refusals
+from tinykraft.server.producing.refusals import ENTRIES_MAX, TRANSIENT_ERRORS, Refusals
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
 from ..world import Node, batch
@@ -24,7 +24,7 @@ def send_refused(node: Node, code: ErrorCode, *sequences: int) -> None:
         assert [send(node, one) for one in sequences] == [code] * len(sequences)
 
 
-@pytest.mark.parametrize("code", sorted(PASSING))
+@pytest.mark.parametrize("code", sorted(TRANSIENT_ERRORS))
 def test_the_rest_of_a_pipeline_is_refused_like_its_head_and_all_is_written_once(node: Node, code: ErrorCode) -> None:
     node.topic("t")
     assert send(node, 0) is ErrorCode.NONE

@@ -23,7 +23,7 @@ class One:
     opened_ms: int = 0
     last_active_ms: int = 0
     is_peer: bool = False
-    is_stranger: bool = False
+    is_unauthenticated: bool = False
     awaits_response: bool = False
     reason: str = ""
 

@@ -1,7 +1,6 @@
-"""All connections of a node: what they share, and the sweep that closes idle and stalled ones.
+"""Accepts a node's connections, holds the state that they share, and periodically closes idle and stalled ones.
 
-`connection_quotas` limits their number. Connections from other nodes may be idle: closing one would look like the death of
-this node.
+Connections from other nodes may stay idle, because closing one would look like the death of this node.
 """
 
 import asyncio
@@ -28,15 +27,12 @@ log = logging.getLogger("tinykraft.connection")
 # Eight batches of 128 kB, the size at which clients send at full speed: most arrive whole, and their responses go out together.
 SCRATCH_BYTES = 1024 * 1024
 SWEEP_MS = 1000
-# Hostile clients must not fill the log: this many lines per sweep, then a count.
+# Hostile clients must not flood the log, so closings beyond this number in one sweep are only counted.
 CLOSING_LINES_PER_SWEEP = 10
 
 
 class Acceptor:
-    """Owns all connections of a node, and closes those that are idle or stalled.
-
-    `tls`, `sasl`: by name, for each listener whose security protocol has it.
-    """
+    """Owns all connections of a node. `tls` and `sasl` map the names of secured listeners to their security settings."""
 
     def __init__(
         self,
@@ -64,13 +60,13 @@ class Acceptor:
         self._closing_unlogged = 0
 
     def reconfigure(self, config: BrokerConfig) -> None:
-        """Obey other limits of connections, from the next sweep on, and use other certificates for new connections."""
+        """Apply new connection limits from the next sweep on, and new certificates to new connections."""
         self._quotas = ConnectionQuotas(config, self.network.connections_max)
         for listener in self._tls.values():
             listener.reconfigure(config)
 
     def listen(self) -> None:
-        """Bind every listener. Raises OSError that names the address that is taken."""
+        """Bind every listener. Raises OSError, naming the address, if one is in use."""
         for endpoint in self.config.listeners:
             factory = partial(self._protocol, endpoint.name)
             self.listeners[endpoint.name] = self.network.listen(endpoint.host, endpoint.port, factory)
@@ -107,7 +103,7 @@ class Acceptor:
         self.connections.pop(connection, None)
 
     def log_closing(self, host: str, listener: str, reason: str, *, once: bool = False) -> None:
-        """`once`: not again for this host and reason. A line that would be left out below does not count as said."""
+        """Log why a connection is closed, subject to the rate limit. With `once`, log each host and reason only once."""
         if once and self._closing_lines < CLOSING_LINES_PER_SWEEP and not self.services.missing.is_first_report(host, reason):
             return
         self._closing_lines += 1

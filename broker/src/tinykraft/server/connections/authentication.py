@@ -1,10 +1,10 @@
-"""The login of a connection on a SASL listener: which frames it takes, its replies, and when its session ends.
+"""SASL authentication of a connection: the login exchange, re-authentication, and the expiry of the session.
 
-Before the login a client may send one ApiVersions, a SaslHandshake and its tokens, within `LOGIN_MS` and in little memory.
-After handshake version 0 the tokens come without a request header. A failure is answered after a delay, and ends the
-connection. A session that has a lifetime is renewed by another login as the same user; any other request after its end closes
-the connection (KIP-368). Each step takes its turn in the node's slices, so a crowd of logins holds up nobody.
-Source: ``SaslServerAuthenticator``, ``KafkaChannel``.
+Before it has logged in, a client may send one ApiVersions, a SaslHandshake and its tokens, within `LOGIN_MS` and with little
+memory. After handshake version 0 the tokens have no request header. A failure is answered after a delay, and closes the
+connection. A session with a lifetime is renewed by another login as the same user; any other request after its expiry closes the
+connection (KIP-368). The steps run as time-sliced background work, so that many logins do not delay other requests. Source:
+``SaslServerAuthenticator``, ``KafkaChannel``.
 """
 
 import logging
@@ -35,30 +35,30 @@ from tinykraft.server.quotas.request_budget import Budget
 from tinykraft.server.services import CloseConnection, NodeServices, RequestContext
 
 log = logging.getLogger("tinykraft.connection")
-# Kafka's clients give up a connection that is not set up after this long, too.
+# Kafka's clients use the same timeout for setting up a connection.
 LOGIN_MS = 10_000
-# For the large frames of all who have not logged in on one listener; they take nothing from the budget of requests.
-STRANGERS_BYTES = 4 << 20
-# A token costs little to decode, but as many bytes of tagged fields would hold the loop.
+# The memory for large frames of a listener's unauthenticated clients. It is separate from the budget for requests.
+LOGIN_BUDGET_BYTES = 4 << 20
+# The limit for the rest of a frame. A token is cheap to decode, but as many bytes of tagged fields would block the event loop.
 BESIDE_TOKEN_BYTES_MAX = 8192
-# A client may renew its session once in so long, or twice in a shorter session.
+# A client may renew its session once in this time, or twice in a session that is shorter.
 RENEW_EVERY_MS = 1000
-# When a mechanism that waits for something is asked again.
-AGAIN_MS = 10
-# A token may name any year, and the response has 64 bits.
+# How often a mechanism is polled while it cannot decide yet.
+MECHANISM_POLL_MS = 10
+# A token may expire in any year, but the lifetime in the response has only 64 bits.
 SESSION_MS_MAX = 2**53
 NOT_LOGGED_IN = "the client has not logged in; this listener needs SASL in security.protocol"
 
 
 class Client(Protocol):
-    """A connection, as far as its login needs it. While it is held, it runs and reads nothing."""
+    """The part of a connection that its login uses. Between `hold` and `reply` it reads and runs no requests."""
 
     client_host: str
 
     def hold(self) -> None: ...
 
     def reply(self, parts: list[Buffer]) -> None:
-        """Send this, and go on."""
+        """Send a response and resume reading."""
 
     def logged_in(self, principal: Principal) -> None: ...
 
@@ -67,11 +67,11 @@ class Client(Protocol):
 
 @dataclass
 class SaslListener:
-    """What the logins of one listener share. `counts` are for the metrics."""
+    """The SASL mechanisms, memory budget and metric counters that the logins of one listener share."""
 
     name: str
     offers: Mapping[str, Offer]
-    budget: Budget = field(default_factory=lambda: Budget(STRANGERS_BYTES))
+    budget: Budget = field(default_factory=lambda: Budget(LOGIN_BUDGET_BYTES))
     counts: Counter[str] = field(default_factory=Counter)
 
     def session(self, client: Client, broker: NodeServices) -> "Session":
@@ -79,7 +79,7 @@ class SaslListener:
 
 
 class _Failure(Exception):
-    """The text is for the log; `response` is for the client."""
+    """A failed login. The message is for the log, and `response` is for the client."""
 
     def __init__(self, reason: str, response: list[Buffer] | None = None) -> None:
         super().__init__(reason)
@@ -97,16 +97,16 @@ class Session:
         self.principal: Principal | None = None
         self._has_versions = self._is_raw = False
         self._mechanism_name = ""
-        # While a login is under way.
+        # Set only while a login is in progress.
         self._mechanism: Mechanism | None = None
         self._ends_ms: int | None = None
         self._renewable_ms = 0
         self._timer: Timer | None = None
         self._deadline: Timer | None = None
 
-    def allow_time(self) -> None:
-        """The time for a login begins. With TLS that is after the handshake, which has a limit of its own."""
-        self._deadline = self._call_in(LOGIN_MS, self._too_slow)
+    def start_timeout(self) -> None:
+        """Start the login timeout. With TLS this is called after the handshake, which has its own timeout."""
+        self._deadline = self._call_in(LOGIN_MS, self._on_timeout)
 
     def takes(self, frame: Buffer) -> bool:
         """Whether a frame belongs to a login. Raises CloseConnection for a request after the end of the session."""
@@ -124,15 +124,15 @@ class Session:
         return False
 
     def take(self, frame: bytes) -> None:
-        """Answer a frame of a login, now or in a later turn."""
+        """Handle a frame of a login. The response may be sent in a later iteration of the event loop."""
         if self._client is not None:
             self._client.hold()
             self._broker.slices.add(self._step(frame))
 
     def close(self) -> None:
-        """The connection has ended."""
+        """Cancel the timers, because the connection has closed."""
         self._client = None
-        self._stop_time()
+        self._cancel_timeout()
         if self._timer is not None:
             self._timer.cancel()
 
@@ -143,7 +143,7 @@ class Session:
         try:
             reply = self._response_to(frame, self._client)
         except MalformedMessage:
-            # Bytes that are no request may be a password, and the error may quote them.
+            # Malformed bytes may be a password, so the error, which may quote them, is not logged.
             self._fail(_Failure("a malformed request, or a version of it that is not supported"))
         except _Failure as failure:
             self._fail(failure)
@@ -153,12 +153,12 @@ class Session:
             self._fail(_Failure("an internal error"))
         else:
             if reply is None:
-                self._timer = self._call_in(AGAIN_MS, lambda: self.take(frame))
+                self._timer = self._call_in(MECHANISM_POLL_MS, lambda: self.take(frame))
             else:
                 self._client.reply(reply)
 
     def _response_to(self, frame: bytes, client: Client) -> list[Buffer] | None:
-        """None when it is too early to say."""
+        """Return the encoded response, or None if the mechanism cannot decide yet."""
         if self._is_raw:
             try:
                 token = self._evaluate(frame, client)
@@ -168,7 +168,7 @@ class Session:
         key, _, _ = peek_api(frame)
         expected = (ApiKey.API_VERSIONS, ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE)
         if key not in expected:
-            # It is not decoded: that costs many times its size.
+            # The request is not decoded, because that takes many times its size in memory.
             raise _Failure(NOT_LOGGED_IN)
         if len(frame) > BESIDE_TOKEN_BYTES_MAX and len(frame) - _token_bytes(frame) > BESIDE_TOKEN_BYTES_MAX:
             raise _Failure(f"a request of more than {BESIDE_TOKEN_BYTES_MAX} bytes beside its token")
@@ -194,7 +194,7 @@ class Session:
         if self.principal is not None:
             if name != self._mechanism_name:
                 raise _Failure(f"{self.principal} changes the mechanism from {self._mechanism_name} to {name}", reply)
-            self.allow_time()
+            self.start_timeout()
         self._mechanism_name, self._mechanism, self._is_raw = name, offers[name].begin(), received.version == 0
         return reply
 
@@ -207,8 +207,8 @@ class Session:
             token = self._evaluate(bytes(received.body.auth_bytes), client)
         except Rejected as error:
             during = "authentication" if self.principal is None else "re-authentication"
-            told = f"Authentication failed during {during} due to invalid credentials with SASL mechanism {self._mechanism_name}"
-            response = SaslAuthenticateResponse(error_code=ErrorCode.SASL_AUTHENTICATION_FAILED, error_message=error.told or told)
+            text = f"Authentication failed during {during} due to invalid credentials with SASL mechanism {self._mechanism_name}"
+            response = SaslAuthenticateResponse(error_code=ErrorCode.SASL_AUTHENTICATION_FAILED, error_message=error.told or text)
             raise _Failure(self._reason_of(error), _framed(received, response)) from None
         if token is None:
             return None
@@ -223,8 +223,8 @@ class Session:
             return outcome
         principal, before = Principal(outcome.user), self.principal
         if before is not None and before != principal:
-            told = f"Cannot change principals during re-authentication from User.{before.name}: User.{principal.name}"
-            raise Rejected(f"{before} renews its session as {principal}", told)
+            message = f"Cannot change principals during re-authentication from User.{before.name}: User.{principal.name}"
+            raise Rejected(f"{before} renews its session as {principal}", message)
         self._begin_session(outcome)
         self._listener.counts["successful_authentication" if before is None else "successful_reauthentication"] += 1
         self.principal, self._mechanism, self._is_raw = principal, None, False
@@ -232,7 +232,7 @@ class Session:
         return outcome.reply
 
     def _begin_session(self, proven: Proven) -> None:
-        self._stop_time()
+        self._cancel_timeout()
         limits = [self._listener.offers[self._mechanism_name].session_ms or None]
         if proven.expires_ms is not None:
             limits.append(max(1, proven.expires_ms - self._clock.wall_ms()))
@@ -246,19 +246,19 @@ class Session:
     def _reason_of(self, error: Rejected) -> str:
         return f"{self._mechanism_name} with {error}"
 
-    def _stop_time(self) -> None:
+    def _cancel_timeout(self) -> None:
         if self._deadline is not None:
             self._deadline.cancel()
 
-    def _too_slow(self) -> None:
+    def _on_timeout(self) -> None:
         if self._timer is not None:
             self._timer.cancel()
         self._count_failure()
         self._end(_Failure(f"the client has not logged in within {LOGIN_MS} ms"))
 
     def _fail(self, failure: _Failure) -> None:
-        """The delay slows down whoever guesses passwords."""
-        self._stop_time()
+        """Close the connection after a delay, which slows down password guessing."""
+        self._cancel_timeout()
         self._count_failure()
         delay_ms = self._broker.config.value("connection.failed.authentication.delay.ms")
         reason, response = str(failure), failure.response
@@ -280,7 +280,7 @@ def _framed(received: Received, response: Response) -> list[Buffer]:
 
 
 def _token_bytes(frame: bytes) -> int:
-    """The length of the token in a SaslAuthenticate, found without decoding any tagged field; else 0."""
+    """Return the length of the token in a SaslAuthenticate frame without decoding tagged fields; 0 for other frames."""
     key, version, _ = peek_api(frame)
     if key != ApiKey.SASL_AUTHENTICATE:
         return 0
@@ -288,7 +288,7 @@ def _token_bytes(frame: bytes) -> int:
     if not SaslAuthenticateRequest.is_flexible(version):
         return int.from_bytes(frame[position : position + 4])
     try:
-        # After the number of tagged fields in the header.
+        # The length follows the header's count of tagged fields.
         return read_uvarint(frame, position + 1)[0] if frame[position] == 0 else 0
     except (IndexError, LongNumber):
         return 0

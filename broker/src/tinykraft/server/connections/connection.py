@@ -1,9 +1,9 @@
 """One client connection: decides when its requests run, when its responses are sent, and when reading pauses.
 
-Bytes become frames (`frames`), a frame becomes a request (`requests`), its handler runs, and the response waits for its turn
-(`responses`). Produces run as they arrive, even while earlier ones still wait for replicas; any other request waits until
-everything before it is answered. A malformed request closes the connection with a logged reason. Bounds: `queued.max.requests`
-per connection, the budget of all, `WRITE_STALL_MS`, `FRAME_MS`, `connections.max.idle.ms`.
+Bytes are split into frames (`frames`), each frame is decoded (`requests`), its handler runs, and the responses are sent in the
+order of the requests (`responses`). Produce requests run as they arrive, even while earlier ones wait for replicas; any other
+request waits until everything before it is answered. A malformed request closes the connection with a logged reason. Bounds:
+`queued.max.requests`, the node's memory budget for requests, `WRITE_STALL_MS`, `FRAME_MS`, `connections.max.idle.ms`.
 """
 
 import asyncio
@@ -51,7 +51,7 @@ FRAME_MS = 60_000
 
 
 class Server(Protocol):
-    """What all connections of a node share, and who hears that one has opened or closed (`acceptor`)."""
+    """The state that all connections of a node share. `Acceptor` implements it."""
 
     config: BrokerConfig
     clock: Clock
@@ -77,7 +77,7 @@ class Connection(asyncio.BufferedProtocol):
         self._listener_kind = listener_kind
         self._transport: asyncio.Transport | None = None
         self.client_host = "?"
-        # Until a TLS handshake or a login has proven another.
+        # A TLS handshake or a SASL login may replace it.
         self.principal = ANONYMOUS
         self.in_handshake = False
         self._frames = FrameReader(
@@ -98,8 +98,8 @@ class Connection(asyncio.BufferedProtocol):
         self._session: Session | None = None
         self._in_login = False
         self._pace = pace.Pace(acceptor.clock, self._advance)
-        # While the frames of one read are cut.
-        self._cutting = False
+        # True while the frames of one read are being split and run.
+        self._splitting = False
         # The id of the node at the other end, once known, and whether the other end is a node at all.
         self._peer_id: int | None = None
         self._is_node = False
@@ -107,7 +107,7 @@ class Connection(asyncio.BufferedProtocol):
         self.opened_ms = self.last_active_ms = acceptor.clock.monotonic_ms()
         self.stalled_since_ms: int | None = None
 
-    # The transport's side.
+    # Callbacks of the transport.
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         assert isinstance(transport, asyncio.Transport) or hasattr(transport, "writelines")
@@ -119,14 +119,14 @@ class Connection(asyncio.BufferedProtocol):
             bytes_max = self._acceptor.config.listener_value(self.listener_name, "sasl.server.max.receive.size")
             self._frames.limits = frames.before_login(bytes_max, self._sasl.budget)
             if not self.in_handshake:
-                self._session.allow_time()
+                self._session.start_timeout()
         self._acceptor.opened(self)
 
     def secured(self, principal: Principal) -> None:
-        """The handshake of TLS is complete."""
+        """Set the principal when the TLS handshake is complete."""
         self.in_handshake, self.principal = False, principal
         if self._session is not None:
-            self._session.allow_time()
+            self._session.start_timeout()
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._transport = None
@@ -170,14 +170,14 @@ class Connection(asyncio.BufferedProtocol):
 
     def _take(self, nbytes: int) -> None:
         """Run the frames of one read, then send the responses that are ready."""
-        self._cutting = True
+        self._splitting = True
         try:
             for frame in self._frames.cut(nbytes):
                 self._arrived(frame, None, in_scratch=True)
                 if self._transport is None:
                     return
         finally:
-            self._cutting = False
+            self._splitting = False
             if self._slots and self._slots[0].parts is not None:
                 self._flush()
 
@@ -190,7 +190,7 @@ class Connection(asyncio.BufferedProtocol):
             self._waiting.append((kept, share, self.last_active_ms))
             self._throttle()
             return
-        self._run_and_give_back(frame, share, self.last_active_ms, 0)
+        self._run_and_release(frame, share, self.last_active_ms, 0)
 
     def _may_run(self, frame: Buffer) -> bool:
         if (
@@ -199,7 +199,7 @@ class Connection(asyncio.BufferedProtocol):
             or self.transfer
             or self._in_steps
             or self._in_login
-            or self._pace.gives_way
+            or self._pace.is_yielding
             or self._pace.muted
             or len(self._slots) >= self._acceptor.config.queued_max_requests
         ):
@@ -210,7 +210,7 @@ class Connection(asyncio.BufferedProtocol):
         # Any request but a Produce runs alone, so checking the last one is enough.
         return key == ApiKey.PRODUCE and self._slots[-1].api_key == ApiKey.PRODUCE
 
-    def _run_and_give_back(self, frame: Buffer, share: Share | None, arrived_ms: int, queued_ms: int) -> None:
+    def _run_and_release(self, frame: Buffer, share: Share | None, arrived_ms: int, queued_ms: int) -> None:
         began_ms = self._acceptor.clock.monotonic_ms()
         try:
             self._run(frame, arrived_ms, queued_ms)
@@ -218,7 +218,7 @@ class Connection(asyncio.BufferedProtocol):
         except (MalformedMessage, CloseConnection):
             raise
         except Exception as error:
-            # Here as well (`_handle`); it may run in a callback that belongs to others.
+            # A bug must close only this connection, even when this runs in a callback of another component.
             log.exception("failed to read a request from %s", self.client_host)
             raise CloseConnection("an internal error while reading a request") from error
         finally:
@@ -246,7 +246,7 @@ class Connection(asyncio.BufferedProtocol):
             try:
                 parts = framed(response_header, response, response_version)
             except Exception as error:  # noqa: BLE001 - it closes this connection, not the node
-                self._unwritable(response, error)
+                self._on_encoding_error(response, error)
                 return
             self._respond(slot, parts)
 
@@ -314,7 +314,7 @@ class Connection(asyncio.BufferedProtocol):
         elif slot.parts is None:
             slot.context = context
 
-    # The login's side (`authentication`).
+    # Callbacks of the SASL login (`authentication`).
 
     def hold(self) -> None:
         self._in_login = True
@@ -338,10 +338,10 @@ class Connection(asyncio.BufferedProtocol):
         except StopIteration as end:
             self._respond(slot, end.value)
         except Exception as error:  # noqa: BLE001 - it closes this connection, not the node
-            self._unwritable(response, error)
+            self._on_encoding_error(response, error)
 
-    def _unwritable(self, response: Response, error: Exception) -> None:
-        """A bug; a missing response would block the whole connection."""
+    def _on_encoding_error(self, response: Response, error: Exception) -> None:
+        """Close the connection after a bug, because a missing response would block all later ones."""
         log.error("failed to write %s", type(response).__name__, exc_info=error)
         self.abort(f"an internal error while answering: {error}")
 
@@ -352,7 +352,7 @@ class Connection(asyncio.BufferedProtocol):
 
     def _flush(self) -> None:
         """Send the responses at the head of the queue. Those to Produce requests that arrived together go out together."""
-        lingers = self._cutting and self._slots and self._slots[-1].api_key == ApiKey.PRODUCE
+        lingers = self._splitting and self._slots and self._slots[-1].api_key == ApiKey.PRODUCE
         if self._transport is None or (lingers and len(self._slots) < self._acceptor.config.queued_max_requests):
             return
         ready = self._slots.take_ready(self._acceptor.clock.monotonic_ms())
@@ -384,7 +384,7 @@ class Connection(asyncio.BufferedProtocol):
         try:
             while self._waiting and self._may_run(self._waiting[0][0]):
                 frame, share, arrived_ms = self._waiting.popleft()
-                self._run_and_give_back(frame, share, arrived_ms, self._acceptor.clock.monotonic_ms() - arrived_ms)
+                self._run_and_release(frame, share, arrived_ms, self._acceptor.clock.monotonic_ms() - arrived_ms)
         except (MalformedMessage, CloseConnection) as error:
             self.abort(str(error), once=isinstance(error, NotServed))
         finally:
@@ -406,13 +406,13 @@ class Connection(asyncio.BufferedProtocol):
                 self._frames.since_ms = self._acceptor.clock.monotonic_ms()
 
     def _hurry(self) -> None:
-        """While reading is paused, the end of the stream goes unseen. A client that sends the same again wants both to wait."""
+        """Ask a waiting handler to respond early if a request of another API is queued, since a disconnect now goes unseen."""
         context = self._slots[0].context if self._waiting and self._slots else None
         if context is not None and context.hurry is not None and peek_api(self._waiting[0][0])[0] != self._slots[0].api_key:
             self._acceptor.clock.call_soon(context.hurry)
             context.hurry = None
 
-    # Endings.
+    # State for the acceptor, and closing.
 
     @property
     def is_held(self) -> bool:
@@ -423,7 +423,7 @@ class Connection(asyncio.BufferedProtocol):
 
     @property
     def frame_since_ms(self) -> int | None:
-        """Since when the client sends a frame that is not complete."""
+        """When the client began to send the frame that is still incomplete."""
         return self._frames.since_ms
 
     @property
@@ -442,12 +442,12 @@ class Connection(asyncio.BufferedProtocol):
         return self._peer_id is not None or self._is_node
 
     @property
-    def is_stranger(self) -> bool:
-        """Whether it has yet to complete its handshake, or to log in."""
+    def is_unauthenticated(self) -> bool:
+        """Whether the client has not completed its TLS handshake or SASL login yet."""
         return self.in_handshake or (self._session is not None and self._session.principal is None)
 
     def is_slow(self, now_ms: int) -> bool:
-        """Whether it holds room in the budget for a frame that arrives too slowly, or that waits for its client's quota."""
+        """Whether the connection holds budgeted memory for a frame that arrives too slowly or waits for the client's quota."""
         if self._pace.muted:
             return self._frames.share is not None or any(share is not None for _, share, _ in self._waiting)
         return not self.is_held and self._frames.is_slow(now_ms)
@@ -481,6 +481,6 @@ class Connection(asyncio.BufferedProtocol):
             self._transport = None
 
     def close(self) -> None:
-        """Send what is buffered, then close (the node stops)."""
+        """Send what is buffered and then close, because the node is stopping."""
         if self._transport is not None:
             self._transport.close()

@@ -1,8 +1,8 @@
-"""Cuts the bytes of one connection into frames: a length, then a request of so many bytes.
+"""Splits the bytes of one connection into frames, each of which is a 4-byte length followed by a request.
 
-Frames are parsed straight from a scratch buffer that all connections share; a frame that does not fit gets a buffer of its own.
-These buffers, and copies of frames that wait, count against a node-wide budget: while it is used up, nothing more of large
-frames is read. Leaves out: what a frame says (`requests`), when it runs (`connection`). Source: ``NetworkReceive``.
+Frames are parsed directly from a scratch buffer that all connections share; an incomplete frame gets its own buffer. These
+buffers, and copies of waiting frames, count against a node-wide memory `Budget`, of which each frame holds a `Share`. While the
+budget is exhausted, large frames are not read any further. Source: ``NetworkReceive``.
 """
 
 import struct
@@ -27,13 +27,13 @@ TLS_HANDSHAKE = 0x1603
 FRAME_ROOM_BYTES = 1024 * 1024
 # Frames up to this size need no room in the budget, so that small requests are served even when it is used up.
 SMALL_FRAME_BYTES = 64 * 1024
-# A copy of a frame that waits takes at least so much, with the objects around it.
+# The minimum charge for a copy of a waiting frame, which covers its Python objects.
 WAITING_BYTES_MIN = 256
 # The minimum rate of a large frame while others wait for its room: at this rate 1 MB arrives within `FRAME_MS`.
 SLOW_BYTES_PER_MS = 16
 SLOW_AFTER_MS = 5_000
-# What a client that has not logged in is read at once, and the first size of a buffer for its frame.
-STRANGER_BYTES = 4096
+# The size of one read from an unauthenticated client, and the initial size of the buffer for its frame.
+LOGIN_READ_BYTES = 4096
 
 
 class Limits(NamedTuple):
@@ -47,15 +47,12 @@ class Limits(NamedTuple):
 
 
 def before_login(bytes_max: int, budget: Budget) -> Limits:
-    """A token of SASL may come without a header, and be as short as it likes."""
-    return Limits("sasl.server.max.receive.size", 0, bytes_max, budget, STRANGER_BYTES)
+    """Return the limits for an unauthenticated client. There is no minimum size, because a SASL token may have no header."""
+    return Limits("sasl.server.max.receive.size", 0, bytes_max, budget, LOGIN_READ_BYTES)
 
 
 class FrameReader:
-    """Splits the bytes of one connection into length-prefixed frames.
-
-    `on_wait` is called when a frame begins to wait for room in the budget, and when it has got it.
-    """
+    """Splits received bytes into frames. `on_wait` is called when a frame starts or stops waiting for budgeted memory."""
 
     def __init__(self, scratch: memoryview, budget: Budget, clock: Clock, bytes_max: int, on_wait: Callable[[], None]) -> None:
         self._scratch = scratch
@@ -73,7 +70,7 @@ class FrameReader:
         self._filled = 0
 
     def buffer(self) -> memoryview:
-        """Where the next bytes are to be received. Then call `fill` when there is a `partial` frame, and `cut` otherwise."""
+        """Return the buffer for the next read. Afterwards call `fill` if there is a `partial` frame, and `cut` otherwise."""
         if self.partial is not None:
             return self.partial[self._filled :]
         if self.limits is not self.usual_limits:
@@ -82,7 +79,7 @@ class FrameReader:
         return self._scratch[:SMALL_FRAME_BYTES] if self.limits.budget.is_full else self._scratch
 
     def cut(self, nbytes: int) -> Iterator[memoryview]:
-        """The complete frames in the scratch buffer, valid until the next read; the rest begins the next one.
+        """Yield the complete frames in the scratch buffer, which are valid until the next read, and keep the remainder.
 
         Raises MalformedMessage if a length is not allowed.
         """
@@ -110,7 +107,7 @@ class FrameReader:
             self._head = bytes(data[position:])
 
     def fill(self, nbytes: int) -> tuple[memoryview, Share | None] | None:
-        """More of the partial frame has arrived. When it is complete: the frame, and its share for the caller to give back."""
+        """Record more bytes of the partial frame. Once it is complete, return it with its share, which the caller releases."""
         assert self.partial is not None
         self._filled += nbytes
         if self._filled == self._frame_bytes:
@@ -140,7 +137,7 @@ class FrameReader:
 
     @property
     def _room_wanted(self) -> int:
-        """Twice as much as has arrived: claiming a large length costs the sender nothing."""
+        """Twice the bytes that have arrived. The claimed length is not trusted, since claiming costs the sender nothing."""
         return min(self._frame_bytes, max(self.limits.room_bytes, 2 * self._filled))
 
     def _enlarge(self) -> None:
@@ -154,20 +151,20 @@ class FrameReader:
         self._on_wait()
 
     def share_of_copy(self, frame: Buffer) -> Share:
-        """Count a frame that is kept beyond this read."""
+        """Charge the budget for a frame that is kept beyond this read."""
         share = Share(self.limits.budget, self._on_room)
         share.hold(max(len(frame), WAITING_BYTES_MIN))
         return share
 
     def is_slow(self, now_ms: int) -> bool:
-        """Whether it holds room in the budget for a frame that arrives too slowly."""
+        """Whether budgeted memory is held for a frame that arrives too slowly."""
         if self.share is None or self.since_ms is None:
             return False
         took_ms = now_ms - self.since_ms
         return took_ms > SLOW_AFTER_MS and self._filled < took_ms * SLOW_BYTES_PER_MS
 
     def close(self) -> None:
-        """Drop the partial frame; and the callback, so that no reference cycle is left for the garbage collector."""
+        """Drop the partial frame, and also the callback, so that no reference cycle is left for the garbage collector."""
         share, self.share, self.partial = self.share, None, None
         self._on_wait = lambda: None
         if share is not None:

@@ -1,7 +1,4 @@
-"""Reads a frame as a request: whether its listener serves that API and version, its header, and its body.
-
-Every request passes here before its handler sees it. Leaves out: when it runs (`connection`). Source: ``RequestContext``.
-"""
+"""Decodes a frame into a Kafka request, and checks that its listener serves the API and version. Source: ``RequestContext``."""
 
 from typing import NamedTuple
 
@@ -16,31 +13,31 @@ from tinykraft_wire.protocol.types import Buffer
 from tinykraft.server.api_table import BY_KEY, Api
 from tinykraft.server.missing import NotServed, client_named
 
-# Kafka counts the two kinds of Fetch apart.
+# Kafka has separate metrics for the fetches of consumers and of followers.
 FETCH_CONSUMER, FETCH_FOLLOWER = "FetchConsumer", "FetchFollower"
-# Requests other than Produce are objects many times their size; none needs more than this.
+# Decoded requests other than Produce take many times their size in memory, and none needs to be larger than this.
 OTHER_REQUEST_BYTES_MAX = 8 * 1024 * 1024
 
 
 class Received(NamedTuple):
-    """A request, and how its response is to be written."""
+    """A decoded request, with the header and version for its response."""
 
     api: Api
     version: int
     client_id: str | None
     body: Request
-    # Its name in the metrics.
+    # The request's name in the metrics.
     counted_as: str
     response_header: bytes
     response_version: int
 
 
 def read_request(frame: Buffer, listener_name: str, listener_kind: str) -> Received:
-    """Raises MalformedMessage if it is no request that this listener serves. ApiVersions is answered in any version (KIP-511)."""
+    """Raise MalformedMessage unless the listener serves the request. ApiVersions is accepted in any version (KIP-511)."""
     key, version, correlation_id = peek_api(frame)
     api = BY_KEY.get(key)
     if api is None or listener_kind not in api.listeners:
-        name = next((f" ({one.name})" for one in ApiKey if one == key), "")
+        name = next((f" ({api_key.name})" for api_key in ApiKey if api_key == key), "")
         raise _not_served(f"API key {key} is not served on listener {listener_name}{name}", frame)
     if key != ApiKey.PRODUCE and len(frame) > OTHER_REQUEST_BYTES_MAX:
         raise MalformedMessage(f"a request of API key {key} has {len(frame)} bytes, more than {OTHER_REQUEST_BYTES_MAX}")

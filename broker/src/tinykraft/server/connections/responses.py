@@ -1,7 +1,4 @@
-"""The responses of one connection, which leave in the order of the requests, whichever is answered first.
-
-Leaves out: when they are sent (`connection`), sending parts of files (`transfer`).
-"""
+"""Encodes the responses of one connection, and queues them so that they are sent in the order of the requests."""
 
 from collections import deque
 from collections.abc import Sequence
@@ -17,7 +14,7 @@ from tinykraft.metrics import ApiMetrics
 from tinykraft.server.connections.frames import LENGTH
 from tinykraft.server.services import RequestContext
 
-# A response with so many topics or other results is encoded in steps.
+# A response with at least this many topics or other results is encoded in steps, so that it does not block the event loop.
 LONG_ARRAY_MIN, ELEMENTS_PER_STEP = 200, 20
 
 
@@ -43,7 +40,7 @@ class ResponseQueue(deque[Slot]):
     """One slot for each request that has run and whose response is not sent yet, oldest first."""
 
     def take_ready(self, now_ms: int) -> list[Buffer | FileSlice]:
-        """Remove the responses at the head of the queue and record their metrics; what is to be sent."""
+        """Remove the finished responses at the head of the queue, record their metrics, and return the parts to send."""
         ready: list[Buffer | FileSlice] = []
         while self and self[0].parts is not None:
             slot = self.popleft()
@@ -65,12 +62,12 @@ class ResponseQueue(deque[Slot]):
 
 
 def framed(header: bytes, response: Response, version: int) -> list[Buffer]:
-    """A response with its length and header in front."""
+    """Encode a response, preceded by its length and header."""
     return _with_header(header, codec.encode(response, version))
 
 
 def framed_in_steps(header: bytes, response: Response, version: int, array: Field) -> Steps[list[Buffer]]:
-    """As `framed`, for a response with a long array."""
+    """Encode a response like `framed`, but yield between the pieces of its long array."""
     return _with_header(header, (yield from encode_in_pieces(response, version, array, ELEMENTS_PER_STEP)))
 
 

@@ -1,7 +1,7 @@
-"""TLS of one listener: around the connections that it accepts, and around those to the same listener of other nodes.
+"""Wraps a listener's incoming connections, and outgoing ones to the same listener of other nodes, in TLS.
 
-Owns who a client is by its certificate. The handshakes of clients wait for each other and take their turns with other background
-work, so a crowd of them delays no request by more than a slice. Leaves out: the stores (`certificates`).
+It also derives a client's principal from its certificate. Handshakes with clients run one at a time as time-sliced background
+work, so that many of them do not delay requests. `security.certificates` loads the key store and trust store.
 """
 
 import asyncio
@@ -22,12 +22,12 @@ from tinykraft.server.security.certificates import ListenerCertificates
 from tinykraft.storage.port import Storage
 
 log = logging.getLogger("tinykraft.tls")
-# As much as a connection reads at once without TLS.
+# The same size as one read of a connection without TLS.
 SCRATCH_BYTES = 1024 * 1024
-# Nodes try again many times a second. After a failure the next handshake with that node waits, as it costs both milliseconds;
-# and the same failure is logged once in a while.
+# Nodes reconnect many times a second, and a handshake costs both sides milliseconds of CPU. So after a failure the next handshake
+# with that node is delayed, and the same failure is logged only once in `LOG_REPEAT_MS`.
 BACKOFF_MS = 250
-SAID_MS = 60_000
+LOG_REPEAT_MS = 60_000
 
 
 class TlsListener:
@@ -38,34 +38,34 @@ class TlsListener:
         self._clock = clock = slices.clock
         self._certificates = certificates = ListenerCertificates(name, config, clock, storage)
         self._rules = principal_rules.PrincipalRules(config.listener_value(name, principal_rules.SETTING))
-        # With SASL, the login says who a client is.
-        self._names_clients = not config.security_protocol(name).uses_sasl
+        # With SASL, the principal comes from the login instead.
+        self._uses_certificate_names = not config.security_protocol(name).uses_sasl
         scratch = memoryview(bytearray(SCRATCH_BYTES))
         self._accepting = Side(clock, scratch, certificates.server_context, WorkPool(slices, 1).add)
         self._backoff_until_ms: dict[str, int] = {}
-        self._said: deque[tuple[int, str]] = deque()
+        self._logged: deque[tuple[int, str]] = deque()
 
     def reconfigure(self, config: BrokerConfig) -> None:
         self._certificates.reconfigure(config)
 
     def check(self, config: BrokerConfig) -> None:
-        """Raises ConfigError if the stores of these settings would be refused."""
+        """Raise ConfigError if the key store or trust store of these settings would be rejected."""
         self._certificates.check(config)
 
     def accepted(self, connection: Connection) -> asyncio.BufferedProtocol:
-        """The protocol for a socket of this listener."""
+        """Wrap a connection that this listener has accepted in TLS."""
         connection.in_handshake = True
         on_failure = partial(connection.abort, once=True)
         return TlsLayer(connection, self._accepting, on_failure, on_secured=partial(self._identify, connection))
 
     def connected(self, protocol: asyncio.BufferedProtocol, host: str, port: int) -> asyncio.BufferedProtocol:
-        """The protocol for a socket to another node."""
+        """Wrap an outgoing connection to another node in TLS."""
         address = f"{host}:{port}"
         side = Side(self._clock, self._accepting.scratch, self._certificates.client_context, partial(self._take_step, address))
         return TlsLayer(protocol, side, partial(self._failed, address), host=host.strip("[]"))
 
     def _take_step(self, address: str, step: Iterator[None]) -> None:
-        """The few handshakes with other nodes do not wait for those of clients."""
+        """Run a step of a handshake with another node, after any backoff. It does not queue behind those of clients."""
         due_ms = self._backoff_until_ms.get(address)
         if due_ms is not None and due_ms > self._clock.monotonic_ms():
             self._clock.call_at(due_ms, lambda: next(step, None))
@@ -74,7 +74,7 @@ class TlsListener:
             next(step, None)
 
     def _identify(self, connection: Connection, certificate: bytes | None) -> None:
-        if certificate is None or not self._names_clients:
+        if certificate is None or not self._uses_certificate_names:
             connection.secured(ANONYMOUS)
             return
         try:
@@ -91,8 +91,8 @@ class TlsListener:
     def _failed(self, address: str, reason: str) -> None:
         now, text = self._clock.monotonic_ms(), f"TLS with {address} on {self._name} has failed: {reason}"
         self._backoff_until_ms[address] = now + BACKOFF_MS
-        while self._said and now - self._said[0][0] >= SAID_MS:
-            self._said.popleft()
-        if all(text != said for _, said in self._said):
-            self._said.append((now, text))
+        while self._logged and now - self._logged[0][0] >= LOG_REPEAT_MS:
+            self._logged.popleft()
+        if all(text != logged for _, logged in self._logged):
+            self._logged.append((now, text))
             log.warning("%s", text)

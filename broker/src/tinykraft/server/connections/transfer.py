@@ -1,9 +1,8 @@
-"""Sending one response with parts of files, at the speed at which the client reads it.
+"""Sends a response that contains slices of log files, at the speed at which the client reads it.
 
-The operating system copies files to the socket, or TLS takes them piece by piece, so even a large response takes next to no
-memory here. Nothing is read from disk for a client that does not read. A worker first reads bytes that are not in memory: the
-node's thread never waits for the disk.
-Small parts are copied into one write with their neighbours, which saves system calls.
+The operating system copies files to the socket (sendfile), or TLS encrypts them piece by piece, so even a large response takes
+almost no memory. Nothing is read from disk for a client that does not read. A worker thread first loads bytes that are not in the
+page cache, so the event loop never waits for the disk. Small parts are joined into one write to save system calls.
 """
 
 import asyncio
@@ -18,17 +17,14 @@ from tinykraft.log.file_slice import FileSlice, StaleSlice
 from tinykraft.network.port import FILE_SENDER, FileSender, Network
 from tinykraft.storage.port import ReadError
 
-# Bytes to send, or to read from the disk, before other connections have their turn.
+# The most bytes to send, or to read from disk, before other connections may run.
 PIECE_BYTES = 1 << 20
 # The most bytes copied into one write; a larger part is sent from its file.
 COPIED_BYTES_MAX = 32 * 1024
 
 
 class Transfer:
-    """Sends one response that contains parts of files, as fast as the client reads it.
-
-    Calls `ended(None)` when everything is handed to the transport, `ended(reason)` when sending failed.
-    """
+    """Sends one response. `ended` gets None when everything is handed to the transport, or the reason when sending fails."""
 
     def __init__(
         self,
@@ -52,7 +48,7 @@ class Transfer:
         self.progress_ms = clock.monotonic_ms()
 
     def close(self) -> None:
-        """The connection has ended."""
+        """Stop sending, without calling `ended`."""
         self._closed = True
         self._parts.clear()
         if self._sender is not None:
@@ -100,7 +96,7 @@ class Transfer:
             self.progress_ms = self._clock.monotonic_ms()
 
     def _small(self, part: FileSlice) -> bytes | None:
-        """The bytes of a small part, if they are in memory."""
+        """Return the bytes of a part if it is small and in the page cache."""
         if len(part) > COPIED_BYTES_MAX:
             return None
         try:

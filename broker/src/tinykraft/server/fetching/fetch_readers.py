@@ -1,10 +1,9 @@
-"""The two kinds of reader, consumer and follower: which partitions a fetch checks, what it may read, and what wakes it.
+"""The readers behind a Fetch request: which partitions a consumer or follower reads, how far, and what ends its wait.
 
-For a consumer all of its partitions are checked, and it reads up to the high watermark, or with read_committed up to the last
-stable offset. For a follower only those that have changed are checked (`replication.follower_session`), and it reads everything;
-its fetch offsets show how far it has replicated. Each has a subclass, so that an unused feature costs nothing: consumers
-that may read from followers (KIP-392), and followers of a broker with a replication throttle (KIP-73).
-Leaves out: how long a fetch waits, and its response (`handlers.fetch`).
+A consumer checks all of its partitions, and reads up to the high watermark, or with read_committed up to the last stable offset.
+A follower checks only those that have changed (`replication.follower_session`) and reads the whole log; its fetch offsets show
+how far it has replicated. Fetching from followers (KIP-392) and the replication throttle (KIP-73) are subclasses, so that they
+cost nothing when unused. `handlers.fetch` decides how long a fetch waits, and builds the response.
 """
 
 from collections.abc import Callable, Container, Iterable, Sequence
@@ -32,7 +31,7 @@ class Redirect(NamedTuple):
 
 @dataclass(slots=True)
 class Found:
-    """The result of reading one partition. Most are never reported, so the response is made of them only when it is sent."""
+    """The result of reading one partition. It is lighter than a response message, because most results are never sent."""
 
     key: PartitionKey
     wanted: Wanted
@@ -42,7 +41,7 @@ class Found:
     diverging: DivergingEpoch | None = None
     batches: Batches | None = None
     size: int = 0
-    # Among the batches, for a consumer with read_committed.
+    # The aborted transactions among the batches, for a consumer with read_committed.
     aborted: Sequence[AbortedTransaction] = ()
     high_watermark: int = -1
     log_start_offset: int = -1
@@ -56,34 +55,34 @@ class Reader(Protocol):
     read_committed: bool
 
     def due(self) -> Iterable[tuple[PartitionKey, Wanted]]:
-        """The partitions to check."""
+        """Return the partitions to read."""
 
     def read(
         self, partition: Partition, wanted: Wanted, max_bytes: int, *, at_least_one: bool
     ) -> Batches | DivergingEpoch | Redirect | None:
-        """The available batches, or where the reader's log diverges, or the replica to ask instead.
+        """Return the available batches, or where the reader's log diverges, or the replica to fetch from instead.
 
         Raises KafkaError if the partition cannot be read at this offset.
         """
 
     def arrived(self, found: Sequence[Found], now_ms: int) -> None:
-        """The partitions were read for the first time."""
+        """Called after the first read of the partitions."""
 
     def after_read(self, found: Sequence[Found]) -> None:
-        """The partitions were read, for the first time or again."""
+        """Called after every read of the partitions."""
 
     def wait(self, found: Sequence[Found], lacking: int, look: Callable[[], None], answer: Callable[[], None]) -> None:
-        """Call `look` when `lacking` more bytes may have arrived, `answer` when something else must be reported."""
+        """Call `look` to read again when `lacking` more bytes may have arrived, or `answer` to respond at once."""
 
     def leave(self) -> None:
         """Stop waiting."""
 
-    def sent(self, one: Found) -> None:
-        """The batches of this partition are in the response."""
+    def sent(self, result: Found) -> None:
+        """Called for each partition whose batches are in the response."""
 
 
 def _nothing() -> None:
-    """No request waits."""
+    """The callback of a reader that is not waiting."""
 
 
 class ConsumerReader:
@@ -109,14 +108,14 @@ class ConsumerReader:
         return read(wanted.fetch_offset, max_bytes, at_least_one=at_least_one)
 
     def arrived(self, found: Sequence[Found], now_ms: int) -> None:
-        """Nothing depends on a consumer's position."""
+        """Do nothing, because the broker does not track a consumer's position."""
 
     def after_read(self, found: Sequence[Found]) -> None:
-        """Every read checks all partitions."""
+        """Do nothing, because every read checks all partitions."""
 
     def wait(self, found: Sequence[Found], lacking: int, look: Callable[[], None], answer: Callable[[], None]) -> None:
         self._lacking, self._try_complete, self._complete = lacking, look, answer
-        self._seen = {one.partition: (one.partition.leader_epoch, _known_size(one.partition)) for one in found if one.partition}
+        self._seen = {seen: (seen.leader_epoch, _known_size(seen)) for result in found if (seen := result.partition)}
         self._register()
 
     def _register(self) -> None:
@@ -146,12 +145,12 @@ class ConsumerReader:
         self._seen = {}
         self._try_complete = self._complete = _nothing
 
-    def sent(self, one: Found) -> None:
-        """A consumer's bytes are counted for the whole response."""
+    def sent(self, result: Found) -> None:
+        """Do nothing, because a consumer's bytes are counted for the whole response."""
 
 
 class RackAwareReader(ConsumerReader):
-    """Reads for a consumer that followers serve too. A leader redirects it to one of the brokers `in_rack`, if it can."""
+    """Reads for a consumer that may fetch from followers. A leader redirects it to a broker `in_rack` if it can."""
 
     def __init__(self, asked: FetchContext, replicas: ReplicaManager, in_rack: Container[int], *, read_committed: bool) -> None:
         super().__init__(asked, replicas, read_committed=read_committed)
@@ -235,17 +234,17 @@ class FollowerReader:
         return self._replicas.read_as_follower(partition, fetch, epoch, max_bytes, at_least_one=at_least_one)
 
     def arrived(self, found: Sequence[Found], now_ms: int) -> None:
-        """A fetch offset shows that the follower has all earlier records, unless its log diverges from ours."""
-        for one in found:
-            if one.partition is not None and not (one.error or one.diverging):
-                self._replicas.observe_follower(one.partition, self._fetch(one.wanted), self._session)
+        """Record the follower's progress: it has all records before its fetch offset, unless its log diverges."""
+        for result in found:
+            if result.partition is not None and not (result.error or result.diverging):
+                self._replicas.observe_follower(result.partition, self._fetch(result.wanted), self._session)
         self._session.fetched_ms = now_ms
         self._session.recheck(self._asked.partitions, now_ms)
 
     def after_read(self, found: Sequence[Found]) -> None:
-        for one in found:
-            if one.partition is not None and not (one.error or one.size or one.diverging):
-                one.partition.served(self._session, one.wanted.fetch_offset, one.wanted.told)
+        for result in found:
+            if result.partition is not None and not (result.error or result.size or result.diverging):
+                result.partition.served(self._session, result.wanted.fetch_offset, result.wanted.told)
 
     def wait(self, found: Sequence[Found], lacking: int, look: Callable[[], None], answer: Callable[[], None]) -> None:
         self._replicas.follower_waits(self._session, look, answer)
@@ -253,16 +252,16 @@ class FollowerReader:
     def leave(self) -> None:
         self._replicas.follower_left(self._session)
 
-    def sent(self, one: Found) -> None:
-        image = one.partition.image if one.partition is not None else None
+    def sent(self, result: Found) -> None:
+        image = result.partition.image if result.partition is not None else None
         if image is not None and self._session.replica_id in image.adding:
-            self._replicas.metrics.reassignment_bytes_out += one.size
+            self._replicas.metrics.reassignment_bytes_out += result.size
 
 
 class ThrottledReader(FollowerReader):
-    """Reads for a follower while leader.replication.throttled.rate is set.
+    """Reads for a follower while `leader.replication.throttled.rate` is set.
 
-    The listed partitions in which it is catching up share one transfer, or get no records until the throttle allows the next.
+    The throttled partitions in which the follower is catching up share one allowance of bytes, and get no records beyond it.
     """
 
     def __init__(
@@ -270,7 +269,7 @@ class ThrottledReader(FollowerReader):
     ) -> None:
         super().__init__(asked, replicas, replica_id, request, by_id=by_id)
         self._throttle = replicas.leader_throttle
-        # What is left of this transfer, and how much of it each throttled partition has taken.
+        # The remaining allowance in bytes, and how much of it each throttled partition has used.
         self._left = 0
         self._taken: dict[Partition, int] = {}
         self._timer: Timer | None = None
@@ -298,7 +297,7 @@ class ThrottledReader(FollowerReader):
         return partition.leader.is_catching_up(self._session.replica_id, partition.log.log_end_offset, now_ms)
 
     def wait(self, found: Sequence[Found], lacking: int, look: Callable[[], None], answer: Callable[[], None]) -> None:
-        """No partition changes when a ticket is paid, so a timer ends the wait: for more records, or to join the ISR."""
+        """Also set a timer, because no partition wakes the fetch when the throttle lets it read on or join the ISR."""
         super().wait(found, lacking, look, answer)
         clock = self._throttle.clock
         if self._left <= 0 and self._throttle.is_on:
@@ -310,12 +309,12 @@ class ThrottledReader(FollowerReader):
             self._timer.cancel()
             self._timer = None
 
-    def sent(self, one: Found) -> None:
-        super().sent(one)
-        partition, replica_id = one.partition, self._session.replica_id
+    def sent(self, result: Found) -> None:
+        super().sent(result)
+        partition, replica_id = result.partition, self._session.replica_id
         if partition is None or partition.leader is None or not (partition.is_leader_throttled and self._throttle.is_on):
             return
         if partition in self._taken:
-            partition.leader.followers[replica_id].ticket = self._throttle.record(replica_id, one.size)
+            partition.leader.followers[replica_id].ticket = self._throttle.record(replica_id, result.size)
         else:
-            self._throttle.record_in_sync(one.size)
+            self._throttle.record_in_sync(result.size)

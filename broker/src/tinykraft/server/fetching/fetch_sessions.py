@@ -19,13 +19,13 @@ INITIAL_EPOCH = 0
 FINAL_EPOCH = -1
 EVICTION_MS = 120_000
 EPOCH_MAX = 2**31 - 1
-# The state of a reader that has had no response yet.
+# The value of `Wanted.told` before the first response.
 UNTOLD = (-2, -2)
 
 
 @dataclass(slots=True)
 class Wanted:
-    """What a reader wants of one partition, and the high watermark and log start offset last sent to it."""
+    """A fetch's parameters for one partition. `told` is the high watermark and log start offset last sent to the client."""
 
     fetch_offset: int
     max_bytes: int
@@ -37,7 +37,7 @@ class Wanted:
 
 @dataclass(slots=True)
 class FetchSession:
-    """One client's partitions in the order in which they are served. `by_id`: the client names topics by their ids."""
+    """One client's partitions, in the order in which they are served. With `by_id` the client names topics by their ids."""
 
     session_id: int
     epoch: int
@@ -45,7 +45,7 @@ class FetchSession:
     created_at_ms: int
     used_at_ms: int
     partitions: dict[PartitionKey, Wanted] = field(default_factory=dict)
-    # Of a follower: which partitions to check.
+    # For a follower, this tracks which partitions have changed.
     follower: FollowerSession | None = None
 
     def serve_last(self, key: PartitionKey) -> None:
@@ -62,7 +62,7 @@ class FetchContext(NamedTuple):
     """The partitions that one request asks for."""
 
     partitions: dict[PartitionKey, Wanted]
-    # Those that the request names itself; the others come from its session.
+    # The partitions that the request itself lists; the others come from its session.
     named: dict[PartitionKey, Wanted]
     session: FetchSession | None
     # The response to an incremental fetch has only what has changed.
@@ -70,7 +70,7 @@ class FetchContext(NamedTuple):
 
 
 class FetchSessions:
-    """All sessions of a broker."""
+    """The cache of all fetch sessions of a broker."""
 
     def __init__(self, slots: int, randomness: Randomness) -> None:
         self._slots = slots
@@ -81,7 +81,7 @@ class FetchSessions:
         return len(self._sessions)
 
     def take(self, request: FetchRequest, now_ms: int, *, by_id: bool) -> FetchContext:
-        """The partitions of the request and of its session. Raises KafkaError if the session does not exist."""
+        """Open, update or close the request's session, and return the partitions to read. Raises KafkaError like `resume`."""
         named = _named(request)
         if request.session_epoch in (INITIAL_EPOCH, FINAL_EPOCH):
             self.close(request.session_id)
@@ -90,7 +90,7 @@ class FetchSessions:
         session = self.resume(request.session_id, request.session_epoch, now_ms, by_id=by_id)
         for key, wanted in named.items():
             known = session.partitions.get(key)
-            # In another epoch it may have ignored the last response (`ReplicaFetcher._take`).
+            # After a change of the leader epoch, a follower may have ignored the last response (`ReplicaFetcher._take`).
             if known is not None and known.current_leader_epoch == wanted.current_leader_epoch:
                 wanted.told = known.told
             session.partitions[key] = wanted

@@ -1,7 +1,7 @@
-"""Hands a request for very many topics to the controller in parts, one after the other, and joins the responses.
+"""Forwards admin requests to the controller, splitting one with very many topics into parts and joining the responses.
 
-The controller decides on a request at once, and every broker applies its records at once. Each topic has its own result anyway,
-so only the time between the parts is new. Not divided: one topic, however many partitions it has.
+The controller decides a request in one step, and every broker applies its records in one step, so a large one would block them.
+Each topic has its own result anyway, so clients see no difference. A single topic is never split.
 """
 
 from collections import deque
@@ -16,21 +16,21 @@ from tinykraft_wire.protocol.message import Request
 from tinykraft.controller.manager import refuse
 from tinykraft.server.services import NodeServices, RequestContext
 
-# The work of one part, in partitions: a topic with its settings costs as much as `TOPIC_COST` of them.
+# The cost limit of one part, in partitions. A topic with its settings costs as much as `TOPIC_COST` partitions.
 PART_COST_MAX, TOPIC_COST = 1000, 10
-# After these the other parts are not tried: each would wait as long.
+# After these errors the remaining parts are not sent, because each would wait just as long.
 NO_CONTROLLER = (ErrorCode.NOT_CONTROLLER, ErrorCode.REQUEST_TIMED_OUT)
 
 
 class Lists(NamedTuple):
-    """The names of the request's list and of the response's."""
+    """The field names of the list of items in the request, and of the list of results in the response."""
 
     asked: str
     answered: str
 
 
 def forward(request: Request, context: RequestContext, broker: NodeServices) -> None:
-    """Hand a client's request to the controller whole."""
+    """Send a client's request to the controller in one piece, and relay the response."""
     broker.controller.submit(request, context.api_version, context.respond, context)
 
 
@@ -43,7 +43,7 @@ def submit_in_order(
     is_late: Callable[[Any], bool],
     partitions: Callable[[Any], int] = lambda item: 0,
 ) -> None:
-    """For results that belong to their items by position. Items that are late are decided after all the others."""
+    """Like `submit_in_parts`, for results that match their items by position. `is_late` items are sent last."""
     items = getattr(request, lists.asked)
     order = sorted(range(len(items)), key=lambda number: is_late(items[number]))
     setattr(request, lists.asked, [items[number] for number in order])
@@ -65,8 +65,8 @@ def submit_in_parts(
     key: Callable[[Any], Hashable],
     partitions: Callable[[Any], int] = lambda item: 0,
 ) -> None:
-    """Items with the same `key` stay together, so that the controller sees what is named twice."""
-    parts = deque(_divided(getattr(request, lists.asked), key, partitions))
+    """Send the parts one after the other. Items with the same `key` stay together, so the controller detects duplicates."""
+    parts = deque(_split(getattr(request, lists.asked), key, partitions))
     if len(parts) <= 1:
         forward(request, context, broker)
         return
@@ -95,13 +95,13 @@ def submit_in_parts(
     submit()
 
 
-def _divided(items: Iterable[Any], key: Callable[[Any], Hashable], partitions: Callable[[Any], int]) -> list[list[Any]]:
-    alike: dict[Hashable, list[Any]] = {}
+def _split(items: Iterable[Any], key: Callable[[Any], Hashable], partitions: Callable[[Any], int]) -> list[list[Any]]:
+    by_key: dict[Hashable, list[Any]] = {}
     for item in items:
-        alike.setdefault(key(item), []).append(item)
+        by_key.setdefault(key(item), []).append(item)
     parts: list[list[Any]] = []
     room = 0
-    for same in alike.values():
+    for same in by_key.values():
         cost = TOPIC_COST + partitions(same[0])
         if cost > room:
             parts.append([])

@@ -1,4 +1,4 @@
-"""Logs the risks (`controller.risks`) of the administrative changes that a broker decides without the controller."""
+"""Warns of risky admin operations (`controller.risks`) that bypass the controller: offset resets and record deletion."""
 
 from collections.abc import Iterable, Iterator, Mapping
 
@@ -20,7 +20,7 @@ def warn_once(found: Iterable[Risk], context: RequestContext, broker: BrokerServ
 
 
 def of_commit(request: OffsetCommitRequest, broker: BrokerServices) -> list[Risk]:
-    """Judge a commit before it is stored. A reset names no member, and its group has had members.
+    """Return the risks of an offset commit that is a reset: it names no member, and its group has had members.
 
     A consumer that assigns partitions to itself sends the same request, but its group has no protocol.
     """

@@ -1,4 +1,4 @@
-"""What the APIs for administrators of share groups have in common: their checks, and finding groups and topics."""
+"""Request checks and lookups of groups and topics that the admin APIs for share groups (KIP-932) have in common."""
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
@@ -8,7 +8,7 @@ from tinykraft.metadata.features import why_no_share_groups
 from tinykraft.metadata.image import TopicImage
 from tinykraft.server.services import BrokerServices, RequestContext
 
-# Groups, topics and partitions that one request may name.
+# The most groups, topics and partitions that one request may name.
 NAMED_MAX = 20_000
 NO_SUCH_PARTITION = "This server does not host this topic-partition."
 
@@ -22,17 +22,14 @@ def check_request(named: int, broker: BrokerServices) -> None:
 
 
 def shares_of(group_id: str, broker: BrokerServices) -> ShareMembership:
-    """The share groups of the shard that keeps this id.
-
-    Raises KafkaError if this node is not its coordinator, or is still loading.
-    """
+    """Return the share groups of this id's coordinator shard. Raises KafkaError if the shard is elsewhere or still loading."""
     if not group_id:
         raise KafkaError(ErrorCode.INVALID_GROUP_ID)
     return broker.groups.runtime.find(group_id).shares
 
 
 def find_topic(name: str, permission: Permission, context: RequestContext, broker: BrokerServices) -> TopicImage:
-    """Raises KafkaError for a client without the permission, and else for a topic that does not exist."""
+    """Return the topic. Raises KafkaError if the client lacks the permission or, after that, if the topic does not exist."""
     broker.authorizer.check(context, permission, name)
     topic = broker.metadata.image.topics.get(name)
     if topic is None:

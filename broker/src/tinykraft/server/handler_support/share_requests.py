@@ -1,4 +1,4 @@
-"""What ShareFetch and ShareAcknowledge have in common: who may ask, acknowledgements, and the hints at other leaders.
+"""The code that ShareFetch and ShareAcknowledge have in common: validation, permissions, acknowledgements and leader hints.
 
 The acknowledgements of a partition succeed or fail together, and are answered when they are stored. Source: ``KafkaApis``.
 """
@@ -24,16 +24,16 @@ from tinykraft.server.services import BrokerServices, RequestContext
 from tinykraft.share.ports import SharePartitionKey
 from tinykraft.share.sessions import PARTITIONS_MAX, ShareSession
 
-# Of one request. A member holds at most 10,000 records of a partition, and neighbours share a batch.
+# The limit for one request. A member holds at most 10,000 records of a partition, and adjacent records share a batch.
 ACKNOWLEDGEMENT_BATCHES_MAX = 20_000
-# A large request is taken in steps of about so many acknowledge types. A partition counts as some of them.
+# A large request is handled in steps of about this many acknowledge types. Each partition adds a fixed cost.
 WORK_PER_STEP, WORK_OF_PARTITION = 2_000, 20
 Named = Mapping[SharePartitionKey, Sequence[AcknowledgementBatch]]
 Outcomes = dict[SharePartitionKey, KafkaError | None]
 
 
 class ShareRequest:
-    """One request of either kind. Raises KafkaError if it is refused as a whole."""
+    """A validated ShareFetch or ShareAcknowledge request. Raises KafkaError if the whole request is rejected."""
 
     def __init__(
         self, request: ShareFetchRequest | ShareAcknowledgeRequest, context: RequestContext, broker: BrokerServices
@@ -51,9 +51,9 @@ class ShareRequest:
         self._request, self._context, self._broker = request, context, broker
         self.named: dict[SharePartitionKey, list[AcknowledgementBatch]] = {}
         for topic in request.topics:
-            for one in topic.partitions:
-                key = SharePartitionKey(self.group_id, topic.topic_id, one.partition_index)
-                self.named.setdefault(key, []).extend(one.acknowledgement_batches)
+            for partition in topic.partitions:
+                key = SharePartitionKey(self.group_id, topic.topic_id, partition.partition_index)
+                self.named.setdefault(key, []).extend(partition.acknowledgement_batches)
         if sum(map(len, self.named.values())) > ACKNOWLEDGEMENT_BATCHES_MAX:
             why = f"a request has at most {ACKNOWLEDGEMENT_BATCHES_MAX} batches of acknowledgements"
             raise KafkaError(ErrorCode.INVALID_REQUEST, why)
@@ -66,13 +66,13 @@ class ShareRequest:
         return lock_ms
 
     def topic_of(self, key: SharePartitionKey) -> str:
-        """Raises KafkaError unless the partition exists, and the client may read it now."""
+        """Return the topic's name. Raises KafkaError unless the partition exists and the client may read it now."""
         image = self._broker.metadata.image
         topic = image.names_by_id.get(key.topic_id)
         if topic is None:
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
         if self._broker.authorizer.is_enabled:
-            # A denial stands, so that it counts once.
+            # A denial is cached, so that the authorizer counts it only once.
             self._may_read[topic] = self._may_read.get(topic, True) and self._broker.authorizer.allows(
                 self._context, READ_TOPIC, topic
             )
@@ -83,7 +83,7 @@ class ShareRequest:
         return topic
 
     def acknowledge(self, session: ShareSession, named: Named, done: Callable[[Outcomes], None]) -> None:
-        """`done` gets the outcome of each partition, maybe at once. With the final epoch the session ends before that."""
+        """Store the acknowledgements, end the session on its final epoch, and pass each partition's outcome to `done`."""
         steps = self._acknowledge(session, named, done)
         if next(steps, steps) is None:
             self._broker.slices.add(steps)
@@ -91,7 +91,7 @@ class ShareRequest:
     def _acknowledge(self, session: ShareSession, named: Named, done: Callable[[Outcomes], None]) -> Iterator[None]:
         manager = self._broker.share_partitions
         outcomes: Outcomes = dict.fromkeys(named)
-        # This call counts as one of them.
+        # The extra count is for the loop below, so that `done` is not called before the loop ends.
         unsettled = len(named) + 1
 
         def settle(key: SharePartitionKey | None, error: KafkaError | None) -> None:
@@ -122,7 +122,7 @@ class ShareRequest:
         settle(None, None)
 
     def leader_hint(self, key: SharePartitionKey, *errors: KafkaError | None) -> LeaderIdAndEpoch | None:
-        """Whom the client should have asked (KIP-951), if that is its error."""
+        """Return the partition's current leader if one of the errors is NOT_LEADER_OR_FOLLOWER (KIP-951)."""
         if not any(error is not None and error.code is ErrorCode.NOT_LEADER_OR_FOLLOWER for error in errors):
             return None
         leader_id, leader_epoch = self._broker.leader_of(self._broker.replicas.name_of(key.topic_id) or "", key.partition)

@@ -1,6 +1,6 @@
-"""What all five APIs of the share coordinator do: each partition goes to its shard, and the response waits for them all.
+"""The common handler of the five share coordinator APIs, which brokers use to store the state of share partitions.
 
-Only brokers send them. Source: ``ShareCoordinatorService``.
+Each partition goes to its coordinator shard, and the response waits for all of them. Source: ``ShareCoordinatorService``.
 """
 
 from functools import partial
@@ -34,7 +34,7 @@ def _response_class(request: Request) -> type[Response]:
 def _run_all(request: Any, context: RequestContext, broker: BrokerServices) -> Steps[Reply]:
     cls = _response_class(request)
     outcomes: dict[SharePartitionKey, ShareState | KafkaError] = {}
-    # The partitions that wait, and this loop.
+    # Counts the pending partitions, plus one until the loop below ends.
     left = 1
 
     def settled(key: SharePartitionKey, code: ErrorCode, state: ShareState) -> None:
@@ -48,7 +48,7 @@ def _run_all(request: Any, context: RequestContext, broker: BrokerServices) -> S
         if count % PARTITIONS_PER_STEP == 0:
             yield
         left += 1
-        # Its place in the response is that in the request, whenever it is settled.
+        # Insert the key now, so that the response keeps the order of the request.
         outcomes[key] = given
         try:
             broker.persister.coordinator.run(request.API_KEY, key, given, partial(settled, key))

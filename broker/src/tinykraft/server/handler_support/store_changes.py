@@ -1,6 +1,6 @@
-"""Tries a change of this broker's stores, cordons or listeners before the controller hears of it: the files are here.
+"""Validates a config change to this broker's TLS stores, cordoned log directories or listeners before it is forwarded.
 
-Source: ``ConfigAdminManager.preprocess``.
+The controller cannot do that, because the files are on this broker. Source: ``ConfigAdminManager.preprocess``.
 """
 
 from collections.abc import Callable
@@ -29,12 +29,13 @@ _STORES = tuple(setting.name for setting in STORE_SETTINGS)
 def refuse_bad_stores(
     request: AlterConfigsRequest | IncrementalAlterConfigsRequest, context: RequestContext, broker: NodeServices
 ) -> None:
-    """Take this broker out of the request if its changes do not fit it, and add the refusal to the response."""
-    own = [one for one in request.resources if (one.resource_type, one.resource_name) == (BROKER_RESOURCE, str(broker.node_id))]
+    """If this broker's changes are invalid, remove them from the request and add the error to the response."""
+    key = (BROKER_RESOURCE, str(broker.node_id))
+    own = [resource for resource in request.resources if (resource.resource_type, resource.resource_name) == key]
     # The controller refuses a resource that is named twice.
     if len(own) != 1:
         return
-    stored = broker.metadata.image.config(BROKER_RESOURCE, str(broker.node_id))
+    stored = broker.metadata.image.config(*key)
     is_incremental = isinstance(request, IncrementalAlterConfigsRequest)
     before = _of_stores(dict(stored))
     configs = own[0].configs
@@ -45,7 +46,7 @@ def refuse_bad_stores(
     listeners = {new.name: new.value or "" for new in configs if new.name in LISTENER_SETTINGS and _applies(new, Operation.SET)}
     try:
         if touched or cordons or listeners:
-            # Before any file is read that the client has named.
+            # Check the permission before reading any file that the client has named.
             broker.authorizer.check(context, ALTER_CLUSTER_CONFIGS)
         if listeners:
             check_listeners(broker.config, {**stored, **listeners} if is_incremental else listeners)
@@ -60,7 +61,7 @@ def refuse_bad_stores(
                 broker.check_stores(listener, broker.config.changed_by(given))
     except (ConfigError, KafkaError) as error:
         code = error.code if isinstance(error, KafkaError) else ErrorCode.INVALID_REQUEST
-        request.resources = [one for one in request.resources if one is not own[0]]  # type: ignore[assignment]
+        request.resources = [resource for resource in request.resources if resource is not own[0]]  # type: ignore[assignment]
         context.respond = _with_refusal(context.respond, str(broker.node_id), code, str(error))
 
 

@@ -1,4 +1,4 @@
-"""Which topics a client may subscribe to, and see in the description of a consumer group or a share group."""
+"""Checks that a client may describe the topics that it subscribes to, or that the description of a group would reveal."""
 
 from collections.abc import Iterable
 
@@ -7,7 +7,7 @@ from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft.authorizer.port import DESCRIBE_TOPIC
 from tinykraft.server.services import BrokerServices, RequestContext
 
-# Each name is authorized, sorted and written in one turn of the loop.
+# The list is limited, because all names are authorized, sorted and written without yielding to the event loop.
 SUBSCRIBED_TOPICS_MAX = 50_000
 HIDDEN_TOPICS = "The group has described topic(s) that the client is not authorized to describe."
 

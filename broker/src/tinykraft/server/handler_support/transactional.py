@@ -1,4 +1,4 @@
-"""What the handlers of the transaction coordinator share: the way to an id's shard, and the errors that old clients know."""
+"""Helpers for the transaction coordinator's handlers: routing to the shard of a transactional id, and errors for old clients."""
 
 from collections.abc import Callable
 from functools import partial
@@ -10,12 +10,12 @@ from tinykraft.server.services import BrokerServices
 from tinykraft.transaction.decisions import Decide, OnResponse, ResponseData
 
 if TYPE_CHECKING:
-    # Idempotent producers come here too, and need none of it.
+    # Idempotent producers use this module too, and should not pay for this import.
     from tinykraft.transaction.shard import TransactionShard
 
 
 def submit(broker: BrokerServices, transactional_id: str, decide: Decide, on_answer: OnResponse) -> None:
-    """As `TransactionShard.submit`; the response also says when this broker is not the coordinator."""
+    """Call `TransactionShard.submit` on the id's shard, or report an error if this broker is not its coordinator."""
     try:
         shard = broker.transactions.find(transactional_id)
     except KafkaError as error:
@@ -25,13 +25,13 @@ def submit(broker: BrokerServices, transactional_id: str, decide: Decide, on_ans
 
 
 def when_all_committed(shards: list["TransactionShard"], done: Callable[[dict["TransactionShard", ErrorCode]], None]) -> None:
-    """For a response that was read from several shards. `done` gets the errors of those whose state may not last."""
+    """Call `done` once the current state of all shards is committed, with the errors of those where that failed."""
     outcomes: dict[TransactionShard, ErrorCode] = {}
 
     def collect(shard: "TransactionShard", code: ErrorCode) -> None:
         outcomes[shard] = code
         if len(outcomes) == len(shards):
-            done({one: error for one, error in outcomes.items() if error is not ErrorCode.NONE})
+            done({failed: error for failed, error in outcomes.items() if error is not ErrorCode.NONE})
 
     if not shards:
         done({})
@@ -40,5 +40,5 @@ def when_all_committed(shards: list["TransactionShard"], done: Callable[[dict["T
 
 
 def known_error(error: ErrorCode, *, knows_fenced: bool) -> ErrorCode:
-    """Versions from before PRODUCER_FENCED (KIP-588) stop at INVALID_PRODUCER_EPOCH."""
+    """Replace PRODUCER_FENCED (KIP-588) by INVALID_PRODUCER_EPOCH for request versions that predate it."""
     return ErrorCode.INVALID_PRODUCER_EPOCH if error is ErrorCode.PRODUCER_FENCED and not knows_fenced else error

@@ -1,1 +1,1 @@
-"""One module per API, each with `handle(request, context, broker)`: a plain function that responds, or arranges a response."""
+"""One module for each Kafka API. Its `handle(request, context, broker)` returns a response, or arranges to respond later."""

@@ -1,6 +1,6 @@
 """AddOffsetsToTxn (API key 25), versions 0-4: add a group's partition of `__consumer_offsets` to a transaction.
 
-The offsets themselves go to the group's coordinator, by TxnOffsetCommit. Clients of version 2 send only that.
+The offsets themselves go to the group's coordinator, by TxnOffsetCommit. With transaction version 2, clients send only that.
 """
 
 from functools import partial

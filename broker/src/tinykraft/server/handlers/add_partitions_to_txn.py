@@ -1,7 +1,7 @@
-"""AddPartitionsToTxn (API key 24), versions 0-5: tell the coordinator where a transaction writes, before it does.
+"""AddPartitionsToTxn (API key 24), versions 0-5: register partitions with the coordinator before a transaction writes to them.
 
-Up to version 3 a producer asks. From 4 on the leader of a partition does, for many transactions at once: it adds for a producer
-of version 2, and only verifies for the others (KIP-890). A transaction gets all the partitions that it names, or none.
+Up to version 3 the producer sends it. From version 4 on a partition's leader does, for many transactions at once: it adds the
+partitions under transaction version 2, and otherwise only verifies them (KIP-890). All partitions are added, or none.
 """
 
 from collections.abc import Callable
@@ -96,7 +96,7 @@ def _refusals(
 ) -> dict[TopicPartition, ErrorCode]:
     topics = broker.metadata.image.topics
     refused = {}
-    # A broker that asks has checked its producer's permissions.
+    # A broker that sends this request has already checked its producer's permissions.
     names = sorted({name for name, _ in partitions}) if context.api_version < FROM_BROKERS_SINCE else []
     denied = {name for name in names if name in INTERNAL or not broker.authorizer.allows(context, WRITE_TOPIC, name)}
     for name, index in partitions:

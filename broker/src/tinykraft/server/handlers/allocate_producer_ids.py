@@ -1,4 +1,4 @@
-"""AllocateProducerIds (API key 67), version 0: what a broker asks of the active controller, on its controller listener."""
+"""AllocateProducerIds (API key 67), version 0: a broker requests a block of producer ids from the active controller."""
 
 from tinykraft_wire.protocol.messages.allocate_producer_ids import AllocateProducerIdsRequest
 

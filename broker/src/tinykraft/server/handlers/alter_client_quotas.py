@@ -1,4 +1,4 @@
-"""AlterClientQuotas (API key 49), versions 0-1: handed to the controller."""
+"""AlterClientQuotas (API key 49), versions 0-1: set or remove client quotas. It is forwarded to the controller."""
 
 import logging
 

@@ -1,4 +1,4 @@
-"""AlterConfigs (API key 33), versions 0-2: handed to the controller."""
+"""AlterConfigs (API key 33), versions 0-2: replace all settings of a resource. It is forwarded to the controller."""
 
 from tinykraft_wire.protocol.messages.alter_configs import AlterConfigsRequest
 

@@ -1,4 +1,4 @@
-"""AlterPartition (API key 56), versions 2-3: what a broker asks of the active controller, on its controller listener."""
+"""AlterPartition (API key 56), versions 2-3: a partition's leader asks the active controller to change the in-sync replicas."""
 
 from tinykraft_wire.protocol.messages.alter_partition import AlterPartitionRequest
 

@@ -1,4 +1,4 @@
-"""AlterPartitionReassignments (API key 45), versions 0-1: handed to the controller."""
+"""AlterPartitionReassignments (API key 45), versions 0-1: start or cancel replica moves. It is forwarded to the controller."""
 
 from tinykraft_wire.protocol.errors import KafkaError
 from tinykraft_wire.protocol.messages.alter_partition_reassignments import (

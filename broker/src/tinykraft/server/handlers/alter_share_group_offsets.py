@@ -1,6 +1,6 @@
 """AlterShareGroupOffsets (API key 91), version 0: set the start offsets of a share group without members.
 
-Each partition begins anew, without delivery counts. As in Kafka, an offset is not compared with the ends of its log.
+The delivery counts of each partition are reset. As in Kafka, an offset is not checked against the bounds of its log.
 """
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
@@ -22,8 +22,8 @@ from tinykraft.server.services import DEFERRED, BrokerServices, Reply, RequestCo
 def handle(request: AlterShareGroupOffsetsRequest, context: RequestContext, broker: BrokerServices) -> Reply:
     def altered(code: ErrorCode, codes: Codes) -> None:
         for topic in topics:
-            for one in topic.partitions:
-                one.error_code = one.error_code or codes.get((topic.topic_id, one.partition_index), ErrorCode.NONE)
+            for result in topic.partitions:
+                result.error_code = result.error_code or codes.get((topic.topic_id, result.partition_index), ErrorCode.NONE)
         if exists and ErrorCode.NONE in codes.values():
             warn(of_share_offset_reset(request.group_id))
         context.respond(AlterShareGroupOffsetsResponse(error_code=code, responses=[] if code else topics))
@@ -53,14 +53,14 @@ def _checked(
             response.topic_id = topic.topic_id
         except KafkaError as error:
             refusal = error
-        for one in asked.partitions:
-            result = AlterShareGroupOffsetsResponsePartition(partition_index=one.partition_index)
+        for partition in asked.partitions:
+            result = AlterShareGroupOffsetsResponsePartition(partition_index=partition.partition_index)
             response.partitions.append(result)
-            if topic is None or one.partition_index not in topic.partitions:
+            if topic is None or partition.partition_index not in topic.partitions:
                 result.error_code, result.error_message = refusal.code, refusal.message
-            elif one.start_offset < NO_START:
+            elif partition.start_offset < NO_START:
                 result.error_code = ErrorCode.INVALID_REQUEST
-                result.error_message = f"start offset {one.start_offset} is negative; -1 stands for share.auto.offset.reset"
+                result.error_message = f"start offset {partition.start_offset} is negative; -1 stands for share.auto.offset.reset"
             else:
-                start_offsets[topic.topic_id, one.partition_index] = one.start_offset
+                start_offsets[topic.topic_id, partition.partition_index] = partition.start_offset
     return topics, start_offsets

@@ -1,4 +1,4 @@
-"""AlterUserScramCredentials (API key 51), version 0: handed to the controller."""
+"""AlterUserScramCredentials (API key 51), version 0: set or delete SCRAM passwords. It is forwarded to the controller."""
 
 from tinykraft_wire.protocol.errors import KafkaError
 from tinykraft_wire.protocol.messages.alter_user_scram_credentials import (

@@ -1,4 +1,4 @@
-"""ApiVersions (API key 18), versions 0-4: the table of this listener, and the finalised features.
+"""ApiVersions (API key 18), versions 0-4: list the APIs and versions of this listener, and the cluster's feature levels.
 
 A version the broker does not know is answered in version 0 with error 35 and the range of ApiVersions itself (KIP-511).
 """

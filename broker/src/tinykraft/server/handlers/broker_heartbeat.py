@@ -1,4 +1,4 @@
-"""BrokerHeartbeat (API key 63), versions 0-2: what a broker asks of the active controller, on its controller listener."""
+"""BrokerHeartbeat (API key 63), versions 0-2: a broker renews its session with the active controller, or asks to shut down."""
 
 from tinykraft_wire.protocol.messages.broker_heartbeat import BrokerHeartbeatRequest
 

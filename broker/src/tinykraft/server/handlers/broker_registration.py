@@ -1,4 +1,4 @@
-"""BrokerRegistration (API key 62), versions 0-4: what a broker asks of the active controller, on its controller listener."""
+"""BrokerRegistration (API key 62), versions 0-4: a starting broker registers with the active controller."""
 
 from tinykraft_wire.protocol.messages.broker_registration import BrokerRegistrationRequest
 

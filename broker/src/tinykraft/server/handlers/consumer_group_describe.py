@@ -1,6 +1,6 @@
 """ConsumerGroupDescribe (API key 69), versions 0-1: epochs, members and assignments of consumer groups.
 
-Admin clients ask this first, and DescribeGroups after GROUP_ID_NOT_FOUND or UNSUPPORTED_VERSION. So a refusal is not logged.
+Admin clients try this first, and fall back to DescribeGroups on GROUP_ID_NOT_FOUND or UNSUPPORTED_VERSION, so neither is logged.
 """
 
 from collections.abc import Iterator
@@ -22,7 +22,7 @@ from tinykraft.server.services import BrokerServices, Reply, RequestContext
 
 
 def handle(request: ConsumerGroupDescribeRequest, context: RequestContext, broker: BrokerServices) -> Steps[Reply]:
-    """A group that is named twice is described once: a short request must not make a response without bound."""
+    """Describe each group only once, so that a short request cannot cause an unbounded response."""
     groups: list[DescribedGroup] = []
     for group_id in dict.fromkeys(request.group_ids):
         if groups:
@@ -34,7 +34,7 @@ def handle(request: ConsumerGroupDescribeRequest, context: RequestContext, broke
         if request.include_authorized_operations and not group.error_code:
             group.authorized_operations = broker.authorizer.operations(context, ResourceType.GROUP, group_id)
         groups.append(group)
-    # Kafka answers for those first that the client may not describe.
+    # Kafka lists the groups that the client may not describe first.
     groups.sort(key=lambda group: group.error_code != ErrorCode.GROUP_AUTHORIZATION_FAILED)
     return ConsumerGroupDescribeResponse(groups=groups)
 

@@ -1,4 +1,4 @@
-"""ControllerRegistration (API key 70), version 0: what a controller asks of the active one, on its controller listener."""
+"""ControllerRegistration (API key 70), version 0: a controller registers its endpoints and features with the active one."""
 
 from tinykraft_wire.protocol.messages.controller_registration import ControllerRegistrationRequest
 

@@ -1,6 +1,6 @@
-"""CreateAcls (API key 30), versions 1-3: handed to the controller.
+"""CreateAcls (API key 30), versions 1-3: add access control rules. It is forwarded to the controller.
 
-Many are created in parts, those that deny first: no moment allows more than the request does.
+A large request is sent in parts with the DENY rules first, so that no intermediate state allows more than the final one.
 """
 
 from tinykraft_wire.protocol.acls import AclPermissionType

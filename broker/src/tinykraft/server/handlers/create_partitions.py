@@ -1,4 +1,4 @@
-"""CreatePartitions (API key 37), versions 0-3: handed to the controller."""
+"""CreatePartitions (API key 37), versions 0-3: add partitions to topics. It is forwarded to the controller, in parts if large."""
 
 from tinykraft_wire.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
 

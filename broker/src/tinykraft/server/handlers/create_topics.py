@@ -1,4 +1,4 @@
-"""CreateTopics (API key 19), versions 2-7: handed to the controller."""
+"""CreateTopics (API key 19), versions 2-7: create topics. It is forwarded to the controller, in parts if it is large."""
 
 from tinykraft_wire.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 

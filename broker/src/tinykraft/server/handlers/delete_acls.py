@@ -1,6 +1,6 @@
-"""DeleteAcls (API key 31), versions 1-3: handed to the controller.
+"""DeleteAcls (API key 31), versions 1-3: delete the access control rules that match filters. It is forwarded to the controller.
 
-Many filters are applied in parts, those that remove only what allows first.
+A large request is sent in parts, starting with the filters that remove only ALLOW rules, so that access never widens too early.
 """
 
 from tinykraft_wire.protocol.acls import AclPermissionType
@@ -12,7 +12,7 @@ from tinykraft.server.handler_support.in_parts import Lists, submit_in_order
 from tinykraft.server.missing import ACLS
 from tinykraft.server.services import DEFERRED, NodeServices, Reply, RequestContext
 
-# To hold a filter against so many ACLs is as much work as a partition is in `in_parts`.
+# Matching a filter against this many ACLs costs as much as one partition, which is the unit of cost in `in_parts`.
 ACLS_PER_PARTITION = 40
 
 
@@ -21,11 +21,11 @@ def handle(request: DeleteAclsRequest, context: RequestContext, broker: NodeServ
         broker.missing.note(context, ACLS)
         return refuse_delete(request, KafkaError(ErrorCode.SECURITY_DISABLED, ACLS))
 
-    def is_late(one: DeleteAclsFilter) -> bool:
-        return one.permission_type != AclPermissionType.ALLOW
+    def is_late(acl_filter: DeleteAclsFilter) -> bool:
+        return acl_filter.permission_type != AclPermissionType.ALLOW
 
-    def work(one: DeleteAclsFilter) -> int:
-        return len(broker.metadata.image.acls) // ACLS_PER_PARTITION if exact_name(filter_of(one)) is None else 0
+    def work(acl_filter: DeleteAclsFilter) -> int:
+        return len(broker.metadata.image.acls) // ACLS_PER_PARTITION if exact_name(filter_of(acl_filter)) is None else 0
 
     submit_in_order(request, context, broker, Lists("filters", "filter_results"), is_late=is_late, partitions=work)
     return DEFERRED

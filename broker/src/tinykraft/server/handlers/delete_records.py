@@ -32,7 +32,7 @@ def handle(request: DeleteRecordsRequest, context: RequestContext, broker: Broke
 
 def _delete_all(request: DeleteRecordsRequest, context: RequestContext, broker: BrokerServices) -> Steps[Reply]:
     response = DeleteRecordsResponse()
-    # The partitions that wait, and the deleting itself.
+    # Counts the pending partitions, plus one until the loop below ends.
     left = 1
 
     def settled(partition: Partition, result: DeleteRecordsPartitionResult, code: ErrorCode) -> None:
@@ -67,7 +67,7 @@ def _delete_all(request: DeleteRecordsRequest, context: RequestContext, broker: 
             broker.replicas.when_deleted(partition, request.timeout_ms, partial(settled, partition, result))
     if starts:
         risk_log.warn_once(risk_log.of_deleted_records(starts, broker), context, broker)
-        # Deleted records stay deleted when this process dies.
+        # Persist the new start offsets, so that the records stay deleted after a crash.
         broker.logs.write_recovery_points()
     left -= 1
     return DEFERRED if left else response

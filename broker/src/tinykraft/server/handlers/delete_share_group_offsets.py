@@ -1,4 +1,4 @@
-"""DeleteShareGroupOffsets (API key 92), version 0: a share group without members forgets all that it knows of some topics."""
+"""DeleteShareGroupOffsets (API key 92), version 0: delete the offsets that a share group without members has in some topics."""
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.delete_share_group_offsets import (
@@ -26,7 +26,7 @@ def handle(request: DeleteShareGroupOffsetsRequest, context: RequestContext, bro
         shares = shares_of(request.group_id, broker)
         group = shares.find(request.group_id)
         known = group.partitions.topics
-        topics = [_checked(name, known, context, broker) for name in dict.fromkeys(one.topic_name for one in request.topics)]
+        topics = [_checked(name, known, context, broker) for name in dict.fromkeys(topic.topic_name for topic in request.topics)]
         shares.delete_offsets(group, frozenset(topic.topic_id for topic in topics if not topic.error_code), deleted)
     except KafkaError as error:
         return DeleteShareGroupOffsetsResponse(error_code=error.code, error_message=error.message)

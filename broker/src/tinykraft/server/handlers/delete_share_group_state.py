@@ -1,4 +1,4 @@
-"""DeleteShareGroupState (API key 86), version 0: remove the state of share partitions."""
+"""DeleteShareGroupState (API key 86), version 0: a broker has the share coordinator delete a group's state of partitions."""
 
 from tinykraft_wire.protocol.messages.delete_share_group_state import DeleteShareGroupStateRequest
 

@@ -1,4 +1,4 @@
-"""DeleteTopics (API key 20), versions 1-6: handed to the controller."""
+"""DeleteTopics (API key 20), versions 1-6: delete topics by name or id. It is forwarded to the controller, in parts if large."""
 
 from collections.abc import Hashable
 

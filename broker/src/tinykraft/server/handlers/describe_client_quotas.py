@@ -39,18 +39,18 @@ def refuse(request: DescribeClientQuotasRequest, version: int, error: KafkaError
 
 
 def _check(components: list[ComponentData]) -> None:
-    kinds = [one.entity_type for one in components]
-    for one in components:
-        if one.entity_type not in (USER, CLIENT_ID, IP):
-            code = ErrorCode.UNSUPPORTED_VERSION if one.entity_type else ErrorCode.INVALID_REQUEST
-            raise KafkaError(code, f"Unsupported entity type {one.entity_type[:100]}; it takes {USER}, {CLIENT_ID}, {IP}")
-        if kinds.count(one.entity_type) > 1:
+    kinds = [component.entity_type for component in components]
+    for component in components:
+        if component.entity_type not in (USER, CLIENT_ID, IP):
+            code = ErrorCode.UNSUPPORTED_VERSION if component.entity_type else ErrorCode.INVALID_REQUEST
+            raise KafkaError(code, f"Unsupported entity type {component.entity_type[:100]}; it takes {USER}, {CLIENT_ID}, {IP}")
+        if kinds.count(component.entity_type) > 1:
             raise KafkaError(
-                ErrorCode.INVALID_REQUEST, f"Entity type {one.entity_type} cannot appear more than once in the filter."
+                ErrorCode.INVALID_REQUEST, f"Entity type {component.entity_type} cannot appear more than once in the filter."
             )
-        if one.match_type not in (EXACT, DEFAULT, SPECIFIED):
-            raise KafkaError(ErrorCode.INVALID_REQUEST, f"Unknown match type {one.match_type}")
-        if (one.match_type == EXACT) == (one.match is None):
+        if component.match_type not in (EXACT, DEFAULT, SPECIFIED):
+            raise KafkaError(ErrorCode.INVALID_REQUEST, f"Unknown match type {component.match_type}")
+        if (component.match_type == EXACT) == (component.match is None):
             raise KafkaError(ErrorCode.INVALID_REQUEST, "An exact match needs a match string, and no other match takes one.")
     if IP in kinds and len(kinds) > 1:
         raise KafkaError(ErrorCode.INVALID_REQUEST, "An IP filter component cannot be combined with a user or a client id.")
@@ -61,6 +61,6 @@ def _matches(entity: Entity, request: DescribeClientQuotasRequest) -> bool:
     if request.strict and len(names) != len(request.components):
         return False
     return all(
-        one.entity_type in names and (one.match_type == SPECIFIED or names[one.entity_type] == one.match)
-        for one in request.components
+        component.entity_type in names and (component.match_type == SPECIFIED or names[component.entity_type] == component.match)
+        for component in request.components
     )

@@ -30,12 +30,12 @@ def handle(request: DescribeClusterRequest, context: RequestContext, broker: Nod
         return _mismatch(request.endpoint_type, kind, context)
     if kind == BROKERS:
         found = _brokers(request, context, broker)
-        controller = broker.node_id if any(one.broker_id == broker.node_id for one in found) else -1
+        controller = broker.node_id if any(node.broker_id == broker.node_id for node in found) else -1
     else:
         # Clients of a controller listener send their next requests to the active controller.
         found = _controllers(context, broker)
         leader_id = broker.quorum.leader_id
-        controller = leader_id if any(one.broker_id == leader_id for one in found) else -1
+        controller = leader_id if any(node.broker_id == leader_id for node in found) else -1
     response = DescribeClusterResponse(cluster_id=broker.cluster_id, controller_id=controller, brokers=found, endpoint_type=kind)
     if request.include_cluster_authorized_operations:
         response.cluster_authorized_operations = cluster_operations(broker.authorizer, context)

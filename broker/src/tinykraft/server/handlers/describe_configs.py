@@ -1,6 +1,6 @@
 """DescribeConfigs (API key 32), versions 1-4: settings of topics, brokers and groups, and where each value comes from.
 
-Source: ``ConfigHelper``. Not done: loggers and client metrics as resources; they are refused by type.
+Source: ``ConfigHelper``. Loggers and client metrics are not supported as resources.
 """
 
 from tinykraft_wire.protocol.acls import AclOperation
@@ -20,7 +20,7 @@ from tinykraft.metadata import topic_names
 from tinykraft.metadata.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
 from tinykraft.server.services import NodeServices, Reply, RequestContext
 
-# A request for more resources is handled in steps of so many.
+# A request for more resources than the first limit is handled in steps, so that it does not block the event loop.
 RESOURCES_AT_ONCE, RESOURCES_PER_STEP = 50, 5
 
 
@@ -86,7 +86,7 @@ def _shown(entry: ConfigEntry, request: DescribeConfigsRequest) -> DescribeConfi
         read_only=entry.read_only,
         config_source=entry.source,
         is_sensitive=entry.sensitive,
-        synonyms=[DescribeConfigsSynonym(name=one.name, value=one.value, source=one.source) for one in synonyms],
+        synonyms=[DescribeConfigsSynonym(name=synonym.name, value=synonym.value, source=synonym.source) for synonym in synonyms],
         config_type=entry.type,
         documentation=entry.doc if request.include_documentation else None,
     )

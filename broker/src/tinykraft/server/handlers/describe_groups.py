@@ -15,5 +15,5 @@ def handle(request: DescribeGroupsRequest, context: RequestContext, broker: Brok
         for group in response.groups:
             if not group.error_code:
                 group.authorized_operations = broker.authorizer.operations(context, ResourceType.GROUP, group.group_id)
-    response.groups[:0] = [DescribedGroup(group_id=one, error_code=ErrorCode.GROUP_AUTHORIZATION_FAILED) for one in denied]
+    response.groups[:0] = [DescribedGroup(group_id=name, error_code=ErrorCode.GROUP_AUTHORIZATION_FAILED) for name in denied]
     return response

@@ -1,7 +1,7 @@
 """DescribeShareGroupOffsets (API key 90), versions 0-1: the start offsets of share groups, and their lag.
 
-The share coordinators know where a group stands, and the leaders where their logs end. The lag is what lies between, less the
-records that are finished. What is not known is -1, and no error. Source: ``GroupCoordinatorService.describeShareGroupOffsets``.
+Start offsets come from the share coordinators, and end offsets from the partition leaders. The lag is the difference, less the
+records that are already finished. An unknown value is -1. Source: ``GroupCoordinatorService.describeShareGroupOffsets``.
 """
 
 from collections.abc import Callable
@@ -39,9 +39,9 @@ PartitionResponse = DescribeShareGroupOffsetsResponsePartition
 def handle(request: DescribeShareGroupOffsetsRequest, context: RequestContext, broker: BrokerServices) -> Steps[Reply]:
     response = DescribeShareGroupOffsetsResponse()
     named = sum(1 + sum(1 + len(topic.partitions) for topic in group.topics or ()) for group in request.groups)
-    # A short request must not make a response without bound: all topics of a group are listed once.
+    # A group's full list of topics is returned only once, so that a short request cannot cause an unbounded response.
     listed: set[str] = set()
-    # The groups that wait, and this loop.
+    # Counts the pending groups, plus one until the loop below ends.
     left = 1
 
     def settled() -> None:
@@ -114,14 +114,14 @@ class _Lookup:
                 responses[place] = self._results.setdefault((topic.topic_id, response.partition_index), (name, response))[1]
 
     def begin(self) -> None:
-        """A mere request does not create `__share_group_state`."""
+        """Read the start offsets. This is skipped if `__share_group_state` does not exist, so that a query does not create it."""
         if self._results and self._group.group_id and SHARE_GROUP_STATE in self._broker.metadata.image.topics:
             self._broker.persister.summarize(self._group.group_id, self._results, self._summarized)
         else:
             self._done()
 
     def _summarized(self, outcomes: Outcomes) -> None:
-        # By leader, topic and partition: the response, and what to take from the end offset for its lag.
+        # By leader, topic and partition: the response, and what to subtract from the end offset to get the lag.
         lagging: dict[int, dict[str, dict[int, tuple[PartitionResponse, int]]]] = {}
         for partition, (name, response) in self._results.items():
             code, state = outcomes[partition]
@@ -136,15 +136,15 @@ class _Lookup:
         self._leaders_left = len(lagging)
         for leader, topics in lagging.items():
             asked = [
-                ListOffsetsTopic(name=name, partitions=[ListOffsetsPartition(partition_index=i, timestamp=LATEST) for i in those])
-                for name, those in topics.items()
+                ListOffsetsTopic(name=name, partitions=[ListOffsetsPartition(partition_index=i, timestamp=LATEST) for i in lags])
+                for name, lags in topics.items()
             ]
             self._broker.peers.send(leader, ListOffsetsRequest(replica_id=CONSUMER, topics=asked), partial(self._listed, topics))
         if not lagging:
             self._done()
 
     def _listed(self, topics: dict[str, dict[int, tuple[PartitionResponse, int]]], outcome: Outcome) -> None:
-        """What a leader does not answer keeps its LEADER_NOT_AVAILABLE."""
+        """Compute the lags from a leader's end offsets. A partition that it omits keeps LEADER_NOT_AVAILABLE."""
         for topic in outcome.topics if isinstance(outcome, ListOffsetsResponse) else ():
             for end in topic.partitions:
                 response, finished = topics[topic.name][end.partition_index]

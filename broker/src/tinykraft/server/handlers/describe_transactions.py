@@ -21,7 +21,7 @@ IDS_PER_STEP = 20
 def handle(request: DescribeTransactionsRequest, context: RequestContext, broker: BrokerServices) -> Steps[Deferred]:
     ids = request.transactional_ids
     if len(ids) > IDS_PER_STEP:
-        # Else a request that repeats one large transaction would get a response without a bound.
+        # Otherwise a request that repeats one large transaction would cause an unbounded response.
         ids = list(dict.fromkeys(ids))
     found: list[tuple[TransactionShard | None, TransactionState]] = []
     for transactional_id in ids:
@@ -33,7 +33,7 @@ def handle(request: DescribeTransactionsRequest, context: RequestContext, broker
         else:
             state = _describe(shard, transactional_id)
             state.topics = [
-                one for one in state.topics if broker.authorizer.allows(context, DESCRIBE_TOPIC, one.topic, quiet=True)
+                topic for topic in state.topics if broker.authorizer.allows(context, DESCRIBE_TOPIC, topic.topic, quiet=True)
             ]
             found.append((shard, state))
         if len(found) % IDS_PER_STEP == 0:

@@ -1,4 +1,4 @@
-"""DescribeUserScramCredentials (API key 50), version 0: from this node's image. Source: ``ScramImage.describe``."""
+"""DescribeUserScramCredentials (API key 50), version 0: list the SCRAM mechanisms of users. Source: ``ScramImage.describe``."""
 
 from collections import Counter
 
@@ -16,7 +16,7 @@ from tinykraft.metadata.image import MetadataImage
 from tinykraft.server.services import NodeServices, RequestContext
 
 USERS_PER_STEP = 200
-# A message cannot be longer than a name may be.
+# Names in error messages are shortened, because a message has the same length limit as a name.
 NAME_SHOWN = 1000
 
 
@@ -40,7 +40,7 @@ def _described(name: str, times: int, image: MetadataImage) -> DescribeUserScram
     elif not found:
         code, text = ErrorCode.RESOURCE_NOT_FOUND, "Attempt to describe a user credential that does not exist"
     else:
-        infos = [CredentialInfo(mechanism=one.mechanism, iterations=one.iterations) for one in found]
+        infos = [CredentialInfo(mechanism=credential.mechanism, iterations=credential.iterations) for credential in found]
         return DescribeUserScramCredentialsResult(user=name, credential_infos=infos)
     return DescribeUserScramCredentialsResult(user=name, error_code=code, error_message=f"{text}: {name[:NAME_SHOWN]}")
 

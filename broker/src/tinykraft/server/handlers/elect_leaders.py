@@ -1,4 +1,4 @@
-"""ElectLeaders (API key 43), versions 0-2: handed to the controller."""
+"""ElectLeaders (API key 43), versions 0-2: run a preferred or unclean leader election. It is forwarded to the controller."""
 
 from tinykraft_wire.protocol.errors import KafkaError
 from tinykraft_wire.protocol.messages.elect_leaders import ElectLeadersRequest, ElectLeadersResponse

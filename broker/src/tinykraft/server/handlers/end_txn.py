@@ -1,4 +1,4 @@
-"""EndTxn (API key 26), versions 0-5: commit or abort. The response leaves when the outcome is committed; markers follow."""
+"""EndTxn (API key 26), versions 0-5: commit or abort a transaction. It responds once that is durable, before the markers."""
 
 from functools import partial
 

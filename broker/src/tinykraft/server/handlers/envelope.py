@@ -1,8 +1,7 @@
 """Envelope (API key 58), version 0: a broker forwards a client's request to the active controller (KIP-590).
 
 A controller that is not active reports that in the envelope, and the broker looks for the active one. Inside the envelope, the
-error would reach the client. The broker needs CLUSTER_ACTION; what the request needs is asked of the client that the envelope
-names.
+error would reach the client. The broker needs CLUSTER_ACTION, and the original client needs the inner request's permission.
 """
 
 import ipaddress
@@ -64,7 +63,7 @@ def handle(request: EnvelopeRequest, context: RequestContext, broker: BrokerServ
 
 
 def _forwarded(key: int, version: int, broker: BrokerServices) -> Api:
-    """Raises KafkaError if no envelope may hold such a request."""
+    """Return the API of the inner request. Raises KafkaError if such a request may not be forwarded."""
     api = BY_KEY.get(key)
     if api is None or CONTROLLER not in api.listeners or not (key in READS or broker.local_controller.decides(api.request)):
         raise KafkaError(ErrorCode.INVALID_REQUEST)

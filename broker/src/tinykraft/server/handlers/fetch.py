@@ -1,13 +1,12 @@
-"""Fetch (API key 1), versions 4-18: return batches, or wait until some arrive.
+"""Fetch (API key 1), versions 4-18: return record batches, or wait until some arrive.
 
-Sessions (KIP-227) decide which partitions are read and reported; a request waits until min_bytes are available or max_wait_ms
-has passed. The response has at least one whole batch if any exists (KIP-74). Missing partitions are reported in the response,
-but do not end the wait while others exist, as in Kafka. The batches stay in their files until the connection sends them.
-The differences between consumers and followers are in `server.fetch_readers`.
-With read_committed the batches come with the aborted transactions among them, and the client drops their records.
-Permissions are checked at every read, so one that is taken away ends a session's and a wait's records too. A consumer over its
-quota gets an empty response, and waits (`client_quotas`).
-A consumer that should read from a follower in its rack is told so at once, without records (KIP-392).
+Sessions (KIP-227) decide which partitions are read and reported; a request waits until min_bytes are available or max_wait_ms has
+passed. The response has at least one whole batch if any exists (KIP-74). As in Kafka, missing partitions are reported, but do not
+end the wait while others exist. The batches stay in their files until the connection sends them. With read_committed they come
+with a list of aborted transactions, whose records the client drops. Permissions are checked at every read, so revoking one also
+affects open sessions and waiting requests. A consumer over its quota gets an empty response and is throttled. One that should use
+a follower in its rack is redirected at once (KIP-392).
+The differences between consumers and followers are in `fetching.fetch_readers`.
 """
 
 import uuid
@@ -55,9 +54,9 @@ READ_COMMITTED = 1
 RACKS_SINCE, DIVERGING_SINCE, TOPIC_IDS_SINCE, LEADERS_SINCE = 11, 12, 13, 16
 MISSING = (ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
 WRONG_LEADER = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
-# Partitions with records that one turn of the loop reads. A consumer's fetch goes on in the next turn. A follower gets no more
-# in one response, because it appends them all at once. For it a new high watermark or log start offset counts too: else one
-# turn would look at all the partitions of a large Produce or DeleteRecords.
+# The most partitions with records that are read in one turn (iteration) of the event loop. A consumer's fetch continues in the
+# next turn. A follower gets no more in one response, because it appends them all at once. For a follower, a new high watermark or
+# log start offset counts too, or one turn would read all the partitions of a large Produce or DeleteRecords.
 FILLED_PER_TURN = 200
 Due = Sequence[tuple[PartitionKey, Wanted]]
 _SIZE = attrgetter("size")
@@ -78,7 +77,7 @@ def handle(request: FetchRequest, context: RequestContext, broker: BrokerService
     except KafkaError as error:
         return FetchResponse(error_code=error.code)
     if replica_id >= 0 and broker.authorizer.is_enabled and not broker.authorizer.allows(context, CLUSTER_ACTION):
-        return _no_follower(asked)
+        return _deny_follower(asked)
     if replica_id >= 0:
         kind = ThrottledReader if broker.replicas.leader_throttle.is_on else FollowerReader
         reader: Reader = kind(asked, broker.replicas, replica_id, request, by_id=by_id)
@@ -89,28 +88,27 @@ def handle(request: FetchRequest, context: RequestContext, broker: BrokerService
 
 
 def _consumer_reader(request: FetchRequest, context: RequestContext, broker: BrokerServices, asked: FetchContext) -> Reader:
-    """A follower without a replica selector still serves a consumer that names a rack: its leader may have one."""
+    """Choose the reader. A follower without a replica selector serves a consumer with a rack, as its leader may have one."""
     replicas, read_committed = broker.replicas, request.isolation_level == READ_COMMITTED
     if DEBUGGING_REPLICA_ID in (request.replica_id, request.replica_state.replica_id):
         return DebuggingReader(asked, replicas, read_committed=read_committed)
     if context.api_version < RACKS_SINCE or not (replicas.is_rack_aware or request.rack_id):
         return ConsumerReader(asked, replicas, read_committed=read_committed)
     brokers = broker.metadata.image.brokers if replicas.is_rack_aware and request.rack_id else {}
-    in_rack = {
-        one for one, known in brokers.items() if known.rack == request.rack_id and broker.reachable(one, context.listener_name)
-    }
+    rack, listener = request.rack_id, context.listener_name
+    in_rack = {node_id for node_id, known in brokers.items() if known.rack == rack and broker.reachable(node_id, listener)}
     return RackAwareReader(asked, replicas, in_rack, read_committed=read_committed)
 
 
 def _refusal(request: FetchRequest, context: RequestContext, code: ErrorCode) -> FetchResponse:
-    """An error of the whole request. Versions before topic ids repeat it for each partition."""
+    """Build the response for a top-level error. Versions before topic ids repeat it for each partition."""
     named = request.topics if context.api_version < TOPIC_IDS_SINCE else []
-    keys = [(topic.topic_id, topic.topic, one.partition) for topic in named for one in topic.partitions]
+    keys = [(topic.topic_id, topic.topic, wanted.partition) for topic in named for wanted in topic.partitions]
     return FetchResponse(error_code=code, session_id=request.session_id, responses=_refused(keys, code))
 
 
-def _no_follower(asked: FetchContext) -> FetchResponse:
-    """To one who claims to be a follower and may not. If it may again later, its session begins from nothing."""
+def _deny_follower(asked: FetchContext) -> FetchResponse:
+    """Reject a follower that lacks CLUSTER_ACTION, and reset its session in case the permission is granted later."""
     session_id = NO_SESSION
     if asked.session is not None:
         session_id, asked.session.follower = asked.session.session_id, None
@@ -128,7 +126,7 @@ def _refused(keys: Iterable[PartitionKey], code: ErrorCode) -> list[FetchableTop
 
 
 class PendingFetch:
-    """One fetch request, until it is answered."""
+    """A fetch request from its arrival until its response."""
 
     def __init__(
         self, request: FetchRequest, context: RequestContext, broker: BrokerServices, asked: FetchContext, reader: Reader
@@ -165,7 +163,7 @@ class PendingFetch:
             self._read_from(list(self._reader.due()), [])
 
     def _read_from(self, due: Due, found: list[Found]) -> None:
-        """Read what is `due` after what is `found` already."""
+        """Read the partitions in `due` that are not in `found` yet."""
         if not self._is_over:
             self._reads.run(lambda: self._read(due, found), lambda more: self._collect(due, found + more))
 
@@ -183,7 +181,7 @@ class PendingFetch:
             self._reader.arrived(found, self._arrived_ms)
         self._reader.after_read(found)
         size = sum(map(_SIZE, found))
-        # After more than one turn it must not wait: it would have missed what happened to its first partitions meanwhile.
+        # A read that took several turns must not wait, since it may have missed changes to its first partitions.
         is_full = len(found) >= FILLED_PER_TURN and sum(map(self._is_filled, found)) >= FILLED_PER_TURN
         if self._is_due or size >= self._min_bytes or is_full or self._is_urgent(found):
             self._respond(found, size)
@@ -198,7 +196,7 @@ class PendingFetch:
     def _wait(self, found: Sequence[Found], lacking: int) -> None:
         if self._timer is None:
             wait_ms = min(self._request.max_wait_ms, MAX_WAIT_MS)
-            if self._min_bytes <= 1:  # who waits for more would get less
+            if self._min_bytes <= 1:  # a shortened wait would return fewer than min_bytes
                 wait_ms = self._broker.replicas.lull.join(wait_ms, self._finish)
             self._timer = self._broker.clock.call_at(self._arrived_ms + wait_ms, self._finish)
         self._reader.wait(found, lacking, self.try_complete, self._finish)
@@ -213,10 +211,10 @@ class PendingFetch:
         missing = 0
         # A follower's consumers see a record only when it knows the new high watermark.
         has_consumers = self._reader.is_follower and self._broker.replicas.is_rack_aware
-        for one in found:
-            if one.error in MISSING:
+        for read in found:
+            if read.error in MISSING:
                 missing += 1
-            elif one.error or one.diverging or one.redirect or (has_consumers and one.wanted.told[0] < one.high_watermark):
+            elif read.error or read.diverging or read.redirect or (has_consumers and read.wanted.told[0] < read.high_watermark):
                 return True
         return missing == len(self._asked.partitions)
 
@@ -232,12 +230,12 @@ class PendingFetch:
     # Reading.
 
     def _read(self, due: Due, before: list[Found]) -> list[Found]:
-        """Read the next partitions that are due. It may run again, so it changes nothing.
+        """Read the next partitions that are due. This may be repeated after a disk read, so it has no side effects.
 
-        Once a follower's response is full, only those are looked at that its request names: their offsets acknowledge records.
+        Once a follower's response is full, only the partitions in its request are read, as their offsets acknowledge records.
         """
         if self._may_read:
-            # A denial stands, so that it counts once.
+            # A denial is cached, so that the authorizer counts it only once.
             self._may_read = {topic: False for topic, is_allowed in self._may_read.items() if not is_allowed}
         size = sum(map(_SIZE, before))
         found, filled, is_full = [], 0, False
@@ -245,21 +243,21 @@ class PendingFetch:
             if is_full and key not in self._asked.named:
                 continue
             left = 0 if is_full else max(0, self._max_bytes - size)
-            one = self._read_partition(key, wanted, min(wanted.max_bytes, left), at_least_one=not (size or is_full))
-            found.append(one)
-            size += one.size
-            if len(due) >= FILLED_PER_TURN and self._is_filled(one) and (filled := filled + 1) == FILLED_PER_TURN:
+            result = self._read_partition(key, wanted, min(wanted.max_bytes, left), at_least_one=not (size or is_full))
+            found.append(result)
+            size += result.size
+            if len(due) >= FILLED_PER_TURN and self._is_filled(result) and (filled := filled + 1) == FILLED_PER_TURN:
                 if not self._reader.is_follower:
                     break
                 is_full = self._asked.session is not None  # only a session puts the others first next time
         return found
 
-    def _is_filled(self, one: Found) -> bool:
-        """Whether it counts against `FILLED_PER_TURN`."""
-        if one.size or not self._reader.is_follower:
-            return one.size > 0
-        high_watermark, log_start_offset = one.wanted.told
-        return 0 <= high_watermark < one.high_watermark or 0 <= log_start_offset < one.log_start_offset
+    def _is_filled(self, result: Found) -> bool:
+        """Whether the partition counts against `FILLED_PER_TURN`."""
+        if result.size or not self._reader.is_follower:
+            return result.size > 0
+        high_watermark, log_start_offset = result.wanted.told
+        return 0 <= high_watermark < result.high_watermark or 0 <= log_start_offset < result.log_start_offset
 
     def _read_partition(self, key: PartitionKey, wanted: Wanted, max_bytes: int, *, at_least_one: bool) -> Found:
         found, topic = Found(key, wanted), self._topic_of(key)
@@ -279,7 +277,7 @@ class PendingFetch:
         except KafkaError as error:
             found.error = error.code
             if found.partition is not None and error.code is ErrorCode.OFFSET_OUT_OF_RANGE and self._reader.is_follower:
-                # Kafka's followers send a ListOffsets for it.
+                # Kafka's followers need an extra ListOffsets request for this.
                 found.log_start_offset = found.partition.log.log_start_offset
             return found
         if isinstance(batches, DivergingEpoch):
@@ -302,7 +300,7 @@ class PendingFetch:
     # Answering.
 
     def _respond(self, found: Sequence[Found], size: int) -> None:
-        """All partitions in a full fetch; in an incremental one only those that have changed."""
+        """Respond with all partitions for a full fetch, or only with the changed ones for an incremental fetch."""
         self._end()
         if self._quota is not None and not self._charge(self._quota, size):
             self._respond_empty()
@@ -311,23 +309,23 @@ class PendingFetch:
         topics: dict[tuple[uuid.UUID, str], FetchableTopicResponse] = {}
         leaders: set[int] = set()
         session, is_incremental = self._asked.session, self._asked.is_incremental
-        for one in found:
-            if not _must_report(one, is_incremental=is_incremental):
+        for result in found:
+            if not _must_report(result, is_incremental=is_incremental):
                 continue
-            topic_id, name, index = one.key
+            topic_id, name, index = result.key
             topic = topics.get((topic_id, name))
             if topic is None:
                 topic = topics[topic_id, name] = FetchableTopicResponse(topic=name, topic_id=topic_id)
-            data = self._partition_data(one)
+            data = self._partition_data(result)
             topic.partitions.append(data)
-            if one.error in WRONG_LEADER and self._context.api_version >= LEADERS_SINCE:
-                leader_id, leader_epoch = self._broker.leader_of(self._topic_of(one.key) or "", index)
+            if result.error in WRONG_LEADER and self._context.api_version >= LEADERS_SINCE:
+                leader_id, leader_epoch = self._broker.leader_of(self._topic_of(result.key) or "", index)
                 data.current_leader = LeaderIdAndEpoch(leader_id=leader_id, leader_epoch=leader_epoch)
                 leaders.add(leader_id)
-            if one.size:
-                self._reader.sent(one)
+            if result.size:
+                self._reader.sent(result)
                 if is_incremental and session is not None:
-                    session.serve_last(one.key)
+                    session.serve_last(result.key)
         session_id = session.session_id if session is not None else NO_SESSION
         endpoints = self._broker.endpoints(leaders, self._context.listener_name, NodeEndpoint) if leaders else []
         self._context.respond(
@@ -340,7 +338,7 @@ class PendingFetch:
         )
 
     def _charge(self, quota: "Quota", size: int) -> bool:
-        """Whether the records may be sent. A batch that no wait would make fit is sent when the quota is unused."""
+        """Charge the quota, and return whether the records may be sent. An oversized batch is sent when the quota is unused."""
         throttle_ms = quota.throttle_ms(size)
         self._broker.throttle(self._context, CONSUMER_BYTE_RATE, throttle_ms)
         if throttle_ms and not quota.is_unused:
@@ -349,7 +347,7 @@ class PendingFetch:
         return True
 
     def _respond_empty(self) -> None:
-        """A session goes on as if nothing had been read. None begins, since the client would miss its first, full response."""
+        """Respond without records. A new session is closed again, since the client would miss its first, full response."""
         session = self._asked.session
         if session is not None and not self._asked.is_incremental:
             self._broker.fetch_sessions.close(session.session_id)
@@ -357,38 +355,39 @@ class PendingFetch:
         session_id = session.session_id if session is not None else NO_SESSION
         self._context.respond(FetchResponse(throttle_time_ms=self._context.throttle_ms, session_id=session_id))
 
-    def _partition_data(self, one: Found) -> PartitionData:
+    def _partition_data(self, result: Found) -> PartitionData:
         # The high watermark, and with it the last stable offset, may have moved since the partition was read.
-        stable = one.high_watermark if one.partition is None else min(one.high_watermark, one.partition.last_stable_offset)
+        partition = result.partition
+        stable = result.high_watermark if partition is None else min(result.high_watermark, partition.last_stable_offset)
         data = PartitionData(
-            partition_index=one.key[2],
-            error_code=one.error,
-            high_watermark=one.high_watermark,
+            partition_index=result.key[2],
+            error_code=result.error,
+            high_watermark=result.high_watermark,
             last_stable_offset=stable,
-            log_start_offset=one.log_start_offset,
-            aborted_transactions=_aborted(one) if self._reader.read_committed and not one.error else None,
-            records=b"" if one.batches is None else [one.batches],
+            log_start_offset=result.log_start_offset,
+            aborted_transactions=_aborted(result) if self._reader.read_committed and not result.error else None,
+            records=b"" if result.batches is None else [result.batches],
         )
-        if one.diverging:
-            data.diverging_epoch = EpochEndOffset(epoch=one.diverging.epoch, end_offset=one.diverging.end_offset)
-        if one.redirect:
-            data.preferred_read_replica = one.redirect.replica_id
+        if result.diverging:
+            data.diverging_epoch = EpochEndOffset(epoch=result.diverging.epoch, end_offset=result.diverging.end_offset)
+        if result.redirect:
+            data.preferred_read_replica = result.redirect.replica_id
         return data
 
 
-def _aborted(one: Found) -> list[AbortedTransaction]:
-    return [AbortedTransaction(producer_id=entry.producer_id, first_offset=entry.first_offset) for entry in one.aborted]
+def _aborted(result: Found) -> list[AbortedTransaction]:
+    return [AbortedTransaction(producer_id=entry.producer_id, first_offset=entry.first_offset) for entry in result.aborted]
 
 
-def _must_report(one: Found, *, is_incremental: bool) -> bool:
-    """Whether it must be reported; remembers it as reported. After an error everything counts as changed (the high watermark is
-    -1).
+def _must_report(result: Found, *, is_incremental: bool) -> bool:
+    """Return whether the partition belongs in the response, and record it as reported.
 
-    The last stable offset moves only together with the high watermark or the log start offset.
+    After an error the high watermark is -1, so the next result counts as changed. The last stable offset is not compared, because
+    it moves only together with the high watermark or the log start offset.
     """
-    now = (one.high_watermark, one.log_start_offset)
-    if is_incremental and one.wanted.told == now and not (one.error or one.size or one.diverging or one.redirect):
+    now = (result.high_watermark, result.log_start_offset)
+    if is_incremental and result.wanted.told == now and not (result.error or result.size or result.diverging or result.redirect):
         return False
     # A follower that truncates its log ignores the rest of this response (`ReplicaFetcher._take`).
-    one.wanted.told = UNTOLD if one.diverging else now
+    result.wanted.told = UNTOLD if result.diverging else now
     return True

@@ -1,4 +1,4 @@
-"""FetchSnapshot (API key 59), versions 0-1: a piece of a snapshot of the metadata (KIP-630)."""
+"""FetchSnapshot (API key 59), versions 0-1: a lagging node downloads a piece of the metadata snapshot (KIP-630)."""
 
 from tinykraft_wire.protocol.messages.fetch_snapshot import FetchSnapshotRequest
 

@@ -1,4 +1,4 @@
-"""Heartbeat (API key 12), versions 0-4: a member is alive; handed to the group coordinator."""
+"""Heartbeat (API key 12), versions 0-4: a member of a classic group renews its session with the group coordinator."""
 
 from tinykraft_wire.protocol.messages.heartbeat import HeartbeatRequest
 

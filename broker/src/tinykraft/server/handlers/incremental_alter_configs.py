@@ -1,4 +1,4 @@
-"""IncrementalAlterConfigs (API key 44), versions 0-1: handed to the controller."""
+"""IncrementalAlterConfigs (API key 44), versions 0-1: change individual settings. It is forwarded to the controller."""
 
 from tinykraft_wire.protocol.messages.incremental_alter_configs import IncrementalAlterConfigsRequest
 

@@ -1,6 +1,6 @@
 """InitProducerId (API key 22), versions 0-5: an id and an epoch for a producer.
 
-An idempotent producer gets a new id from any broker. One with a transactional id asks its coordinator, and fences whoever had it.
+An idempotent producer gets a new id from any broker. A transactional one asks its coordinator, which fences its predecessor.
 """
 
 from functools import partial
@@ -40,7 +40,7 @@ def handle(request: InitProducerIdRequest, context: RequestContext, broker: Brok
 
 
 def _denial(request: InitProducerIdRequest, context: RequestContext, broker: BrokerServices) -> ErrorCode:
-    """Whoever may write to any topic may do so idempotently (KIP-679)."""
+    """Return the authorization error, if any. A client that may write to any topic may do so idempotently (KIP-679)."""
     authorizer = broker.authorizer
     if request.transactional_id is not None:
         is_allowed = authorizer.allows(context, WRITE_TRANSACTION, request.transactional_id)

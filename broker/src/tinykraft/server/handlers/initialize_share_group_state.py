@@ -1,4 +1,4 @@
-"""InitializeShareGroupState (API key 83), version 0: give share partitions a fresh state."""
+"""InitializeShareGroupState (API key 83), version 0: a broker has the share coordinator reset a group's state of partitions."""
 
 from tinykraft_wire.protocol.messages.initialize_share_group_state import InitializeShareGroupStateRequest
 

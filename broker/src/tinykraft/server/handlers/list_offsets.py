@@ -62,7 +62,7 @@ def handle(request: ListOffsetsRequest, context: RequestContext, broker: BrokerS
 
 
 class Lookup:
-    """One partition of a request, and its `response`."""
+    """Finds the offset for one partition of a request, and fills in its `response`."""
 
     def __init__(
         self,
@@ -97,7 +97,7 @@ class Lookup:
         return None
 
     def _end_offset(self, partition: Partition) -> int:
-        """Where the log ends for this client. Raises KafkaError if this replica may not tell it."""
+        """Return where the log ends for this client. Raises KafkaError if this replica may not serve the request."""
         if self._is_debugging:
             partition.check_readable(self._item.current_leader_epoch, even_out_of_sync=True)
             self._knows_end = True
@@ -122,7 +122,7 @@ class Lookup:
 
 
 class Searches:
-    """The searches of one request. Each queues for the decoders before it reads its batch, and leaves them for a disk read."""
+    """Runs a request's timestamp searches in order. Each takes a slot of the decoder pool, but frees it during a disk read."""
 
     def __init__(
         self, due: deque[Lookup], response: ListOffsetsResponse, context: RequestContext, broker: BrokerServices
@@ -157,7 +157,7 @@ class Searches:
         self.proceed()
 
     def _guarded(self, steps: Iterator[None]) -> Iterator[None]:
-        """The steps, until the client disconnects. A bug fails this request, not the node."""
+        """Run the steps until the client disconnects. A bug fails this request, not the node."""
         try:
             while self._due and next(steps, steps) is None:
                 yield

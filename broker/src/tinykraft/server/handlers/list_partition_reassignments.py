@@ -14,7 +14,7 @@ from tinykraft.controller.reassignments import moving, refuse_list
 from tinykraft.server.handler_support.in_parts import NO_CONTROLLER
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 
-# The client gets this node's answer after the first time. The forwarded request has a longer timeout, because its expiry closes
+# The client gets the local response after `FALLBACK_MS`. The forwarded request has a longer timeout, because its expiry closes
 # the connection that the requests of other clients share.
 FALLBACK_MS, FORWARD_TIMEOUT_MS = 2_000, 15_000
 
@@ -22,11 +22,11 @@ FALLBACK_MS, FORWARD_TIMEOUT_MS = 2_000, 15_000
 def handle(
     request: ListPartitionReassignmentsRequest, context: RequestContext, broker: BrokerServices
 ) -> ListPartitionReassignmentsResponse | Deferred:
-    def own_answer() -> ListPartitionReassignmentsResponse:
+    def local_response() -> ListPartitionReassignmentsResponse:
         return ListPartitionReassignmentsResponse(error_message=None, topics=moving(broker.metadata.image, request))
 
     if broker.quorum.leader_id < 0:
-        return own_answer()
+        return local_response()
     has_responded = False
 
     def respond(response: ListPartitionReassignmentsResponse) -> None:
@@ -34,9 +34,9 @@ def handle(
         if not has_responded:
             has_responded = True
             fallback.cancel()
-            context.respond(own_answer() if response.error_code in NO_CONTROLLER else response)
+            context.respond(local_response() if response.error_code in NO_CONTROLLER else response)
 
-    fallback = broker.clock.call_at(broker.clock.monotonic_ms() + FALLBACK_MS, lambda: respond(own_answer()))
+    fallback = broker.clock.call_at(broker.clock.monotonic_ms() + FALLBACK_MS, lambda: respond(local_response()))
     request.timeout_ms = FORWARD_TIMEOUT_MS
     broker.controller.submit(request, context.api_version, respond, context)
     return DEFERRED

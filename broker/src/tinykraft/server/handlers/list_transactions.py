@@ -43,7 +43,7 @@ def handle(request: ListTransactionsRequest, context: RequestContext, broker: Br
             yield
 
     def respond(failed: dict[TransactionShard, ErrorCode]) -> None:
-        # The only error after which an admin client asks again.
+        # This is the only error after which an admin client retries.
         retry = ListTransactionsResponse(error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
         context.respond(retry if failed else ListTransactionsResponse(unknown_state_filters=unknown, transaction_states=listed))
 

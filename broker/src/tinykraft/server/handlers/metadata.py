@@ -1,6 +1,6 @@
 """Metadata (API key 3), versions 0-13: brokers and topics; creates requested topics that do not exist, when allowed.
 
-The error of a topic that is being created is UNKNOWN_TOPIC_OR_PARTITION; clients retry. Whoever may not describe a topic
+The error of a topic that is being created is UNKNOWN_TOPIC_OR_PARTITION; clients retry. A client that may not describe a topic
 learns neither whether it exists nor the name that belongs to its id.
 """
 
@@ -35,9 +35,9 @@ CREATE_VERSION = 7
 CREATE_TIMEOUT_MS = 30_000
 # How long a response waits in a cluster of several nodes, so that this node first notices lost connections (docs/adr/0014).
 RESPONSE_DELAY_MS = 3
-# Topics that are created automatically at the same time; further ones wait for the client's next request.
+# The most topics that are created automatically at the same time. Further ones wait for the client's next request.
 CREATING_MAX = 1000
-# Topics and partitions that one step describes; a topic is not divided.
+# How many topics and partitions are described before yielding to the event loop. A topic is never split.
 DESCRIBED_PER_STEP = 500
 
 
@@ -93,7 +93,7 @@ def _respond(request: MetadataRequest, context: RequestContext, broker: BrokerSe
             brokers.append(
                 MetadataResponseBroker(node_id=registered.broker_id, host=endpoint.host, port=endpoint.port, rack=registered.rack)
             )
-    controller = next((one.node_id for one in brokers if not image.brokers[one.node_id].fenced), -1)
+    controller = next((node.node_id for node in brokers if not image.brokers[node.node_id].fenced), -1)
     response = MetadataResponse(brokers=brokers, cluster_id=broker.cluster_id, controller_id=controller, topics=topics)
     if request.include_cluster_authorized_operations:
         response.cluster_authorized_operations = cluster_operations(broker.authorizer, context)
@@ -163,19 +163,19 @@ def _create(name: str, context: RequestContext, broker: BrokerServices) -> None:
         return
     broker.creating[name] = None
     # As in Kafka, the controller's defaults apply unless this broker was given its own.
-    partitions, replicas = (broker.config.given.get(one, -1) for one in ("num.partitions", "default.replication.factor"))
+    partitions, replicas = (broker.config.given.get(setting, -1) for setting in ("num.partitions", "default.replication.factor"))
     topic = CreatableTopic(name=name, num_partitions=partitions, replication_factor=replicas)
     request = CreateTopicsRequest(topics=[topic], timeout_ms=CREATE_TIMEOUT_MS)
 
     def done(response: CreateTopicsResponse) -> None:
         broker.creating.pop(name, None)
-        (made,) = response.topics
-        if not made.error_message or made.error_code == ErrorCode.TOPIC_ALREADY_EXISTS:
+        (result,) = response.topics
+        if not result.error_message or result.error_code == ErrorCode.TOPIC_ALREADY_EXISTS:
             broker.refused.pop(name, None)
         elif name not in broker.refused and len(broker.refused) < CREATING_MAX:
             # Clients ask again and again; log this once.
             broker.refused[name] = None
-            log.warning("failed to create topic %s automatically: %s", name, made.error_message)
+            log.warning("failed to create topic %s automatically: %s", name, result.error_message)
 
     broker.controller.submit(request, CREATE_VERSION, done, context)
 

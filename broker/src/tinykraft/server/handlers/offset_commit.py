@@ -41,7 +41,7 @@ def handle(request: OffsetCommitRequest, context: RequestContext, broker: Broker
 def take_unknown(
     request: OffsetCommitRequest, context: RequestContext, broker: BrokerServices
 ) -> list[OffsetCommitResponseTopic]:
-    """Take the partitions that do not exist or may not be read out of the request; their part of the response."""
+    """Remove the partitions that do not exist or may not be read from the request, and return their error results."""
     refused: list[OffsetCommitResponseTopic] = []
     request.topics = [_known(topic, context, broker, refused) for topic in request.topics]
     return refused
@@ -50,7 +50,7 @@ def take_unknown(
 def _known(
     topic: OffsetCommitRequestTopic, context: RequestContext, broker: BrokerServices, refused: list[OffsetCommitResponseTopic]
 ) -> OffsetCommitRequestTopic:
-    """The topic with those of its partitions that exist; the others go to `refused`."""
+    """Return the topic with only its valid partitions, and append the errors of the others to `refused`."""
     image = broker.metadata.image
     if context.api_version >= TOPIC_IDS_SINCE:
         found = image.topic_by_id(topic.topic_id)
@@ -58,7 +58,7 @@ def _known(
     else:
         found = image.topics.get(topic.name)
         missing = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-    # An unknown id has no name that could be judged.
+    # An unknown topic id has no name whose permission could be checked.
     has_name = found is not None or missing is not ErrorCode.UNKNOWN_TOPIC_ID
     if has_name and not broker.authorizer.allows(context, READ_TOPIC, found.name if found is not None else topic.name):
         found, missing = None, ErrorCode.TOPIC_AUTHORIZATION_FAILED

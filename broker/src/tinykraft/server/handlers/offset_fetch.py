@@ -1,6 +1,6 @@
-"""OffsetFetch (API key 9), versions 1-10: the offsets of one group (to 7) or of several.
+"""OffsetFetch (API key 9), versions 1-10: return the committed offsets of one group, or from version 8 on of several.
 
-Version 10 names topics by id. With `require_stable` the response waits until all that was written before is committed.
+Version 10 names topics by id. With `require_stable` the response waits until all earlier writes are committed.
 """
 
 from collections.abc import Callable
@@ -39,7 +39,7 @@ def handle(request: OffsetFetchRequest, context: RequestContext, broker: BrokerS
         if version < GROUPS_SINCE:
             context.respond(_single(group, request, version))
         elif len(found) == len(groups):
-            context.respond(OffsetFetchResponse(groups=[found[one] for one in range(len(groups))]))
+            context.respond(OffsetFetchResponse(groups=[found[position] for position in range(len(groups))]))
 
     for number, group in enumerate(groups):
         _fetch(group, context, broker, partial(fetched, number), stable=request.require_stable)
@@ -64,11 +64,11 @@ def _fetch(
 
     def fetched(response: OffsetFetchResponseGroup) -> None:
         # When the request asked for all topics, it gets none that it may not describe, and no deleted one, which has no id.
-        kept = [one for one in response.topics if broker.authorizer.allows(context, DESCRIBE_TOPIC, one.name, quiet=True)]
+        kept = [topic for topic in response.topics if broker.authorizer.allows(context, DESCRIBE_TOPIC, topic.name, quiet=True)]
         if by_id:
-            kept = [one for one in kept if one.name in image.topics]
-            for one in kept:
-                one.topic_id = image.topics[one.name].topic_id
+            kept = [topic for topic in kept if topic.name in image.topics]
+            for topic in kept:
+                topic.topic_id = image.topics[topic.name].topic_id
         response.topics = kept if response.error_code else kept + refused
         done(response)
 
@@ -81,7 +81,7 @@ def _fetch(
 def _take_refused(
     group: OffsetFetchRequestGroup, context: RequestContext, broker: BrokerServices
 ) -> list[OffsetFetchResponseTopics]:
-    """Name the topics of the request, and take out those with an unknown id or without permission; their responses."""
+    """Resolve topic ids to names, remove unknown and unauthorized topics from the request, and return their errors."""
     if group.topics is None:
         return []
     kept, refused = [], []

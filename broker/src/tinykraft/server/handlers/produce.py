@@ -4,8 +4,8 @@ acks=0: no response is sent, and after an error the connection is closed, so tha
 answered after the append, and after the fsync if flush.messages asks for one; acks=all when every partition's high watermark has
 passed its batch, or the timeout has expired.
 A request with many batches, or with records to check or convert (`log.validation`), is handled in steps, batch by batch.
-The first batch of a transaction in a partition waits for the coordinator (`admission`), and its whole connection with it.
-A client over its quota has its batches appended, and then waits (`client_quotas`).
+A transaction's first batch in a partition waits for the coordinator (`producing.admission`), which pauses its connection.
+A client over its quota has its batches appended, and is then throttled (`quotas.client_quotas`).
 """
 
 from functools import partial
@@ -83,20 +83,20 @@ def _charge(context: RequestContext, broker: BrokerServices) -> None:
 
 
 def _take_denied(request: ProduceRequest, context: RequestContext, broker: BrokerServices) -> Admissions:
-    """Take the batches that the client may not write out of the request, so that nobody decodes them; their refusals.
+    """Drop the records that the client may not write, so that they are never decoded, and return their errors.
 
     A transactional batch without a transactional id is left to `admit`.
     """
     allows, transactional_id = broker.authorizer.allows, request.transactional_id
     is_transactional = transactional_id is not None and has_transactional_batch(request)
-    has_foreign_id = is_transactional and not allows(context, WRITE_TRANSACTION, transactional_id or "")
+    is_id_denied = is_transactional and not allows(context, WRITE_TRANSACTION, transactional_id or "")
     denied: Admissions = {}
     for topic in request.topic_data:
         name = _name_of(topic, context, broker)
-        if has_foreign_id:
+        if is_id_denied:
             code = ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
         elif name is None:
-            # Refused here already: the id may be known by the time of its append.
+            # Rejected now, because the id might become known before the append and so skip this check.
             code = ErrorCode.UNKNOWN_TOPIC_ID
         elif allows(context, WRITE_TOPIC, name):
             continue
@@ -108,7 +108,7 @@ def _take_denied(request: ProduceRequest, context: RequestContext, broker: Broke
 
 
 def _admit(admissions: Admissions, request: ProduceRequest, context: RequestContext, broker: BrokerServices) -> Waiting | None:
-    """Fill `admissions`: at once, or by the end of the wait for the coordinator."""
+    """Fill `admissions`. Returns None if that is already done, or else the `Waiting` for the coordinator's response."""
     waiting = Waiting()
 
     def find(topic: TopicProduceData, data: PartitionProduceData) -> Partition:
@@ -135,7 +135,7 @@ def _unchecked(request: ProduceRequest, context: RequestContext, broker: BrokerS
 
 
 def _name_of(topic: TopicProduceData, context: RequestContext, broker: BrokerServices) -> str | None:
-    """None for an unknown topic id."""
+    """Return the topic's name, or None for an unknown topic id."""
     return broker.replicas.name_of(topic.topic_id) if context.api_version >= TOPIC_IDS_SINCE else topic.name
 
 
@@ -145,7 +145,7 @@ def _append_all(
     """Respond when every partition has committed its batch (with acks=1: fsynced it) or failed."""
     responses: list[TopicProduceResponse] = []
     wait = broker.replicas.when_committed if request.acks == ALL_REPLICAS else broker.replicas.when_flushed
-    # The batches that wait, and the appending itself.
+    # Counts the pending batches, plus one until the loop below ends.
     left = 1
 
     def settled(partition: Partition, result: PartitionProduceResponse, code: ErrorCode) -> None:
@@ -175,7 +175,7 @@ def _append_all(
             appended = _append(name, data, request, context, broker, admission=admissions.get(id(data)), result=result)
             data.records = None  # a converted batch may be a thousand times what was sent
             if appended is not None and request.acks != 0:
-                # Not in a later step: by then the partition may have another leader, and other records at these offsets.
+                # Start waiting in this step, because by a later one the partition may have another leader and other records.
                 left += 1
                 wait(*appended, request.timeout_ms, partial(settled, appended[0], result))
     if request.acks == 0:
@@ -210,8 +210,8 @@ def _append(
         result.error_message = error.message
         if isinstance(error, RecordValidationError):
             result.record_errors = [
-                BatchIndexAndErrorMessage(batch_index=one.batch_index, batch_index_error_message=one.message)
-                for one in error.record_errors
+                BatchIndexAndErrorMessage(batch_index=bad.batch_index, batch_index_error_message=bad.message)
+                for bad in error.record_errors
             ]
         if error.code is ErrorCode.NOT_LEADER_OR_FOLLOWER and name is not None:
             _name_leader(result, name, context, broker)

@@ -1,4 +1,4 @@
-"""ReadShareGroupState (API key 84), version 0: the state of share partitions, for their leader."""
+"""ReadShareGroupState (API key 84), version 0: a partition's leader loads a share group's state from the share coordinator."""
 
 from tinykraft_wire.protocol.messages.read_share_group_state import ReadShareGroupStateRequest
 

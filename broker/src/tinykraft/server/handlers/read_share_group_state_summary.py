@@ -1,4 +1,4 @@
-"""ReadShareGroupStateSummary (API key 87), versions 0-1: how far share partitions have come."""
+"""ReadShareGroupStateSummary (API key 87), versions 0-1: a broker reads a share group's start offsets from the coordinator."""
 
 from tinykraft_wire.protocol.messages.read_share_group_state_summary import ReadShareGroupStateSummaryRequest
 

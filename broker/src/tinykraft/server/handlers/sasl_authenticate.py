@@ -1,4 +1,4 @@
-"""SaslAuthenticate (API key 36), versions 0-2, outside a login; `authentication` takes it within one."""
+"""SaslAuthenticate (API key 36), versions 0-2: rejected outside a login. `connections.authentication` handles logins."""
 
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.sasl_authenticate import SaslAuthenticateRequest, SaslAuthenticateResponse

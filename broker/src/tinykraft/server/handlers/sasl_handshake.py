@@ -1,4 +1,4 @@
-"""SaslHandshake (API key 17), versions 0-1, where no login is expected; `authentication` takes it where one is."""
+"""SaslHandshake (API key 17), versions 0-1: rejected where no login is expected. `connections.authentication` handles logins."""
 
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse

@@ -1,9 +1,8 @@
-"""ShareFetch (API key 78), versions 1-2: store the acknowledgements that come along, then acquire records, or wait for some.
+"""ShareFetch (API key 78), versions 1-2: store a share consumer's acknowledgements, then acquire records for it or wait for some.
 
-A fetch waits until min_bytes are available or max_wait_ms has passed, and no longer than until its client sends another request.
-It acquires only in the moment in which it responds, so nothing is locked for a client that is gone or over its quota. Partitions
-take turns at being first. Their errors are reported in the response, but end the wait only if the leader has moved, or no
-partition is left. Source: ``KafkaApis``, ``DelayedShareFetch``.
+A fetch waits until min_bytes are available, max_wait_ms has passed, or its client sends another request. Records are acquired
+only when the response is sent, so none are locked for a client that is gone or over its quota. Partitions are served round-robin.
+Their errors end the wait only if the leader has moved or no partition is left. Source: ``KafkaApis``, ``DelayedShareFetch``.
 """
 
 from collections.abc import Iterator
@@ -30,7 +29,7 @@ from tinykraft.share.ports import SharePartitionKey
 from tinykraft.share.reading import Read, read_log
 from tinykraft.share.sessions import PARTITIONS_MAX, ShareSession
 
-# How many batches of the log one fetch looks at in a turn of the loop.
+# The most batches of the log that one fetch examines in one iteration of the event loop.
 BATCHES_PER_TURN = 2_000
 Reads = list[tuple[ShareLeader, Read | KafkaError]]
 
@@ -44,7 +43,7 @@ def handle(request: ShareFetchRequest, context: RequestContext, broker: BrokerSe
         refusal = ShareFetchResponse(error_code=error.code, error_message=error.message)
         if error.code is not ErrorCode.SHARE_SESSION_LIMIT_REACHED:
             return refusal
-        # Clients ask again at once.
+        # Delay the error, because clients retry at once.
         deadline_ms = broker.clock.monotonic_ms() + min(request.max_wait_ms, MAX_WAIT_MS)
         context.abandon = broker.clock.call_at(deadline_ms, lambda: context.respond(refusal)).cancel
         return DEFERRED
@@ -67,7 +66,7 @@ def _validate(request: ShareFetchRequest, asked: ShareRequest) -> None:
 
 
 def _session(request: ShareFetchRequest, asked: ShareRequest, context: RequestContext, broker: BrokerServices) -> ShareSession:
-    """Open or continue it, with the partitions that it has from now on. One that would get too many ends."""
+    """Open or resume the share session and update its partitions. A session that would get too many is ended."""
     manager, epoch = broker.share_partitions, request.share_session_epoch
     if epoch == INITIAL_EPOCH:
         session, forgotten = manager.sessions.open(asked.group_id, asked.member_id, context.on_close), []
@@ -84,7 +83,7 @@ def _session(request: ShareFetchRequest, asked: ShareRequest, context: RequestCo
 
 
 class PendingShareFetch:
-    """One request, until it is answered."""
+    """A share fetch request from its arrival until its response."""
 
     def __init__(
         self,
@@ -112,7 +111,7 @@ class PendingShareFetch:
         # Whether to respond with what is available, and whether the request is answered or its client gone.
         self._is_due = request.max_wait_ms <= 0
         self._is_over = False
-        # While it waits for its acknowledgements, a further step or the disk. Each of them ends with another attempt.
+        # True while the fetch waits for its acknowledgements, a further step or the disk. Each ends with another attempt.
         self._is_busy = True
         # After an attempt that found only aborted records, the next one reads as far as it may.
         self._reads_far = False
@@ -178,7 +177,7 @@ class PendingShareFetch:
         self._try_complete()
 
     def _superseded(self) -> None:
-        """Its session has ended, or has another fetch on another connection."""
+        """Respond without records, because the session has ended or has a newer fetch on another connection."""
         self._may_acquire = False
         self._broker.clock.call_soon(self._finish)
 
@@ -227,7 +226,7 @@ class PendingShareFetch:
     # Reading and acquiring.
 
     def _read(self) -> Reads:
-        """What the partitions could give, until that is enough. It may run again, so it acquires nothing."""
+        """Read candidate batches until there are enough. This may be repeated after a disk read, so it acquires nothing."""
         reads: Reads = []
         records, size, available, batches = self._request.max_records, 0, 0, BATCHES_PER_TURN
         for key, leader in self._leaders.items() if self._may_acquire else ():
@@ -267,7 +266,7 @@ class PendingShareFetch:
                 acquired[leader.key] = PartitionData(
                     partition_index=leader.key.partition, records=records, acquired_records=ranges
                 )
-                left -= sum(one.last_offset - one.first_offset + 1 for one in ranges)
+                left -= sum(span.last_offset - span.first_offset + 1 for span in ranges)
                 self._size += sum(map(len, records))
                 self._session.serve_last(leader.key)
         return acquired
@@ -275,7 +274,7 @@ class PendingShareFetch:
     # Answering.
 
     def _respond(self, partitions: dict[SharePartitionKey, PartitionData]) -> None:
-        """Those with records, errors or acknowledgements; the others only the first time, and after an error."""
+        """Report partitions with records, errors or acknowledgements. Others appear only at first, and after an error."""
         self._end()
         self._charge(self._size)
         reported = [*partitions, *self._errors, *self._acknowledged]
@@ -308,7 +307,7 @@ class PendingShareFetch:
         )
 
     def _charge(self, size: int) -> None:
-        """Acquired records are always sent, since each delivery counts; the client waits afterwards."""
+        """Charge the quota and throttle afterwards. Acquired records are always sent, since each delivery counts."""
         self._broker.replicas.metrics.served(size, to_follower=False)
         if self._quota is not None:
             self._quota.record(size)

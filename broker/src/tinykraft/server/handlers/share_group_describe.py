@@ -21,7 +21,7 @@ from tinykraft.server.services import BrokerServices, Reply, RequestContext
 
 
 def handle(request: ShareGroupDescribeRequest, context: RequestContext, broker: BrokerServices) -> Steps[Reply]:
-    """A group that is named twice is described once: a short request must not make a response without bound."""
+    """Describe each group only once, so that a short request cannot cause an unbounded response."""
     groups = []
     for group_id in dict.fromkeys(request.group_ids):
         try:

@@ -1,4 +1,4 @@
-"""SyncGroup (API key 14), versions 0-5: the assignment of a generation; handed to the group coordinator."""
+"""SyncGroup (API key 14), versions 0-5: the group coordinator distributes the partition assignment after a rebalance."""
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.sync_group import SyncGroupRequest, SyncGroupResponse
@@ -14,6 +14,6 @@ def handle(request: SyncGroupRequest, context: RequestContext, broker: BrokerSer
 
 
 def refuse(request: SyncGroupRequest, version: int, error: KafkaError) -> SyncGroupResponse:
-    """Kafka looks at the protocol before it looks at the permission."""
+    """Build the response to an unauthorized request. As in Kafka, a missing protocol takes precedence."""
     lacks_protocol = version >= PROTOCOL_SINCE and None in (request.protocol_type, request.protocol_name)
     return SyncGroupResponse(error_code=ErrorCode.INCONSISTENT_GROUP_PROTOCOL if lacks_protocol else error.code)

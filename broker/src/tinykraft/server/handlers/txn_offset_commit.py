@@ -31,7 +31,7 @@ from tinykraft.server.producing.verifier import Verdicts
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 
 ADDS_PARTITION_SINCE = 5
-# Errors that older clients do not know: from which version on they are sent, and what stands for them before.
+# Errors that older clients do not know, each with the first version that has it and its substitute in earlier ones.
 LATER_ERRORS: dict[int, tuple[int, ErrorCode]] = {
     ErrorCode.COORDINATOR_LOAD_IN_PROGRESS: (2, ErrorCode.COORDINATOR_NOT_AVAILABLE),
     ErrorCode.TRANSACTION_ABORTABLE: (4, ErrorCode.INVALID_TXN_STATE),
@@ -81,7 +81,7 @@ def handle(
 
 
 def _offsets_partition(group_id: str, broker: BrokerServices) -> Partition:
-    """Raises KafkaError if it is not on this node."""
+    """Return the group's partition of `__consumer_offsets`. Raises KafkaError if it is not on this node."""
     if not group_id:
         raise KafkaError(ErrorCode.INVALID_GROUP_ID)
     count = broker.groups.runtime.topic.partition_count()
@@ -99,12 +99,12 @@ def _as_commit(request: TxnOffsetCommitRequest) -> OffsetCommitRequest:
                 name=topic.name,
                 partitions=[
                     OffsetCommitRequestPartition(
-                        partition_index=one.partition_index,
-                        committed_offset=one.committed_offset,
-                        committed_leader_epoch=one.committed_leader_epoch,
-                        committed_metadata=one.committed_metadata,
+                        partition_index=partition.partition_index,
+                        committed_offset=partition.committed_offset,
+                        committed_leader_epoch=partition.committed_leader_epoch,
+                        committed_metadata=partition.committed_metadata,
                     )
-                    for one in topic.partitions
+                    for partition in topic.partitions
                 ],
             )
             for topic in request.topics

@@ -1,4 +1,4 @@
-"""UnregisterBroker (API key 64), version 0: handed to the controller."""
+"""UnregisterBroker (API key 64), version 0: remove a broker's registration. It is forwarded to the controller."""
 
 from tinykraft_wire.protocol.messages.unregister_broker import UnregisterBrokerRequest
 

@@ -1,4 +1,4 @@
-"""UpdateFeatures (API key 57), versions 0-2: handed to the controller."""
+"""UpdateFeatures (API key 57), versions 0-2: raise or lower the cluster's feature levels. It is forwarded to the controller."""
 
 from tinykraft_wire.protocol.messages.update_features import UpdateFeaturesRequest
 

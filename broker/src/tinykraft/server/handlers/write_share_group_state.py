@@ -1,4 +1,4 @@
-"""WriteShareGroupState (API key 85), versions 0-1: store what has changed in share partitions."""
+"""WriteShareGroupState (API key 85), versions 0-1: a partition's leader stores a share group's progress with the coordinator."""
 
 from tinykraft_wire.protocol.messages.write_share_group_state import WriteShareGroupStateRequest
 

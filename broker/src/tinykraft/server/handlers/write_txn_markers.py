@@ -41,7 +41,7 @@ def _write_all(request: WriteTxnMarkersRequest, context: RequestContext, broker:
     codes: Codes = {}
     allows = broker.authorizer.allows
     is_allowed = allows(context, ALTER_CLUSTER, quiet=True) or allows(context, CLUSTER_ACTION)
-    # The markers that wait, and the writing itself.
+    # Counts the pending markers, plus one until the loop below ends.
     left = 1
 
     def settled(of_topic: dict[int, ErrorCode], index: int, code: ErrorCode) -> None:
@@ -52,7 +52,7 @@ def _write_all(request: WriteTxnMarkersRequest, context: RequestContext, broker:
             context.respond(finished())
 
     def finished() -> WriteTxnMarkersResponse:
-        # The coordinators of both kinds of broker have such a client id. Whoever else writes a marker is an operator.
+        # The coordinators of tinykraft and of Apache Kafka have such a client id. Any other sender is an operator.
         if not (context.client_id or "").startswith("broker-"):
             aborted = [codes.get(marker.producer_id, {}) for marker in request.markers if not marker.transaction_result]
             written = ((name, index) for topics in aborted for name in topics for index, code in topics[name].items() if not code)
@@ -60,17 +60,17 @@ def _write_all(request: WriteTxnMarkersRequest, context: RequestContext, broker:
         return _response(codes)
 
     count = 0
-    for one in request.markers:
+    for sent in request.markers:
         marker = TxnMarker(
-            one.producer_id, one.producer_epoch, one.coordinator_epoch, one.transaction_result, one.transaction_version
+            sent.producer_id, sent.producer_epoch, sent.coordinator_epoch, sent.transaction_result, sent.transaction_version
         )
-        for name, index in dict.fromkeys((topic.name, index) for topic in one.topics for index in topic.partition_indexes):
+        for name, index in dict.fromkeys((topic.name, index) for topic in sent.topics for index in topic.partition_indexes):
             count += 1
             if count % PARTITIONS_PER_STEP == 0:
                 yield
             left += 1
-            of_topic = codes.setdefault(one.producer_id, {}).setdefault(name, {})
-            # Its place in the response is that in the request, whenever it is settled.
+            of_topic = codes.setdefault(sent.producer_id, {}).setdefault(name, {})
+            # Insert the key now, so that the response keeps the order of the request.
             of_topic[index] = ErrorCode.NONE
             if is_allowed:
                 _write(marker, name, index, broker, partial(settled, of_topic, index))
@@ -84,7 +84,7 @@ def _write(marker: TxnMarker, topic: str, index: int, broker: BrokerServices, re
     """Append one marker; `respond` is called once."""
     partition = broker.replicas.partitions.get((topic, index))
     if partition is None:
-        # Kafka says so also of a partition that other brokers have.
+        # Kafka also returns this error for a partition that only other brokers have.
         respond(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
     elif marker.producer_id < 0 or marker.producer_epoch < 0:
         # Kafka fails to build such a batch, and has no code for that.

@@ -1,6 +1,6 @@
-"""Which transactional batches of a Produce request may be appended, and what a producer of its version is told of the others.
+"""Decides which transactional batches of a Produce request may be appended, and chooses the errors for the others.
 
-Leaves out: asking the coordinator (`verifier`), appending (`handlers.produce`). Source: ``ReplicaManager.handleProduceAppend``.
+`verifier` asks the transaction coordinator, and `handlers.produce` appends. Source: ``ReplicaManager.handleProduceAppend``.
 """
 
 from collections.abc import Callable
@@ -17,7 +17,7 @@ from tinykraft.replication.partition import Partition
 from tinykraft.server.producing.verifier import Verdict, Verdicts, Verifier
 
 ABORTABLE_SINCE, IMPLICIT_ADDING_SINCE = 11, 12
-# The coordinator could not say. With OPERATION_NOT_ATTEMPTED it has not heard of another partition of the request yet.
+# Errors with which the coordinator gives no verdict. OPERATION_NOT_ATTEMPTED means that it does not know another partition yet.
 UNANSWERED = frozenset({*STALE_COORDINATOR, ErrorCode.NETWORK_EXCEPTION, ErrorCode.OPERATION_NOT_ATTEMPTED})
 REASONS = {
     ErrorCode.INVALID_TXN_STATE: "the partition was not added to the transaction",
@@ -26,9 +26,9 @@ REASONS = {
     ErrorCode.INVALID_PRODUCER_ID_MAPPING: "the transactional id has expired, or belongs to another producer id",
     ErrorCode.CONCURRENT_TRANSACTIONS: "the producer's previous transaction has not ended yet",
 }
-# A batch's refusal, or the guard that it brings to its append.
+# The error that rejects a batch, or the verification guard that is passed to its append.
 Admission = KafkaError | VerificationGuard | None
-# By the `id` of the batch's part of the request.
+# The key is the `id()` of the batch's `PartitionProduceData`.
 Admissions = dict[int, Admission]
 
 
@@ -48,9 +48,9 @@ def admit(
     verifier: Verifier,
     on_done: Callable[[Admissions], None],
 ) -> None:
-    """For a request that has a transactional batch. `find` gives a batch's partition, or raises the batch's refusal.
+    """Verify a request's transactional batches, and pass the results to `on_done`, at once if no coordinator has to be asked.
 
-    `on_done` is called at once when no coordinator has to be asked.
+    `find` returns a batch's partition, or raises the KafkaError that rejects the batch.
     """
     parts = [(topic, data) for topic in request.topic_data for data in topic.partition_data]
     if request.transactional_id is None:
@@ -67,7 +67,7 @@ def admit(
         try:
             partition = partitions[id(data)] = find(topic, data)
         except KafkaError as refusal:
-            # It stands even if the reason passes while the others wait: this batch was not verified.
+            # The error is final even if its cause ends while the other batches wait, because this batch was not verified.
             admissions[id(data)] = KafkaError(refusal.code, refusal.message)
             continue
         sequences.setdefault(partition, header.base_sequence)
@@ -87,7 +87,7 @@ def admit(
 
 
 def _transactional_header(data: PartitionProduceData) -> BatchHeader | None:
-    """None for any other batch, and for what is not one whole batch: its append says so."""
+    """Return the header of a transactional batch, or else None. A malformed batch is rejected later, by its append."""
     try:
         header, _ = only_batch(cast("Buffer", data.records or b""))
     except KafkaError:
@@ -100,7 +100,7 @@ def _admission(verdict: Verdict, version: int) -> Admission:
     if code is ErrorCode.NONE:
         return verdict.guard
     if code in UNANSWERED or (code is ErrorCode.CONCURRENT_TRANSACTIONS and version < IMPLICIT_ADDING_SINCE):
-        # Every producer retries after this one, and none looks for a new leader.
+        # Every producer retries after this error, and none looks for a new leader.
         return KafkaError(ErrorCode.NOT_ENOUGH_REPLICAS, f"the coordinator could not verify the transaction: {code.name}")
     if code is ErrorCode.TRANSACTION_ABORTABLE and version < ABORTABLE_SINCE:
         code = ErrorCode.INVALID_TXN_STATE

@@ -1,8 +1,8 @@
-"""The brokers that were fenced less than a session ago, which Metadata still lists for producers (docs/adr/0014).
+"""Tracks the brokers fenced less than a session timeout ago, which Metadata still lists for producers (docs/adr/0014).
 
-librdkafka caches the coordinator of a group for `send_offsets_to_transaction`. It looks for another one when it cannot connect,
-but waits for ever when that broker has left the list of brokers first. Kafka lists a dead broker until its session has expired,
-and so leaves it time; we fence within milliseconds.
+librdkafka caches a group's coordinator for `send_offsets_to_transaction`. It looks for another one when it cannot connect, but
+waits forever if that broker disappears from the metadata first. Kafka lists a dead broker until its session expires, which gives
+the client time; this broker fences within milliseconds.
 """
 
 from tinykraft.clock.port import Clock
@@ -10,7 +10,7 @@ from tinykraft.metadata.image import MetadataImage
 
 
 class LatelyFenced:
-    """One entry for each registered broker at most."""
+    """The set of recently fenced broker ids. Call `follow` for each change of the metadata."""
 
     def __init__(self, clock: Clock, session_timeout_ms: int) -> None:
         self._clock = clock

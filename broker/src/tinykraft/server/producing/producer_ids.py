@@ -1,7 +1,4 @@
-"""Producer ids for idempotent producers, from a block that the controller assigned to this broker.
-
-Source: ``RPCProducerIdManager``.
-"""
+"""Assigns ids to idempotent producers from blocks that the controller allocates. Source: ``RPCProducerIdManager``."""
 
 from collections.abc import Callable
 
@@ -11,12 +8,12 @@ from tinykraft_wire.protocol.messages.allocate_producer_ids import AllocateProdu
 from tinykraft.replication.isr_updates import ControllerChannel
 
 NO_PRODUCER_ID = -1
-# Producers that wait for the next block.
+# The most producers that may wait for the next block.
 WAITING_MAX = 10_000
 
 
 class ProducerIds:
-    """Every id is assigned only once in the life of the cluster."""
+    """Hands out producer ids, each only once in the life of the cluster."""
 
     def __init__(self, controller: ControllerChannel, node_id: int, own_epoch: Callable[[], int]) -> None:
         self._controller = controller

@@ -1,15 +1,15 @@
-"""The last batch that a partition refused to each idempotent producer for a passing reason, such as not being the leader yet.
+"""Prevents duplicates when a transient error, such as a leader that is not ready yet, ends between two pipelined batches.
 
-If the reason passes between two pipelined batches, the second one meets a gap that the broker itself has made. Kafka answers
-OUT_OF_ORDER_SEQUENCE_NUMBER. librdkafka then takes a new epoch and sends everything unanswered again, also what an earlier leader
-has replicated: a duplicate. Here the second batch is refused as the first one was, so that the client retries both in order.
-Invariant: a batch that is sent again with nothing refused right before it gets the true error, so no real gap stays hidden.
+If the first batch of an idempotent producer is rejected, the second one has a gap in its sequence numbers. Kafka answers
+OUT_OF_ORDER_SEQUENCE_NUMBER. librdkafka then bumps its epoch and resends everything unacknowledged, including batches that an
+earlier leader has replicated, which duplicates them. Here the second batch gets the same error as the first, so the client
+retries both in order. A batch that does not directly follow a rejected one gets its true error, so no real gap stays hidden.
 """
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.record.batch import Buffer, CorruptBatch, add_sequence, read_header
 
-PASSING = frozenset(
+TRANSIENT_ERRORS = frozenset(
     {
         ErrorCode.NOT_LEADER_OR_FOLLOWER,
         ErrorCode.NOT_ENOUGH_REPLICAS,
@@ -32,8 +32,8 @@ class Refusals:
         return len(self._last)
 
     def error_to_report(self, topic: str, index: int, batch: Buffer, error: KafkaError) -> KafkaError:
-        """What the producer is told of a batch that was refused with `error`."""
-        if error.code not in PASSING and error.code is not ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER:
+        """Record a batch that was rejected with `error`, and return the error to send to its producer."""
+        if error.code not in TRANSIENT_ERRORS and error.code is not ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER:
             return error
         try:
             header = read_header(batch)
@@ -43,7 +43,7 @@ class Refusals:
             return error
         key = (topic, index, header.producer_id, header.producer_epoch)
         following, code = self._last.pop(key, (None, error.code))
-        if error.code not in PASSING:
+        if error.code not in TRANSIENT_ERRORS:
             if header.base_sequence != following:
                 return error
             error = KafkaError(code, f"the batch before sequence number {following} was refused; send both again")

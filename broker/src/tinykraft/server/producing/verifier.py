@@ -1,8 +1,8 @@
-"""Asks a transaction's coordinator before a partition takes the transaction's first write (KIP-890).
+"""Checks with the transaction coordinator before a partition accepts a transaction's first write (KIP-890).
 
-The coordinator sends markers only to the partitions that it knows of; records anywhere else would stay open for ever. Older
-producers add their partitions themselves, and the leader verifies that. With transaction version 2 the leader adds them.
-Leaves out: a marker that comes between the response and the append (`log.verification`). Source: ``AddPartitionsToTxnManager``.
+The coordinator sends markers only to the partitions that it knows of; a transaction anywhere else would stay open forever. Older
+producers add their partitions themselves, and the leader verifies that. With transaction version 2 the leader adds them. A guard
+(`log.verification`) detects a marker between the response and the append. Source: ``AddPartitionsToTxnManager``.
 """
 
 from collections.abc import Callable, Mapping
@@ -32,7 +32,7 @@ from tinykraft.replication.partition import Partition
 
 
 class Verdict(NamedTuple):
-    """Whether a partition may take the write, and the guard to bring to the append; None when verification is switched off."""
+    """Whether a partition may accept the write, and the guard for the append, which is None if verification is disabled."""
 
     code: ErrorCode
     guard: VerificationGuard | None = None
@@ -79,7 +79,7 @@ class Verifier:
         add: bool,
         on_done: Callable[[Verdicts], None],
     ) -> None:
-        """`on_done` gets a verdict for each partition; at once when the transaction is open in all of them.
+        """Pass a verdict for each partition to `on_done`, at once if the transaction is already open in all of them.
 
         The codes are the coordinator's, or NETWORK_EXCEPTION when it did not respond. A fenced producer gets
         INVALID_PRODUCER_EPOCH, as from a log.
@@ -111,7 +111,7 @@ class Verifier:
         return Verdict(ErrorCode.NONE, guard)
 
     def _coordinator_of(self, transactional_id: str) -> int:
-        """-1 while there is none."""
+        """Return the coordinator's node id, or -1 if there is none."""
         topic = self._metadata.image.topics.get(TRANSACTION_STATE)
         return topic.partitions[partition_of(transactional_id, len(topic.partitions))].leader if topic is not None else -1
 
@@ -143,17 +143,17 @@ def _request(write: _Write, partitions: list[Partition]) -> AddPartitionsToTxnRe
 
 
 def _codes(outcome: Outcome, partitions: list[Partition]) -> list[ErrorCode]:
-    """What the coordinator said of each partition. One that it left out is not verified."""
+    """Return the coordinator's error code for each partition. A partition that it left out counts as failed."""
     if not isinstance(outcome, AddPartitionsToTxnResponse):
         return [ErrorCode.NETWORK_EXCEPTION] * len(partitions)
     if outcome.error_code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
-        # From Apache Kafka with an authorizer. It is this broker that lacks the right, not the producer.
+        # Apache Kafka with an authorizer sends this. It is this broker that lacks the permission, not the producer.
         return [ErrorCode.INVALID_TXN_STATE] * len(partitions)
-    said = {
-        (topic.name, one.partition_index): one.partition_error_code
+    reported = {
+        (topic.name, result.partition_index): result.partition_error_code
         for transaction in outcome.results_by_transaction
         for topic in transaction.topic_results
-        for one in topic.results_by_partition
+        for result in topic.results_by_partition
     }
     otherwise = outcome.error_code or ErrorCode.UNKNOWN_SERVER_ERROR
-    return [error_of(said.get((partition.topic, partition.index), otherwise)) for partition in partitions]
+    return [error_of(reported.get((partition.topic, partition.index), otherwise)) for partition in partitions]

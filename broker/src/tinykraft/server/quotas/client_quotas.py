@@ -1,8 +1,8 @@
-"""Which quota of bytes applies to a client, how much of it is used, and how long a client that exceeds it has to wait.
+"""Byte-rate quotas: finds the quota that applies to a client, measures its use, and computes the throttle time.
 
-Each broker measures on its own, over `quota.window.num` windows of `quota.window.size.seconds`. A client is told of its wait at
-once, and its connection is muted meanwhile (KIP-219). Bound: `RATES_MAX` clients are measured; the one unheard for longest is
-forgotten. Source: ``ClientQuotaManager``, ``Rate``, ``QuotaUtils``.
+Each broker measures independently, over `quota.window.num` windows of `quota.window.size.seconds`. A response reports the
+throttle time at once, and the connection is muted for that time (KIP-219). At most `RATES_MAX` rates are kept; the least recently
+used is evicted. Source: ``ClientQuotaManager``, ``Rate``, ``QuotaUtils``.
 """
 
 from collections import OrderedDict, deque
@@ -15,14 +15,14 @@ from tinykraft.metadata.quotas import CLIENT_ID, USER, Entity
 from tinykraft.principal import Caller
 
 RATES_MAX = 10_000
-# Clients whose ids begin with the same so many characters share a rate: an id may have 32 kB.
+# Clients whose ids agree in this many characters share a rate, because an id may be 32 kB long.
 CLIENT_ID_PREFIX_LENGTH = 256
 THROTTLE_MS_MAX = 2**31 - 1
 
 
 @dataclass(slots=True)
 class Sample:
-    """The bytes of one window."""
+    """The bytes that were recorded in one window."""
 
     start_ms: int
     last_ms: int
@@ -39,7 +39,7 @@ class Quota:
 
     @property
     def burst_bytes(self) -> int:
-        """What a client that has been silent may take at once."""
+        """The bytes that a previously idle client may transfer at once."""
         return int(self.limit * max(self._windows - 1, 1) * self._window_ms / 1000)
 
     @property
@@ -54,7 +54,7 @@ class Quota:
         self._samples[-1].last_ms = now
 
     def throttle_ms(self, size: int) -> int:
-        """How long it takes until the rate is within the limit, if `size` more bytes are recorded; 0 when it would be."""
+        """Return how long the rate would exceed the limit if `size` more bytes were recorded, or 0."""
         now = self._clock.monotonic_ms()
         samples = self._recent(now)
         elapsed_ms = now - samples[0].start_ms if samples else 0
@@ -79,7 +79,7 @@ class ClientQuotas:
         self._quotas: OrderedDict[tuple[str | None, ...], Quota] = OrderedDict()
 
     def find(self, limits: Mapping[Entity, Mapping[str, float]], key: str, caller: Caller) -> Quota | None:
-        """The most specific of the image's `limits` that has `key`. Clients share it if they agree in what its entity names."""
+        """Return the most specific quota of type `key`. Clients share it if they agree in the user or client id that it names."""
         user, client_id = caller.principal.name, caller.client_id or ""
         for entity in _entities(user, client_id):
             limit = limits[entity].get(key) if entity in limits else None
@@ -103,7 +103,7 @@ class ClientQuotas:
 
 
 def _entities(user: str, client_id: str) -> tuple[Entity, ...]:
-    """In Kafka's order of precedence."""
+    """Return the quota entities that match a client, in Kafka's order of precedence."""
     this_user, any_user = (USER, user), (USER, None)
     this_client, any_client = (CLIENT_ID, client_id), (CLIENT_ID, None)
     return (

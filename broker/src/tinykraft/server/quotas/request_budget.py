@@ -1,10 +1,10 @@
-"""The memory that large requests may take, over all connections.
+"""Limits the memory that large requests take across all connections (`queued.max.request.bytes`).
 
-A request that finds no room waits in a queue, and its connection is not read meanwhile; none is refused. Frames take room in
-steps as their bytes arrive, so incomplete frames that all wait for more may hold the whole budget. Therefore the first in the
-queue may exceed the limit, one at a time: it can always finish, and the room it releases admits the next one.
-Requests that are already here when they have to wait are counted, too, and may exceed the limit: connections then read less.
-Bound: the limit, one request, and what each connection has read at once.
+A request that does not fit waits in a FIFO queue, and its connection is not read meanwhile; none is rejected. Frames reserve
+memory in steps as their bytes arrive, so incomplete frames could hold the whole budget and deadlock. Therefore one request at a
+time may exceed the limit: it can always finish, and the memory that it releases admits the next one. Requests that are already in
+memory when they have to wait are counted too, even beyond the limit; connections then read less. So the total is bounded by the
+limit, plus one request, plus one read for each connection.
 """
 
 from collections.abc import Callable
@@ -18,11 +18,11 @@ class Budget:
         self.used_bytes = 0
         self._waiting: dict[Share, int] = {}
         # The request that may exceed the limit.
-        self._beyond: Share | None = None
+        self._over_limit: Share | None = None
 
     @property
     def is_contended(self) -> bool:
-        """Whether a request waits for room."""
+        """Whether a request is waiting for memory."""
         return bool(self._waiting)
 
     @property
@@ -31,19 +31,19 @@ class Budget:
         return bool(self._waiting) or self.used_bytes >= self.limit_bytes
 
     def take(self, share: "Share", count: int) -> bool:
-        """Take room; False when the request has to wait."""
-        may_pass = not self._waiting or share is self._beyond
+        """Reserve `count` bytes, or queue the request and return False."""
+        may_pass = not self._waiting or share is self._over_limit
         if may_pass and self._admit(share, count):
             return True
         self._waiting[share] = count
         return False
 
     def give_back(self, share: "Share", count: int) -> None:
-        """Release room: the request is done, or will not arrive."""
+        """Release the bytes of a finished or abandoned request, and admit waiting requests."""
         self._waiting.pop(share, None)
         self.used_bytes -= count
-        if share is self._beyond or self.used_bytes <= self.limit_bytes:
-            self._beyond = None
+        if share is self._over_limit or self.used_bytes <= self.limit_bytes:
+            self._over_limit = None
         while self._waiting:
             first = next(iter(self._waiting))
             if not self._admit(first, self._waiting[first]):
@@ -51,16 +51,16 @@ class Budget:
             first.granted(self._waiting.pop(first))
 
     def _admit(self, share: "Share", count: int) -> bool:
-        if self.used_bytes + count > self.limit_bytes and share is not self._beyond:
-            if self._beyond is not None:
+        if self.used_bytes + count > self.limit_bytes and share is not self._over_limit:
+            if self._over_limit is not None:
                 return False
-            self._beyond = share
+            self._over_limit = share
         self.used_bytes += count
         return True
 
 
 class Share:
-    """The part of the budget that one request holds. `on_room` is called when the room that it waited for is granted."""
+    """The part of the budget that one request holds. `on_room` is called when memory that it waited for is granted."""
 
     __slots__ = ("_budget", "_on_room", "held_bytes", "is_waiting")
 
@@ -71,7 +71,7 @@ class Share:
         self.is_waiting = False
 
     def grow(self, size: int) -> bool:
-        """Hold `size` bytes from now on; False when the request has to wait."""
+        """Enlarge the reservation to `size` bytes. Returns False if the request has to wait."""
         more = size - self.held_bytes
         self.is_waiting = not self._budget.take(self, more)
         if not self.is_waiting:

@@ -1,4 +1,4 @@
-"""What a client may do with a resource, as responses say it: a bit field of ``AclOperation`` codes (KIP-430)."""
+"""Computes the authorized operations that responses report, as a bit field of ``AclOperation`` codes (KIP-430)."""
 
 from tinykraft_wire.protocol.acls import ResourceType
 
@@ -10,5 +10,5 @@ NOT_ASKED = -(2**31)
 
 
 def cluster_operations(authorizer: Authorizer, caller: Caller) -> int:
-    """Whoever may not describe the cluster is told of none."""
+    """Return the caller's operations on the cluster, or none if it may not describe the cluster."""
     return authorizer.operations(caller, ResourceType.CLUSTER) if authorizer.allows(caller, DESCRIBE_CLUSTER) else 0

@@ -1,8 +1,8 @@
-"""The key store and trust store of one listener, and their renewal.
+"""Loads the TLS key store and trust store of one listener, and reloads them when they are renewed.
 
-They are read again when their settings change, and when a connection begins, at most once in `CHECK_MS`: an idle node polls
-nothing. Open connections keep what they began with. A renewal that cannot work is refused, and the stores from before stay in
-use. Source: ``SslFactory``, which renews only when it is told to.
+The stores are read again when their settings change, and when a connection opens, at most once in `CHECK_MS`; an idle node does
+not poll. Open connections keep their certificates. A renewal that cannot work is rejected, and the previous stores stay in use.
+Source: ``SslFactory``, which reloads only on request.
 """
 
 import errno
@@ -33,7 +33,7 @@ RETRY_MS = 60_000
 
 
 def tls_settings(config: BrokerConfig, listener: str) -> dict[str, str]:
-    """The `ssl.*` settings of a listener as texts, passwords too."""
+    """Return the `ssl.*` settings of a listener as strings, including passwords."""
     found = {}
     for setting in TLS_SETTINGS:
         value = config.listener_value(listener, setting.name)
@@ -46,7 +46,7 @@ def tls_settings(config: BrokerConfig, listener: str) -> dict[str, str]:
 
 @dataclass(frozen=True)
 class _Loaded:
-    """Stores that OpenSSL has taken."""
+    """A key store and trust store with their lazily created SSL contexts."""
 
     settings: Mapping[str, str]
     stores: Stores
@@ -64,13 +64,13 @@ class _Loaded:
         return ssl.PEM_cert_to_DER_cert(self.stores.chain.partition(ssl.PEM_FOOTER)[0] + ssl.PEM_FOOTER)
 
     def problem_for_clients(self) -> str | None:
-        """Why even a client that trusts this very certificate would refuse it: its dates, as a rule."""
+        """Return why even a client that trusts this certificate would reject it (usually its dates), or None."""
         settings = {**self.settings, IDENTIFICATION: "", CLIENT_AUTH: "none"}
         client = contexts.client_context(settings, Stores(trusted=ssl.DER_cert_to_PEM_cert(self.certificate)))
         return _handshake_problem(client, contexts.server_context(settings, self.stores))
 
     def problem_for_nodes(self) -> str | None:
-        """Why a node with the same stores could not connect."""
+        """Return why a node with the same stores could not connect, or None."""
         return _handshake_problem(contexts.client_context({**self.settings, IDENTIFICATION: ""}, self.stores), self.server)
 
 
@@ -85,10 +85,7 @@ def _handshake_problem(client: ssl.SSLContext, server: ssl.SSLContext) -> str | 
 
 
 class ListenerCertificates:
-    """Loads and renews the key store and trust store of one listener.
-
-    Raises ConfigError if the listener cannot start with its settings.
-    """
+    """Loads and renews the stores of one listener. Raises ConfigError if the listener cannot start with them."""
 
     def __init__(self, listener: str, config: BrokerConfig, clock: Clock, storage: Storage) -> None:
         self._listener = listener
@@ -114,11 +111,11 @@ class ListenerCertificates:
         return self._current().server
 
     def client_context(self) -> ssl.SSLContext:
-        """For this listener of other nodes."""
+        """Return the context for connecting to the same listener of other nodes."""
         return self._current().client
 
     def reconfigure(self, config: BrokerConfig) -> None:
-        """Settings have changed at run time."""
+        """Apply settings that have changed at run time."""
         self._config = config
         self._check_files()
 
@@ -128,7 +125,7 @@ class ListenerCertificates:
             self._renewed(config)
         except TlsConfigError as error:
             raise ConfigError(f"the listener {self._listener} cannot use these stores: {error}") from None
-        # Naming the same file again is how Kafka is told to read it, and changes no setting.
+        # Operators make Kafka reload a store by setting the same path again, which changes no setting.
         self._check_files()
 
     def _current(self) -> _Loaded:
@@ -152,7 +149,7 @@ class ListenerCertificates:
             log.info("the listener %s has renewed its certificates", self._listener)
 
     def _sources(self) -> list[object]:
-        """The content of the files, not their times: Kubernetes changes a link, and a copy may keep the time."""
+        """Return the settings and the files' content. Modification times may miss a copy or a Kubernetes symlink swap."""
         settings = tls_settings(self._config, self._listener)
         found: list[object] = [settings]
         for path in filter(None, (settings[KEY_STORE], settings[TRUST_STORE])):
@@ -163,7 +160,7 @@ class ListenerCertificates:
         return found
 
     def _read(self, path: str) -> bytes:
-        """The size comes first: a path set at run time may be that of a huge file, or of a device, which has none and no end."""
+        """Check the size first, because a path that is set at run time may name a huge file or an endless device."""
         size = self._storage.size(path)
         if size > FILE_BYTES_MAX:
             raise OSError(errno.EFBIG, f"it has more than {FILE_BYTES_MAX} bytes")
@@ -172,14 +169,12 @@ class ListenerCertificates:
     def _load(self, config: BrokerConfig) -> _Loaded:
         settings = tls_settings(config, self._listener)
         loaded = _Loaded(settings, pem_of(settings, self._read))
-        # A mistake in the stores shows now, not at the first connection.
+        # Create the context now, so that a mistake in the stores does not wait for the first connection.
         _ = loaded.server if self._listens else loaded.client
         return loaded
 
     def _renewed(self, config: BrokerConfig) -> _Loaded:
-        """Raises TlsConfigError if it would lock out clients or nodes that get in now, or trust every public
-        authority instead.
-        """
+        """Load the new stores. Raises TlsConfigError if they would lock out clients or nodes, or trust every public CA."""
         old, new = self._loaded, self._load(config)
         if old.stores.trusted and not new.stores.trusted:
             raise TlsConfigError("the trust store cannot be removed at run time")
@@ -201,7 +196,7 @@ class ListenerCertificates:
             return False
         self._loaded.client  # noqa: B018 - a mistake in its settings shows now, not at the first connection
         problem = self._loaded.problem_for_nodes()
-        # One that has only expired gets a warning: the metadata, which is not read yet, may name a newer one.
+        # A certificate that has only expired gets a warning, since the metadata, which is not read yet, may name a newer one.
         if problem and is_between_brokers and not self._loaded.problem_for_clients():
             raise TlsConfigError(f"brokers use it, and with its trust store (ssl.truststore.location) would refuse it: {problem}")
         return is_between_brokers or problem is None
@@ -219,7 +214,7 @@ class ListenerCertificates:
 
 
 def _check_names(old: bytes, new: bytes, config: BrokerConfig) -> None:
-    """The subject is this node's principal, and clients check the hosts."""
+    """Reject a renewal that changes the subject, which is this node's principal, or drops a host name that clients check."""
     try:
         before, after = subject_of(old), subject_of(new)
         keeps_hosts = alternative_names_of(old) <= alternative_names_of(new)

@@ -1,4 +1,4 @@
-"""`ssl.principal.mapping.rules`: how the subject of a certificate becomes the name of a user. Source: ``SslPrincipalMapper``.
+"""Maps the subject of a client certificate to a user name by `ssl.principal.mapping.rules`. Source: ``SslPrincipalMapper``.
 
 Rules are tried in order. `DEFAULT` is the subject itself; `RULE:pattern/replacement/` applies when the pattern matches all of it,
 and may end in L or U for lower or upper case. Patterns are Python's, with Java's named groups and `$1`.
@@ -19,7 +19,7 @@ _REFERENCE = re.compile(r"\\(.)|\$(\d+)|\$\{(\w+)\}")
 
 @dataclass(frozen=True)
 class _Rule:
-    """Without a pattern it is DEFAULT."""
+    """One mapping rule. A rule without a pattern is `DEFAULT`."""
 
     pattern: re.Pattern[str] | None
     replacement: str = ""
@@ -30,13 +30,13 @@ class _Rule:
             return subject
         if not self.pattern.fullmatch(subject):
             return None
-        # Every match is replaced, as in Kafka, though the first one mostly is the whole.
-        name = self.pattern.sub(lambda match: _REFERENCE.sub(lambda part: _meaning(part, match), self.replacement), subject)
+        # Every match is replaced, as in Kafka, although the first one usually covers the whole subject.
+        name = self.pattern.sub(lambda match: _REFERENCE.sub(lambda part: _expand(part, match), self.replacement), subject)
         return {"L": name.lower(), "U": name.upper()}.get(self.case, name)
 
 
-def _meaning(part: re.Match[str], match: re.Match[str]) -> str:
-    """Of `$12`, as many digits count as name a group; one that names none is plain text."""
+def _expand(part: re.Match[str], match: re.Match[str]) -> str:
+    """Expand an escape or group reference. `$12` uses as many digits as form a group's number, or stays literal if none do."""
     escaped, digits, name = part.groups()
     if name is not None:
         return match[name] or ""
@@ -62,13 +62,13 @@ class PrincipalRules:
             rest = rest[found.end() :]
 
     def name_of(self, subject: str) -> str | None:
-        """None when no rule applies."""
+        """Return the user name from the first matching rule, or None if no rule matches."""
         return next((name for rule in self._rules if (name := rule.apply(subject)) is not None), None)
 
 
 def _compiled(text: str, replacement: str) -> re.Pattern[str]:
     try:
-        # Python only warns of Java's sets within sets, and would take them for something else.
+        # Python only warns about Java's nested character classes, and would give them another meaning.
         with warnings.catch_warnings(action="error"):
             pattern = re.compile(_NAMED_GROUP.sub("(?P<", text), re.ASCII)
     except (re.error, Warning) as error:
