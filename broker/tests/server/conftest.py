@@ -1,4 +1,4 @@
-"""One broker without sockets for each test."""
+"""Provides the `node` fixture: a started broker without sockets (`world.Node`), new for each test."""
 
 from collections.abc import Iterator
 

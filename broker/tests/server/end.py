@@ -1,4 +1,4 @@
-"""One end of a simulated connection, which notes what arrives."""
+"""An asyncio protocol for one end of a simulated connection, which records the bytes that it receives."""
 
 import asyncio
 

@@ -1,4 +1,4 @@
-"""A node with the authorizer, where ANONYMOUS is a super user, and clients that have logged in as somebody else."""
+"""Helpers for authorization tests: settings that make ANONYMOUS a super user, ACL builders, and an authenticated client."""
 
 from typing import Any
 
@@ -17,7 +17,7 @@ GUARDED = {"authorizer_class_name": STANDARD_AUTHORIZER, "super_users": "User:AN
 
 
 def acl(operation: str, kind: str, name: str = CLUSTER_NAME, permission: str = "ALLOW", host: str = "*") -> AclCreation:
-    """Of alice."""
+    """Build an ACL for the user alice."""
     return AclCreation(
         resource_type=ResourceType[kind],
         resource_name=name,
@@ -39,7 +39,7 @@ def fetch(*topics: str, offset: int = 0, **fields: Any) -> FetchRequest:
 
 
 class User(Client):
-    """At 10.1.2.3."""
+    """A client that is authenticated under the given name, and connects from 10.1.2.3."""
 
     def __init__(self, node: Node, name: str = "alice", listener: str = "PLAINTEXT") -> None:
         super().__init__(node, listener)

@@ -1,4 +1,4 @@
-"""The table of APIs: it agrees with the declarations, what is advertised is served, and nothing is loaded before it is used."""
+"""Tests that the API table matches Apache Kafka, the message codecs and the handlers, and what a broker imports at startup."""
 
 import subprocess
 import sys
@@ -186,7 +186,7 @@ def test_every_handler_is_registered() -> None:
     assert set(BY_KEY) == {api.key.value for api in TABLE}
 
 
-def test_what_each_listener_serves() -> None:
+def test_served_on_filters_apis_by_listener() -> None:
     assert all(api.listeners in (BOTH, CLIENTS, NODES) for api in TABLE)
     assert [api.key for api in served_on(BROKER)] == [api.key for api in TABLE if api.listeners != NODES]
     assert [api.key for api in served_on(CONTROLLER)] == [api.key for api in TABLE if api.listeners != CLIENTS]
@@ -298,8 +298,8 @@ sys.exit(start.main(sys.argv[1:]))
 
 
 @pytest.mark.full
-def test_what_broker_start_imports(tmp_path: Path) -> None:
-    """Start time and memory are what is loaded (DESIGN section 4, hot path 5); who adds to it adds to these lists."""
+def test_starting_broker_imports_only_the_listed_modules(tmp_path: Path) -> None:
+    """Imports determine start time and memory, so a new import at startup must be added to these lists deliberately."""
     listeners = "PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0"
     settings = [f"log.dirs={tmp_path}", f"listeners={listeners}", "advertised.listeners=PLAINTEXT://127.0.0.1:0"]
     command = [sys.executable, "-c", START, *(part for setting in settings for part in ("--override", setting))]

@@ -1,4 +1,4 @@
-"""Metrics over HTTP, on the simulated network: what is asked for, what is refused, and who is cut off."""
+"""Tests the broker's HTTP endpoint for Prometheus on a simulated network: responses, caching, errors and connection limits."""
 
 import random
 from collections.abc import Iterator
@@ -69,7 +69,7 @@ def world() -> Iterator[World]:
     made.listener.close()
 
 
-def test_the_text_is_served(world: World) -> None:
+def test_get_metrics_returns_the_page(world: World) -> None:
     head, _, body = world.ask(GET).partition("\r\n\r\n")
     assert head.splitlines() == [
         "HTTP/1.1 200 OK",
@@ -81,18 +81,18 @@ def test_the_text_is_served(world: World) -> None:
     assert world.listener.url == f"http://broker:{PORT}/metrics"
 
 
-def test_a_request_in_pieces_and_with_a_query(world: World) -> None:
+def test_request_in_pieces_and_with_a_query_is_served(world: World) -> None:
     assert world.ask(b"GET /metr", b"ics?name[]=x HTTP/1.0\r", b"\n\r", b"\n").endswith("\r\n\r\nmade 1\n")
 
 
-def test_a_text_is_made_once_for_many(world: World) -> None:
+def test_page_is_cached_briefly(world: World) -> None:
     assert [world.ask(GET)[-2] for _ in range(3)] == ["1", "1", "1"]
     world.pass_time(TEXT_MS)
     assert world.ask(GET)[-2] == "2"
 
 
 @pytest.mark.parametrize(
-    ("request_line", "status", "said"),
+    ("request_line", "status", "body"),
     [
         (b"GET / HTTP/1.1", "404 Not Found", "the metrics are at /metrics"),
         (b"POST /metrics HTTP/1.1", "405 Method Not Allowed", "only GET is allowed"),
@@ -102,21 +102,21 @@ def test_a_text_is_made_once_for_many(world: World) -> None:
         (b"", "400 Bad Request", "this is no HTTP/1 request"),
     ],
 )
-def test_other_requests_are_refused(world: World, request_line: bytes, status: str, said: str) -> None:
+def test_other_requests_are_refused(world: World, request_line: bytes, status: str, body: str) -> None:
     response = world.ask(request_line + b"\r\n\r\n")
     assert response.startswith(f"HTTP/1.1 {status}\r\n")
-    assert response.endswith(f"\r\n\r\n{said}\n")
+    assert response.endswith(f"\r\n\r\n{body}\n")
     assert world.made == 0
 
 
-def test_a_request_without_end_is_refused(world: World) -> None:
+def test_oversized_request_is_rejected(world: World) -> None:
     start = b"GET /metrics HTTP/1.1\r\nX: "
     response = world.ask(start, b"x" * (REQUEST_BYTES_MAX - len(start)))
     assert response.startswith("HTTP/1.1 431 ")
     assert f"more than {REQUEST_BYTES_MAX} bytes" in response
 
 
-def test_a_defect_costs_its_response_alone(world: World, caplog: pytest.LogCaptureFixture) -> None:
+def test_rendering_bug_returns_500_for_that_request_only(world: World, caplog: pytest.LogCaptureFixture) -> None:
     world.is_broken = True
     assert world.ask(GET).startswith("HTTP/1.1 500 ")
     assert "a defect" in caplog.text
@@ -124,7 +124,7 @@ def test_a_defect_costs_its_response_alone(world: World, caplog: pytest.LogCaptu
     assert world.ask(GET).endswith("made 1\n")
 
 
-def test_who_says_nothing_is_cut_off(world: World) -> None:
+def test_silent_client_is_disconnected(world: World) -> None:
     client = world.connect()
     world.pass_time(CONNECTION_MS - 100)
     assert not client.ended
@@ -132,7 +132,7 @@ def test_who_says_nothing_is_cut_off(world: World) -> None:
     assert client.ended
 
 
-def test_who_does_not_read_is_cut_off(world: World) -> None:
+def test_client_that_does_not_read_is_disconnected(world: World) -> None:
     world.size = 10_000_000
     client = world.connect()
     client.transport.pause_reading()

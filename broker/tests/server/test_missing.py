@@ -1,4 +1,4 @@
-"""What the broker lacks: the client gets an error, and the log one line for each client."""
+"""Tests that a request for a feature that this broker lacks gets an error, and is logged once for each client."""
 
 from collections.abc import Callable
 from typing import Any
@@ -25,7 +25,7 @@ Lines = Callable[[], list[str]]
 
 @pytest.fixture
 def lines(caplog: pytest.LogCaptureFixture) -> Lines:
-    return lambda: [one.getMessage() for one in caplog.records if one.name == "tinykraft.connection"]
+    return lambda: [record.getMessage() for record in caplog.records if record.name == "tinykraft.connection"]
 
 
 def unserved(key: int, version: int) -> bytes:
@@ -50,9 +50,9 @@ def unserved(key: int, version: int) -> bytes:
             "key type 3",
         ),
     ],
-    ids=lambda one: type(one).__name__ if isinstance(one, Request) else "",
+    ids=lambda value: type(value).__name__ if isinstance(value, Request) else "",
 )
-def test_an_error_and_one_line(
+def test_missing_feature_returns_an_error_and_is_logged_once_per_client(
     node: Node, lines: Lines, asked: Request, results: str | None, expected: list[str], words: str
 ) -> None:
     for client_id in ("one", "one", "two"):
@@ -74,9 +74,7 @@ def test_an_error_and_one_line(
     ],
     ids=["tls", "api", "version"],
 )
-def test_what_cannot_be_answered_closes_every_connection_and_is_logged_once(
-    node: Node, lines: Lines, data: bytes, words: str
-) -> None:
+def test_unanswerable_request_closes_the_connection_and_is_logged_once(node: Node, lines: Lines, data: bytes, words: str) -> None:
     for _ in range(3):
         client = Client(node)
         client.feed(data)
@@ -85,7 +83,7 @@ def test_what_cannot_be_answered_closes_every_connection_and_is_logged_once(
     assert words in line
 
 
-def test_a_client_id_forges_no_line_and_makes_no_long_one(node: Node, lines: Lines) -> None:
+def test_client_id_is_escaped_and_shortened_in_the_log(node: Node, lines: Lines) -> None:
     node.ask(DescribeAclsRequest(), client_id="a\nERROR" + "x" * 30_000)
     (line,) = lines()
     assert "\n" not in line

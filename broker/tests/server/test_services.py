@@ -1,11 +1,11 @@
-"""What handlers share: who leads a partition, and where a broker is reached."""
+"""Tests the lookups that `BrokerServices` offers to handlers: a partition's leader, and a broker's endpoint."""
 
 from dataclasses import replace
 
 from .world import Node
 
 
-def test_who_leads(node: Node) -> None:
+def test_leader_of_returns_id_and_epoch_or_minus_one(node: Node) -> None:
     node.topic("t")
     services = node.services
     assert services.leader_of("t", 0) == (1, 0)
@@ -13,7 +13,7 @@ def test_who_leads(node: Node) -> None:
     assert services.node_id == 1
 
 
-def test_where_a_broker_is_reached(node: Node) -> None:
+def test_reachable_returns_only_unfenced_brokers_with_that_listener(node: Node) -> None:
     services = node.services
     broker, endpoint = services.reachable(1, "PLAINTEXT")
     assert (broker.broker_id, endpoint.host, endpoint.port) == (1, "broker.example", 9092)

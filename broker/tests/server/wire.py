@@ -1,4 +1,4 @@
-"""A client's end of a connection without a socket: bytes go straight into `Connection`, what it writes is kept."""
+"""A test client without a socket: it feeds bytes directly into the broker's `Connection`, and records what that writes."""
 
 from collections.abc import Iterable, Sequence
 from typing import Any
@@ -15,7 +15,7 @@ LENGTH_BYTES = 4
 
 
 def frame(request: Request, version: int, correlation_id: int = 1, client_id: str | None = "c") -> bytes:
-    """A whole request as it stands on the wire."""
+    """Encode a request with its length and header."""
     api = BY_KEY[request.API_KEY]
     flexible = api.flexible_from is not None and version >= api.flexible_from
     header = encode_request_header(RequestHeader(request.API_KEY, version, correlation_id, client_id), flexible=flexible)
@@ -34,7 +34,7 @@ def split_frames(data: bytes) -> list[bytes]:
 
 
 class FakeTransport:
-    """What a connection needs of its transport."""
+    """An asyncio transport that records writes, pauses and closing."""
 
     def __init__(self, node: Node, connection: Connection) -> None:
         self._node = node
@@ -108,16 +108,16 @@ class Client:
         self.feed(frame(request, version, correlation_id))
 
     def go(self) -> None:
-        """The client closes its end."""
+        """Disconnect the client."""
         self.connection.connection_lost(None)
 
     @property
     def correlation_ids(self) -> list[int]:
-        """Of the responses so far, in their order."""
-        return [int.from_bytes(one[:4], "big") for one in split_frames(bytes(self.transport.written))]
+        """The correlation ids of the responses so far, in order."""
+        return [int.from_bytes(response[:4], "big") for response in split_frames(bytes(self.transport.written))]
 
     def answers(self, *asked: tuple[type[Response], int]) -> Sequence[Any]:
-        """All responses, read as these messages in these versions."""
+        """Decode all responses so far as these message classes and versions."""
         frames = split_frames(bytes(self.transport.written))
         assert len(frames) == len(asked)
         found = []

@@ -1,7 +1,7 @@
-"""A whole broker without sockets: the real parts on a virtual clock and a disk in memory, asked through its handlers.
+"""A complete broker for handler tests. It has no sockets, and runs on a simulated clock and an in-memory disk.
 
-`Node.ask` is what a connection does after decoding and before encoding; every response is encoded and decoded once, so that a
-test also sees what the version of the request can say.
+`Node.ask` calls a request's handler as a connection would. Requests and responses are encoded and decoded once, so a test sees
+only the fields that the chosen version has.
 """
 
 from collections.abc import Callable, Generator, Iterator, Sequence
@@ -49,7 +49,7 @@ R = TypeVar("R", bound=Response)
 
 @dataclass
 class Listening:
-    """A listener that nobody can reach."""
+    """A fake listener that accepts no connections."""
 
     host: str
     port: int
@@ -60,7 +60,7 @@ class Listening:
 
 
 class NoNetwork:
-    """Addresses are taken, nothing comes."""
+    """A fake network on which listening succeeds but nothing ever connects."""
 
     connections_max = 10_000
 
@@ -84,7 +84,7 @@ class NoNetwork:
 
 @dataclass
 class Asked:
-    """A request that may be answered later."""
+    """A request that was sent. `answers` collects its response, and `silent` is set if it gets none (acks=0)."""
 
     context: RequestContext
     answers: list[Response]
@@ -110,7 +110,7 @@ class Node:
         return self.broker.services
 
     def until(self, holds: Callable[[], bool]) -> None:
-        """Let time pass until something holds."""
+        """Advance the simulated clock until the condition holds."""
         deadline = self.clock.now_ms + START_MS
         while not holds():
             assert self.clock.now_ms <= deadline, "it does not happen"
@@ -135,8 +135,7 @@ class Node:
         client_id: str = "test",
         peers: list[int] | None = None,
     ) -> Asked:
-        """Hand a request to its handler as a connection would; the response may come later. `peers`: nodes that made themselves
-        known by it."""
+        """Pass a request to its handler without waiting. `peers` collects the node ids that the handler marks as peers."""
         api = BY_KEY[request.API_KEY]
         chosen = api.last if version is None else version
         responses: list[Response] = []
@@ -187,7 +186,7 @@ class Node:
         return found
 
     def produce(self, topic: str, *values: bytes, index: int = 0, timestamp: int = 1000) -> int:
-        """Append one batch; its base offset."""
+        """Append one batch and return its base offset."""
         response = self.produce_batch(topic, batch(*values, timestamp=timestamp), index=index)
         assert response.error_code == ErrorCode.NONE, response
         return int(response.base_offset)

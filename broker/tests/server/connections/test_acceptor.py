@@ -1,4 +1,4 @@
-"""What all connections share: their listeners, and a log that hostile clients cannot fill."""
+"""Tests the acceptor of a broker without sockets: binding listeners, and rate-limiting the log of closed connections."""
 
 import logging
 
@@ -9,7 +9,7 @@ from ..wire import Client
 from ..world import Node
 
 
-def test_the_log_says_so_many_reasons_and_then_a_number(node: Node, caplog: pytest.LogCaptureFixture) -> None:
+def test_closings_beyond_the_log_limit_are_only_counted(node: Node, caplog: pytest.LogCaptureFixture) -> None:
     with caplog.at_level(logging.WARNING, "tinykraft.connection"):
         for _ in range(CLOSING_LINES_PER_SWEEP + 7):
             Client(node).feed(b"\xff" * 8)
@@ -20,7 +20,7 @@ def test_the_log_says_so_many_reasons_and_then_a_number(node: Node, caplog: pyte
         assert caplog.text.count("closing the connection") == CLOSING_LINES_PER_SWEEP + 1
 
 
-def test_both_listeners_are_bound_and_let_go(node: Node) -> None:
+def test_listeners_are_bound_at_start_and_released_at_stop(node: Node) -> None:
     acceptor = node.broker.acceptor
     assert {name: listener.port for name, listener in acceptor.listeners.items()} == {"PLAINTEXT": 9092, "CONTROLLER": 9093}
     node.stop()

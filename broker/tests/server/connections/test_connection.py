@@ -1,4 +1,7 @@
-"""A connection: frames however they come, answers in order, bounds, and how it ends."""
+"""Tests a broker's client connection: framing, the order of responses, timeouts, malformed requests, closing and metrics.
+
+`Client` feeds bytes into a `Connection` without a socket, and time is simulated.
+"""
 
 import gc
 import logging
@@ -38,7 +41,7 @@ def client(node: Node) -> Client:
 
 @pytest.fixture
 def deferred(monkeypatch: pytest.MonkeyPatch) -> Iterator[list[RequestContext]]:
-    """Produces that are answered when the test says so."""
+    """Replace the Produce handler by one that never responds, and collect its contexts so that the test can respond."""
     contexts: list[RequestContext] = []
 
     def handle(request: Any, context: RequestContext, broker: Any) -> Any:
@@ -50,7 +53,7 @@ def deferred(monkeypatch: pytest.MonkeyPatch) -> Iterator[list[RequestContext]]:
 
 
 def use(monkeypatch: pytest.MonkeyPatch, key: ApiKey, handler: Handler) -> None:
-    """Let another handler answer an API."""
+    """Replace the handler of an API."""
     row = replace(BY_KEY[key])
     row.__dict__["handler"] = handler
     monkeypatch.setitem(BY_KEY, key.value, row)
@@ -79,7 +82,7 @@ def test_a_request_is_answered(client: Client) -> None:
     assert response.error_code == ErrorCode.NONE
 
 
-def test_requests_may_be_cut_anywhere(node: Node) -> None:
+def test_requests_may_be_split_at_any_byte(node: Node) -> None:
     node.topic("t")
     data = metadata(1) + produce(2) + metadata(3)
     for cut in range(1, len(data)):
@@ -94,13 +97,13 @@ def test_requests_may_be_cut_anywhere(node: Node) -> None:
     assert node.broker.acceptor.budget.used_bytes == 0
 
 
-def test_many_requests_may_come_at_once(client: Client) -> None:
+def test_many_requests_in_one_read_are_answered_in_order(client: Client) -> None:
     client.feed(b"".join(metadata(number) for number in range(100)))
     assert client.correlation_ids == list(range(100))
 
 
 @pytest.mark.parametrize("length", [-1, 0, 7, 104_857_601, 2**31 - 1, -(2**31)])
-def test_impossible_lengths_end_the_connection(client: Client, length: int, caplog: pytest.LogCaptureFixture) -> None:
+def test_invalid_frame_length_closes_the_connection(client: Client, length: int, caplog: pytest.LogCaptureFixture) -> None:
     client.feed(length.to_bytes(4, "big", signed=True) + bytes(100))
     assert client.transport.aborted
     assert f"invalid request size {length}" in caplog.text
@@ -110,7 +113,7 @@ def test_impossible_lengths_end_the_connection(client: Client, length: int, capl
 # Order.
 
 
-def test_produces_run_at_once_and_are_answered_in_order(client: Client, deferred: list[RequestContext]) -> None:
+def test_produce_requests_are_pipelined_and_answered_in_order(client: Client, deferred: list[RequestContext]) -> None:
     client.feed(produce(1) + produce(2) + produce(3))
     assert len(deferred) == 3
     deferred[2].respond(ProduceResponse())
@@ -135,12 +138,12 @@ def test_other_requests_that_arrive_together_run_without_waiting(client: Client,
     assert client.correlation_ids == [0, 1, 2, 3, 4]
 
 
-def test_what_was_answered_is_sent_before_a_malformed_request_ends_the_connection(client: Client) -> None:
+def test_earlier_responses_are_sent_before_a_malformed_request_closes(client: Client) -> None:
     client.feed(produce(7) + bytes(8))
     assert (client.correlation_ids, client.transport.aborted) == ([7], True)
 
 
-def test_anything_else_waits_for_those_before_it(client: Client, deferred: list[RequestContext]) -> None:
+def test_other_request_waits_for_earlier_produces(client: Client, deferred: list[RequestContext]) -> None:
     client.feed(produce(1) + metadata(2) + produce(3))
     assert len(deferred) == 1
     assert not client.transport.reading
@@ -152,7 +155,7 @@ def test_anything_else_waits_for_those_before_it(client: Client, deferred: list[
     assert client.correlation_ids == [1, 2, 3]
 
 
-def test_a_produce_waits_for_what_is_no_produce(node: Node, client: Client) -> None:
+def test_produce_waits_for_an_earlier_request_of_another_api(node: Node, client: Client) -> None:
     topic = CreatableTopic(name="u", num_partitions=1, replication_factor=1)
     client.feed(frame(CreateTopicsRequest(topics=[topic], timeout_ms=1000), 7, 1) + produce(2) + metadata(3))
     assert client.correlation_ids == []
@@ -162,7 +165,7 @@ def test_a_produce_waits_for_what_is_no_produce(node: Node, client: Client) -> N
     assert created.topics[0].error_code == produced.responses[0].partition_responses[0].error_code == ErrorCode.NONE
 
 
-def test_nothing_is_sent_for_acks_0_and_the_order_holds(client: Client, deferred: list[RequestContext]) -> None:
+def test_acks_0_gets_no_response_and_keeps_the_order(client: Client, deferred: list[RequestContext]) -> None:
     client.feed(produce(1))
     BY_KEY[0].__dict__["handler"] = lambda request, context, broker: NO_RESPONSE
     client.feed(produce(2, acks=0) + metadata(3))
@@ -171,7 +174,7 @@ def test_nothing_is_sent_for_acks_0_and_the_order_holds(client: Client, deferred
     assert client.correlation_ids == [1, 3]
 
 
-def test_so_many_requests_may_wait_for_their_answers(deferred: list[RequestContext]) -> None:
+def test_queued_max_requests_limits_unanswered_requests(deferred: list[RequestContext]) -> None:
     with running(queued_max_requests="3") as node:
         client = Client(node)
         client.feed(b"".join(produce(number) for number in range(5)))
@@ -186,8 +189,7 @@ def test_so_many_requests_may_wait_for_their_answers(deferred: list[RequestConte
         assert client.transport.reading
 
 
-def test_many_that_waited_run_one_after_another(node: Node, client: Client) -> None:
-    """However many: without a deeper stack for each."""
+def test_thousands_of_queued_requests_run_without_recursion(node: Node, client: Client) -> None:
     client.feed(waiting_fetch(0) + b"".join(metadata(number) for number in range(1, 3000)))
     node.pass_time(1000)
     assert client.correlation_ids == list(range(3000))
@@ -196,7 +198,7 @@ def test_many_that_waited_run_one_after_another(node: Node, client: Client) -> N
 # Slow readers, slow senders, idle ones.
 
 
-def test_nothing_is_run_for_who_does_not_read(node: Node, client: Client) -> None:
+def test_requests_do_not_run_while_writing_is_paused(node: Node, client: Client) -> None:
     client.connection.pause_writing()
     client.feed(metadata(1))
     assert (client.correlation_ids, client.transport.reading) == ([], False)
@@ -204,7 +206,7 @@ def test_nothing_is_run_for_who_does_not_read(node: Node, client: Client) -> Non
     assert (client.correlation_ids, client.transport.reading) == ([1], True)
 
 
-def test_who_takes_no_response_is_cut_off(node: Node, client: Client, caplog: pytest.LogCaptureFixture) -> None:
+def test_client_that_does_not_read_is_disconnected(node: Node, client: Client, caplog: pytest.LogCaptureFixture) -> None:
     client.connection.pause_writing()
     node.pass_time(WRITE_STALL_MS)
     assert not client.transport.aborted
@@ -213,7 +215,7 @@ def test_who_takes_no_response_is_cut_off(node: Node, client: Client, caplog: py
     assert "client did not read" in caplog.text
 
 
-def test_who_does_not_finish_a_request_is_cut_off(node: Node, client: Client, caplog: pytest.LogCaptureFixture) -> None:
+def test_client_with_an_unfinished_request_is_disconnected(node: Node, client: Client, caplog: pytest.LogCaptureFixture) -> None:
     client.feed(metadata(1)[:10])
     for _ in range(int(FRAME_MS / 10_000) - 1):
         node.pass_time(10_000)
@@ -224,7 +226,7 @@ def test_who_does_not_finish_a_request_is_cut_off(node: Node, client: Client, ca
     assert "client did not finish a request" in caplog.text
 
 
-def test_who_could_not_go_on_is_not_to_blame(node: Node, client: Client) -> None:
+def test_frame_timeout_does_not_count_while_reading_is_paused(node: Node, client: Client) -> None:
     """The broker stops reading while a request waits for the one before it; the next one is half here."""
     client.feed(waiting_fetch(1, max_wait_ms=4 * 60_000) + metadata(2) + metadata(3)[:10])
     assert not client.transport.reading
@@ -236,7 +238,7 @@ def test_who_could_not_go_on_is_not_to_blame(node: Node, client: Client) -> None
     assert client.correlation_ids == [1, 2, 3]
 
 
-def test_who_is_idle_is_cut_off(caplog: pytest.LogCaptureFixture) -> None:
+def test_idle_client_is_disconnected(caplog: pytest.LogCaptureFixture) -> None:
     with running(connections_max_idle_ms="30000") as node:
         node.topic("t")
         idle, busy, waits = Client(node), Client(node), Client(node)
@@ -249,8 +251,8 @@ def test_who_is_idle_is_cut_off(caplog: pytest.LogCaptureFixture) -> None:
 
 
 @pytest.mark.parametrize("request_of_a_node", [EnvelopeRequest(), ControllerRegistrationRequest()])
-def test_a_node_may_be_idle(request_of_a_node: Request) -> None:
-    """The end of its connection would be taken for a sign that it is dead."""
+def test_idle_connection_from_another_node_stays_open(request_of_a_node: Request) -> None:
+    """Closing the connection would look like the death of a node."""
     with running(connections_max_idle_ms="30000") as node:
         client = Client(node, "CONTROLLER")
         client.feed(frame(request_of_a_node, 0))
@@ -259,7 +261,7 @@ def test_a_node_may_be_idle(request_of_a_node: Request) -> None:
         assert not client.transport.aborted
 
 
-# What is not well-formed, and defects.
+# Malformed requests and bugs.
 
 
 @pytest.mark.parametrize(
@@ -279,11 +281,11 @@ def test_malformed_requests_end_the_connection(client: Client, data: bytes, why:
     assert why in caplog.text
 
 
-def test_a_controllers_listener_serves_its_own_apis(node: Node) -> None:
+def test_controller_listener_serves_only_controller_apis(node: Node) -> None:
     client = Client(node, "CONTROLLER")
     client.send(ApiVersionsRequest(client_software_name="test", client_software_version="1"), 3)
     (response,) = client.answers((ApiVersionsResponse, 3))
-    keys = {one.api_key for one in response.api_keys}
+    keys = {api.api_key for api in response.api_keys}
     assert ApiKey.DESCRIBE_QUORUM in keys
     assert ApiKey.PRODUCE not in keys
     client.feed(metadata(2))
@@ -295,9 +297,9 @@ def test_a_controllers_listener_serves_its_own_apis(node: Node) -> None:
     ("listener", "api"),
     [("PLAINTEXT", api) for api in TABLE if api.listeners == NODES]
     + [("CONTROLLER", api) for api in TABLE if api.listeners == CLIENTS],
-    ids=lambda one: getattr(one, "module", one),
+    ids=lambda value: getattr(value, "module", value),
 )
-def test_the_other_listeners_apis_end_the_connection(
+def test_api_of_the_other_listener_closes_the_connection(
     node: Node, listener: str, api: Api, caplog: pytest.LogCaptureFixture
 ) -> None:
     client = Client(node, listener)
@@ -306,13 +308,13 @@ def test_the_other_listeners_apis_end_the_connection(
     assert f"API key {api.key.value} is not served on listener {listener}" in caplog.text
 
 
-def test_bytes_after_a_message_are_passed_over(client: Client) -> None:
+def test_trailing_bytes_after_a_request_are_ignored(client: Client) -> None:
     data = metadata(1)[4:] + b"rest"
     client.feed(len(data).to_bytes(4, "big") + data)
     assert client.correlation_ids == [1]
 
 
-def test_only_produces_may_be_large(client: Client, caplog: pytest.LogCaptureFixture) -> None:
+def test_oversized_request_other_than_produce_closes_the_connection(client: Client, caplog: pytest.LogCaptureFixture) -> None:
     data = metadata(1)[4:] + bytes(OTHER_REQUEST_BYTES_MAX)
     client.feed(len(data).to_bytes(4, "big") + data)
     assert client.transport.aborted
@@ -334,7 +336,7 @@ def test_a_handler_may_end_the_connection(
     assert "enough" in caplog.text
 
 
-def test_a_defect_ends_one_connection_and_leaves_a_trace(
+def test_handler_bug_is_logged_and_closes_only_its_connection(
     node: Node, client: Client, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     def handle(request: Any, context: Any, broker: Any) -> Any:
@@ -351,7 +353,7 @@ def test_a_defect_ends_one_connection_and_leaves_a_trace(
 
 
 @pytest.mark.parametrize("cluster_id", [5, "x" * 2**16])
-def test_a_response_that_cannot_be_written_ends_the_connection(
+def test_unencodable_response_closes_the_connection(
     client: Client, deferred: list[RequestContext], caplog: pytest.LogCaptureFixture, cluster_id: Any
 ) -> None:
     client.feed(produce(1))
@@ -360,15 +362,15 @@ def test_a_response_that_cannot_be_written_ends_the_connection(
     assert "failed to write MetadataResponse" in caplog.text
 
 
-# Endings.
+# Closing.
 
 
 def slots_alive() -> int:
-    return sum(isinstance(one, Slot) for one in gc.get_objects())
+    return sum(isinstance(tracked, Slot) for tracked in gc.get_objects())
 
 
 @pytest.mark.full
-def test_no_response_leaves_work_for_the_garbage_collector(node: Node, client: Client) -> None:
+def test_finished_requests_leave_no_reference_cycles(node: Node, client: Client) -> None:
     gc.collect()
     gc.disable()
     try:
@@ -386,7 +388,7 @@ def test_no_response_leaves_work_for_the_garbage_collector(node: Node, client: C
         gc.enable()
 
 
-def test_who_goes_takes_its_waiting_fetch_along(node: Node, client: Client) -> None:
+def test_disconnect_cancels_a_waiting_fetch(node: Node, client: Client) -> None:
     client.feed(waiting_fetch(1))
     partition = node.partition("t")
     assert len(partition.consumers) == 1
@@ -397,7 +399,7 @@ def test_who_goes_takes_its_waiting_fetch_along(node: Node, client: Client) -> N
     assert client.correlation_ids == []
 
 
-def test_late_answers_to_who_is_gone_are_dropped(client: Client, deferred: list[RequestContext]) -> None:
+def test_responses_after_a_disconnect_are_dropped(client: Client, deferred: list[RequestContext]) -> None:
     client.feed(produce(1) + produce(2) + metadata(3))
     client.go()
     for context in deferred:
@@ -405,14 +407,14 @@ def test_late_answers_to_who_is_gone_are_dropped(client: Client, deferred: list[
     assert client.transport.written == b""
 
 
-def test_a_stopping_node_closes_and_says_no_reason(node: Node, client: Client, caplog: pytest.LogCaptureFixture) -> None:
+def test_stopping_node_closes_connections_without_a_warning(node: Node, client: Client, caplog: pytest.LogCaptureFixture) -> None:
     with caplog.at_level(logging.WARNING):
         node.stop()
     assert (client.transport.closed, client.transport.aborted) == (True, False)
     assert "closing the connection" not in caplog.text
 
 
-def test_the_clients_name_and_host_reach_the_handler(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_client_id_and_host_reach_the_handler(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     seen: list[RequestContext] = []
 
     def handle(request: Any, context: RequestContext, broker: Any) -> Any:
@@ -430,7 +432,7 @@ def test_the_clients_name_and_host_reach_the_handler(client: Client, monkeypatch
     )
 
 
-# ScrapedMetrics.
+# Metrics.
 
 
 def test_requests_are_counted_when_they_are_answered(client: Client, deferred: list[RequestContext]) -> None:
@@ -446,7 +448,7 @@ def test_requests_are_counted_when_they_are_answered(client: Client, deferred: l
     assert (second.queued_ms.sum, second.total_ms.sum, second.bytes) == (40, 40, len(frames[1]) - 4)
 
 
-def test_the_two_kinds_of_fetch_are_counted_apart(client: Client) -> None:
+def test_consumer_and_follower_fetches_have_separate_metrics(client: Client) -> None:
     requests = client.node.broker.acceptor.requests
     requests.clear()
     client.feed(waiting_fetch(max_wait_ms=30))
@@ -459,7 +461,7 @@ def test_the_two_kinds_of_fetch_are_counted_apart(client: Client) -> None:
     }
 
 
-def test_what_a_client_does_not_take_is_counted(client: Client, deferred: list[RequestContext]) -> None:
+def test_unsent_responses_count_as_held_bytes(client: Client, deferred: list[RequestContext]) -> None:
     client.feed(produce(1) + produce(2))
     assert client.connection.held_bytes == 0
     deferred[1].respond(ProduceResponse(responses=[]))

@@ -1,4 +1,4 @@
-"""compression.type: batches get the topic's codec and keep all else, in steps, within the bounds of size."""
+"""Tests that a broker without sockets recompresses produced batches to the topic's `compression.type`."""
 
 import random
 from itertools import product
@@ -24,12 +24,12 @@ RECORDS = [Record(0, 1005, b"k", b"v", [("h", b"1")]), Record(1, 1000, None, Non
 def stored(node: Node, topic: str = "t") -> list[bytes]:
     log = node.partition(topic).log
     data = node.broker.world.storage.files()[f"{log.directory}/{0:020}.log"]  # type: ignore[attr-defined]
-    return [bytes(one) for _, one in iter_batches(data)]
+    return [bytes(stored_batch) for _, stored_batch in iter_batches(data)]
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("target", range(len(TYPES)), ids=TYPES)
-def test_only_the_codec_changes(node: Node, target: int) -> None:
+def test_recompression_changes_only_the_codec(node: Node, target: int) -> None:
     node.topic("t", compression_type=TYPES[target])
     for number, (codec, last) in enumerate(product(range(len(TYPES)), (b"small", TEXT))):
         records = [*RECORDS, Record(2, 1001, b"k", last)]
@@ -38,7 +38,9 @@ def test_only_the_codec_changes(node: Node, target: int) -> None:
         kept = stored(node)[number]
         header = read_header(kept)
         assert (header.codec, crc_is_right(kept, header), header[6:]) == (target, True, read_header(sent)[6:])
-        assert [(*one[1:4], list(one.headers)) for one in iter_records(kept)] == [(*r[1:4], list(r.headers)) for r in records]
+        assert [(*record[1:4], list(record.headers)) for record in iter_records(kept)] == [
+            (*r[1:4], list(r.headers)) for r in records
+        ]
         assert codec != target or kept[HEADER_SIZE:] == sent[HEADER_SIZE:]
 
 
@@ -49,10 +51,10 @@ def test_a_higher_level_gives_a_smaller_batch(node: Node, codec: str, fast: str,
         node.topic(level, compression_type=codec, **{f"compression_{codec}_level": level})
         node.produce(level, TEXT)
     assert len(stored(node, small)[0]) < len(stored(node, fast)[0])
-    assert [one.value for one in iter_records(stored(node, small)[0])] == [TEXT]
+    assert [record.value for record in iter_records(stored(node, small)[0])] == [TEXT]
 
 
-def test_the_default_of_the_broker_with_its_time_on_a_compacted_topic() -> None:
+def test_broker_default_codec_works_with_log_append_time_and_compaction() -> None:
     node = Node(compression_type="gzip")
     node.topic("t", message_timestamp_type="LogAppendTime", cleanup_policy="compact")
     response = node.produce_batch("t", batch(TEXT, codec=ZSTD))
@@ -62,7 +64,7 @@ def test_the_default_of_the_broker_with_its_time_on_a_compacted_topic() -> None:
     assert node.produce_batch("t", build_batch(RECORDS)).error_code == ErrorCode.INVALID_RECORD
 
 
-def test_the_size_counts_before_and_after(node: Node) -> None:
+def test_size_limit_applies_before_and_after_recompression(node: Node) -> None:
     node.topic("t", compression_type="uncompressed", max_message_bytes="5000")
     node.topic("u", compression_type="zstd", max_message_bytes="5000")
     assert node.produce_batch("t", batch(bytes(6000), codec=GZIP)).error_code == ErrorCode.MESSAGE_TOO_LARGE
@@ -70,7 +72,7 @@ def test_the_size_counts_before_and_after(node: Node) -> None:
     assert node.produce_batch("u", batch(bytes(6000), codec=GZIP)).error_code == ErrorCode.NONE
 
 
-def test_what_cannot_be_decompressed_is_refused(node: Node) -> None:
+def test_batch_that_cannot_be_decompressed_is_rejected(node: Node) -> None:
     node.topic("t", compression_type="zstd")
     plain = batch(TEXT[:100])
     header = read_header(plain)._replace(attributes=GZIP)
@@ -78,14 +80,14 @@ def test_what_cannot_be_decompressed_is_refused(node: Node) -> None:
     assert node.produce_batch("t", b"".join(parts)).error_code == ErrorCode.INVALID_RECORD
 
 
-def test_an_old_version_of_produce_is_judged_by_the_codec_that_it_sent(node: Node) -> None:
+def test_old_produce_version_is_checked_against_the_codec_that_it_sent(node: Node) -> None:
     node.topic("t", compression_type="zstd")
     node.topic("u", compression_type="gzip")
     assert node.produce_batch("t", batch(TEXT), version=3).error_code == ErrorCode.NONE
     assert node.produce_batch("u", batch(TEXT, codec=ZSTD), version=3).error_code == ErrorCode.UNSUPPORTED_COMPRESSION_TYPE
 
 
-def test_others_are_served_meanwhile(node: Node) -> None:
+def test_other_clients_are_served_during_recompression(node: Node) -> None:
     node.topic("t", compression_type="lz4")
     node.topic("u")
     slow = producer(node, batch(bytes(2 * STEPS_PER_TURN << 16), codec=ZSTD), topic="t")

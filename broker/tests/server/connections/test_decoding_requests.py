@@ -1,4 +1,7 @@
-"""Requests that decode many records take turns with other clients, and keep the order of their own connection."""
+"""Tests that requests which decode many records neither block other clients nor get reordered within their connection.
+
+Such requests (Produce to a compacted topic, ListOffsets by time) run in steps in a small pool of decoders.
+"""
 
 from typing import Any
 
@@ -19,7 +22,7 @@ from ..handlers.test_list_offsets import request as list_offsets
 from ..wire import Client, frame
 from ..world import Node, batch, produce_request, running
 
-# Records for three turns of the loop.
+# Enough records for three iterations of the event loop.
 MANY = 3 * STEPS_PER_TURN * RECORDS_PER_STEP
 LARGE = batch(*[b"v"] * MANY)
 WITHOUT_KEYS = build_batch([Record(0, 1000, None, b"v")] * MANY, codec=ZSTD)
@@ -34,13 +37,13 @@ def topics(node: Node) -> None:
 def producer(node: Node, *batches: bytes, topic: str = "compacted", acks: int = -1) -> Client:
     """A client that has sent one request for each batch."""
     client = Client(node)
-    client.feed(b"".join(frame(produce_request(topic, one, acks=acks), 9) for one in batches))
+    client.feed(b"".join(frame(produce_request(topic, records, acks=acks), 9) for records in batches))
     return client
 
 
 def answers(client: Client, count: int = 1) -> list[Any]:
     client.node.until(lambda: len(client.correlation_ids) == count)
-    return [one.responses[0].partition_responses[0] for one in client.answers(*[(ProduceResponse, 9)] * count)]
+    return [response.responses[0].partition_responses[0] for response in client.answers(*[(ProduceResponse, 9)] * count)]
 
 
 def test_others_are_served_while_records_are_checked(node: Node) -> None:
@@ -56,7 +59,7 @@ def test_others_are_served_while_records_are_checked(node: Node) -> None:
 
 def test_a_small_batch_overtakes_that_of_another_connection_but_not_of_its_own(node: Node) -> None:
     first, second = producer(node, LARGE, batch(b"behind")), producer(node, batch(b"other", codec=ZSTD))
-    assert [one.base_offset for one in answers(second) + answers(first, 2)] == [0, 1, MANY + 1]
+    assert [result.base_offset for result in answers(second) + answers(first, 2)] == [0, 1, MANY + 1]
 
 
 def test_only_a_few_requests_decode_at_a_time(node: Node) -> None:
@@ -72,14 +75,14 @@ def test_the_end_of_the_stream_is_not_read_before_the_append(node: Node) -> None
     assert node.partition("compacted").log.log_end_offset == MANY
 
 
-def test_a_refusal_counts_all_records_and_names_the_first(node: Node) -> None:
+def test_rejection_counts_all_bad_records_and_lists_the_first_ones(node: Node) -> None:
     refused, following = answers(producer(node, WITHOUT_KEYS, batch(b"v")), 2)
     assert (refused.error_code, len(refused.record_errors)) == (ErrorCode.INVALID_RECORD, RECORD_ERRORS_MAX)
     assert refused.error_message.startswith(f"{MANY} records were rejected")
     assert following.base_offset == 0
 
 
-def test_a_refusal_without_acknowledgements_closes_the_connection(node: Node) -> None:
+def test_rejection_with_acks_0_closes_the_connection(node: Node) -> None:
     client = producer(node, WITHOUT_KEYS, acks=0)
     node.until(lambda: client.transport.aborted)
     assert node.broker.acceptor.budget.used_bytes == 0
@@ -98,7 +101,7 @@ def test_record_headers_count_as_work_and_are_bounded(node: Node) -> None:
     assert f"at most {HEADERS_MAX}" in refused.error_message
 
 
-def test_a_search_by_time_takes_turns(node: Node) -> None:
+def test_timestamp_search_yields_to_the_event_loop(node: Node) -> None:
     node.produce_batch("t", LARGE)
     asked: Any = node.send(list_offsets(1000 + MANY - 1))
     assert asked.answers == []
@@ -109,7 +112,7 @@ def test_a_search_by_time_takes_turns(node: Node) -> None:
 def test_one_request_may_search_thousands_of_partitions(node: Node) -> None:
     node.produce("t", b"v")
     partitions = node.ask(list_offsets(*[0] * 3000)).topics[0].partitions
-    assert [one.error_code for one in partitions] == [ErrorCode.NONE] + [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION] * 2999
+    assert [partition.error_code for partition in partitions] == [ErrorCode.NONE] + [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION] * 2999
 
 
 def test_a_search_ends_at_a_batch_that_overstates_its_max_timestamp(node: Node) -> None:
@@ -152,7 +155,7 @@ def test_a_bug_in_a_search_fails_only_its_request(node: Node, monkeypatch: pytes
     assert found(node, 0) == (1000, 0, 0)
 
 
-def test_a_search_waits_for_a_cold_disk(node: Node) -> None:
+def test_search_waits_for_records_that_are_not_in_the_page_cache(node: Node) -> None:
     node.produce_batch("t", LARGE)
     node.partition("t").log.flush_soon(lambda error: None)
     node.pass_time(1000)

@@ -1,4 +1,7 @@
-"""Large requests and the memory they take: in steps, within a budget, and waiting for it."""
+"""Tests how connections reserve memory for large requests in the broker's budget (`queued.max.request.bytes`).
+
+`Client` feeds partial frames into a `Connection` without a socket, and time is simulated.
+"""
 
 import pytest
 from tinykraft.server.connections.acceptor import SWEEP_MS
@@ -24,7 +27,7 @@ def waiting_fetch(correlation_id: int = 1, max_wait_ms: int = 1000) -> bytes:
     return frame(FetchRequest(max_wait_ms=max_wait_ms, min_bytes=10_000, topics=[topic]), 12, correlation_id)
 
 
-def test_a_large_request_takes_of_the_budget_until_it_is_run(node: Node, client: Client) -> None:
+def test_large_request_holds_budget_until_it_has_run(node: Node, client: Client) -> None:
     budget = node.broker.acceptor.budget
     data = produce(1, b"x" * 500_000)
     client.feed(data[:400_000])
@@ -34,7 +37,7 @@ def test_a_large_request_takes_of_the_budget_until_it_is_run(node: Node, client:
     assert node.partition("t").log.log_end_offset == 1
 
 
-def test_a_large_request_that_waits_takes_of_the_budget_too(node: Node, client: Client) -> None:
+def test_queued_large_request_holds_budget(node: Node, client: Client) -> None:
     budget = node.broker.acceptor.budget
     client.feed(waiting_fetch(1))
     data = produce(2, b"x" * 500_000)
@@ -47,7 +50,7 @@ def test_a_large_request_that_waits_takes_of_the_budget_too(node: Node, client: 
 
 
 @pytest.mark.parametrize("end", ["go", "abort"])
-def test_the_budget_gets_back_what_a_dead_connection_held(node: Node, client: Client, end: str) -> None:
+def test_closed_connection_releases_its_budget(node: Node, client: Client, end: str) -> None:
     budget = node.broker.acceptor.budget
     client.feed(waiting_fetch(1))
     client.feed(produce(2, b"x" * 500_000))
@@ -62,8 +65,8 @@ def test_the_budget_gets_back_what_a_dead_connection_held(node: Node, client: Cl
     assert client.connection not in node.broker.acceptor.connections
 
 
-def test_who_finds_no_room_in_the_budget_waits() -> None:
-    """One is let in beyond it; the next one is not read until there is room."""
+def test_connection_is_not_read_while_the_budget_is_exhausted() -> None:
+    """One request may exceed the budget; the next one is not read until memory is released."""
     with running(queued_max_request_bytes="600000") as node:
         node.topic("t")
         clients = [Client(node) for _ in range(3)]
@@ -83,7 +86,7 @@ def test_who_finds_no_room_in_the_budget_waits() -> None:
         assert clients[0].correlation_ids == [1, 2]
 
 
-def test_small_requests_that_wait_are_counted_and_then_less_is_read() -> None:
+def test_queued_small_requests_are_counted_and_shrink_reads() -> None:
     with running(queued_max_request_bytes="600000") as node:
         node.topic("t")
         client = Client(node)
@@ -94,13 +97,13 @@ def test_small_requests_that_wait_are_counted_and_then_less_is_read() -> None:
         assert (client.correlation_ids, node.broker.acceptor.budget.used_bytes) == ([*range(1, 16)], 0)
 
 
-def test_tiny_requests_that_wait_are_counted_with_their_objects(node: Node, client: Client) -> None:
+def test_queued_tiny_requests_are_charged_a_minimum_size(node: Node, client: Client) -> None:
     client.feed(waiting_fetch(1) + 1000 * ((8).to_bytes(4, "big") + bytes(8)))
     assert node.broker.acceptor.budget.used_bytes == 1000 * WAITING_BYTES_MIN
 
 
-def test_half_received_frames_that_hold_the_whole_budget_are_all_finished() -> None:
-    """Each holds what it was given first, and wants more before any of them is whole."""
+def test_partial_frames_that_fill_the_budget_do_not_deadlock() -> None:
+    """Each frame holds its first reservation, and needs more before any frame is complete."""
     with running(queued_max_request_bytes=str(4 * FRAME_ROOM_BYTES)) as node:
         budget = node.broker.acceptor.budget
         node.topic("t", max_message_bytes="3000000")
@@ -118,7 +121,7 @@ def test_half_received_frames_that_hold_the_whole_budget_are_all_finished() -> N
         assert budget.used_bytes == 0
 
 
-def test_who_holds_the_budget_and_sends_nothing_is_cut_off_when_others_wait(caplog: pytest.LogCaptureFixture) -> None:
+def test_stalled_sender_is_disconnected_when_others_wait_for_memory(caplog: pytest.LogCaptureFixture) -> None:
     with running(queued_max_request_bytes=str(2 * FRAME_ROOM_BYTES)) as node:
         node.topic("t", max_message_bytes="3000000")
         data = produce(1, b"x" * 1_500_000)
@@ -140,7 +143,7 @@ def test_who_holds_the_budget_and_sends_nothing_is_cut_off_when_others_wait(capl
         assert "queued.max.request.bytes" in caplog.text
 
 
-def test_a_client_that_is_not_read_is_not_slow() -> None:
+def test_paused_connection_is_not_disconnected_as_slow() -> None:
     """Others wait for the room of its half request, while the broker answers the requests before it."""
     with running(queued_max_request_bytes=str(2 * FRAME_ROOM_BYTES)) as node:
         node.topic("t")
@@ -157,8 +160,8 @@ def test_a_client_that_is_not_read_is_not_slow() -> None:
         assert held.correlation_ids == [1, 2, 3]
 
 
-def test_a_length_is_believed_as_far_as_its_bytes_come(node: Node, client: Client) -> None:
-    """A claim costs a client nothing, so it takes little of the budget; what does come gets room in steps."""
+def test_memory_is_reserved_as_bytes_arrive_not_by_claimed_length(node: Node, client: Client) -> None:
+    """Claiming a large length costs a client nothing, so it must not exhaust the budget."""
     budget = node.broker.acceptor.budget
     other = Client(node)
     other.feed((100 * 2**20).to_bytes(4, "big") + bytes(1000))

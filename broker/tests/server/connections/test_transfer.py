@@ -1,4 +1,4 @@
-"""Responses with parts of files, to clients that take them slowly or not at all, on a simulated wire."""
+"""Tests sending responses with file slices to clients that read slowly or not at all, on a simulated network and disk."""
 
 import random
 from collections.abc import Callable
@@ -52,8 +52,8 @@ def stage() -> Stage:
     return Stage()
 
 
-def test_everything_comes_in_order_whatever_is_in_memory(stage: Stage) -> None:
-    """Small parts and large ones, with what is between them."""
+def test_parts_arrive_in_order_even_when_not_in_the_page_cache(stage: Stage) -> None:
+    """The response mixes small and large file slices with plain bytes."""
     lengths = (1, COPIED_BYTES_MAX, 10, len(CONTENT) - 1000, COPIED_BYTES_MAX + 1, 300)
     parts: list[bytes | FileSlice] = []
     expected = b""
@@ -83,19 +83,19 @@ def test_nothing_is_read_for_a_client_that_does_not_read(stage: Stage) -> None:
     assert stage.client.received == b"head" + CONTENT
 
 
-def cut(stage: Stage) -> None:
+def truncate_and_rewrite(stage: Stage) -> None:
     stage.file.truncate(100)
     stage.file.append([b"other" * len(CONTENT)])
 
 
-def lose(stage: Stage) -> None:
+def break_disk(stage: Stage) -> None:
     stage.storage.drop_caches()
     stage.storage.fail_reads(PATH)
 
 
-@pytest.mark.parametrize(("fault", "unreadable"), [(cut, False), (lose, True)])
-def test_what_can_no_longer_be_sent_ends_it(stage: Stage, fault: Callable[[Stage], None], unreadable: bool) -> None:
-    """The length was said already, and other bytes must never follow."""
+@pytest.mark.parametrize(("fault", "unreadable"), [(truncate_and_rewrite, False), (break_disk, True)])
+def test_truncated_or_unreadable_file_fails_the_transfer(stage: Stage, fault: Callable[[Stage], None], unreadable: bool) -> None:
+    """The response's length is already sent, so different bytes must never follow."""
     stage.client.transport.pause_reading()
     stage.send(stage.slice(0, len(CONTENT)))
     stage.settle()
@@ -109,7 +109,7 @@ def test_what_can_no_longer_be_sent_ends_it(stage: Stage, fault: Callable[[Stage
     assert bool(stage.unreadable) == unreadable
 
 
-def test_a_closed_one_sends_nothing_more(stage: Stage) -> None:
+def test_closed_transfer_sends_nothing_more(stage: Stage) -> None:
     stage.storage.drop_caches()
     transfer = stage.send(stage.slice(0, len(CONTENT)))
     transfer.close()

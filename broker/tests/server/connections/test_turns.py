@@ -1,4 +1,4 @@
-"""Large requests, and many small ones, leave other clients their turn."""
+"""Tests that large requests, and many small ones, are spread over several event loop turns so that they block nobody."""
 
 import pytest
 from tinykraft.log.decoding import DECOMPRESSED_PER_STEP_BYTES
@@ -15,7 +15,7 @@ from ..world import Node, batch, codes, produce_request
 MANY = FILLED_PER_TURN + 50
 
 
-def test_one_read_with_many_requests_takes_turns(node: Node) -> None:
+def test_many_requests_in_one_read_yield_to_the_event_loop(node: Node) -> None:
     node.topic("t")
     client = Client(node)
     client.feed(frame(produce_request("t", batch()), 9) * 2 * REQUESTS_PER_TURN)
@@ -37,7 +37,7 @@ def test_many_partitions_are_written_and_read_in_turns(node: Node) -> None:
     asked = node.send(FetchRequest(max_bytes=1 << 20, topics=[FetchTopic(topic="t", partitions=wanted)]), 12)
     assert asked.answers == []
     node.until(lambda: bool(asked.answers))
-    assert sum(1 for one in asked.answers[0].responses[0].partitions if one.records) == MANY
+    assert sum(1 for partition in asked.answers[0].responses[0].partitions if partition.records) == MANY
 
 
 @pytest.mark.full
@@ -50,8 +50,8 @@ def test_many_topics_are_created_in_parts_and_answered_together(node: Node) -> N
     assert len(node.services.metadata.image.topics) < MANY // 2
     node.until(lambda: bool(client.correlation_ids))
     results = client.answers((CreateTopicsResponse, 7))[0].topics
-    assert sorted(one.name for one in results) == sorted(names)
-    assert [one.name for one in results if one.error_code] == ["t0"]
+    assert sorted(topic.name for topic in results) == sorted(names)
+    assert [topic.name for topic in results if topic.error_code] == ["t0"]
 
 
 @pytest.mark.parametrize("codec", [GZIP, SNAPPY, LZ4, ZSTD])

@@ -1,4 +1,4 @@
-"""A request that a bug keeps from being read: a client that sends it harms its own connection alone."""
+"""Tests that a bug in decoding a request closes only the connection that sent it. The decoder is patched to raise."""
 
 from typing import Any
 
@@ -14,7 +14,7 @@ __all__ = ["client", "deferred"]
 
 
 @pytest.mark.parametrize("waits", [False, True])
-def test_a_defect_in_reading_a_request_ends_its_connection_alone(
+def test_decoder_bug_closes_only_its_connection(
     client: Client,
     deferred: list[RequestContext],
     monkeypatch: pytest.MonkeyPatch,
@@ -22,7 +22,7 @@ def test_a_defect_in_reading_a_request_ends_its_connection_alone(
     *,
     waits: bool,
 ) -> None:
-    """One that has waited is read in the callback that answers the one before it."""
+    """A queued request is decoded in the callback that sends the previous response."""
 
     def decode(*arguments: object) -> Any:
         raise ZeroDivisionError("a defect")

@@ -1,4 +1,4 @@
-"""The cache of fetch sessions: ids, epochs, room."""
+"""Unit tests of the cache of incremental fetch sessions (KIP-227): session ids, epochs and eviction."""
 
 import uuid
 
@@ -23,7 +23,7 @@ def code_of(sessions: FetchSessions, session_id: int, epoch: int, *, by_id: bool
     return ErrorCode.NONE
 
 
-def test_epochs_go_up_and_round() -> None:
+def test_epoch_increments_and_wraps_around() -> None:
     sessions = FetchSessions(10, Randomness(1))
     session_id = sessions.open(partitions(1), 0, by_id=False)
     assert [code_of(sessions, session_id, epoch).name for epoch in (0, 2, 1, 1, 2)] == [
@@ -40,22 +40,22 @@ def test_epochs_go_up_and_round() -> None:
     assert session.epoch == 1
 
 
-def test_a_session_keeps_to_names_or_to_ids() -> None:
+def test_session_cannot_switch_between_topic_names_and_ids() -> None:
     sessions = FetchSessions(10, Randomness(1))
     session_id = sessions.open(partitions(1), 0, by_id=True)
     assert code_of(sessions, session_id, 1) is ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR
     assert code_of(sessions, session_id, 1, by_id=True) is ErrorCode.NONE
 
 
-def test_ids_are_not_those_of_another_incarnation() -> None:
+def test_session_ids_differ_after_a_restart() -> None:
     first, second = (FetchSessions(100, Randomness(seed)) for seed in (1, 2))
     ids = [{sessions.open(partitions(1), 0, by_id=False) for _ in range(50)} for sessions in (first, second)]
-    assert [len(one) for one in ids] == [50, 50]
+    assert [len(session_ids) for session_ids in ids] == [50, 50]
     assert not ids[0] & ids[1]
-    assert all(0 < one <= EPOCH_MAX for one in ids[0])
+    assert all(0 < session_id <= EPOCH_MAX for session_id in ids[0])
 
 
-def test_a_closed_session_is_gone() -> None:
+def test_closed_session_is_not_found() -> None:
     sessions = FetchSessions(10, Randomness(1))
     session_id = sessions.open(partitions(1), 0, by_id=False)
     sessions.close(session_id)
@@ -64,7 +64,7 @@ def test_a_closed_session_is_gone() -> None:
     assert len(sessions) == 0
 
 
-def test_the_longest_unused_session_goes_when_there_is_no_room() -> None:
+def test_full_cache_evicts_the_least_recently_used_session() -> None:
     sessions = FetchSessions(2, Randomness(1))
     old, used = (sessions.open(partitions(1), 0, by_id=False) for _ in range(2))
     assert sessions.open(partitions(9), EVICTION_MS, by_id=False) == 0
@@ -74,7 +74,7 @@ def test_the_longest_unused_session_goes_when_there_is_no_room() -> None:
     assert code_of(sessions, used, 2) is ErrorCode.NONE
 
 
-def test_an_old_session_goes_for_a_larger_one() -> None:
+def test_old_session_is_evicted_for_a_larger_one() -> None:
     sessions = FetchSessions(2, Randomness(1))
     small, large = (sessions.open(partitions(count), 0, by_id=False) for count in (2, 5))
     now = EVICTION_MS + 1
@@ -88,12 +88,12 @@ def test_an_old_session_goes_for_a_larger_one() -> None:
     assert code_of(sessions, large, 2) is ErrorCode.NONE
 
 
-def test_no_slots_no_sessions() -> None:
+def test_cache_without_slots_opens_no_session() -> None:
     assert FetchSessions(0, Randomness(1)).open(partitions(1), 0, by_id=False) == 0
 
 
 @pytest.mark.parametrize("served", [0, 1, 2])
-def test_who_was_served_is_served_last(served: int) -> None:
+def test_served_partition_moves_to_the_end(served: int) -> None:
     sessions = FetchSessions(1, Randomness(1))
     session = sessions.resume(sessions.open(partitions(3), 0, by_id=False), 1, 0, by_id=False)
     session.serve_last((ZERO, "t", served))

@@ -1,4 +1,4 @@
-"""Other brokers as their controller hears them, over the handlers of its listener."""
+"""Helpers that register fake brokers with a test node's controller, and send their heartbeats."""
 
 from typing import Any
 
@@ -26,21 +26,21 @@ def registration(node: Node, broker_id: int, **changes: Any) -> BrokerRegistrati
 
 
 def register(node: Node, broker_id: int, version: int = 4) -> int:
-    """A broker makes itself known; its epoch."""
+    """Register a broker and return its epoch."""
     response = node.ask(registration(node, broker_id), version, listener="CONTROLLER")
     assert response.error_code == ErrorCode.NONE, response
     return int(response.broker_epoch)
 
 
-def heartbeat(node: Node, broker_id: int, epoch: int, version: int = 2, **wishes: Any) -> Any:
-    """A sign of life of a broker that knows all the metadata, and its response."""
-    fields = {"current_metadata_offset": node.services.metadata.image.offset} | wishes
+def heartbeat(node: Node, broker_id: int, epoch: int, version: int = 2, **overrides: Any) -> Any:
+    """Send a heartbeat of a broker that has caught up with the metadata, and return the response."""
+    fields = {"current_metadata_offset": node.services.metadata.image.offset} | overrides
     request = BrokerHeartbeatRequest(broker_id=broker_id, broker_epoch=epoch, **fields)
     return node.ask(request, version, listener="CONTROLLER")
 
 
 def enter(node: Node, broker_id: int) -> int:
-    """A broker registers and serves; its epoch."""
+    """Register and unfence a broker, and return its epoch."""
     epoch = register(node, broker_id)
     assert not heartbeat(node, broker_id, epoch).is_fenced
     return epoch

@@ -1,4 +1,4 @@
-"""Members of a group over the handlers: joining in the two steps, syncing."""
+"""Helpers that join and sync members of a classic consumer group through a test node's handlers."""
 
 from typing import Any
 
@@ -25,7 +25,7 @@ def join_request(member_id: str = "", *, version: int, group: str = "g", instanc
 
 
 def join(node: Node, *, version: int = 9, group: str = "g", instance: str | None = None) -> Any:
-    """Become the only member: the response that says so."""
+    """Join as the only member, and return the response."""
     response = node.ask(join_request(version=version, group=group, instance=instance), version)
     if response.error_code:
         response = node.ask(join_request(response.member_id, version=version, group=group, instance=instance), version)
@@ -33,7 +33,7 @@ def join(node: Node, *, version: int = 9, group: str = "g", instance: str | None
 
 
 def sync(node: Node, joined: Any, *, version: int = 5, group: str = "g", assignment: bytes = b"all") -> Any:
-    """Sync as the leader that keeps everything."""
+    """Sync as the group's leader, and assign everything to itself."""
     request = SyncGroupRequest(
         group_id=group,
         generation_id=joined.generation_id,
@@ -46,7 +46,7 @@ def sync(node: Node, joined: Any, *, version: int = 5, group: str = "g", assignm
 
 
 def stable(node: Node, group: str = "g") -> Any:
-    """A stable group of one."""
+    """Create a stable group with one member, and return its join response."""
     joined = join(node, group=group)
     assert sync(node, joined, group=group).error_code == 0
     return joined

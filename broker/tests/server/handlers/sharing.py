@@ -1,4 +1,4 @@
-"""Members of a share group on connections without sockets, and a share coordinator whose answers a test can hold back."""
+"""Helpers for share group tests: a member on a connection without a socket, and a fake coordinator with delayable responses."""
 
 from collections.abc import Callable, Collection
 from typing import Any
@@ -66,7 +66,7 @@ class Coordinator:
 
 
 def configure(node: Node, **settings: object) -> None:
-    """The settings `share.…` of the group."""
+    """Set the `share.*` settings of the group g."""
     changes = [
         configs.AlterableConfig(name=f"share.{name.replace('_', '.')}", value=str(value)) for name, value in settings.items()
     ]
@@ -86,12 +86,14 @@ def partitions(response: Any) -> list[Any]:
 def acquired(response: Any) -> list[tuple[int, int, int]]:
     assert response.error_code == ErrorCode.NONE, response
     return [
-        (one.first_offset, one.last_offset, one.delivery_count) for data in partitions(response) for one in data.acquired_records
+        (span.first_offset, span.last_offset, span.delivery_count)
+        for data in partitions(response)
+        for span in data.acquired_records
     ]
 
 
 class Member(User):
-    """Of the group g, for partitions of the topic t. It acknowledges records of the first."""
+    """A member of the group g that consumes partitions of the topic t, and acknowledges records of the first of them."""
 
     def __init__(self, node: Node, member_id: str = "a", indexes: tuple[int, ...] = (0,)) -> None:
         super().__init__(node)
@@ -119,7 +121,7 @@ class Member(User):
         return self.ask(self.fetch_request(*acks, **fields), 2)
 
     def acknowledge(self, *acks: Ack, **fields: Any) -> str:
-        """The name of the error."""
+        """Send a ShareAcknowledge, and return the name of its error code."""
         response = self.ask(self.acknowledge_request(*acks, **fields), 2)
         return codes([response] if response.error_code else partitions(response))[0]
 
@@ -130,7 +132,7 @@ class Member(User):
         assert not self.transport.written, "it does not wait"
 
     def woken(self) -> Any:
-        """The response to that fetch, which must come at once."""
+        """Return the response to the fetch from `wait`, which must arrive at once."""
         self.node.pass_time(5)
         assert self.transport.written, "it still waits"
         return self.answer(ShareFetchRequest(), 2)

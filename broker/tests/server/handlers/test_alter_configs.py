@@ -1,4 +1,4 @@
-"""AlterConfigs through its handler: the settings of the request replace all others."""
+"""Tests the AlterConfigs handler, whose settings replace all earlier ones of a resource."""
 
 import pytest
 from tinykraft.controller.manager import is_undecided, refuse
@@ -21,20 +21,20 @@ def request(retention_ms: str, *, validate_only: bool = False) -> AlterConfigsRe
 
 
 @pytest.mark.parametrize("version", range(3))
-def test_every_version(node: Node, version: int) -> None:
+def test_every_version_replaces_all_settings(node: Node, version: int) -> None:
     node.topic("t", segment_ms="7", retention_ms="8")
     assert codes(node.ask(request("5"), version).responses) == ["NONE"]
     assert node.services.metadata.image.config(TOPIC_RESOURCE, "t") == {"retention.ms": "5"}
 
 
-def test_a_refusal_and_a_validation_remove_nothing(node: Node) -> None:
+def test_invalid_or_validate_only_request_changes_nothing(node: Node) -> None:
     node.topic("t", segment_ms="7")
     assert codes(node.ask(request("soon")).responses) == ["INVALID_CONFIG"]
     assert codes(node.ask(request("5", validate_only=True)).responses) == ["NONE"]
     assert node.services.metadata.image.config(TOPIC_RESOURCE, "t") == {"segment.ms": "7"}
 
 
-def test_a_former_controller_leaves_it_undecided() -> None:
+def test_not_controller_response_counts_as_undecided() -> None:
     response = refuse(request("5"), ErrorCode.NOT_CONTROLLER)
     assert isinstance(response, AlterConfigsResponse)
     assert is_undecided(response)

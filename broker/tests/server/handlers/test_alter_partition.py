@@ -1,4 +1,4 @@
-"""AlterPartition through its handler: over its versions, each partition decided on its own, and who may not ask."""
+"""Tests the AlterPartition handler, with which a partition's leader changes the in-sync replicas (ISR)."""
 
 from typing import Any
 
@@ -32,32 +32,34 @@ def epoch_of(node: Node, broker_id: int) -> int:
     return int(node.services.metadata.image.brokers[broker_id].epoch)
 
 
-def wish(node: Node, *isr: int, index: int = 0, version: int = 3, **changes: Any) -> PartitionData:
-    """That these be the ISR; version 2 does not say in which incarnation."""
+def isr_change(node: Node, *isr: int, index: int = 0, version: int = 3, **changes: Any) -> PartitionData:
+    """Build a change to this ISR. Version 2 has no broker epochs."""
     known = node.services.metadata.image.topics["t"].partitions.get(index) or image(node)
     members: dict[str, Any] = {"new_isr": list(isr)}
     if version >= 3:
-        members = {"new_isr_with_epochs": [BrokerState(broker_id=one, broker_epoch=epoch_of(node, one)) for one in isr]}
+        members = {
+            "new_isr_with_epochs": [BrokerState(broker_id=node_id, broker_epoch=epoch_of(node, node_id)) for node_id in isr]
+        }
     epochs = {"leader_epoch": known.leader_epoch, "partition_epoch": known.partition_epoch}
     return PartitionData(partition_index=index, **members | epochs | changes)
 
 
-def ask(node: Node, *wishes: PartitionData, version: int = 3, topic_id: UUID | None = None, **asker: int) -> Any:
-    topic = TopicData(topic_id=topic_id or node.topic_id("t"), partitions=list(wishes))
+def ask(node: Node, *isr_changes: PartitionData, version: int = 3, topic_id: UUID | None = None, **asker: int) -> Any:
+    topic = TopicData(topic_id=topic_id or node.topic_id("t"), partitions=list(isr_changes))
     fields = {"broker_id": LEADER, "broker_epoch": epoch_of(node, LEADER)} | asker
     return node.ask(AlterPartitionRequest(topics=[topic], **fields), version, listener="CONTROLLER")
 
 
 @pytest.mark.parametrize("version", [2, 3])
-def test_every_version(led: Node, version: int) -> None:
+def test_every_version_shrinks_and_expands_the_isr(led: Node, version: int) -> None:
     before = image(led)
-    response = ask(led, wish(led, 2, 3, version=version), wish(led, 2, 3, index=7, version=version), version=version)
+    response = ask(led, isr_change(led, 2, 3, version=version), isr_change(led, 2, 3, index=7, version=version), version=version)
     shrunk, unknown = response.topics[0].partitions
     assert codes([response, shrunk, unknown]) == ["NONE", "NONE", "UNKNOWN_TOPIC_OR_PARTITION"]
     assert (shrunk.leader_id, shrunk.leader_epoch, shrunk.isr) == (LEADER, before.leader_epoch, [2, 3])
     assert shrunk.partition_epoch == before.partition_epoch + 1
     assert (image(led).isr, image(led, 1).isr) == ((2, 3), (2, 3, 4)), "what is answered is committed"
-    assert codes(ask(led, wish(led, 2, 3, 4, version=version), version=version).topics[0].partitions) == ["NONE"]
+    assert codes(ask(led, isr_change(led, 2, 3, 4, version=version), version=version).topics[0].partitions) == ["NONE"]
     assert image(led).isr == (2, 3, 4)
 
 
@@ -79,17 +81,17 @@ def test_every_version(led: Node, version: int) -> None:
         ((2, 3), {"leader_recovery_state": 5}, "INVALID_REQUEST"),
     ],
 )
-def test_what_is_refused(led: Node, isr: tuple[int, ...], changes: dict[str, Any], code: str) -> None:
+def test_invalid_isr_change_is_rejected(led: Node, isr: tuple[int, ...], changes: dict[str, Any], code: str) -> None:
     before = image(led)
-    response = ask(led, wish(led, *isr, **changes))
+    response = ask(led, isr_change(led, *isr, **changes))
     assert codes([response, *response.topics[0].partitions]) == ["NONE", code]
     assert image(led) == before
 
 
-def test_a_leader_that_leaves_itself_out_hands_over(led: Node) -> None:
+def test_leader_that_removes_itself_triggers_an_election(led: Node) -> None:
     """Kafka refuses that (docs/adr/0017)."""
     before = image(led)
-    response = ask(led, wish(led, 3, 4))
+    response = ask(led, isr_change(led, 3, 4))
     assert codes(response.topics[0].partitions) == ["NEW_LEADER_ELECTED"]
     after = image(led)
     assert (after.isr, after.leader_epoch) == ((3, 4), before.leader_epoch + 1)
@@ -97,25 +99,25 @@ def test_a_leader_that_leaves_itself_out_hands_over(led: Node) -> None:
 
 
 @pytest.mark.parametrize("asker", [{"broker_epoch": 0}, {"broker_epoch": 10**6}, {"broker_id": 9}])
-def test_another_incarnation_of_the_leader(led: Node, asker: dict[str, int]) -> None:
-    response = ask(led, wish(led, 2, 3), **asker)
+def test_stale_broker_epoch_is_rejected(led: Node, asker: dict[str, int]) -> None:
+    response = ask(led, isr_change(led, 2, 3), **asker)
     assert (codes([response]), response.topics) == (["STALE_BROKER_EPOCH"], [])
 
 
-def test_who_does_not_lead(led: Node) -> None:
-    response = ask(led, wish(led, 2, 3), broker_id=3, broker_epoch=epoch_of(led, 3))
+def test_request_from_a_follower_is_rejected(led: Node) -> None:
+    response = ask(led, isr_change(led, 2, 3), broker_id=3, broker_epoch=epoch_of(led, 3))
     assert codes(response.topics[0].partitions) == ["INVALID_REQUEST"]
 
 
-def test_a_topic_that_is_not_there(led: Node) -> None:
-    response = ask(led, wish(led, 2, 3), topic_id=UUID(int=9))
+def test_unknown_topic_id_is_rejected(led: Node) -> None:
+    response = ask(led, isr_change(led, 2, 3), topic_id=UUID(int=9))
     assert response.topics[0].topic_id == UUID(int=9)
     assert codes(response.topics[0].partitions) == ["UNKNOWN_TOPIC_ID"]
 
 
-def test_a_controller_that_is_not_active(led: Node) -> None:
+def test_inactive_controller_returns_not_controller(led: Node) -> None:
     before = image(led)
-    asked = wish(led, 2, 3)
+    asked = isr_change(led, 2, 3)
     led.broker.controller.stop()
     response = ask(led, asked)
     assert (codes([response]), response.topics) == (["NOT_CONTROLLER"], [])

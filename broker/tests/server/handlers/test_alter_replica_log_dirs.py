@@ -1,4 +1,4 @@
-"""AlterReplicaLogDirs accepts only the directory in which a replica already is."""
+"""Tests that the AlterReplicaLogDirs handler accepts only the broker's single log directory."""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -13,7 +13,7 @@ from tinykraft_wire.protocol.messages.alter_replica_log_dirs import (
     ("path", "index", "code"),
     [("/data", 0, "NONE"), ("/other", 0, "LOG_DIR_NOT_FOUND"), ("/data", 1, "UNKNOWN_TOPIC_OR_PARTITION")],
 )
-def test_one_directory(node, path, index, code):
+def test_only_the_current_directory_of_an_existing_partition_is_accepted(node, path, index, code):
     node.topic("t")
     directory = AlterReplicaLogDir(path=path, topics=[AlterReplicaLogDirTopic(name="t", partitions=[index])])
     assert node.ask(AlterReplicaLogDirsRequest(dirs=[directory])).results[0].partitions[0].error_code == ErrorCode[code]

@@ -1,4 +1,4 @@
-"""ApiVersions: the table of the listener, features, and what is said to versions and names that cannot be."""
+"""Tests the ApiVersions handler: the advertised APIs and features, and invalid versions and client names."""
 
 import pytest
 from tinykraft.server.api_table import BROKER, CONTROLLER, served_on
@@ -14,20 +14,20 @@ ASKED = ApiVersionsRequest(client_software_name="apache-kafka-java", client_soft
 
 
 @pytest.mark.parametrize("version", range(5))
-def test_the_table_is_what_is_served(node: Node, version: int) -> None:
+def test_advertised_apis_match_the_api_table(node: Node, version: int) -> None:
     response = node.ask(ASKED if version >= 3 else ApiVersionsRequest(), version)
     assert response.error_code == ErrorCode.NONE
-    told = {one.api_key: (one.min_version, one.max_version) for one in response.api_keys}
+    advertised = {api.api_key: (api.min_version, api.max_version) for api in response.api_keys}
     served = {api.key.value: (api.first, api.last) for api in served_on(BROKER)}
     del served[ApiKey.GET_TELEMETRY_SUBSCRIPTIONS], served[ApiKey.PUSH_TELEMETRY]
     # librdkafka wants to see Produce from 0 on (KAFKA-18659).
-    assert told == served | {ApiKey.PRODUCE.value: (0, 13)}
+    assert advertised == served | {ApiKey.PRODUCE.value: (0, 13)}
 
 
-def test_features(node: Node) -> None:
-    """metadata.version is finalised at 4.3-IV0; what is not built is not promised."""
+def test_supported_and_finalized_features_are_reported(node: Node) -> None:
+    """metadata.version is finalised at 4.3-IV0; unimplemented features are not advertised."""
     response = node.ask(ASKED, 4)
-    supported = {one.name: (one.min_version, one.max_version) for one in response.supported_features}
+    supported = {feature.name: (feature.min_version, feature.max_version) for feature in response.supported_features}
     switches = ("eligible.leader.replicas.version", "group.version", "share.version")
     assert supported == {
         "metadata.version": (7, 30),
@@ -35,29 +35,29 @@ def test_features(node: Node) -> None:
         "transaction.version": (0, 2),
         **dict.fromkeys(switches, (0, 1)),
     }
-    finalized = {one.name: (one.min_version_level, one.max_version_level) for one in response.finalized_features}
+    finalized = {feature.name: (feature.min_version_level, feature.max_version_level) for feature in response.finalized_features}
     assert finalized == {"metadata.version": (30, 30), "transaction.version": (2, 2), **dict.fromkeys(switches, (1, 1))}
     assert response.finalized_features_epoch == node.services.metadata.image.offset > 0
     # Version 3 cannot say a minimum of 0.
-    assert [one.name for one in node.ask(ASKED, 3).supported_features] == ["metadata.version"]
+    assert [feature.name for feature in node.ask(ASKED, 3).supported_features] == ["metadata.version"]
     assert node.ask(ApiVersionsRequest(), 2).finalized_features == []
 
 
-def test_a_version_of_the_future_is_answered_in_version_0(node: Node) -> None:
+def test_unknown_version_gets_the_supported_range(node: Node) -> None:
     context = RequestContext(99, None, "127.0.0.1", "PLAINTEXT", print)
     response = handle(ApiVersionsRequest(), context, node.services)
     assert isinstance(response, ApiVersionsResponse)
     assert response.error_code == ErrorCode.UNSUPPORTED_VERSION
-    assert [(one.api_key, one.min_version, one.max_version) for one in response.api_keys] == [(18, 0, 4)]
+    assert [(api.api_key, api.min_version, api.max_version) for api in response.api_keys] == [(18, 0, 4)]
 
 
 @pytest.mark.parametrize("version", [3, 4])
 @pytest.mark.parametrize(("name", "release"), [("", "1"), ("a", ""), ("a b", "1"), ("-a", "1"), ("a.", "1"), ("a", "1\n")])
-def test_names_that_cannot_be(node: Node, version: int, name: str, release: str) -> None:
+def test_invalid_client_software_name_or_version_is_rejected(node: Node, version: int, name: str, release: str) -> None:
     request = ApiVersionsRequest(client_software_name=name, client_software_version=release)
     assert node.ask(request, version).error_code == ErrorCode.INVALID_REQUEST
 
 
-def test_a_controllers_listener(node: Node) -> None:
-    keys = {one.api_key for one in node.ask(ASKED, 4, listener="CONTROLLER").api_keys}
+def test_controller_listener_advertises_its_own_apis(node: Node) -> None:
+    keys = {api.api_key for api in node.ask(ASKED, 4, listener="CONTROLLER").api_keys}
     assert keys == {api.key.value for api in served_on(CONTROLLER)}

@@ -1,4 +1,4 @@
-"""BeginQuorumEpoch: a leader that is no voter is not followed."""
+"""Tests the BeginQuorumEpoch handler, with which a new leader of the Raft quorum announces itself."""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -9,7 +9,9 @@ from ..world import Node
 
 @pytest.mark.parametrize("version", [0, 1])
 @pytest.mark.parametrize(("leader", "code"), [(2, ErrorCode.INCONSISTENT_VOTER_SET), (1, ErrorCode.INVALID_REQUEST)])
-def test_only_another_voter_can_lead(node: Node, leader: int, code: ErrorCode, version: int) -> None:
+def test_announcement_from_a_non_voter_or_the_node_itself_is_rejected(
+    node: Node, leader: int, code: ErrorCode, version: int
+) -> None:
     data = PartitionData(leader_id=leader, leader_epoch=9)
     request = BeginQuorumEpochRequest(topics=[TopicData(topic_name="__cluster_metadata", partitions=[data])])
     (response,) = node.ask(request, version, listener="CONTROLLER").topics[0].partitions

@@ -1,4 +1,4 @@
-"""BrokerRegistration through its handler: over its versions, and what a controller does not take."""
+"""Tests the BrokerRegistration handler: which registrations the controller stores, and which it rejects."""
 
 from typing import Any
 
@@ -15,19 +15,19 @@ def ask(node: Node, request: BrokerRegistrationRequest, version: int = 4) -> Any
 
 
 @pytest.mark.parametrize("version", [2, 3, 4])
-def test_every_version_that_names_directories(node: Node, version: int) -> None:
+def test_registration_with_log_directories_is_stored(node: Node, version: int) -> None:
     asked = node.send(registration(node, 2, rack="r"), version, listener="CONTROLLER")
-    assert asked.answers == [], "it is on the disk before it is said"
+    assert asked.answers == [], "the response waits for the commit"
     node.until(lambda: bool(asked.answers))
     response: Any = asked.answers[0]
     known = node.services.metadata.image.brokers[2]
     assert (response.error_code, response.broker_epoch) == (0, known.epoch)
     assert (known.fenced, known.rack, known.directories) == (True, "r", (UUID(int=1002),))
-    assert [(one.name, one.host, one.port) for one in known.endpoints] == [("PLAINTEXT", "b2", 9092)]
+    assert [(endpoint.name, endpoint.host, endpoint.port) for endpoint in known.endpoints] == [("PLAINTEXT", "b2", 9092)]
 
 
 @pytest.mark.parametrize("version", [0, 1])
-def test_brokers_that_cannot_name_their_directories(node: Node, version: int) -> None:
+def test_versions_without_log_directories_are_rejected(node: Node, version: int) -> None:
     assert codes([ask(node, registration(node, 2), version)]) == ["INVALID_REGISTRATION"]
     assert list(node.services.metadata.image.brokers) == [1]
 
@@ -46,13 +46,13 @@ def test_brokers_that_cannot_name_their_directories(node: Node, version: int) ->
         ({"features": [Feature(name="metadata.version", max_supported_version=30)]}, "UNSUPPORTED_VERSION"),
     ],
 )
-def test_what_is_refused(node: Node, changes: dict[str, Any], code: str) -> None:
+def test_invalid_registration_is_rejected(node: Node, changes: dict[str, Any], code: str) -> None:
     response = ask(node, registration(node, 2, **changes))
     assert (codes([response]), response.broker_epoch) == ([code], -1)
     assert list(node.services.metadata.image.brokers) == [1]
 
 
-def test_the_id_of_a_broker_that_lives(node: Node) -> None:
+def test_id_of_a_live_broker_cannot_be_registered_again(node: Node) -> None:
     epoch = enter(node, 2)
     assert codes([ask(node, registration(node, 2, incarnation_id=UUID(int=77)))]) == ["DUPLICATE_BROKER_REGISTRATION"]
     assert node.services.metadata.image.brokers[2].epoch == epoch
@@ -66,14 +66,14 @@ def test_the_same_incarnation_amends_its_registration(node: Node) -> None:
     assert (known.endpoints[0].host, known.fenced) == ("elsewhere", False)
 
 
-def test_a_controller_that_is_not_active(node: Node) -> None:
+def test_inactive_controller_returns_not_controller(node: Node) -> None:
     node.broker.controller.stop()
     response = ask(node, registration(node, 2))
     assert (codes([response]), response.broker_epoch) == (["NOT_CONTROLLER"], -1)
 
 
-def test_who_registers_is_known_as_a_node(node: Node) -> None:
-    """Its connection's end will be a sign of its death."""
+def test_registration_marks_the_connection_as_a_peer(node: Node) -> None:
+    """The failure detector is alerted when a peer's connection closes."""
     register(node, 2)
     peers: list[int] = []
     asked = node.send(registration(node, 3), listener="CONTROLLER", peers=peers)

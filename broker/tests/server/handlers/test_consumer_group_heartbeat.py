@@ -1,4 +1,4 @@
-"""ConsumerGroupHeartbeat and ConsumerGroupDescribe over their versions: what is refused before it reaches a group."""
+"""Tests the ConsumerGroupHeartbeat and ConsumerGroupDescribe handlers (KIP-848): versions, validation and permissions."""
 
 from typing import Any
 from unittest.mock import Mock
@@ -31,7 +31,7 @@ def joining(**fields: Any) -> ConsumerGroupHeartbeatRequest:
 
 
 @pytest.mark.parametrize("version", [0, 1])
-def test_every_version(ready: Node, version: int) -> None:
+def test_every_version_joins_and_describes_a_group(ready: Node, version: int) -> None:
     ready.topic("t", 2)
     joined = ready.ask(joining(), version)
     assert (joined.member_id, joined.member_epoch, joined.assignment.topic_partitions[0].partitions) == ("m", 2, [0, 1])
@@ -42,7 +42,7 @@ def test_every_version(ready: Node, version: int) -> None:
     (member,) = group.members
     assert (member.client_id, member.client_host, member.member_type) == ("test", "/127.0.0.1", 1 if version else -1)
     assert member.assignment == member.target_assignment
-    assert [(one.topic_name, one.partitions) for one in member.assignment.topic_partitions] == [("t", [0, 1])]
+    assert [(topic.topic_name, topic.partitions) for topic in member.assignment.topic_partitions] == [("t", [0, 1])]
     assert codes(others) == ["GROUP_ID_NOT_FOUND", "INVALID_GROUP_ID"]
 
 
@@ -66,7 +66,7 @@ def test_every_version(ready: Node, version: int) -> None:
         ({"subscribed_topic_names": [f"{n:0>30000}" for n in range(40)]}, "UNKNOWN_SERVER_ERROR", "max.message.bytes"),
     ],
 )
-def test_what_is_refused(ready: Node, fields: dict[str, Any], code: str, words: str) -> None:
+def test_invalid_heartbeat_is_rejected(ready: Node, fields: dict[str, Any], code: str, words: str) -> None:
     response = ready.ask(joining(**fields))
     assert codes([response]) == [code]
     assert words in response.error_message
@@ -89,7 +89,7 @@ def test_many_groups_are_described_in_steps(ready: Node, monkeypatch: pytest.Mon
     assert codes(finish(steps).groups) == ["GROUP_AUTHORIZATION_FAILED", "GROUP_ID_NOT_FOUND", "GROUP_ID_NOT_FOUND"]
 
 
-def test_at_level_0_the_log_says_how_to_raise_it(ready: Node, caplog: pytest.LogCaptureFixture) -> None:
+def test_disabled_feature_logs_how_to_enable_it(ready: Node, caplog: pytest.LogCaptureFixture) -> None:
     off = FeatureUpdateKey(feature="group.version", max_version_level=0, upgrade_type=SAFE_DOWNGRADE)
     assert ready.ask(UpdateFeaturesRequest(feature_updates=[off])).error_code == 0
     ready.until(lambda: not ready.services.metadata.image.features.get("group.version"))

@@ -1,4 +1,4 @@
-"""ControllerRegistration through its handler: a controller makes its endpoints known, and reads them in the metadata."""
+"""Tests the ControllerRegistration handler, which stores a controller's endpoints and features in the metadata log."""
 
 from typing import Any
 
@@ -20,7 +20,7 @@ REQUEST = ControllerRegistrationRequest(
 
 
 def registered(node: Node) -> list[Any]:
-    """Of other lives than this node's own, which makes itself known when it starts."""
+    """Return the log's records for `REQUEST`, without the registration that the node writes itself at startup."""
     log = node.broker.driver.log
     found = []
     for buffer in log.read(0, 1 << 20, log.log_end_offset):
@@ -34,20 +34,20 @@ def registered(node: Node) -> list[Any]:
     ]
 
 
-def test_a_controller_is_written_down(node: Node) -> None:
+def test_registration_is_written_to_the_metadata_log(node: Node) -> None:
     asked = node.send(REQUEST, 0, listener="CONTROLLER")
-    assert asked.answers == [], "it is on the disk before it is said"
+    assert asked.answers == [], "the response waits for the commit"
     node.until(lambda: bool(asked.answers))
     assert codes(asked.answers) == ["NONE"]
     (record,) = registered(node)
     assert (record.controller_id, record.incarnation_id, record.zk_migration_ready) == (1, UUID(int=5), False)
-    assert [(one.name, one.host, one.port) for one in record.end_points] == [("CONTROLLER", "c1", 9093)]
-    assert [(one.name, one.min_supported_version, one.max_supported_version) for one in record.features] == [
+    assert [(endpoint.name, endpoint.host, endpoint.port) for endpoint in record.end_points] == [("CONTROLLER", "c1", 9093)]
+    assert [(feature.name, feature.min_supported_version, feature.max_supported_version) for feature in record.features] == [
         ("metadata.version", 7, 30)
     ]
 
 
-def test_a_controller_that_is_not_active(node: Node) -> None:
+def test_inactive_controller_returns_not_controller(node: Node) -> None:
     node.broker.controller.stop()
     assert codes([node.ask(REQUEST, 0, listener="CONTROLLER")]) == ["NOT_CONTROLLER"]
     assert registered(node) == []

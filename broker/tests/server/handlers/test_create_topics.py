@@ -1,4 +1,4 @@
-"""CreateTopics through its handler: over its versions, answered when it is committed. What is decided is the controller's."""
+"""Tests the CreateTopics handler on a broker without sockets. The controller's tests cover the validation of topics."""
 
 import pytest
 from tinykraft_wire.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
@@ -14,9 +14,9 @@ def request(*names: str, partitions: int = 2, validate_only: bool = False) -> Cr
 
 @pytest.mark.parametrize("listener", ["PLAINTEXT", "CONTROLLER"])
 @pytest.mark.parametrize("version", range(2, 8))
-def test_every_version(node: Node, version: int, listener: str) -> None:
+def test_every_version_creates_a_topic_and_responds_after_the_commit(node: Node, version: int, listener: str) -> None:
     asked = node.send(request("t", "bad name"), version, listener=listener)
-    # It is on the disk before it is said.
+    # The response waits for the commit.
     assert asked.answers == []
     node.until(lambda: bool(asked.answers))
     made, refused = asked.answers[0].topics  # type: ignore[attr-defined]
@@ -26,11 +26,11 @@ def test_every_version(node: Node, version: int, listener: str) -> None:
     assert node.partition("t", 1).log.log_end_offset == 0
     if version >= 5:
         assert (made.num_partitions, made.replication_factor) == (2, 1)
-        assert {one.name: one.value for one in made.configs}["retention.ms"] == "1000"
+        assert {config.name: config.value for config in made.configs}["retention.ms"] == "1000"
     if version >= 7:
         assert made.topic_id == node.topic_id("t")
 
 
-def test_only_asked_whether_it_could(node: Node) -> None:
+def test_validate_only_creates_nothing(node: Node) -> None:
     assert codes(node.ask(request("t", validate_only=True)).topics) == ["NONE"]
     assert "t" not in node.services.metadata.image.topics

@@ -1,4 +1,4 @@
-"""DeleteRecords: where a partition may begin, and what is left of it."""
+"""Tests the DeleteRecords handler, which advances the log start offset of partitions."""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -19,13 +19,13 @@ def deleted(node: Node, offset: int, topic: str = "t", index: int = 0, version: 
 
 
 @pytest.mark.parametrize("version", [0, 1, 2])
-def test_every_version(node: Node, version: int) -> None:
+def test_every_version_advances_the_log_start_offset(node: Node, version: int) -> None:
     node.produce(node.topic("t"), b"a", b"b", b"c")
     assert deleted(node, 2, version=version) == ("NONE", 2)
     assert node.partition("t").log.log_start_offset == 2
 
 
-def test_up_to_the_high_watermark_and_no_further(node: Node) -> None:
+def test_records_can_be_deleted_only_up_to_the_high_watermark(node: Node) -> None:
     node.produce(node.topic("t"), b"a", b"b", b"c")
     assert deleted(node, 4) == deleted(node, -2) == ("OFFSET_OUT_OF_RANGE", -1)
     assert deleted(node, 1) == ("NONE", 1)
@@ -34,7 +34,7 @@ def test_up_to_the_high_watermark_and_no_further(node: Node) -> None:
     assert node.produce("t", b"d") == 3
 
 
-def test_what_may_not_be_deleted(node: Node) -> None:
+def test_compacted_internal_and_unknown_topics_are_rejected(node: Node) -> None:
     node.topic("compacted", cleanup_policy="compact")
     node.topic("both", cleanup_policy="compact,delete")
     assert deleted(node, 0, "compacted") == ("POLICY_VIOLATION", -1)
@@ -51,9 +51,9 @@ def test_each_partition_has_a_response_of_its_own(node: Node) -> None:
     asked.topics[0].partitions.append(DeleteRecordsPartition(partition_index=7, offset=0))
     asked.topics.append(DeleteRecordsTopic(name="u", partitions=[DeleteRecordsPartition(partition_index=0, offset=-1)]))
     results = {
-        (topic.name, one.partition_index): (one.error_code, one.low_watermark)
+        (topic.name, partition.partition_index): (partition.error_code, partition.low_watermark)
         for topic in node.ask(asked).topics
-        for one in topic.partitions
+        for partition in topic.partitions
     }
     unknown = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     assert results == {("t", 0): (0, 1), ("t", 7): (unknown, -1), ("u", 0): (0, 2)}

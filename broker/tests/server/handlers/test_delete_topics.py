@@ -1,4 +1,4 @@
-"""DeleteTopics through its handler: by name and by id, with everything that knew the topic."""
+"""Tests the DeleteTopics handler on a broker without sockets, with topics named by name and by id."""
 
 import pytest
 from tinykraft_wire.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
@@ -7,7 +7,7 @@ from ..world import Node, codes
 
 
 @pytest.mark.parametrize("version", range(1, 7))
-def test_every_version(node: Node, version: int) -> None:
+def test_every_version_deletes_the_topic_and_its_records(node: Node, version: int) -> None:
     node.topic("t")
     node.produce("t", b"a")
     request = DeleteTopicsRequest(timeout_ms=1000)
@@ -23,7 +23,7 @@ def test_every_version(node: Node, version: int) -> None:
     assert node.partition("t").log.log_end_offset == 0
 
 
-def test_by_id(node: Node) -> None:
+def test_topic_can_be_deleted_by_id(node: Node) -> None:
     node.topic("t")
     response = node.ask(DeleteTopicsRequest(topics=[DeleteTopicState(name=None, topic_id=node.topic_id("t"))], timeout_ms=1000))
-    assert [(one.name, one.error_code) for one in response.responses] == [("t", 0)]
+    assert [(topic.name, topic.error_code) for topic in response.responses] == [("t", 0)]

@@ -1,4 +1,4 @@
-"""DescribeConfigs: every setting with its value, where it comes from, and what else it could be."""
+"""Tests the DescribeConfigs handler: the values of topic and broker settings, their sources and their synonyms."""
 
 from typing import Any
 
@@ -27,7 +27,7 @@ def described(node: Node, kind: int, name: str, keys: list[str] | None = None, v
 
 def entries(result: Any) -> dict[str, Any]:
     assert result.error_code == ErrorCode.NONE, result.error_message
-    return {one.name: one for one in result.configs}
+    return {config.name: config for config in result.configs}
 
 
 def alter(node: Node, kind: int, name: str, **settings: str) -> None:
@@ -43,7 +43,7 @@ def test_a_topic_shows_every_setting(node: Node) -> None:
     assert set(found) == set(TOPIC_SETTINGS)
     assert (found["retention.ms"].value, found["retention.ms"].config_source) == ("1000", OF_TOPIC)
     assert (found["max.message.bytes"].value, found["max.message.bytes"].config_source) == ("1048588", DEFAULT)
-    assert not any(one.read_only or one.is_sensitive for one in found.values())
+    assert not any(config.read_only or config.is_sensitive for config in found.values())
 
 
 def test_a_broker_shows_every_setting(node: Node) -> None:
@@ -55,15 +55,15 @@ def test_a_broker_shows_every_setting(node: Node) -> None:
     assert found["num.partitions"].value == "1"
 
 
-def test_settings_made_at_run_time_stand_before_others(node: Node) -> None:
+def test_dynamic_settings_take_precedence(node: Node) -> None:
     alter(node, BROKER, "", log_retention_ms="3000")
     alter(node, BROKER, "1", log_retention_ms="2000")
-    one = entries(described(node, BROKER, "1", include_synonyms=True))["log.retention.ms"]
-    assert (one.value, one.config_source) == ("2000", OF_BROKER)
-    synonyms = [(synonym.value, synonym.source) for synonym in one.synonyms]
+    config = entries(described(node, BROKER, "1", include_synonyms=True))["log.retention.ms"]
+    assert (config.value, config.config_source) == ("2000", OF_BROKER)
+    synonyms = [(synonym.value, synonym.source) for synonym in config.synonyms]
     assert synonyms[:2] == [("2000", OF_BROKER), ("3000", OF_ALL_BROKERS)]
     cluster = entries(described(node, BROKER, ""))
-    assert {name: (one.value, one.config_source) for name, one in cluster.items()} == {
+    assert {name: (config.value, config.config_source) for name, config in cluster.items()} == {
         "log.retention.ms": ("3000", OF_ALL_BROKERS),
         # Written down when the cluster began (KIP-966).
         "min.insync.replicas": ("1", OF_ALL_BROKERS),
@@ -74,7 +74,7 @@ def test_settings_made_at_run_time_stand_before_others(node: Node) -> None:
     assert (topic.value, topic.config_source) == ("2000", OF_BROKER)
 
 
-def test_synonyms_and_documentation_are_for_who_asks(node: Node) -> None:
+def test_synonyms_and_documentation_are_included_only_on_request(node: Node) -> None:
     node.topic("t")
     plain = entries(described(node, TOPIC, "t"))["segment.bytes"]
     assert (plain.synonyms, plain.documentation) == ([], None)
@@ -85,7 +85,7 @@ def test_synonyms_and_documentation_are_for_who_asks(node: Node) -> None:
 
 
 @pytest.mark.parametrize("version", [1, 2, 3, 4])
-def test_every_version_and_only_the_keys_asked_for(node: Node, version: int) -> None:
+def test_every_version_returns_only_the_requested_keys(node: Node, version: int) -> None:
     node.topic("t")
     keys = ["retention.ms", "cleanup.policy", "no.such.key"]
     assert set(entries(described(node, TOPIC, "t", keys, version))) == {"retention.ms", "cleanup.policy"}
@@ -103,7 +103,7 @@ def test_every_version_and_only_the_keys_asked_for(node: Node, version: int) -> 
         (99, "1", ErrorCode.INVALID_REQUEST),
     ],
 )
-def test_what_is_not_there(node: Node, kind: int, name: str, code: ErrorCode) -> None:
+def test_unknown_or_invalid_resource_is_rejected(node: Node, kind: int, name: str, code: ErrorCode) -> None:
     result = described(node, kind, name)
     assert (result.error_code, result.configs) == (code, [])
     assert (result.resource_type, result.resource_name) == (kind, name)

@@ -1,4 +1,4 @@
-"""DescribeGroups over its versions."""
+"""Tests the DescribeGroups handler for classic groups. The fixture `ready` is a broker that already has the offsets topic."""
 
 import pytest
 from tinykraft.server.security.authorized_operations import GROUP_OPERATIONS, NOT_ASKED
@@ -13,7 +13,7 @@ __all__ = ["ready"]
 
 
 @pytest.mark.parametrize("version", range(7))
-def test_every_version(ready: Node, version: int) -> None:
+def test_every_version_describes_stable_and_missing_groups(ready: Node, version: int) -> None:
     joined = stable(ready)
     group, missing = ready.ask(DescribeGroupsRequest(groups=["g", "none"]), version).groups
     assert (group.group_id, group.group_state, group.protocol_type, group.protocol_data) == ("g", "Stable", "consumer", "range")
@@ -26,7 +26,7 @@ def test_every_version(ready: Node, version: int) -> None:
     assert missing.error_message == ("Group none not found." if version >= 6 else None)
 
 
-def test_the_longest_id_there_may_be(ready: Node) -> None:
+def test_longest_group_id_is_shortened_in_the_error_message(ready: Node) -> None:
     (missing,) = ready.ask(DescribeGroupsRequest(groups=["g" * 32_767])).groups
     assert len(missing.group_id) == 32_767
     assert missing.error_message == f"Group {'g' * 1000} not found."
@@ -37,17 +37,17 @@ def test_a_group_that_is_not_stable_shows_no_metadata(ready: Node) -> None:
     waiting(ready)
     (group,) = ready.ask(DescribeGroupsRequest(groups=["g"])).groups
     assert (group.group_state, group.protocol_type, group.protocol_data) == ("PreparingRebalance", "consumer", "")
-    assert [one.member_metadata for one in group.members] == [b"", b""]
+    assert [member.member_metadata for member in group.members] == [b"", b""]
 
 
 @pytest.mark.parametrize("version", [3, 6])
-def test_operations_are_told_to_who_asks(ready: Node, version: int) -> None:
+def test_authorized_operations_are_included_only_on_request(ready: Node, version: int) -> None:
     stable(ready)
-    for wanted, told in [(False, NOT_ASKED), (True, GROUP_OPERATIONS)]:
+    for wanted, expected in [(False, NOT_ASKED), (True, GROUP_OPERATIONS)]:
         request = DescribeGroupsRequest(groups=["g"], include_authorized_operations=wanted)
-        assert ready.ask(request, version).groups[0].authorized_operations == told
+        assert ready.ask(request, version).groups[0].authorized_operations == expected
 
 
-def test_without_the_offsets_topic(node: Node) -> None:
+def test_missing_offsets_topic_returns_not_coordinator(node: Node) -> None:
     (group,) = node.ask(DescribeGroupsRequest(groups=["g"])).groups
     assert group.error_code == ErrorCode.NOT_COORDINATOR

@@ -1,4 +1,4 @@
-"""DescribeLogDirs: how large every partition is, and how much room there is."""
+"""Tests the DescribeLogDirs handler, which reports the size of each partition and the free disk space."""
 
 from typing import Any
 
@@ -10,11 +10,11 @@ from ..world import Node, batch
 
 def sizes(response: Any) -> dict[str, dict[int, int]]:
     (directory,) = response.results
-    return {topic.name: {one.partition_index: one.partition_size for one in topic.partitions} for topic in directory.topics}
+    return {topic.name: {log.partition_index: log.partition_size for log in topic.partitions} for topic in directory.topics}
 
 
 @pytest.mark.parametrize("version", range(1, 6))
-def test_everything(node: Node, version: int) -> None:
+def test_null_topics_describe_all_partitions_and_the_volume(node: Node, version: int) -> None:
     node.topic("t", 2)
     node.topic("u")
     node.produce("t", b"a", index=1)
@@ -26,7 +26,7 @@ def test_everything(node: Node, version: int) -> None:
     assert (directory.total_bytes, directory.usable_bytes) == ((total, usable) if version >= 4 else (-1, -1))
 
 
-def test_only_what_is_asked_for(node: Node) -> None:
+def test_only_requested_partitions_are_described(node: Node) -> None:
     node.topic("t", 3)
     node.topic("u")
     wanted = [

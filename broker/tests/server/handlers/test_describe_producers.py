@@ -1,4 +1,4 @@
-"""DescribeProducers: the idempotent producers of each partition."""
+"""Tests the DescribeProducers handler, which lists the idempotent producers of each partition."""
 
 from tinykraft_wire.protocol.messages.describe_producers import ActiveProducer, DescribeProducersRequest, TopicRequest
 
@@ -12,4 +12,4 @@ def test_each_partition_is_described_once(node: Node) -> None:
     (topic,) = node.ask(DescribeProducersRequest(topics=[TopicRequest(name="t", partition_indexes=[0, 1, 2, 0])] * 2)).topics
     assert codes(topic.partitions) == ["NONE", "NONE", "UNKNOWN_TOPIC_OR_PARTITION"]
     producer = ActiveProducer(producer_id=7, producer_epoch=3, last_sequence=1, last_timestamp=1001, coordinator_epoch=-1)
-    assert [one.active_producers for one in topic.partitions] == [[producer], [], []]
+    assert [partition.active_producers for partition in topic.partitions] == [[producer], [], []]

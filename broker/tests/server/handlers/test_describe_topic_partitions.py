@@ -1,4 +1,4 @@
-"""DescribeTopicPartitions: page by page."""
+"""Tests the DescribeTopicPartitions handler and its pagination with a cursor."""
 
 import pytest
 from tinykraft.server.security.authorized_operations import TOPIC_OPERATIONS
@@ -19,7 +19,7 @@ def pages(node: Node, *names: str, limit: int) -> list[list[tuple[str, list[int]
     found, cursor = [], None
     for _ in range(100):
         response = node.ask(request(*names, limit=limit, cursor=cursor))
-        found.append([(topic.name, [one.partition_index for one in topic.partitions]) for topic in response.topics])
+        found.append([(topic.name, [partition.partition_index for partition in topic.partitions]) for topic in response.topics])
         if response.next_cursor is None:
             return found
         cursor = (response.next_cursor.topic_name, response.next_cursor.partition_index)
@@ -33,7 +33,7 @@ def topics(node: Node) -> Node:
     return node
 
 
-def test_all_topics_in_order(topics: Node) -> None:
+def test_all_topics_are_listed_in_name_order(topics: Node) -> None:
     assert pages(topics, limit=2000) == [[("a", [0, 1]), ("b", [0, 1, 2]), ("c", [0])]]
 
 
@@ -46,11 +46,13 @@ def test_all_topics_in_order(topics: Node) -> None:
         (6, [[("a", [0, 1]), ("b", [0, 1, 2]), ("c", [0])]]),
     ],
 )
-def test_pages(topics: Node, limit: int, expected: list[list[tuple[str, list[int]]]]) -> None:
+def test_partition_limit_splits_the_response_into_pages(
+    topics: Node, limit: int, expected: list[list[tuple[str, list[int]]]]
+) -> None:
     assert pages(topics, limit=limit) == expected
 
 
-def test_named_topics(topics: Node) -> None:
+def test_named_topics_are_sorted_and_get_individual_errors(topics: Node) -> None:
     response = topics.ask(request("c", "none", "a", "bad name", "c"))
     assert [topic.name for topic in response.topics] == ["a", "bad name", "c", "none"]
     assert codes(response.topics) == ["NONE", "INVALID_TOPIC_EXCEPTION", "NONE", "UNKNOWN_TOPIC_OR_PARTITION"]
@@ -60,7 +62,7 @@ def test_named_topics(topics: Node) -> None:
     assert response.topics[0].topic_id == topics.topic_id("a")
 
 
-def test_a_cursor_outside_what_is_asked_for(topics: Node) -> None:
+def test_invalid_cursor_is_rejected_but_a_deleted_topic_is_skipped(topics: Node) -> None:
     for cursor in [("b", 0), ("a", -1)]:
         response = topics.ask(request("a", "c", cursor=cursor))
         assert set(codes(response.topics)) == {ErrorCode.INVALID_REQUEST.name}
@@ -68,7 +70,7 @@ def test_a_cursor_outside_what_is_asked_for(topics: Node) -> None:
     assert [topic.name for topic in topics.ask(request(cursor=("aa", 0))).topics] == ["b", "c"]
 
 
-def test_the_broker_bounds_a_page() -> None:
+def test_broker_setting_limits_the_page_size() -> None:
     with running(max_request_partition_size_limit="2") as node:
         node.topic("t", 3)
         assert pages(node, limit=2000) == [[("t", [0, 1])], [("t", [2])]]

@@ -1,4 +1,4 @@
-"""ElectLeaders through its handler: over its versions, on both listeners, and what is said while nobody decides."""
+"""Tests the ElectLeaders handler on both listeners: versions, election types, and the timeout without a controller."""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -16,15 +16,15 @@ def request(*partitions: tuple[str, int], election_type: int = PREFERRED, timeou
 
 def results(response: ElectLeadersResponse) -> list[tuple[str, int, str]]:
     return [
-        (topic.topic, one.partition_id, ErrorCode(one.error_code).name)
+        (topic.topic, result.partition_id, ErrorCode(result.error_code).name)
         for topic in response.replica_election_results
-        for one in topic.partition_result
+        for result in topic.partition_result
     ]
 
 
 @pytest.mark.parametrize("listener", ["PLAINTEXT", "CONTROLLER"])
 @pytest.mark.parametrize("version", range(3))
-def test_every_version(node: Node, version: int, listener: str) -> None:
+def test_every_version_reports_a_result_for_each_partition(node: Node, version: int, listener: str) -> None:
     node.topic("t")
     response = node.ask(request(("t", 0), ("t", 1), ("none", 0)), version, listener=listener)
     assert response.error_code == ErrorCode.NONE
@@ -33,26 +33,26 @@ def test_every_version(node: Node, version: int, listener: str) -> None:
         ("t", 1, "UNKNOWN_TOPIC_OR_PARTITION"),
         ("none", 0, "UNKNOWN_TOPIC_OR_PARTITION"),
     ]
-    assert all(one.error_message for topic in response.replica_election_results for one in topic.partition_result)
+    assert all(result.error_message for topic in response.replica_election_results for result in topic.partition_result)
 
 
 @pytest.mark.parametrize("version", range(3))
-def test_all_partitions_that_need_it(node: Node, version: int) -> None:
+def test_null_partitions_omit_those_that_need_no_election(node: Node, version: int) -> None:
     node.topic("t", 3)
     response = node.ask(ElectLeadersRequest(topic_partitions=None, timeout_ms=1000), version)
     assert (response.error_code, results(response)) == (ErrorCode.NONE, [])
 
 
 @pytest.mark.parametrize("version", [1, 2])
-def test_the_kind_of_the_election(node: Node, version: int) -> None:
+def test_unknown_election_type_is_rejected(node: Node, version: int) -> None:
     node.topic("t")
     assert codes([node.ask(request(("t", 0), election_type=2), version)]) == ["INVALID_REQUEST"]
     assert results(node.ask(request(("t", 0), election_type=UNCLEAN), version)) == [("t", 0, "ELECTION_NOT_NEEDED")]
 
 
 @pytest.mark.parametrize("version", range(3))
-def test_nobody_decides_until_its_time_is_over(node: Node, version: int) -> None:
-    """The first version has no error of the whole: each partition says it."""
+def test_request_times_out_without_an_active_controller(node: Node, version: int) -> None:
+    """Version 0 has no top-level error, so each partition carries it."""
     node.topic("t")
     node.broker.controller.stop()
     asked = node.send(request(("t", 0)), version)

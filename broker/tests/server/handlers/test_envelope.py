@@ -1,4 +1,4 @@
-"""Envelope: what a broker forwards for a client is decided here and answered in an envelope."""
+"""Tests the Envelope handler (KIP-590), through which a broker forwards a client's request to the controller."""
 
 from typing import Any
 
@@ -50,7 +50,7 @@ def test_a_forwarded_request_is_decided_in_its_version(node: Node, version: int)
     topic = CreatableTopic(name="t", num_partitions=2, replication_factor=1)
     result = ask(node, enveloped(CreateTopicsRequest(topics=[topic], timeout_ms=1000), version))
     response = opened(result, CreateTopicsRequest, CreateTopicsResponse, version)
-    assert [(one.name, one.error_code) for one in response.topics] == [("t", ErrorCode.NONE)]
+    assert [(created.name, created.error_code) for created in response.topics] == [("t", ErrorCode.NONE)]
     assert len(node.services.metadata.image.topics["t"].partitions) == 2
 
 
@@ -60,7 +60,7 @@ def test_the_client_of_a_kafka_broker_learns_that_delegation_tokens_are_off(node
     assert response.error_code == ErrorCode.DELEGATION_TOKEN_AUTH_DISABLED
 
 
-def test_refusals_of_the_request_itself_are_inside(node: Node) -> None:
+def test_error_of_the_inner_request_is_inside_the_envelope(node: Node) -> None:
     result = ask(node, enveloped(UnregisterBrokerRequest(broker_id=9), 0))
     response = opened(result, UnregisterBrokerRequest, UnregisterBrokerResponse, 0)
     assert response.error_code == ErrorCode.BROKER_ID_NOT_REGISTERED
@@ -68,7 +68,7 @@ def test_refusals_of_the_request_itself_are_inside(node: Node) -> None:
     assert opened(result, ElectLeadersRequest, ElectLeadersResponse, 2).error_code == ErrorCode.NONE
 
 
-def test_what_is_only_read_is_answered_as_well(node: Node) -> None:
+def test_forwarded_read_only_requests_are_answered(node: Node) -> None:
     """`kafka-topics --describe` and `kafka-metadata-quorum` ask a broker, and Apache Kafka's forwards that."""
     response = ask(node, enveloped(ListPartitionReassignmentsRequest(topics=None), 0))
     assert opened(response, ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, 0).topics == []
@@ -83,24 +83,24 @@ DESCRIBE = enveloped(DescribeQuorumRequest(topics=[]), 2)
 
 
 @pytest.mark.parametrize("envelope", [CREATE, DESCRIBE], ids=["decided", "read"])
-def test_a_controller_that_is_not_active_says_so_in_the_envelope(node: Node, envelope: EnvelopeRequest) -> None:
-    """Apache Kafka's brokers look for the active one then; what is inside they would hand to the client."""
+def test_inactive_controller_returns_not_controller_on_the_envelope(node: Node, envelope: EnvelopeRequest) -> None:
+    """Apache Kafka's brokers then look for the active controller. They would pass an inner error on to the client."""
     node.broker.controller.stop()
     assert ask(node, envelope).error_code == ErrorCode.NOT_CONTROLLER
 
 
-def test_a_controller_that_stops_before_the_commit(node: Node) -> None:
+def test_controller_that_stops_before_the_commit_returns_not_controller(node: Node) -> None:
     asked = node.send(CREATE, 0, listener="CONTROLLER")
     assert asked.answers == []
     node.services.quorum.stop()
     assert [response.error_code for response in asked.answers] == [ErrorCode.NOT_CONTROLLER]
 
 
-def test_what_is_no_business_of_the_controller(node: Node) -> None:
+def test_request_that_is_not_for_the_controller_is_rejected(node: Node) -> None:
     assert ask(node, enveloped(MetadataRequest(topics=None), 12)).error_code == ErrorCode.INVALID_REQUEST
 
 
-def test_a_version_that_nobody_speaks(node: Node) -> None:
+def test_unsupported_inner_version_is_rejected(node: Node) -> None:
     envelope = enveloped(CreateTopicsRequest(), 7)
     data = bytearray(envelope.request_data)
     data[2:4] = (99).to_bytes(2, "big")
@@ -109,7 +109,7 @@ def test_a_version_that_nobody_speaks(node: Node) -> None:
 
 
 @pytest.mark.parametrize("length", [0, 3, 8, 9, 12, 20])
-def test_what_is_cut_off(node: Node, length: int) -> None:
+def test_truncated_inner_request_is_rejected(node: Node, length: int) -> None:
     topic = CreatableTopic(name="t", num_partitions=2, replication_factor=1)
     envelope = enveloped(CreateTopicsRequest(topics=[topic]), 7)
     envelope.request_data = envelope.request_data[:length]

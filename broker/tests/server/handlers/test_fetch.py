@@ -1,4 +1,4 @@
-"""Fetch: what is read, how long it is waited for, and what a session leaves unsaid."""
+"""Tests the Fetch handler on a broker with a simulated clock: reading, size limits, long polling and fetch sessions."""
 
 import uuid
 from dataclasses import replace
@@ -32,7 +32,7 @@ def request(*topics: FetchTopic, **options: Any) -> FetchRequest:
 
 def values(data: Any) -> list[bytes | None]:
     records = bytes(data.records or b"")
-    return [record.value for header, one in iter_batches(records) for record in iter_records(one, header)]
+    return [record.value for header, raw_batch in iter_batches(records) for record in iter_records(raw_batch, header)]
 
 
 def parts(response: Any) -> dict[tuple[str, int], Any]:
@@ -46,7 +46,7 @@ def delete(node: Node, topic: str) -> None:
 # Reading.
 
 
-def test_what_is_there_is_given_at_once(node: Node) -> None:
+def test_available_records_are_returned_at_once(node: Node) -> None:
     node.topic("t", 2)
     node.produce("t", b"a", b"b")
     node.produce("t", b"c")
@@ -58,7 +58,7 @@ def test_what_is_there_is_given_at_once(node: Node) -> None:
 
 @pytest.mark.full
 @pytest.mark.parametrize("version", range(4, 19))
-def test_every_version(node: Node, version: int) -> None:
+def test_every_version_returns_records(node: Node, version: int) -> None:
     node.topic("t")
     node.produce("t", b"a")
     topic = wanted("t", 0)
@@ -68,7 +68,7 @@ def test_every_version(node: Node, version: int) -> None:
     assert (response.topic, response.topic_id) == (("t", uuid.UUID(int=0)) if version < 13 else ("", node.topic_id("t")))
 
 
-def test_the_batch_that_holds_the_offset_is_given_whole(node: Node) -> None:
+def test_batch_that_contains_the_offset_is_returned_whole(node: Node) -> None:
     node.topic("t")
     node.produce("t", b"a", b"b", b"c")
     node.produce("t", b"d")
@@ -76,7 +76,7 @@ def test_the_batch_that_holds_the_offset_is_given_whole(node: Node) -> None:
 
 
 @pytest.mark.parametrize(("offset", "code"), [(-1, 1), (4, 1), (3, 0)])
-def test_offsets_outside_the_log(node: Node, offset: int, code: int) -> None:
+def test_offset_outside_the_log_is_out_of_range(node: Node, offset: int, code: int) -> None:
     node.topic("t")
     node.produce("t", b"a", b"b", b"c")
     data = parts(node.ask(request(wanted("t", offset)), BY_NAME))["t", 0]
@@ -84,7 +84,7 @@ def test_offsets_outside_the_log(node: Node, offset: int, code: int) -> None:
     assert data.high_watermark == (-1 if code else 3)
 
 
-def test_topics_and_partitions_that_do_not_exist(node: Node) -> None:
+def test_unknown_topics_and_partitions_get_errors(node: Node) -> None:
     node.topic("t")
     found = parts(node.ask(request(wanted("t", 0, 0), wanted("none", 0)), BY_NAME))
     assert found["t", 0].error_code == ErrorCode.NONE
@@ -94,13 +94,13 @@ def test_topics_and_partitions_that_do_not_exist(node: Node) -> None:
 
 
 @pytest.mark.parametrize(("epoch", "code"), [(-1, ErrorCode.NONE), (0, ErrorCode.NONE), (1, ErrorCode.UNKNOWN_LEADER_EPOCH)])
-def test_the_leader_epoch_of_the_reader(node: Node, epoch: int, code: ErrorCode) -> None:
+def test_newer_leader_epoch_is_rejected(node: Node, epoch: int, code: ErrorCode) -> None:
     node.topic("t")
     assert parts(node.ask(request(wanted("t", 0, epoch=epoch)), BY_NAME))["t", 0].error_code == code
 
 
 @pytest.mark.parametrize("version", [11, 15, 18])
-def test_a_reader_of_an_old_epoch_is_told_the_leader(node: Node, version: int) -> None:
+def test_stale_leader_epoch_returns_the_current_leader(node: Node, version: int) -> None:
     node.topic("t")
     partition = node.partition("t")
     assert partition.image is not None
@@ -110,13 +110,13 @@ def test_a_reader_of_an_old_epoch_is_told_the_leader(node: Node, version: int) -
     response = node.ask(request(topic), version)
     data = response.responses[0].partitions[0]
     assert data.error_code == ErrorCode.FENCED_LEADER_EPOCH
-    told = version >= 16
-    assert data.current_leader.leader_id == (1 if told else -1)
-    assert [one.host for one in response.node_endpoints] == (["broker.example"] if told else [])
+    has_hint = version >= 16
+    assert data.current_leader.leader_id == (1 if has_hint else -1)
+    assert [leader.host for leader in response.node_endpoints] == (["broker.example"] if has_hint else [])
 
 
 @pytest.mark.parametrize("version", [12, 18])
-def test_who_is_no_replica_is_not_served_as_a_follower(node: Node, version: int) -> None:
+def test_broker_without_a_replica_is_not_served_as_a_follower(node: Node, version: int) -> None:
     node.topic("t")
     topic = wanted("t", 0)
     topic.topic_id = node.topic_id("t")
@@ -125,17 +125,17 @@ def test_who_is_no_replica_is_not_served_as_a_follower(node: Node, version: int)
     assert response.responses[0].partitions[0].error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
 
 
-def test_read_committed_is_told_that_nothing_was_aborted(node: Node) -> None:
+def test_read_committed_gets_an_empty_list_of_aborted_transactions(node: Node) -> None:
     node.topic("t")
     node.produce("t", b"a")
     for level, aborted in [(0, None), (1, [])]:
         assert parts(node.ask(request(wanted("t", 0), isolation_level=level), BY_NAME))["t", 0].aborted_transactions == aborted
 
 
-# How much.
+# Size limits.
 
 
-def test_at_least_one_batch_is_given_however_large(node: Node) -> None:
+def test_first_batch_is_returned_even_if_it_exceeds_the_limits(node: Node) -> None:
     node.topic("t", 2)
     for index in (0, 1):
         node.produce("t", b"x" * 1000, index=index)
@@ -150,7 +150,7 @@ def test_at_least_one_batch_is_given_however_large(node: Node) -> None:
 
 
 @pytest.mark.parametrize("max_bytes", [0, -1, -(2**31)])
-def test_limits_below_zero_are_zero(node: Node, max_bytes: int) -> None:
+def test_negative_size_limit_counts_as_zero(node: Node, max_bytes: int) -> None:
     node.topic("t", 2)
     for index in (0, 1):
         node.produce("t", b"x", index=index)
@@ -158,7 +158,7 @@ def test_limits_below_zero_are_zero(node: Node, max_bytes: int) -> None:
     assert [len(values(found["t", index])) for index in (0, 1)] == [1, 0]
 
 
-def test_the_broker_bounds_a_response() -> None:
+def test_fetch_max_bytes_limits_the_response() -> None:
     with running(fetch_max_bytes="1024") as node:
         node.topic("t")
         for _ in range(10):
@@ -173,7 +173,7 @@ def waiters(node: Node, topic: str = "t", index: int = 0) -> int:
     return len(node.partition(topic, index).consumers)
 
 
-def test_it_waits_for_data_and_no_longer(node: Node) -> None:
+def test_waiting_fetch_responds_when_records_arrive(node: Node) -> None:
     node.topic("t")
     asked = node.send(request(wanted("t", 0), max_wait_ms=500), BY_NAME)
     node.pass_time(300)
@@ -187,7 +187,7 @@ def test_it_waits_for_data_and_no_longer(node: Node) -> None:
     assert len(asked.answers) == 1
 
 
-def test_it_answers_with_nothing_when_the_time_is_over(node: Node) -> None:
+def test_fetch_returns_no_records_after_max_wait(node: Node) -> None:
     node.topic("t")
     asked = node.send(request(wanted("t", 0), max_wait_ms=500), BY_NAME)
     node.pass_time(499)
@@ -197,7 +197,7 @@ def test_it_answers_with_nothing_when_the_time_is_over(node: Node) -> None:
     assert waiters(node) == 0
 
 
-def test_it_waits_for_min_bytes_over_all_partitions(node: Node) -> None:
+def test_min_bytes_counts_across_all_partitions(node: Node) -> None:
     node.topic("t", 2)
     size = len(batch(b"x" * 100))
     asked = node.send(request(wanted("t", 0, 0), max_wait_ms=10_000, min_bytes=3 * size), BY_NAME)
@@ -212,14 +212,14 @@ def test_it_waits_for_min_bytes_over_all_partitions(node: Node) -> None:
     assert (waiters(node), waiters(node, index=1)) == (0, 0)
 
 
-def test_more_than_max_bytes_is_not_waited_for(node: Node) -> None:
+def test_min_bytes_is_capped_by_max_bytes(node: Node) -> None:
     node.topic("t")
     node.produce("t", b"x" * 100)
     asked = node.send(request(wanted("t", 0), max_wait_ms=10_000, min_bytes=1_000_000, max_bytes=120), BY_NAME)
     assert values(parts(asked.answers[0])["t", 0]) == [b"x" * 100]
 
 
-def test_min_bytes_are_not_read_again_with_every_append(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_fetch_with_min_bytes_does_not_reread_after_every_append(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     node.topic("t")
     partition = node.partition("t")
     reads: list[int] = []
@@ -238,14 +238,14 @@ def test_min_bytes_are_not_read_again_with_every_append(node: Node, monkeypatch:
     assert len(reads) <= 3
 
 
-def test_an_error_is_not_waited_with(node: Node) -> None:
+def test_partition_error_is_returned_without_waiting(node: Node) -> None:
     node.topic("t", 2)
     asked = node.send(request(wanted("t", 0, 9), max_wait_ms=10_000), BY_NAME)
     assert parts(asked.answers[0])["t", 1].error_code == ErrorCode.OFFSET_OUT_OF_RANGE
 
 
-def test_what_does_not_exist_hurries_nobody_who_waits_for_something_else(node: Node) -> None:
-    """As in Kafka: else a consumer of two topics would ask in a circle when one of them is deleted."""
+def test_missing_topic_does_not_end_the_wait_for_other_topics(node: Node) -> None:
+    """As in Kafka: otherwise a consumer of two topics would busy-loop when one of them is deleted."""
     node.topic("t")
     asked = node.send(request(wanted("t", 0), wanted("none", 0), max_wait_ms=500), BY_NAME)
     node.pass_time(499)
@@ -257,7 +257,7 @@ def test_what_does_not_exist_hurries_nobody_who_waits_for_something_else(node: N
     assert len(node.send(request(max_wait_ms=500), BY_NAME).answers) == 1
 
 
-def test_a_topic_deleted_meanwhile_is_told_at_once(node: Node) -> None:
+def test_deleting_a_topic_ends_the_wait(node: Node) -> None:
     node.topic("t")
     node.topic("u")
     asked = node.send(request(wanted("t", 0), wanted("u", 0), max_wait_ms=60_000), BY_NAME)
@@ -271,7 +271,7 @@ def test_a_topic_deleted_meanwhile_is_told_at_once(node: Node) -> None:
     assert waiters(node, "u") == 0
 
 
-def test_a_topic_made_anew_meanwhile_is_another(node: Node) -> None:
+def test_topic_recreated_during_the_wait_has_an_unknown_id(node: Node) -> None:
     node.topic("t")
     topic = wanted("t", 0)
     topic.topic_id = node.topic_id("t")
@@ -282,7 +282,7 @@ def test_a_topic_made_anew_meanwhile_is_another(node: Node) -> None:
     assert asked.answers[0].responses[0].partitions[0].error_code == ErrorCode.UNKNOWN_TOPIC_ID  # type: ignore[attr-defined]
 
 
-def test_nothing_is_left_when_the_client_goes(node: Node) -> None:
+def test_disconnect_removes_the_waiter_and_its_timer(node: Node) -> None:
     node.topic("t")
     timers = node.clock.next_ms()
     asked = node.send(request(wanted("t", 0), max_wait_ms=1), BY_NAME)
@@ -295,7 +295,7 @@ def test_nothing_is_left_when_the_client_goes(node: Node) -> None:
     assert asked.answers == []
 
 
-def test_nobody_waits_for_longer_than_five_minutes(node: Node) -> None:
+def test_wait_is_capped_at_five_minutes(node: Node) -> None:
     node.topic("t")
     asked = node.send(request(wanted("t", 0), max_wait_ms=2**31 - 1), BY_NAME)
     node.pass_time(5 * 60_000)
@@ -311,7 +311,7 @@ def opened(node: Node, *topics: FetchTopic, version: int = BY_NAME) -> int:
     return int(response.session_id)
 
 
-def test_a_session_leaves_unsaid_what_did_not_change(node: Node) -> None:
+def test_session_omits_unchanged_partitions(node: Node) -> None:
     node.topic("t", 2)
     session = opened(node, wanted("t", 0, 0))
     assert parts(node.ask(request(session_id=session, session_epoch=1), BY_NAME)) == {}
@@ -319,13 +319,13 @@ def test_a_session_leaves_unsaid_what_did_not_change(node: Node) -> None:
     found = node.ask(request(session_id=session, session_epoch=2), BY_NAME)
     assert found.session_id == session
     assert {key: values(data) for key, data in parts(found).items()} == {("t", 0): [b"a"]}
-    # The reader has gone on; nothing is new then.
+    # The consumer has advanced, so nothing is new.
     assert parts(node.ask(request(wanted("t", 1), session_id=session, session_epoch=3), BY_NAME)) == {}
-    # It says again where it stands: that alone is no update.
+    # Repeating the same offset is not a change.
     assert parts(node.ask(request(wanted("t", 1), session_id=session, session_epoch=4), BY_NAME)) == {}
 
 
-def test_a_session_takes_partitions_and_gives_them_up(node: Node) -> None:
+def test_session_adds_and_forgets_partitions(node: Node) -> None:
     node.topic("t", 2)
     node.topic("u")
     session = opened(node, wanted("t", 0))
@@ -344,7 +344,7 @@ def test_a_session_takes_partitions_and_gives_them_up(node: Node) -> None:
     assert gone.error_code == ErrorCode.FETCH_SESSION_ID_NOT_FOUND
 
 
-def test_who_asks_in_another_leader_epoch_is_told_the_high_watermark_again(node: Node) -> None:
+def test_session_resends_the_high_watermark_after_a_leader_epoch_change(node: Node) -> None:
     node.topic("t")
     node.produce("t", b"a")
     session = opened(node, wanted("t", 1))
@@ -354,7 +354,7 @@ def test_who_asks_in_another_leader_epoch_is_told_the_high_watermark_again(node:
     assert parts(other)["t", 0].high_watermark == 1
 
 
-def test_a_session_knows_its_epoch_and_its_names(node: Node) -> None:
+def test_session_rejects_a_wrong_epoch_id_or_topic_naming(node: Node) -> None:
     node.topic("t")
     session = opened(node, wanted("t", 0))
     for epoch in (2, 5):
@@ -365,7 +365,7 @@ def test_a_session_knows_its_epoch_and_its_names(node: Node) -> None:
     assert node.ask(request(session_id=7, session_epoch=1), BY_NAME).error_code == ErrorCode.FETCH_SESSION_ID_NOT_FOUND
 
 
-def test_errors_are_told_as_long_as_they_last_and_their_end_too(node: Node) -> None:
+def test_session_reports_an_error_while_it_lasts_and_its_end_once(node: Node) -> None:
     node.topic("t")
     session = opened(node, wanted("t", 0), wanted("u", 0))
     for epoch in (1, 2):
@@ -377,7 +377,7 @@ def test_errors_are_told_as_long_as_they_last_and_their_end_too(node: Node) -> N
     assert parts(node.ask(request(session_id=session, session_epoch=4), BY_NAME)) == {}
 
 
-def test_a_log_that_lost_its_start_is_an_update(node: Node) -> None:
+def test_session_reports_a_new_log_start_offset(node: Node) -> None:
     node.topic("t")
     node.produce("t", b"a", b"b")
     session = opened(node, wanted("t", 2))
@@ -397,10 +397,10 @@ def test_no_partition_of_a_session_starves(node: Node) -> None:
     for epoch in range(1, 4):
         found = parts(node.ask(request(session_id=session, session_epoch=epoch, max_bytes=1500), BY_NAME))
         served.append([index for (_, index), data in found.items() if values(data)])
-    assert sorted(index for one in served for index in one) == [0, 1, 2]
+    assert sorted(index for indexes in served for index in indexes) == [0, 1, 2]
 
 
-def test_a_session_ends_when_it_is_told_to(node: Node) -> None:
+def test_final_or_initial_epoch_closes_the_session(node: Node) -> None:
     node.topic("t")
     session = opened(node, wanted("t", 0))
     closing = node.ask(request(wanted("t", 0), session_id=session, session_epoch=-1), BY_NAME)
@@ -419,14 +419,14 @@ def test_old_versions_have_no_sessions(node: Node) -> None:
     assert len(node.services.fetch_sessions) == 0
 
 
-def test_without_room_a_full_fetch_is_answered_without_a_session() -> None:
+def test_full_session_cache_serves_the_fetch_without_a_session() -> None:
     with running(max_incremental_fetch_session_cache_slots="1") as node:
         node.topic("t")
         opened(node, wanted("t", 0))
         assert node.ask(request(wanted("t", 0), session_epoch=0), BY_NAME).session_id == 0
 
 
-def test_a_session_waits_as_well(node: Node) -> None:
+def test_incremental_fetch_waits_for_records(node: Node) -> None:
     node.topic("t")
     session = opened(node, wanted("t", 0))
     asked = node.send(request(session_id=session, session_epoch=1, max_wait_ms=500), BY_NAME)
@@ -435,7 +435,7 @@ def test_a_session_waits_as_well(node: Node) -> None:
     assert values(parts(asked.answers[0])["t", 0]) == [b"a"]
 
 
-def test_a_consumer_gets_no_response_of_emptied_batches_while_records_follow(node: Node) -> None:
+def test_consumer_skips_batches_emptied_by_compaction(node: Node) -> None:
     """kafkajs and kafka-go would repeat such a fetch for ever."""
     log = node.partition(node.topic("t", cleanup_policy="compact")).log
     last = 2 * SEGMENTS_AT_ONCE

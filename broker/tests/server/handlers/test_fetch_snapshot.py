@@ -1,4 +1,4 @@
-"""FetchSnapshot: pieces of the snapshots that are there."""
+"""Tests the FetchSnapshot handler, which serves pieces of the metadata snapshot to other nodes."""
 
 import pytest
 from tinykraft.raft.messages import EpochEnd
@@ -38,7 +38,7 @@ def ask(
 
 
 @pytest.mark.parametrize("version", [0, 1])
-def test_pieces(holding: Node, version: int) -> None:
+def test_snapshot_is_served_in_pieces(holding: Node, version: int) -> None:
     first = ask(holding, version, size=10)
     assert (first.error_code, first.size, first.position, bytes(first.unaligned_records or b"")) == (0, 25, 0, CONTENT[:10])
     rest = ask(holding, version, position=10)
@@ -56,9 +56,9 @@ def test_pieces(holding: Node, version: int) -> None:
         ({"epoch": 2}, ErrorCode.UNKNOWN_LEADER_EPOCH),
     ],
 )
-def test_what_is_not_there(holding: Node, wrong: dict[str, int], code: ErrorCode) -> None:
+def test_wrong_snapshot_position_or_epoch_is_rejected(holding: Node, wrong: dict[str, int], code: ErrorCode) -> None:
     assert ask(holding, **wrong).error_code == code
 
 
-def test_one_partition_is_expected(node: Node) -> None:
+def test_request_without_a_partition_is_rejected(node: Node) -> None:
     assert node.ask(FetchSnapshotRequest(), listener="CONTROLLER").error_code == ErrorCode.INVALID_REQUEST

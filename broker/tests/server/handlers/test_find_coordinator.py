@@ -1,4 +1,4 @@
-"""FindCoordinator: which broker keeps a group; the first request makes the topic that keeps them all."""
+"""Tests the FindCoordinator handler, which names a group's coordinator and creates the offsets topic on first use."""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -11,12 +11,13 @@ TOPIC = "__consumer_offsets"
 
 @pytest.fixture
 def ready(node: Node) -> Node:
+    """A broker that already has the offsets topic, and so coordinates every group."""
     node.services.groups.ensure_topic()
     node.until(lambda: TOPIC in node.services.metadata.image.topics)
     return node
 
 
-def test_the_first_request_makes_the_topic(node: Node) -> None:
+def test_first_request_creates_the_offsets_topic(node: Node) -> None:
     for _ in range(2):
         response = node.ask(FindCoordinatorRequest(key="g"), 3)
         assert (response.error_code, response.node_id) == (ErrorCode.COORDINATOR_NOT_AVAILABLE, -1)
@@ -30,10 +31,10 @@ def test_the_first_request_makes_the_topic(node: Node) -> None:
 
 @pytest.mark.full
 @pytest.mark.parametrize("version", range(7))
-def test_every_version(ready: Node, version: int) -> None:
+def test_every_version_returns_the_coordinator(ready: Node, version: int) -> None:
     if version >= 4:
         response = ready.ask(FindCoordinatorRequest(coordinator_keys=["g", "h", ""]), version)
-        found = [(one.key, one.error_code, one.node_id, one.host, one.port) for one in response.coordinators]
+        found = [(result.key, result.error_code, result.node_id, result.host, result.port) for result in response.coordinators]
         assert found == [(key, 0, 1, "broker.example", 9092) for key in ("g", "h", "")]
     else:
         response = ready.ask(FindCoordinatorRequest(key="g"), version)
@@ -41,7 +42,7 @@ def test_every_version(ready: Node, version: int) -> None:
 
 
 @pytest.mark.parametrize("kind", [2, 9])
-def test_other_coordinators_are_not_there(ready: Node, kind: int) -> None:
+def test_unsupported_key_type_is_rejected(ready: Node, kind: int) -> None:
     single = ready.ask(FindCoordinatorRequest(key="x", key_type=kind), 3)
     assert (single.error_code, single.node_id, single.port) == (ErrorCode.INVALID_REQUEST, -1, -1)
     many = ready.ask(FindCoordinatorRequest(coordinator_keys=["x", "y"], key_type=kind), 6)

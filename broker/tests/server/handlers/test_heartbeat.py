@@ -1,4 +1,4 @@
-"""Heartbeat over its versions."""
+"""Tests the Heartbeat handler of classic groups. The fixture `ready` is a broker that already has the offsets topic."""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -12,7 +12,7 @@ __all__ = ["ready"]
 
 
 @pytest.mark.parametrize("version", range(5))
-def test_every_version(ready: Node, version: int) -> None:
+def test_every_version_checks_member_generation_and_rebalance(ready: Node, version: int) -> None:
     joined = stable(ready)
 
     def beat(member_id: str, generation: int) -> str:
@@ -26,6 +26,6 @@ def test_every_version(ready: Node, version: int) -> None:
     assert beat(joined.member_id, 1) == "REBALANCE_IN_PROGRESS"
 
 
-def test_without_the_offsets_topic(node: Node) -> None:
+def test_missing_offsets_topic_returns_not_coordinator(node: Node) -> None:
     request = HeartbeatRequest(group_id="g", generation_id=1, member_id="m")
     assert node.ask(request).error_code == ErrorCode.NOT_COORDINATOR

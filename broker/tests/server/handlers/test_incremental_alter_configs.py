@@ -1,4 +1,4 @@
-"""IncrementalAlterConfigs through its handler: what was set holds at once."""
+"""Tests that a setting changed through the IncrementalAlterConfigs handler takes effect at once."""
 
 import pytest
 from tinykraft_wire.protocol.messages.incremental_alter_configs import (
@@ -13,7 +13,7 @@ SET = 0
 
 
 @pytest.mark.parametrize("version", range(2))
-def test_every_version(node: Node, version: int) -> None:
+def test_every_version_applies_a_topic_setting_at_once(node: Node, version: int) -> None:
     node.topic("t")
     resources = [
         AlterConfigsResource(

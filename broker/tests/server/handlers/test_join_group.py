@@ -1,4 +1,4 @@
-"""JoinGroup over its versions: what each can say, and who the member is."""
+"""Tests the JoinGroup handler of classic groups. The fixture `ready` is a broker that already has the offsets topic."""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -13,7 +13,7 @@ __all__ = ["ready"]
 
 @pytest.mark.full
 @pytest.mark.parametrize("version", range(10))
-def test_every_version(ready: Node, version: int) -> None:
+def test_every_version_joins_a_group(ready: Node, version: int) -> None:
     first = ready.ask(join_request(version=version), version)
     if version >= 4:
         assert first.error_code == ErrorCode.MEMBER_ID_REQUIRED
@@ -22,7 +22,7 @@ def test_every_version(ready: Node, version: int) -> None:
         first = ready.ask(join_request(first.member_id, version=version), version)
     assert (first.error_code, first.generation_id, first.protocol_name) == (0, 1, "range")
     assert first.leader == first.member_id
-    assert [(one.member_id, one.metadata) for one in first.members] == [(first.member_id, SUBSCRIPTION)]
+    assert [(member.member_id, member.metadata) for member in first.members] == [(first.member_id, SUBSCRIPTION)]
     assert first.protocol_type == ("consumer" if version >= 7 else None)
 
 
@@ -39,12 +39,12 @@ def test_a_join_waits_for_the_others(ready: Node) -> None:
     asked = waiting(ready)
     again = ready.send(join_request(leader.member_id, version=9), 9)
     ready.pass_time(0)
-    assert [len(one.answers) for one in (asked, again)] == [1, 1]
+    assert [len(pending.answers) for pending in (asked, again)] == [1, 1]
     assert len(again.answers[0].members) == 2  # type: ignore[attr-defined]
 
 
-def test_a_member_whose_client_went_while_it_waited_stays_for_its_session(ready: Node) -> None:
-    """As in Kafka, which cannot tell either: the response goes nowhere, then the session runs out, and nothing is left."""
+def test_disconnected_member_stays_until_its_session_expires(ready: Node) -> None:
+    """As in Kafka, the coordinator does not notice that the client disconnected during its join."""
     leader = stable(ready)
     asked = waiting(ready)
     assert asked.context.abandon is None
@@ -56,6 +56,6 @@ def test_a_member_whose_client_went_while_it_waited_stays_for_its_session(ready:
     assert (group.group_state, group.members) == ("Empty", [])
 
 
-def test_without_the_offsets_topic(node: Node) -> None:
+def test_missing_offsets_topic_returns_not_coordinator(node: Node) -> None:
     response = node.ask(join_request(version=9), 9)
     assert (response.error_code, response.member_id) == (ErrorCode.NOT_COORDINATOR, "")

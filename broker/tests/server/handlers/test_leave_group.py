@@ -1,4 +1,4 @@
-"""LeaveGroup over its versions: one member, or many with a response each."""
+"""Tests the LeaveGroup handler of classic groups. The fixture `ready` is a broker that already has the offsets topic."""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -12,7 +12,7 @@ __all__ = ["ready"]
 
 
 @pytest.mark.parametrize("version", [0, 1, 2])
-def test_one_member(ready: Node, version: int) -> None:
+def test_old_versions_remove_one_known_member(ready: Node, version: int) -> None:
     joined = stable(ready)
     for member_id, code in [("stranger", "UNKNOWN_MEMBER_ID"), ("", "UNKNOWN_MEMBER_ID"), (joined.member_id, "NONE")]:
         response = ready.ask(LeaveGroupRequest(group_id="g", member_id=member_id), version)
@@ -21,7 +21,7 @@ def test_one_member(ready: Node, version: int) -> None:
 
 
 @pytest.mark.parametrize("version", [3, 4, 5])
-def test_many_members(ready: Node, version: int) -> None:
+def test_new_versions_return_a_result_for_each_member(ready: Node, version: int) -> None:
     joined = join(ready, instance="i1")
     sync(ready, joined)
     members = [
@@ -33,9 +33,9 @@ def test_many_members(ready: Node, version: int) -> None:
     response = ready.ask(LeaveGroupRequest(group_id="g", members=members), version)
     assert response.error_code == 0
     assert codes(response.members) == ["UNKNOWN_MEMBER_ID", "FENCED_INSTANCE_ID", "UNKNOWN_MEMBER_ID", "NONE"]
-    assert [one.group_instance_id for one in response.members] == [None, "i1", "i2", "i1"]
+    assert [member.group_instance_id for member in response.members] == [None, "i1", "i2", "i1"]
     assert ready.ask(LeaveGroupRequest(group_id="g", members=[]), version).members == []
 
 
-def test_without_the_offsets_topic(node: Node) -> None:
+def test_missing_offsets_topic_returns_not_coordinator(node: Node) -> None:
     assert node.ask(LeaveGroupRequest(group_id="g", members=[])).error_code == ErrorCode.NOT_COORDINATOR

@@ -1,4 +1,4 @@
-"""ListConfigResources: topics and live brokers, by type."""
+"""Tests the ListConfigResources handler, which lists the topics (type 2), brokers (4) and broker loggers (8) with settings."""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -11,11 +11,11 @@ from ..world import Node
     ("version", "types", "listed"),
     [(1, [], [(8, "1"), (4, "1"), (2, "t")]), (1, [2, 2], [(2, "t")]), (1, [16, 32], []), (0, [], [])],
 )
-def test_resources_by_type(node: Node, version: int, types: list[int], listed: list[tuple[int, str]]) -> None:
+def test_resources_are_filtered_by_type(node: Node, version: int, types: list[int], listed: list[tuple[int, str]]) -> None:
     node.topic("t")
     response = node.ask(ListConfigResourcesRequest(resource_types=types), version)
     assert response.error_code == ErrorCode.NONE
-    assert [(one.resource_type, one.resource_name) for one in response.config_resources] == listed
+    assert [(resource.resource_type, resource.resource_name) for resource in response.config_resources] == listed
 
 
 def test_an_unknown_type_is_refused(node: Node) -> None:

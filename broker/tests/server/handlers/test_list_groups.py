@@ -1,4 +1,4 @@
-"""ListGroups over its versions."""
+"""Tests the ListGroups handler. The fixture `ready` is a broker that already has the offsets topic."""
 
 import pytest
 from tinykraft_wire.protocol.messages.list_groups import ListGroupsRequest
@@ -12,20 +12,20 @@ __all__ = ["ready"]
 
 
 @pytest.mark.parametrize("version", range(6))
-def test_every_version(ready: Node, version: int) -> None:
+def test_every_version_lists_the_groups(ready: Node, version: int) -> None:
     ready.topic("t")
     stable(ready)
     ready.ask(commit({"t": [0]}, group="simple"), 9)
     response = ready.ask(ListGroupsRequest(), version)
     state = version >= 4
-    assert sorted((one.group_id, one.protocol_type, one.group_state) for one in response.groups) == [
+    assert sorted((group.group_id, group.protocol_type, group.group_state) for group in response.groups) == [
         ("g", "consumer", "Stable" if state else ""),
         ("simple", "", "Empty" if state else ""),
     ]
-    assert {one.group_type for one in response.groups} == {"classic" if version >= 5 else ""}
+    assert {group.group_type for group in response.groups} == {"classic" if version >= 5 else ""}
 
 
-def test_filters(ready: Node) -> None:
+def test_state_and_type_filters_ignore_case(ready: Node) -> None:
     stable(ready)
 
     def listed(**filters: list[str]) -> int:
@@ -42,6 +42,6 @@ def test_filters(ready: Node) -> None:
     assert ready.ask(ListGroupsRequest(states_filter=["Empty"]), 4).groups == []
 
 
-def test_without_the_offsets_topic(node: Node) -> None:
+def test_missing_offsets_topic_gives_an_empty_list(node: Node) -> None:
     response = node.ask(ListGroupsRequest())
     assert (response.error_code, response.groups) == (0, [])

@@ -1,4 +1,4 @@
-"""ListOffsets: start, end, newest, by time; the values of tiered storage as a broker without it answers them."""
+"""Tests the ListOffsets handler: lookups by timestamp, and the special timestamps for the log's start, end and maximum."""
 
 from dataclasses import replace
 
@@ -52,7 +52,7 @@ def filled(node: Node) -> Node:
         (5001, (-1, -1, -1)),
     ],
 )
-def test_offsets(filled: Node, timestamp: int, expected: tuple[int, int, int]) -> None:
+def test_timestamp_maps_to_the_expected_offset(filled: Node, timestamp: int, expected: tuple[int, int, int]) -> None:
     assert found(filled, timestamp) == expected
 
 
@@ -60,13 +60,13 @@ def test_offsets(filled: Node, timestamp: int, expected: tuple[int, int, int]) -
     ("timestamp", "expected"),
     [(LATEST, (-1, 0, 0)), (EARLIEST, (-1, 0, 0)), (MAX_TIMESTAMP, (-1, -1, -1)), (0, (-1, -1, -1))],
 )
-def test_an_empty_log(node: Node, timestamp: int, expected: tuple[int, int, int]) -> None:
+def test_empty_log_has_only_a_start_and_an_end(node: Node, timestamp: int, expected: tuple[int, int, int]) -> None:
     node.topic("t")
     assert found(node, timestamp) == expected
 
 
 @pytest.mark.parametrize("version", range(1, 12))
-def test_every_version(filled: Node, version: int) -> None:
+def test_leader_epoch_is_returned_from_version_4(filled: Node, version: int) -> None:
     assert found(filled, LATEST, version) == (-1, 4, 0 if version >= 4 else -1)
     assert found(filled, 1001, version) == (1001, 1, 0 if version >= 4 else -1)
 
@@ -74,13 +74,13 @@ def test_every_version(filled: Node, version: int) -> None:
 @pytest.mark.parametrize(
     ("timestamp", "since"), [(MAX_TIMESTAMP, 7), (EARLIEST_LOCAL, 8), (LATEST_TIERED, 9), (EARLIEST_PENDING, 11), (-7, 99)]
 )
-def test_special_times_belong_to_versions(filled: Node, timestamp: int, since: int) -> None:
+def test_special_timestamp_requires_its_minimum_version(filled: Node, timestamp: int, since: int) -> None:
     for version in range(1, 12):
         (response,) = filled.ask(request(timestamp), version).topics[0].partitions
         assert response.error_code == (ErrorCode.NONE if version >= since else ErrorCode.UNSUPPORTED_VERSION), version
 
 
-def test_what_does_not_exist_or_is_asked_twice(filled: Node) -> None:
+def test_unknown_or_duplicate_partition_is_rejected(filled: Node) -> None:
     assert codes(filled.ask(request(LATEST, LATEST)).topics[0].partitions) == ["NONE", "UNKNOWN_TOPIC_OR_PARTITION"]
     assert codes(filled.ask(request(LATEST, topic="none")).topics[0].partitions) == ["UNKNOWN_TOPIC_OR_PARTITION"]
     twice = request(LATEST)
@@ -96,7 +96,7 @@ def test_the_leader_epoch_is_checked(filled: Node) -> None:
         assert codes(filled.ask(request(LATEST, epoch=epoch)).topics[0].partitions) == [code]
 
 
-def test_after_the_start_of_the_log_was_removed(filled: Node) -> None:
+def test_lookups_begin_at_the_log_start_offset(filled: Node) -> None:
     filled.partition("t").log.log_start_offset = 2
     assert found(filled, EARLIEST) == (-1, 2, 0)
     assert found(filled, 0) == (5000, 2, 0)
@@ -115,10 +115,10 @@ def test_after_the_start_of_the_log_was_removed(filled: Node) -> None:
         (EARLIEST_LOCAL, 11, ErrorCode.NONE),
     ],
 )
-def test_a_new_leader_tells_no_end_before_that_of_the_former_one(
+def test_new_leader_withholds_the_end_offset_until_it_has_caught_up(
     filled: Node, timestamp: int, version: int, expected: ErrorCode
 ) -> None:
-    """It has the records, and will find out that they were committed (KIP-207)."""
+    """Its high watermark may still be below that of the former leader, and offsets must not go backwards (KIP-207)."""
     partition = filled.partition("t")
     assert partition.leader is not None
     partition.leader.epoch_start_offset, partition.high_watermark = 4, 2
@@ -130,6 +130,6 @@ def test_a_new_leader_tells_no_end_before_that_of_the_former_one(
     assert response.offset <= 2
 
 
-def test_what_is_not_committed_is_not_the_newest(filled: Node) -> None:
+def test_max_timestamp_ignores_uncommitted_records(filled: Node) -> None:
     filled.partition("t").high_watermark = 2
     assert found(filled, MAX_TIMESTAMP) == (-1, -1, -1)

@@ -1,4 +1,4 @@
-"""Metadata: brokers and topics, by name and by id, and topics that are made because somebody asks for them."""
+"""Tests the Metadata handler: listing brokers and topics by name and by id, and creating topics automatically."""
 
 import uuid
 from typing import Any
@@ -33,7 +33,7 @@ def test_null_means_all_and_empty_means_none(node: Node, version: int) -> None:
     response = node.ask(everything(allow_auto_topic_creation=True), version)
     assert [(topic.name, len(topic.partitions)) for topic in response.topics] == [("t", 2), ("u", 1)]
     assert node.ask(asked(allow_auto_topic_creation=True), version).topics == []
-    assert [(one.node_id, one.host, one.port) for one in response.brokers] == [(1, "broker.example", 9092)]
+    assert [(broker.node_id, broker.host, broker.port) for broker in response.brokers] == [(1, "broker.example", 9092)]
     assert response.controller_id == 1
     assert response.cluster_id == (node.broker.cluster_id if version >= 2 else None)
     partition = response.topics[0].partitions[0]
@@ -41,14 +41,14 @@ def test_null_means_all_and_empty_means_none(node: Node, version: int) -> None:
     assert partition.leader_epoch == (0 if version >= 7 else -1)
 
 
-def test_version_0_has_no_null(node: Node) -> None:
+def test_empty_list_means_all_topics_in_version_0(node: Node) -> None:
     node.topic("t")
     request = MetadataRequest(topics=[], allow_auto_topic_creation=True)
     assert [topic.name for topic in node.ask(request, 0).topics] == ["t"]
 
 
 @pytest.mark.parametrize("version", [12, 13])
-def test_by_id(node: Node, version: int) -> None:
+def test_topics_can_be_requested_by_id(node: Node, version: int) -> None:
     node.topic("t")
     known, unknown = node.topic_id("t"), uuid.UUID(int=3)
     first, second = node.ask(asked(ids=[known, unknown]), version).topics
@@ -57,7 +57,7 @@ def test_by_id(node: Node, version: int) -> None:
 
 
 @pytest.mark.parametrize("version", [10, 11])
-def test_ids_are_refused_where_an_unknown_one_cannot_be_answered(node: Node, version: int) -> None:
+def test_topic_ids_are_rejected_in_versions_10_and_11(node: Node, version: int) -> None:
     """As Kafka does: INVALID_REQUEST for all that was asked for."""
     node.topic("t")
     by_id = MetadataRequestTopic(name="t", topic_id=node.topic_id("t"))
@@ -69,7 +69,7 @@ def test_ids_are_refused_where_an_unknown_one_cannot_be_answered(node: Node, ver
     assert node.ask(MetadataRequest(topics=[MetadataRequestTopic(name="t")]), version).topics[0].error_code == ErrorCode.NONE
 
 
-def test_what_does_not_exist_is_made_when_that_is_allowed(node: Node) -> None:
+def test_missing_topic_is_created_if_the_request_allows_it(node: Node) -> None:
     missing = node.ask(asked("new")).topics[0]
     assert missing.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     node.pass_time(1000)
@@ -84,21 +84,21 @@ def test_what_does_not_exist_is_made_when_that_is_allowed(node: Node) -> None:
     assert node.services.creating == {}
 
 
-def test_what_cannot_be_made_is_said_once(caplog: pytest.LogCaptureFixture) -> None:
+def test_failed_auto_creation_is_logged_once(caplog: pytest.LogCaptureFixture) -> None:
     with running(default_replication_factor="2") as node:
         for _ in range(3):
             node.ask(asked("new", allow_auto_topic_creation=True))
             node.pass_time(1000)
-        (said,) = [message for message in caplog.messages if "new" in message]
-        assert said.startswith("failed to create topic new automatically: Unable to replicate the partition 2 time(s)")
+        (logged,) = [message for message in caplog.messages if "new" in message]
+        assert logged.startswith("failed to create topic new automatically: Unable to replicate the partition 2 time(s)")
 
 
-def test_old_versions_always_allow_it(node: Node) -> None:
+def test_old_versions_always_allow_auto_creation(node: Node) -> None:
     node.ask(MetadataRequest(topics=[MetadataRequestTopic(name="new")]), 3)
     node.until(lambda: "new" in node.services.metadata.image.topics)
 
 
-def test_nothing_is_made_when_the_broker_forbids_it() -> None:
+def test_broker_setting_disables_auto_creation() -> None:
     with running(auto_create_topics_enable="false") as node:
         response = node.ask(asked("new", allow_auto_topic_creation=True)).topics[0]
         assert response.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
@@ -107,12 +107,12 @@ def test_nothing_is_made_when_the_broker_forbids_it() -> None:
 
 
 @pytest.mark.parametrize("name", ["", ".", "..", "a b", "ä", "x" * 250])
-def test_names_that_cannot_be(node: Node, name: str) -> None:
+def test_invalid_topic_name_is_rejected(node: Node, name: str) -> None:
     response = node.ask(asked(name, allow_auto_topic_creation=True)).topics[0]
     assert (response.name, response.error_code) == (name, ErrorCode.INVALID_TOPIC_EXCEPTION)
 
 
-def test_a_name_that_collides_is_never_made(node: Node) -> None:
+def test_colliding_topic_name_is_not_created(node: Node) -> None:
     node.topic("a.b")
     for _ in range(2):
         response = node.ask(asked("a_b", allow_auto_topic_creation=True)).topics[0]
@@ -122,8 +122,8 @@ def test_a_name_that_collides_is_never_made(node: Node) -> None:
     assert node.services.creating == {}
 
 
-def test_internal_topics_are_made_as_they_must_be(node: Node) -> None:
-    """Who asks for `__consumer_offsets` gets the one the coordinator wants, not one with the defaults."""
+def test_internal_topics_are_created_with_their_own_settings(node: Node) -> None:
+    """The coordinators create them, so the broker's topic defaults do not apply."""
     response = node.ask(asked("__consumer_offsets", allow_auto_topic_creation=True)).topics[0]
     assert (response.error_code, response.is_internal) == (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, True)
     node.until(lambda: "__consumer_offsets" in node.services.metadata.image.topics)
@@ -135,7 +135,7 @@ def test_internal_topics_are_made_as_they_must_be(node: Node) -> None:
     assert node.services.replicas.topic_configs["__transaction_state"].cleanup_policy == "compact"
 
 
-def test_a_partition_without_a_leader(node: Node) -> None:
+def test_leaderless_partition_returns_leader_not_available(node: Node) -> None:
     from dataclasses import replace
 
     node.topic("t")
@@ -148,7 +148,7 @@ def test_a_partition_without_a_leader(node: Node) -> None:
 
 
 @pytest.mark.parametrize("version", range(8, 14))
-def test_operations_are_told_to_who_asks(node: Node, version: int) -> None:
+def test_authorized_operations_are_included_only_on_request(node: Node, version: int) -> None:
     node.topic("t")
     plain = node.ask(asked("t"), version)
     assert plain.topics[0].topic_authorized_operations == plain.cluster_authorized_operations == NOT_ASKED

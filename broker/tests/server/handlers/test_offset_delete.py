@@ -1,4 +1,4 @@
-"""OffsetDelete: offsets of topics that the group does not read."""
+"""Tests the OffsetDelete handler, which deletes a group's offsets in topics that it is not subscribed to."""
 
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.offset_delete import (
@@ -24,7 +24,7 @@ def request(topics: dict[str, list[int]], group: str = "g") -> OffsetDeleteReque
     return OffsetDeleteRequest(group_id=group, topics=named)
 
 
-def test_topics_are_decided_one_by_one(ready: Node) -> None:
+def test_only_offsets_of_unsubscribed_topics_are_deleted(ready: Node) -> None:
     for topic in ("t", "u"):
         ready.topic(topic, 2)
     joined = stable(ready)
@@ -40,7 +40,7 @@ def test_topics_are_decided_one_by_one(ready: Node) -> None:
     assert kept(ready) == {("t", 0): 10, ("u", 1): 11}
 
 
-def test_no_group_no_topic(node: Node) -> None:
+def test_missing_offsets_topic_or_group_is_an_error(node: Node) -> None:
     assert node.ask(request({"t": [0]})).error_code == ErrorCode.NOT_COORDINATOR
     node.services.groups.ensure_topic()
     node.until(lambda: "__consumer_offsets" in node.services.metadata.image.topics)

@@ -1,4 +1,4 @@
-"""OffsetForLeaderEpoch: where an epoch ends."""
+"""Tests the OffsetForLeaderEpoch handler, which returns the offset at which a leader epoch ends."""
 
 from dataclasses import replace
 
@@ -34,7 +34,7 @@ def filled(node: Node) -> Node:
 @pytest.mark.parametrize(
     ("epoch", "expected"), [(0, (0, 2)), (1, (0, 2)), (2, (0, 2)), (3, (3, 5)), (4, (-1, -1)), (-1, (-1, -1))]
 )
-def test_where_an_epoch_ends(filled: Node, version: int, epoch: int, expected: tuple[int, int]) -> None:
+def test_end_offset_of_the_epoch_is_returned(filled: Node, version: int, epoch: int, expected: tuple[int, int]) -> None:
     (response,) = filled.ask(request(epoch), version).topics[0].partitions
     assert (response.leader_epoch, response.end_offset) == expected
 
@@ -42,11 +42,11 @@ def test_where_an_epoch_ends(filled: Node, version: int, epoch: int, expected: t
 @pytest.mark.parametrize(
     ("current", "code"), [(-1, "NONE"), (3, "NONE"), (2, "FENCED_LEADER_EPOCH"), (4, "UNKNOWN_LEADER_EPOCH")]
 )
-def test_the_epoch_of_the_reader(filled: Node, current: int, code: str) -> None:
+def test_wrong_current_leader_epoch_is_rejected(filled: Node, current: int, code: str) -> None:
     responses = filled.ask(request(3, current=current)).topics[0].partitions
     assert codes(responses) == [code]
     assert (responses[0].end_offset == -1) == (code != "NONE")
 
 
-def test_what_does_not_exist(node: Node) -> None:
+def test_unknown_topic_is_rejected(node: Node) -> None:
     assert codes(node.ask(request(0, topic="none")).topics[0].partitions) == ["UNKNOWN_TOPIC_OR_PARTITION"]

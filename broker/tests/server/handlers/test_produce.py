@@ -1,4 +1,4 @@
-"""Produce: what is appended, what is refused with which code, and when nothing is said at all."""
+"""Tests the Produce handler on a broker without sockets: appending, validation errors, acks and idempotence."""
 
 import uuid
 from dataclasses import replace
@@ -24,7 +24,7 @@ def test_batches_are_appended_one_after_another(node: Node) -> None:
     assert node.partition("t").high_watermark == 3
 
 
-def test_the_response_names_the_time_only_where_the_broker_sets_it(node: Node) -> None:
+def test_append_time_is_returned_only_for_log_append_time_topics(node: Node) -> None:
     node.topic("mine")
     node.topic("theirs", message_timestamp_type="LogAppendTime")
     assert node.produce_batch("mine", batch(b"v")).log_append_time_ms == -1
@@ -32,14 +32,14 @@ def test_the_response_names_the_time_only_where_the_broker_sets_it(node: Node) -
 
 
 @pytest.mark.parametrize("version", range(3, 13))
-def test_every_version_that_names_topics(node: Node, version: int) -> None:
+def test_every_version_with_topic_names_appends(node: Node, version: int) -> None:
     node.topic("t")
     response = node.produce_batch("t", batch(b"v"), version=version)
     assert (response.error_code, response.base_offset) == (ErrorCode.NONE, 0)
     assert response.log_start_offset == (0 if version >= 5 else -1)
 
 
-def test_topics_by_id(node: Node) -> None:
+def test_topics_can_be_named_by_id(node: Node) -> None:
     node.topic("t")
     records = batch(b"v")
     known, unknown = node.topic_id("t"), uuid.UUID(int=77)
@@ -71,7 +71,7 @@ def damaged(records: bytes) -> bytes:
         (batch(b"v", transactional=True, producer_id=5, producer_epoch=0, base_sequence=0), None),
     ],
 )
-def test_what_is_refused(node: Node, records: bytes | None, code: ErrorCode | None) -> None:
+def test_invalid_batch_is_rejected(node: Node, records: bytes | None, code: ErrorCode | None) -> None:
     node.topic("t")
     response = node.produce_batch("t", records)
     assert response.error_code == (code or ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
@@ -80,7 +80,7 @@ def test_what_is_refused(node: Node, records: bytes | None, code: ErrorCode | No
     assert node.partition("t").log.log_end_offset == 0
 
 
-def test_the_other_partitions_of_a_request_are_taken(node: Node) -> None:
+def test_rejected_batch_does_not_affect_other_partitions(node: Node) -> None:
     node.topic("t", 2)
     data = [
         PartitionProduceData(index=0, records=damaged(batch(b"v"))),
@@ -92,13 +92,13 @@ def test_the_other_partitions_of_a_request_are_taken(node: Node) -> None:
     assert codes(topic.partition_responses) == ["CORRUPT_MESSAGE", "NONE", "UNKNOWN_TOPIC_OR_PARTITION"]
 
 
-def test_records_that_are_refused_are_named(node: Node) -> None:
+def test_rejected_records_are_listed_by_index(node: Node) -> None:
     node.topic("t", message_timestamp_after_max_ms="1000")
     late = node.clock.wall_ms() + 100_000
     records = build_batch([Record(0, 1000, b"k", b"old"), Record(0, late, b"k", b"new")])
     response = node.produce_batch("t", records)
     assert response.error_code == ErrorCode.INVALID_TIMESTAMP
-    assert [one.batch_index for one in response.record_errors] == [1]
+    assert [error.batch_index for error in response.record_errors] == [1]
     assert "out of range" in response.record_errors[0].batch_index_error_message
     # Before version 8 there is no place for it.
     assert node.produce_batch("t", records, version=7).record_errors == []
@@ -114,14 +114,14 @@ def test_zstd_needs_version_7(node: Node) -> None:
 
 
 @pytest.mark.parametrize("acks", [2, -2, 300])
-def test_acks_that_there_are_not(node: Node, acks: int) -> None:
+def test_invalid_acks_value_is_rejected(node: Node, acks: int) -> None:
     node.topic("t")
     assert node.produce_batch("t", batch(b"v"), acks=acks).error_code == ErrorCode.INVALID_REQUIRED_ACKS
     # What does not exist is said first, as in Kafka.
     assert node.produce_batch("none", batch(b"v"), acks=acks).error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
 
-def test_acks_all_needs_the_isr_that_the_topic_asks_for(node: Node) -> None:
+def test_acks_all_requires_min_insync_replicas(node: Node) -> None:
     node.topic("t", min_insync_replicas="2")
     partition = node.partition("t")
     assert partition.image is not None
@@ -131,7 +131,7 @@ def test_acks_all_needs_the_isr_that_the_topic_asks_for(node: Node) -> None:
     assert node.produce_batch("t", batch(b"v"), acks=1).error_code == ErrorCode.NONE
 
 
-def test_nothing_is_said_to_acks_0(node: Node) -> None:
+def test_acks_0_gets_no_response_and_an_error_closes_the_connection(node: Node) -> None:
     node.topic("t")
     asked = node.send(produce_request("t", batch(b"v"), acks=0), 9)
     assert (asked.silent, asked.answers) == (True, [])
@@ -140,7 +140,7 @@ def test_nothing_is_said_to_acks_0(node: Node) -> None:
         node.send(produce_request("none", batch(b"v"), acks=0), 9)
 
 
-def test_internal_topics_are_not_for_clients(node: Node) -> None:
+def test_clients_cannot_write_to_internal_topics(node: Node) -> None:
     node.services.groups.ensure_topic()
     node.until(lambda: "__consumer_offsets" in node.services.metadata.image.topics)
     response = node.produce_batch("__consumer_offsets", batch(b"v"))
@@ -160,7 +160,7 @@ def idempotent(sequence: int, count: int = 1, epoch: int = 0) -> bytes:
     return batch(*[b"v"] * count, producer_id=7, producer_epoch=epoch, base_sequence=sequence)
 
 
-def test_an_idempotent_producer(node: Node) -> None:
+def test_idempotent_producer_is_deduplicated_ordered_and_fenced(node: Node) -> None:
     node.topic("t")
     assert node.produce_batch("t", idempotent(0, 2)).base_offset == 0
     assert node.produce_batch("t", idempotent(2, 3)).base_offset == 2
@@ -175,7 +175,7 @@ def test_an_idempotent_producer(node: Node) -> None:
     assert node.produce_batch("t", idempotent(5, epoch=0)).error_code == ErrorCode.INVALID_PRODUCER_EPOCH
 
 
-def test_who_asks_the_wrong_broker_is_told_the_leader(node: Node) -> None:
+def test_produce_to_a_follower_returns_the_current_leader(node: Node) -> None:
     """KIP-951; with one broker only a partition without this leader in its image shows it."""
     node.topic("t")
     partition = node.partition("t")
@@ -185,13 +185,13 @@ def test_who_asks_the_wrong_broker_is_told_the_leader(node: Node) -> None:
     result = response.responses[0].partition_responses[0]
     assert result.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
     assert (result.current_leader.leader_id, result.current_leader.leader_epoch) == (1, 0)
-    assert [(one.node_id, one.host, one.port) for one in response.node_endpoints] == [(1, "broker.example", 9092)]
+    assert [(leader.node_id, leader.host, leader.port) for leader in response.node_endpoints] == [(1, "broker.example", 9092)]
     old = node.ask(produce_request("t", batch(b"v")), 9)
     assert (codes(old.responses[0].partition_responses), old.node_endpoints) == (["NOT_LEADER_OR_FOLLOWER"], [])
 
 
-def test_who_waits_at_a_deleted_topic_is_not_sent_to_its_successor(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A node that hears late of a topic's end hears of the next one of that name as well, which another may lead."""
+def test_deleted_topic_gives_no_leader_hint_from_a_recreated_one(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A lagging node may learn at once of a topic's deletion and of a new topic with that name and another leader."""
     node.topic("t")
     monkeypatch.setattr(Partition, "advance", lambda self, now_ms: False)
     waiting = node.send(produce_request("t", batch(b"v")), 12)
@@ -206,7 +206,7 @@ def test_who_waits_at_a_deleted_topic_is_not_sent_to_its_successor(node: Node, m
     assert (response.error_code, response.current_leader.leader_id) == (ErrorCode.NOT_LEADER_OR_FOLLOWER, -1)
 
 
-def test_a_full_disk_is_said_and_gone_again() -> None:
+def test_full_disk_returns_a_storage_error_until_space_is_free() -> None:
     with running() as node:
         node.topic("t")
         node.produce("t", b"v")

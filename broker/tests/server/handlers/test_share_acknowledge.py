@@ -1,4 +1,7 @@
-"""ShareAcknowledge: when it is answered, and what happens while it is being stored. The conformance tests have its refusals."""
+"""Tests the ShareAcknowledge handler with a fake share coordinator whose writes can be delayed or made to fail.
+
+The conformance tests cover the rejection of invalid requests.
+"""
 
 import pytest
 from tinykraft.server.connections import transfer
@@ -29,7 +32,7 @@ def outcome(member: Member) -> list[str]:
     return codes(partitions(member.answer(ShareAcknowledgeRequest(), 2)))
 
 
-def test_the_response_waits_until_it_is_stored(node: Node, coordinator: Coordinator, holder: Member) -> None:
+def test_response_waits_until_the_acknowledgement_is_stored(node: Node, coordinator: Coordinator, holder: Member) -> None:
     coordinator.is_slow = True
     holder.send(holder.acknowledge_request((0, 1, ACCEPT)), 2)
     node.pass_time(1000)
@@ -48,7 +51,7 @@ def test_after_a_failed_write_the_member_can_try_again(coordinator: Coordinator,
 
 
 @pytest.mark.parametrize(("error", "again"), [(ErrorCode.NONE, None), (ErrorCode.COORDINATOR_NOT_AVAILABLE, [(0, 1, 2)])])
-def test_a_connection_that_closes_meanwhile(
+def test_disconnect_during_the_write_releases_the_records_only_if_it_fails(
     node: Node, coordinator: Coordinator, holder: Member, error: ErrorCode, again: object
 ) -> None:
     other = Member(node, "b")
@@ -63,7 +66,7 @@ def test_a_connection_that_closes_meanwhile(
     assert (acquired(other.woken()) if other.transport.written else None) == again
 
 
-def test_a_fenced_leader_says_so_and_loads_again(node: Node, coordinator: Coordinator, holder: Member) -> None:
+def test_fenced_leader_returns_an_error_and_reloads_its_state(node: Node, coordinator: Coordinator, holder: Member) -> None:
     coordinator.is_slow = True
     holder.send(holder.acknowledge_request((0, 2, ACCEPT)), 2)
     coordinator.answer(ErrorCode.FENCED_STATE_EPOCH)
@@ -73,7 +76,7 @@ def test_a_fenced_leader_says_so_and_loads_again(node: Node, coordinator: Coordi
     assert acquired(holder.fetch()) == [(0, 2, 1)]
 
 
-def test_a_renewed_lock_begins_anew_and_nothing_is_written(node: Node, coordinator: Coordinator, holder: Member) -> None:
+def test_renewal_restarts_the_lock_timeout_without_a_write(node: Node, coordinator: Coordinator, holder: Member) -> None:
     other, written = Member(node, "b"), len(coordinator.written)
     other.wait()
     node.pass_time(20_000)

@@ -1,4 +1,7 @@
-"""ShareFetch: what is read, who is woken and when, and what ends a session. The conformance tests have its refusals."""
+"""Tests the ShareFetch handler with a fake share coordinator: acquiring records, waiting, sessions, permissions and quotas.
+
+The conformance tests cover the rejection of invalid requests.
+"""
 
 import pytest
 from tinykraft.log.transactions import TxnMarker
@@ -42,7 +45,7 @@ def test_only_the_batches_of_acquired_records_are_sent(node: Node) -> None:
     assert (acquired(response), values(partitions(response)[0])) == ([(1, 1, 2), (4, 5, 1)], [b"1", b"4", b"5"])
 
 
-def test_max_bytes_hold_for_all_partitions_which_take_turns(node: Node) -> None:
+def test_max_bytes_covers_all_partitions_which_are_served_round_robin(node: Node) -> None:
     for index in (0, 1, 2) * 2:
         node.produce("t", bytes(1000), index=index)
     member = Member(node, indexes=(0, 1, 2))
@@ -52,7 +55,7 @@ def test_max_bytes_hold_for_all_partitions_which_take_turns(node: Node) -> None:
     assert served == [[1], [2], [0]]
 
 
-def test_a_partition_without_changes_is_named_only_at_first(node: Node) -> None:
+def test_unchanged_partition_is_reported_only_once(node: Node) -> None:
     member = Member(node, indexes=(0, 1, 7))
     assert sorted(codes(partitions(member.fetch()))) == ["NONE", "NONE", "UNKNOWN_TOPIC_OR_PARTITION"]
     assert codes(partitions(member.fetch())) == ["UNKNOWN_TOPIC_OR_PARTITION"]
@@ -78,7 +81,7 @@ def test_the_group_follows_the_start_of_the_log(node: Node, coordinator: Coordin
     assert coordinator.written[-1].start_offset == 3
 
 
-def test_what_compaction_has_removed_is_skipped_even_if_it_was_out_before(node: Node, coordinator: Coordinator) -> None:
+def test_record_removed_by_compaction_is_skipped_even_after_a_release(node: Node, coordinator: Coordinator) -> None:
     delete(node, "t")
     log = node.partition(node.topic("t", cleanup_policy="compact")).log
     node.produce("t", b"0")
@@ -151,7 +154,7 @@ def test_members_are_served_in_the_order_in_which_they_wait(node: Node) -> None:
         member.wait((offset, offset, ACCEPT))
 
 
-def test_room_in_the_window_goes_to_whoever_has_waited(node: Node) -> None:
+def test_freed_record_locks_go_to_the_member_that_waited_first(node: Node) -> None:
     configure(node, partition_max_record_locks=100)
     for _ in range(3):
         node.produce("t", *[b"v"] * 100)
@@ -194,7 +197,7 @@ def test_a_request_behind_a_waiting_fetch_ends_the_wait(node: Node) -> None:
     assert (acquired(fetched), codes(partitions(acknowledged))) == ([], ["NONE"])
 
 
-def test_a_fetch_waits_for_a_coordinator_that_is_away(node: Node, coordinator: Coordinator) -> None:
+def test_fetch_waits_for_an_unavailable_coordinator(node: Node, coordinator: Coordinator) -> None:
     node.produce("t", b"v")
     coordinator.error = ErrorCode.COORDINATOR_NOT_AVAILABLE
     member = Member(node)
@@ -236,8 +239,8 @@ def test_a_lost_leadership_ends_the_wait_and_the_locks(node: Node) -> None:
 # Sessions.
 
 
-def test_what_a_closed_connection_held_is_released_at_once(node: Node) -> None:
-    """Also of a partition that its session has forgotten; and its own waiting fetch gets none of it."""
+def test_records_of_a_closed_connection_are_released_at_once(node: Node) -> None:
+    """This includes a partition that its session has forgotten. Its own waiting fetch does not acquire them again."""
     node.produce("t", b"v")
     first, second = Member(node, indexes=(0, 1)), Member(node, "b")
     assert acquired(first.fetch()) == [(0, 0, 1)]
@@ -260,7 +263,7 @@ def test_a_session_on_a_new_connection_keeps_the_locks(node: Node) -> None:
     assert new.acknowledge((0, 1, ACCEPT)) == "NONE"
 
 
-def test_a_new_session_sees_that_the_group_was_moved(node: Node, coordinator: Coordinator) -> None:
+def test_new_session_sees_reset_group_offsets(node: Node, coordinator: Coordinator) -> None:
     node.produce("t", b"v")
     lingering = Member(node)
     lingering.fetch()
@@ -270,7 +273,7 @@ def test_a_new_session_sees_that_the_group_was_moved(node: Node, coordinator: Co
 
 
 @pytest.mark.parametrize(("accepted", "start", "expected"), [(0, 0, (0, 2, 1)), (1, 0, (0, 2, 1)), (0, 2, (2, 2, 1))])
-def test_a_new_session_sees_a_group_that_was_made_again_with_the_same_epoch(
+def test_new_session_sees_a_group_recreated_with_the_same_epoch(
     node: Node, coordinator: Coordinator, accepted: int, start: int, expected: tuple[int, int, int]
 ) -> None:
     node.produce("t", b"0", b"1", b"2")
@@ -281,7 +284,7 @@ def test_a_new_session_sees_a_group_that_was_made_again_with_the_same_epoch(
     assert acquired(Member(node, "b").fetch()) == [expected]
 
 
-def test_one_session_too_many_is_refused_after_its_wait() -> None:
+def test_session_beyond_the_limit_is_rejected_after_max_wait() -> None:
     with running(group_share_max_share_sessions="1", group_share_max_size="1") as node:
         prepare(node)
         first, second = Member(node), Member(node, "b")

@@ -1,4 +1,4 @@
-"""SyncGroup over its versions."""
+"""Tests the SyncGroup handler of classic groups. The fixture `ready` is a broker that already has the offsets topic."""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -13,7 +13,7 @@ __all__ = ["ready"]
 
 @pytest.mark.full
 @pytest.mark.parametrize("version", range(6))
-def test_every_version(ready: Node, version: int) -> None:
+def test_every_version_returns_the_assignment(ready: Node, version: int) -> None:
     response = sync(ready, join(ready), version=version, assignment=b"\0\1 mine")
     assert (response.error_code, response.assignment) == (0, b"\0\1 mine")
     named = (response.protocol_type, response.protocol_name)
@@ -21,12 +21,12 @@ def test_every_version(ready: Node, version: int) -> None:
 
 
 @pytest.mark.parametrize("version", range(6))
-def test_who_is_no_member(ready: Node, version: int) -> None:
+def test_unknown_member_is_rejected(ready: Node, version: int) -> None:
     request = SyncGroupRequest(group_id="g", generation_id=1, member_id="stranger")
     response = ready.ask(request, version)
     assert (response.error_code, response.assignment) == (ErrorCode.UNKNOWN_MEMBER_ID, b"")
 
 
-def test_without_the_offsets_topic(node: Node) -> None:
+def test_missing_offsets_topic_returns_not_coordinator(node: Node) -> None:
     request = SyncGroupRequest(group_id="g", generation_id=1, member_id="m")
     assert node.ask(request).error_code == ErrorCode.NOT_COORDINATOR

@@ -1,4 +1,4 @@
-"""The requests to a transaction's coordinator on a whole broker: what each version can say, describing, listing, and refusals."""
+"""Tests the transaction coordinator's handlers on a broker without sockets: versions, describing, listing and errors."""
 
 from dataclasses import replace
 from typing import Any
@@ -27,7 +27,7 @@ TOPIC = "__transaction_state"
 
 @pytest.fixture
 def node() -> Node:
-    """It coordinates every id, and has topic t with two partitions."""
+    """A broker that coordinates every transactional id, and has a topic t with two partitions."""
     node = Node(transaction_state_log_num_partitions="3")
     node.topic("t", 2)
     first = node.ask(FindCoordinatorRequest(key="a", key_type=1), 3)
@@ -48,7 +48,7 @@ def topics_of(partitions: dict[str, list[int]]) -> list[AddPartitionsToTxnTopic]
 
 
 def errors_of(results: list[Any]) -> list[str]:
-    return [ErrorCode(one.partition_error_code).name for topic in results for one in topic.results_by_partition]
+    return [ErrorCode(result.partition_error_code).name for topic in results for result in topic.results_by_partition]
 
 
 def add(node: Node, producer: dict[str, Any], version: int = 3, **partitions: list[int]) -> list[str]:
@@ -63,10 +63,10 @@ def describe(node: Node, *names: str) -> list[Any]:
 def listed(node: Node, **filters: Any) -> list[str]:
     response = node.ask(ListTransactionsRequest(**filters))
     assert response.error_code == ErrorCode.NONE
-    return sorted(one.transactional_id for one in response.transaction_states)
+    return sorted(state.transactional_id for state in response.transaction_states)
 
 
-def test_the_topic_is_made_as_kafka_makes_it(node: Node) -> None:
+def test_transaction_state_topic_has_kafkas_settings(node: Node) -> None:
     found = node.ask(FindCoordinatorRequest(key="a", key_type=1), 3)
     assert (found.error_code, found.node_id, found.host) == (0, 1, "broker.example")
     assert node.services.metadata.image.config(2, TOPIC) == {
@@ -87,11 +87,13 @@ def test_the_topic_is_made_as_kafka_makes_it(node: Node) -> None:
         pytest.param("a" * 32767, 1, "NONE", id="longest"),
     ],
 )
-def test_the_limits_of_a_producer(node: Node, name: str, timeout_ms: int, error: str) -> None:
+def test_init_producer_id_checks_the_timeout_and_accepts_the_longest_id(
+    node: Node, name: str, timeout_ms: int, error: str
+) -> None:
     assert codes([node.ask(InitProducerIdRequest(transactional_id=name, transaction_timeout_ms=timeout_ms))]) == [error]
 
 
-def test_old_versions_hear_of_fencing_by_the_error_that_they_know(node: Node) -> None:
+def test_old_versions_get_invalid_producer_epoch_when_fenced(node: Node) -> None:
     old = init(node, "a")
     init(node, "a")
     expected = ["INVALID_PRODUCER_EPOCH", "PRODUCER_FENCED"]
@@ -111,10 +113,10 @@ def test_a_leader_adds_and_verifies_for_many_transactions_at_once(node: Node) ->
     producers = [init(node, f"id-{number}") for number in range(25)]
     add(node, producers[0], t=[1])
     topics = topics_of({"t": [0, 1]})
-    asked = [AddPartitionsToTxnTransaction(topics=topics, verify_only=one is producers[0], **one) for one in producers]
+    asked = [AddPartitionsToTxnTransaction(topics=topics, verify_only=fields is producers[0], **fields) for fields in producers]
     asked.append(AddPartitionsToTxnTransaction(transactional_id="", topics=topics))
     response = node.ask(AddPartitionsToTxnRequest(transactions=asked))
-    results = {one.transactional_id: errors_of(one.topic_results) for one in response.results_by_transaction}
+    results = {result.transactional_id: errors_of(result.topic_results) for result in response.results_by_transaction}
     assert (results.pop("id-0"), results.pop("")) == (["TRANSACTION_ABORTABLE", "NONE"], ["INVALID_REQUEST"] * 2)
     assert list(results.values()) == [["NONE", "NONE"]] * 24
     assert node.ask(AddPartitionsToTxnRequest()).results_by_transaction == []
@@ -128,7 +130,7 @@ def test_a_transaction_is_described_from_its_start_to_its_markers(node: Node) ->
     assert codes(others) == ["TRANSACTIONAL_ID_NOT_FOUND", "INVALID_REQUEST"]
     assert (ongoing.transaction_state, ongoing.transaction_timeout_ms) == ("Ongoing", 60_000)
     assert (ongoing.producer_id, ongoing.transaction_start_time_ms) == (producer["producer_id"], started_ms)
-    assert [(one.topic, one.partitions) for one in ongoing.topics] == [
+    assert [(topic.topic, topic.partitions) for topic in ongoing.topics] == [
         ("__consumer_offsets", [partition_of("g", 5)]),
         ("t", [0, 1]),
     ]
@@ -140,7 +142,7 @@ def test_a_transaction_is_described_from_its_start_to_its_markers(node: Node) ->
     assert len(describe(node, *["a", "b"] * 1000)) == 2, "repeated ids do not multiply the response"
 
 
-def test_a_list_has_what_passes_every_filter(node: Node) -> None:
+def test_list_contains_the_transactions_that_match_all_filters(node: Node) -> None:
     old, young, idle = init(node, "orders-1"), init(node, "orders-2"), init(node, "idle")
     add(node, old, t=[0])
     node.pass_time(100)
@@ -162,7 +164,7 @@ def test_a_bad_pattern_is_refused_and_the_log_says_why(node: Node, caplog: pytes
     assert "a ) is missing, at position 2" in caplog.text
 
 
-def test_nothing_is_listed_while_a_partition_is_missing(node: Node) -> None:
+def test_list_fails_while_a_coordinator_partition_is_not_loaded(node: Node) -> None:
     node.services.transactions.runtime.on_resigned(partition_of("a", 3))
     assert codes([node.ask(ListTransactionsRequest()), *describe(node, "a")]) == [
         "COORDINATOR_LOAD_IN_PROGRESS",
@@ -170,7 +172,7 @@ def test_nothing_is_listed_while_a_partition_is_missing(node: Node) -> None:
     ]
 
 
-def test_ids_are_refused_while_a_broker_has_no_transactions(node: Node, caplog: pytest.LogCaptureFixture) -> None:
+def test_transactional_ids_are_rejected_while_a_broker_lacks_support(node: Node, caplog: pytest.LogCaptureFixture) -> None:
     image = node.services.metadata.image
     older = replace(image.brokers[1], broker_id=2, features=())
     node.services.metadata.image = replace(image, features={}, brokers={**image.brokers, 2: older})

@@ -1,4 +1,4 @@
-"""TxnOffsetCommit: what the handler adds to a commit. The rules of groups are in `group/testdata/transactions*.txt`."""
+"""Tests how the TxnOffsetCommit handler verifies the transaction. `group/testdata/transactions*.txt` covers the group's side."""
 
 from typing import Any
 
@@ -36,7 +36,7 @@ def request(*indexes: int, group: str = "g", producer_id: int = PRODUCER, epoch:
     )
 
 
-def told(response: Any) -> list[str]:
+def errors(response: Any) -> list[str]:
     (topic,) = response.topics
     return codes(topic.partitions)
 
@@ -50,18 +50,18 @@ def stable(node: Node, *groups: str) -> list[str]:
 
 def test_without_verification_the_log_still_checks_the_producer() -> None:
     node = started(transaction_partition_verification_enable="false")
-    assert told(node.ask(request(0, 1, epoch=3), 4)) == ["NONE", "UNKNOWN_TOPIC_OR_PARTITION"]
+    assert errors(node.ask(request(0, 1, epoch=3), 4)) == ["NONE", "UNKNOWN_TOPIC_OR_PARTITION"]
     assert stable(node, "other", "g") == ["NONE", "UNSTABLE_OFFSET_COMMIT"]
-    assert told(node.ask(request(epoch=2), 4)) == ["INVALID_PRODUCER_EPOCH"]
-    assert told(node.ask(request(producer_id=-2), 4)) == ["INVALID_PRODUCER_ID_MAPPING"]
+    assert errors(node.ask(request(epoch=2), 4)) == ["INVALID_PRODUCER_EPOCH"]
+    assert errors(node.ask(request(producer_id=-2), 4)) == ["INVALID_PRODUCER_ID_MAPPING"]
 
 
-def test_what_is_refused_before_anybody_is_asked() -> None:
+def test_invalid_commit_is_rejected_before_verification() -> None:
     node = Node()
     node.topic("t")
-    assert told(node.ask(request(1))) == ["UNKNOWN_TOPIC_OR_PARTITION"]
-    assert told(node.ask(request(group=""))) == ["INVALID_GROUP_ID"]
-    assert told(node.ask(request())) == ["COORDINATOR_NOT_AVAILABLE"]
+    assert errors(node.ask(request(1))) == ["UNKNOWN_TOPIC_OR_PARTITION"]
+    assert errors(node.ask(request(group=""))) == ["INVALID_GROUP_ID"]
+    assert errors(node.ask(request())) == ["COORDINATOR_NOT_AVAILABLE"]
 
 
 @pytest.mark.parametrize(
@@ -75,7 +75,7 @@ def test_what_is_refused_before_anybody_is_asked() -> None:
         ("CONCURRENT_TRANSACTIONS", 5, "CONCURRENT_TRANSACTIONS"),
     ],
 )
-def test_a_failed_verification_is_told_as_the_version_can(
+def test_verification_error_is_translated_for_the_version(
     monkeypatch: pytest.MonkeyPatch, verdict: str, version: int, expected: str
 ) -> None:
     node = started()
@@ -85,11 +85,11 @@ def test_a_failed_verification_is_told_as_the_version_can(
         on_done(dict.fromkeys(arguments[-1], Verdict(ErrorCode[verdict])))
 
     monkeypatch.setattr(node.services.verifier, "verify", verify)
-    assert told(node.ask(request(), version)) == [expected]
+    assert errors(node.ask(request(), version)) == [expected]
     assert stable(node, "g") == ["NONE"]
 
 
-def test_offsets_do_not_follow_a_marker_that_came_during_their_verification(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_marker_during_verification_rejects_the_commit(monkeypatch: pytest.MonkeyPatch) -> None:
     node = started()
     replicas = node.services.replicas
     partition = node.partition(CONSUMER_OFFSETS, partition_of("g", node.config.offsets_topic_num_partitions))
@@ -100,5 +100,5 @@ def test_offsets_do_not_follow_a_marker_that_came_during_their_verification(monk
         on_done({partition: Verdict(ErrorCode.NONE, guard)})
 
     monkeypatch.setattr(node.services.verifier, "verify", verify)
-    assert told(node.ask(request(), 4)) == ["INVALID_TXN_STATE"]
+    assert errors(node.ask(request(), 4)) == ["INVALID_TXN_STATE"]
     assert stable(node, "g") == ["NONE"]

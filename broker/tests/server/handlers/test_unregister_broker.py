@@ -1,4 +1,4 @@
-"""UnregisterBroker through its handler: on both listeners, for who is there, who is not, and while nobody decides."""
+"""Tests the UnregisterBroker handler on both listeners: known and unknown brokers, and the timeout without a controller."""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -9,23 +9,23 @@ from .brokers import register
 
 
 @pytest.mark.parametrize("listener", ["PLAINTEXT", "CONTROLLER"])
-def test_a_broker_that_is_gone_is_forgotten_when_that_is_committed(node: Node, listener: str) -> None:
+def test_broker_is_unregistered_and_the_response_waits_for_the_commit(node: Node, listener: str) -> None:
     register(node, 2)
     asked = node.send(UnregisterBrokerRequest(broker_id=2), listener=listener)
-    assert asked.answers == [], "it is on the disk before it is said"
+    assert asked.answers == [], "the response waits for the commit"
     node.until(lambda: bool(asked.answers))
     assert asked.answers[0].error_code == ErrorCode.NONE  # type: ignore[attr-defined]
     assert list(node.services.metadata.image.brokers) == [1]
 
 
 @pytest.mark.parametrize("broker_id", [2, -1])
-def test_who_is_not_registered(node: Node, broker_id: int) -> None:
+def test_unknown_broker_is_rejected(node: Node, broker_id: int) -> None:
     response = node.ask(UnregisterBrokerRequest(broker_id=broker_id))
     assert response.error_code == ErrorCode.BROKER_ID_NOT_REGISTERED
     assert response.error_message == f"Broker ID {broker_id} is not currently registered"
 
 
-def test_nobody_decides_until_its_time_is_over(node: Node) -> None:
+def test_request_times_out_without_an_active_controller(node: Node) -> None:
     node.broker.controller.stop()
     asked = node.send(UnregisterBrokerRequest(broker_id=1))
     node.pass_time(29_000)

@@ -1,4 +1,4 @@
-"""UpdateFeatures through its handler: every version on both listeners, and while nobody decides."""
+"""Tests the UpdateFeatures handler on both listeners: changing a feature level, and the timeout without a controller."""
 
 import pytest
 from tinykraft.controller.manager import refuse
@@ -17,30 +17,32 @@ def to(level: int, kind: UpgradeType = UpgradeType.UPGRADE) -> UpdateFeaturesReq
 
 
 def finalized(node: Node) -> int | None:
-    return next((one.max_version_level for one in node.ask(ASKED, 4).finalized_features if one.name == NAME), None)
+    return next((feature.max_version_level for feature in node.ask(ASKED, 4).finalized_features if feature.name == NAME), None)
 
 
 @pytest.mark.parametrize("listener", ["PLAINTEXT", "CONTROLLER"])
 @pytest.mark.parametrize("version", [0, 1, 2])
-def test_clients_are_told_the_new_level_with_a_later_epoch(node: Node, listener: str, version: int) -> None:
+def test_api_versions_reports_the_new_level_with_a_later_epoch(node: Node, listener: str, version: int) -> None:
     assert node.ask(to(0, UpgradeType.SAFE_DOWNGRADE)).error_code == ErrorCode.NONE
     assert finalized(node) is None
     epoch = node.ask(ASKED, 4).finalized_features_epoch
     response = node.ask(to(1), version, listener=listener)
     assert (response.error_code, response.error_message) == (ErrorCode.NONE, None)
-    assert [(one.feature, one.error_code, one.error_message) for one in response.results] == [(NAME, 0, None)] * (version < 2)
+    assert [(result.feature, result.error_code, result.error_message) for result in response.results] == [(NAME, 0, None)] * (
+        version < 2
+    )
     assert finalized(node) == 1
     assert node.ask(ASKED, 4).finalized_features_epoch > epoch
 
 
-def test_the_first_version_cannot_downgrade(node: Node) -> None:
+def test_version_0_cannot_downgrade(node: Node) -> None:
     """Kafka's controller does not read `allow_downgrade`."""
     update = FeatureUpdateKey(feature=NAME, max_version_level=1, allow_downgrade=True)
     assert node.ask(UpdateFeaturesRequest(feature_updates=[update]), 0).error_code == ErrorCode.INVALID_UPDATE_VERSION
     assert finalized(node) == 2
 
 
-def test_nobody_decides_until_its_time_is_over(node: Node) -> None:
+def test_request_times_out_without_an_active_controller(node: Node) -> None:
     node.broker.controller.stop()
     request = to(1, UpgradeType.SAFE_DOWNGRADE)
     request.timeout_ms = 500
@@ -48,7 +50,7 @@ def test_nobody_decides_until_its_time_is_over(node: Node) -> None:
     assert finalized(node) == 2
 
 
-def test_a_controller_that_does_not_know_the_request_is_named() -> None:
+def test_error_from_an_older_controller_advises_an_upgrade() -> None:
     assert "restart every node on this release" in refuse(to(2), ErrorCode.INVALID_REQUEST).error_message  # type: ignore[attr-defined]
 
 

@@ -1,11 +1,11 @@
-"""UpdateRaftVoter: Apache Kafka's voters ask a new leader until it answers; here there is nothing to note."""
+"""Tests the UpdateRaftVoter handler. Apache Kafka's voters retry this request until a new leader accepts it."""
 
 from tinykraft_wire.protocol.messages.update_raft_voter import UpdateRaftVoterRequest
 
 from ..world import Node, codes
 
 
-def test_the_leader_accepts_and_says_who_it_is(node: Node) -> None:
+def test_leader_accepts_the_update_and_identifies_itself(node: Node) -> None:
     response = node.ask(UpdateRaftVoterRequest(cluster_id=node.services.cluster_id, voter_id=2), 0, listener="CONTROLLER")
     assert codes([response]) == ["NONE"]
     assert (response.current_leader.leader_id, response.current_leader.leader_epoch) == (
@@ -14,7 +14,7 @@ def test_the_leader_accepts_and_says_who_it_is(node: Node) -> None:
     )
 
 
-def test_who_does_not_lead_and_who_belongs_elsewhere_refuses(node: Node) -> None:
+def test_wrong_cluster_id_or_resigned_leader_rejects_the_update(node: Node) -> None:
     foreign = node.ask(UpdateRaftVoterRequest(cluster_id="another", voter_id=2), 0, listener="CONTROLLER")
     node.services.quorum.core.resign(0)
     resigned = node.ask(UpdateRaftVoterRequest(cluster_id=None, voter_id=2), 0, listener="CONTROLLER")

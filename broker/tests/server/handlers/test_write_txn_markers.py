@@ -1,4 +1,4 @@
-"""WriteTxnMarkers, and what consumers with read_committed are given before and after a marker."""
+"""Tests the WriteTxnMarkers handler, and what read_committed consumers see before and after a transaction's marker."""
 
 from typing import Any
 
@@ -16,8 +16,10 @@ from .test_fetch import BY_NAME, parts, request, values, wanted
 
 
 def write(node: Node, value: bytes, producer_id: int = 7, sequence: int = 0, timestamp: int = 1000) -> None:
-    one = batch(value, timestamp=timestamp, producer_id=producer_id, producer_epoch=0, base_sequence=sequence, transactional=True)
-    node.services.replicas.append(node.partition("t"), one, -1)
+    records = batch(
+        value, timestamp=timestamp, producer_id=producer_id, producer_epoch=0, base_sequence=sequence, transactional=True
+    )
+    node.services.replicas.append(node.partition("t"), records, -1)
 
 
 def marker(producer_id: int = 7, *indexes: int, topic: str = "t", **fields: Any) -> WritableTxnMarker:
@@ -27,7 +29,9 @@ def marker(producer_id: int = 7, *indexes: int, topic: str = "t", **fields: Any)
 
 def end(node: Node, *markers: WritableTxnMarker, version: int = 2) -> dict[int, list[str]]:
     response = node.ask(WriteTxnMarkersRequest(markers=list(markers)), version)
-    return {one.producer_id: [code for topic in one.topics for code in codes(topic.partitions)] for one in response.markers}
+    return {
+        result.producer_id: [code for topic in result.topics for code in codes(topic.partitions)] for result in response.markers
+    }
 
 
 @pytest.fixture
@@ -40,7 +44,7 @@ def opened(node: Node) -> Node:
     return node
 
 
-def test_each_partition_has_its_own_answer(opened: Node) -> None:
+def test_each_partition_gets_its_own_error_code(opened: Node) -> None:
     assert end(opened) == {}
     assert end(opened, marker(7, 0, 1, 2, 0), marker(8, topic="unknown"), marker(-1)) == {
         7: ["NONE", "NONE", "UNKNOWN_TOPIC_OR_PARTITION"],
@@ -55,7 +59,7 @@ def test_the_transaction_version_is_sent_from_version_2_on(opened: Node, version
     assert end(opened, marker(transaction_version=2), version=version) == {7: [expected]}
 
 
-def test_many_markers_in_one_request(opened: Node) -> None:
+def test_many_markers_in_one_request_are_all_written(opened: Node) -> None:
     producers = range(PARTITIONS_AT_ONCE + 1)
     assert end(opened, *map(marker, producers)) == {producer_id: ["NONE"] for producer_id in producers}
 
@@ -85,13 +89,13 @@ def test_read_committed_ends_at_an_open_transaction(opened: Node, level: int, ex
     assert (values(found), found.last_stable_offset, found.high_watermark) == (expected, 1, 3)
 
 
-def test_aborted_transactions_are_named_with_the_batches_that_they_reach_into(opened: Node) -> None:
+def test_fetch_lists_the_aborted_transactions_that_overlap_its_batches(opened: Node) -> None:
     end(opened, marker())
 
     def aborted(offset: int, max_bytes: int, level: int = 1) -> list[tuple[int, int]] | None:
         asked = request(wanted("t", offset, max_bytes=max_bytes), isolation_level=level)
         found = parts(opened.ask(asked, BY_NAME))["t", 0].aborted_transactions
-        return found and [(one.producer_id, one.first_offset) for one in found]
+        return found and [(transaction.producer_id, transaction.first_offset) for transaction in found]
 
     assert [aborted(offset, 1) for offset in range(5)] == [[], [(7, 1)], [(7, 1)], [(7, 1)], []]
     assert (aborted(0, 1000), aborted(0, 1000, level=0)) == ([(7, 1)], None)
@@ -120,7 +124,9 @@ def test_a_session_reports_a_new_last_stable_offset(opened: Node) -> None:
 @pytest.mark.parametrize(
     ("timestamp", "uncommitted", "committed"), [(-1, 3, 1), (-2, 0, 0), (-3, 2, -1), (0, 0, 0), (600, 1, -1)]
 )
-def test_list_offsets_ends_there_too(opened: Node, timestamp: int, uncommitted: int, committed: int) -> None:
+def test_list_offsets_with_read_committed_ends_at_the_last_stable_offset(
+    opened: Node, timestamp: int, uncommitted: int, committed: int
+) -> None:
     asked = test_list_offsets.request(timestamp)
     asked.replica_id = -1
     found = []
@@ -129,7 +135,7 @@ def test_list_offsets_ends_there_too(opened: Node, timestamp: int, uncommitted: 
     assert found == [uncommitted, committed]
 
 
-def test_the_metrics_show_what_is_held_back_and_what_is_late(opened: Node) -> None:
+def test_metrics_show_the_stable_offset_lag_and_late_transactions(opened: Node) -> None:
     def metrics() -> tuple[float, float]:
         page = ScrapedMetrics(page_of(opened.broker, Summary(), 0).text())
         lag = page["kafka_cluster_partition_laststableoffsetlag{topic=t,partition=0}"]

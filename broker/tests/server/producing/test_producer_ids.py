@@ -1,4 +1,4 @@
-"""Producer ids come in blocks from the controller; nobody gets one twice, whoever waits is served in order."""
+"""Unit tests of `ProducerIds`, which hands out ids from blocks that a fake controller allocates."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -13,7 +13,7 @@ Answer = tuple[str, int]
 
 @dataclass
 class Controller:
-    """Gives blocks when it is told to."""
+    """A fake controller that responds only when the test calls `give` or `refuse`."""
 
     asked: list[Callable[[Any], None]] = field(default_factory=list)
 
@@ -29,26 +29,26 @@ class Controller:
         self.asked.pop(0)(AllocateProducerIdsResponse(error_code=code))
 
 
-def taken(ids: ProducerIds, answers: list[Answer], count: int) -> None:
+def request_ids(ids: ProducerIds, answers: list[Answer], count: int) -> None:
     for _ in range(count):
         ids.next_id(lambda code, producer_id: answers.append((code.name, producer_id)))
 
 
-def test_a_block_serves_those_who_wait_and_those_who_come() -> None:
+def test_block_serves_waiting_and_later_requests() -> None:
     controller = Controller()
     ids, responses = ProducerIds(controller, 1, lambda: 7), list[Answer]()
-    taken(ids, responses, 2)
+    request_ids(ids, responses, 2)
     assert (responses, len(controller.asked)) == ([], 1)
     controller.give(1000, 3)
-    taken(ids, responses, 1)
+    request_ids(ids, responses, 1)
     assert responses == [("NONE", 1000), ("NONE", 1001), ("NONE", 1002)]
     assert controller.asked == []
 
 
-def test_more_wait_than_a_block_holds() -> None:
+def test_further_blocks_are_requested_until_all_waiters_are_served() -> None:
     controller = Controller()
     ids, responses = ProducerIds(controller, 1, lambda: 7), list[Answer]()
-    taken(ids, responses, 5)
+    request_ids(ids, responses, 5)
     controller.give(0, 2)
     assert (len(responses), len(controller.asked)) == (2, 1)
     controller.give(500, 2)
@@ -56,21 +56,21 @@ def test_more_wait_than_a_block_holds() -> None:
     assert [producer_id for _, producer_id in responses] == [0, 1, 500, 501, 900]
 
 
-def test_who_cannot_be_served_is_asked_to_come_again() -> None:
+def test_failed_allocation_returns_a_retriable_error() -> None:
     controller = Controller()
     ids, responses = ProducerIds(controller, 1, lambda: 7), list[Answer]()
-    taken(ids, responses, 2)
+    request_ids(ids, responses, 2)
     controller.refuse(ErrorCode.NOT_CONTROLLER)
     assert responses == [("COORDINATOR_LOAD_IN_PROGRESS", -1)] * 2
-    taken(ids, responses, 1)
+    request_ids(ids, responses, 1)
     controller.give(7, 1)
     assert responses[-1] == ("NONE", 7)
 
 
-def test_so_many_may_wait() -> None:
+def test_request_beyond_the_waiting_limit_gets_a_retriable_error() -> None:
     controller = Controller()
     ids, responses = ProducerIds(controller, 1, lambda: 7), list[Answer]()
-    taken(ids, responses, WAITING_MAX)
+    request_ids(ids, responses, WAITING_MAX)
     assert responses == []
-    taken(ids, responses, 1)
+    request_ids(ids, responses, 1)
     assert responses == [("COORDINATOR_LOAD_IN_PROGRESS", -1)]

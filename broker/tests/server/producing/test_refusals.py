@@ -1,4 +1,7 @@
-"""A gap that the broker made by refusing a batch is answered like that batch; any other gap is out of order."""
+"""Tests the errors for gaps in a producer's sequence numbers.
+
+A gap that the broker caused by rejecting a batch with a transient error gets that same error. Any other gap is out of order.
+"""
 
 import pytest
 from tinykraft.replication.partition import Partition
@@ -21,16 +24,16 @@ def send_refused(node: Node, code: ErrorCode, *sequences: int) -> None:
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(Partition, "append", refuse)
-        assert [send(node, one) for one in sequences] == [code] * len(sequences)
+        assert [send(node, sequence) for sequence in sequences] == [code] * len(sequences)
 
 
 @pytest.mark.parametrize("code", sorted(TRANSIENT_ERRORS))
-def test_the_rest_of_a_pipeline_is_refused_like_its_head_and_all_is_written_once(node: Node, code: ErrorCode) -> None:
+def test_batches_after_a_transient_error_get_that_error_and_can_be_retried(node: Node, code: ErrorCode) -> None:
     node.topic("t")
     assert send(node, 0) is ErrorCode.NONE
     send_refused(node, code, 0, 1)
     assert [send(node, 2), send(node, 3)] == [code, code]
-    assert [send(node, one) for one in range(4)] == [ErrorCode.NONE] * 4
+    assert [send(node, sequence) for sequence in range(4)] == [ErrorCode.NONE] * 4
     assert node.partition("t").log.log_end_offset == 4
 
 
@@ -49,9 +52,9 @@ def test_another_producer_and_another_gap_are_out_of_order(node: Node) -> None:
     assert [send(node, 2, producer_id=8), send(node, 3)] == [OUT_OF_ORDER] * 2
 
 
-def test_only_batches_of_idempotent_producers_are_remembered_and_only_so_many() -> None:
+def test_only_idempotent_batches_are_recorded_up_to_a_limit() -> None:
     refusals, error = Refusals(), KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "not yet")
-    assert [refusals.error_to_report("t", 0, one, error) for one in (b"short", batch(b"v"))] == [error, error]
+    assert [refusals.error_to_report("t", 0, records, error) for records in (b"short", batch(b"v"))] == [error, error]
     assert len(refusals) == 0
     records = batch(b"v", producer_id=1, producer_epoch=0, base_sequence=0)
     for index in range(ENTRIES_MAX + 1):

@@ -1,4 +1,7 @@
-"""Produce in a transaction, on a connection, with a coordinator that answers what and when a test says."""
+"""Tests that a transactional Produce is verified with the coordinator before it is appended (KIP-890).
+
+A fake coordinator responds when and how the test chooses.
+"""
 
 from collections.abc import Callable
 from typing import Any
@@ -40,7 +43,7 @@ class Coordinator:
         self.asked += request.transactions
         self.waiting.append(on_done)
 
-    def say(self, outcome: object) -> None:
+    def respond_with(self, outcome: object) -> None:
         self.waiting.pop(0)(outcome)
         self._node.pass_time(1)
 
@@ -51,7 +54,7 @@ class Coordinator:
             for index, name in zip(self.asked[-1].topics[0].partitions, names, strict=True)
         ]
         topic = AddPartitionsToTxnTopicResult(name="t", results_by_partition=results)
-        self.say(AddPartitionsToTxnResponse(results_by_transaction=[AddPartitionsToTxnResult(topic_results=[topic])]))
+        self.respond_with(AddPartitionsToTxnResponse(results_by_transaction=[AddPartitionsToTxnResult(topic_results=[topic])]))
 
 
 @pytest.fixture
@@ -73,15 +76,15 @@ def records(sequence: int = 0, epoch: int = 0, value: bytes = b"v", producer_id:
 
 def request(*batches: bytes, topic: str = "t", transactional_id: str | None = "tx", acks: int = -1) -> ProduceRequest:
     """The first batch is for partition 0, the second for partition 1."""
-    data = [PartitionProduceData(index=index, records=one) for index, one in enumerate(batches)]
+    data = [PartitionProduceData(index=index, records=data_batch) for index, data_batch in enumerate(batches)]
     topics = [TopicProduceData(name=topic, partition_data=data)]
     return ProduceRequest(transactional_id=transactional_id, acks=acks, timeout_ms=1000, topic_data=topics)
 
 
-def told(client: Client, version: int = VERIFYING) -> list[str]:
+def errors(client: Client, version: int = VERIFYING) -> list[str]:
     """The error codes of all responses so far."""
     responses = client.answers(*[(ProduceResponse, version)] * len(client.correlation_ids))
-    return codes([one for response in responses for one in response.responses[0].partition_responses])
+    return codes([result for response in responses for result in response.responses[0].partition_responses])
 
 
 def end(node: Node, epoch: int, transaction_version: int = 0) -> None:
@@ -89,42 +92,42 @@ def end(node: Node, epoch: int, transaction_version: int = 0) -> None:
 
 
 @pytest.mark.parametrize(("version", "verify_only"), [(3, True), (VERIFYING, True), (ADDING, False)])
-def test_only_the_first_batch_waits(
+def test_only_the_first_batch_of_a_transaction_is_verified(
     node: Node, client: Client, coordinator: Coordinator, version: int, *, verify_only: bool
 ) -> None:
     client.send(request(records(epoch=4)), version)
     (asked,) = coordinator.asked
     assert (asked.transactional_id, asked.producer_id, asked.producer_epoch, asked.verify_only) == ("tx", 7, 4, verify_only)
-    assert (told(client), node.partition("t").log.log_end_offset) == ([], 0)
+    assert (errors(client), node.partition("t").log.log_end_offset) == ([], 0)
     coordinator.answer("NONE")
     client.send(request(records(1, epoch=4)), version)
     node.pass_time(1)
-    assert (told(client, version), len(coordinator.asked)) == (["NONE", "NONE"], 1)
+    assert (errors(client, version), len(coordinator.asked)) == (["NONE", "NONE"], 1)
     assert (node.partition("t").high_watermark, node.partition("t").last_stable_offset) == (2, 0)
 
 
-def test_later_requests_stay_behind_and_other_connections_do_not(node: Node, client: Client, coordinator: Coordinator) -> None:
+def test_verification_blocks_only_its_own_connection(node: Node, client: Client, coordinator: Coordinator) -> None:
     """The other connection also overwrites the buffer in which the waiting batch arrived."""
     client.feed(frame(request(records()), VERIFYING, 1) + frame(request(records(1)), VERIFYING, 2))
     assert not client.transport.reading
     other = Client(node)
     other.send(produce_request("t", batch(b"x" * 1000)), VERIFYING)
     node.pass_time(1)
-    assert (told(other), told(client)) == (["NONE"], [])
+    assert (errors(other), errors(client)) == (["NONE"], [])
     coordinator.answer("NONE")
     responses = client.answers((ProduceResponse, VERIFYING), (ProduceResponse, VERIFYING))
-    assert [one.responses[0].partition_responses[0].base_offset for one in responses] == [1, 2]
+    assert [response.responses[0].partition_responses[0].base_offset for response in responses] == [1, 2]
     assert client.transport.reading
 
 
-def test_waiting_takes_no_decoder(node: Node, coordinator: Coordinator) -> None:
+def test_waiting_for_verification_occupies_no_decoder(node: Node, coordinator: Coordinator) -> None:
     node.topic("compacted", cleanup_policy="compact")
     for producer_id in range(10):
         Client(node).send(request(records(producer_id=producer_id), topic="compacted"), VERIFYING)
     other = Client(node)
     other.send(produce_request("compacted", batch(b"v")), VERIFYING)
     node.pass_time(1)
-    assert (told(other), len(coordinator.waiting)) == (["NONE"], 10)
+    assert (errors(other), len(coordinator.waiting)) == (["NONE"], 10)
 
 
 @pytest.mark.parametrize("leaves", [False, True])
@@ -142,31 +145,35 @@ def test_a_marker_during_the_wait_refuses_the_batch(node: Node, client: Client, 
     client.send(request(records()), VERIFYING)
     end(node, epoch=0)
     coordinator.answer("NONE")
-    assert (told(client), node.partition("t").log.log_end_offset) == (["INVALID_TXN_STATE"], 1)
+    assert (errors(client), node.partition("t").log.log_end_offset) == (["INVALID_TXN_STATE"], 1)
 
 
-def test_so_does_one_in_a_partition_that_needed_no_request(node: Node, client: Client, coordinator: Coordinator) -> None:
+def test_marker_during_the_wait_also_rejects_a_batch_verified_earlier(
+    node: Node, client: Client, coordinator: Coordinator
+) -> None:
     client.send(request(records()), VERIFYING)
     coordinator.answer("NONE")
     client.send(request(records(1), records()), VERIFYING)
     assert coordinator.asked[-1].topics[0].partitions == [1]
     end(node, epoch=0)
     coordinator.answer("NONE")
-    assert told(client) == ["NONE", "INVALID_TXN_STATE", "NONE"]
+    assert errors(client) == ["NONE", "INVALID_TXN_STATE", "NONE"]
 
 
-def test_the_marker_of_the_previous_transaction_does_not(node: Node, client: Client, coordinator: Coordinator) -> None:
+def test_marker_of_the_previous_transaction_does_not_reject_the_batch(
+    node: Node, client: Client, coordinator: Coordinator
+) -> None:
     client.send(request(records()), ADDING)
     coordinator.answer("NONE")
     client.send(request(records(epoch=1)), ADDING)
     end(node, epoch=1, transaction_version=2)
     coordinator.answer("NONE")
-    assert told(client, ADDING) == ["NONE", "NONE"]
+    assert errors(client, ADDING) == ["NONE", "NONE"]
 
 
 @pytest.mark.full
 @pytest.mark.parametrize(
-    ("said", "version", "expected"),
+    ("reported", "version", "expected"),
     [
         ("NOT_COORDINATOR", ADDING, "NOT_ENOUGH_REPLICAS"),
         ("COORDINATOR_LOAD_IN_PROGRESS", ADDING, "NOT_ENOUGH_REPLICAS"),
@@ -179,12 +186,12 @@ def test_the_marker_of_the_previous_transaction_does_not(node: Node, client: Cli
         ("TRANSACTION_ABORTABLE", 11, "TRANSACTION_ABORTABLE"),
     ],
 )
-def test_what_the_producer_is_told(
-    node: Node, client: Client, coordinator: Coordinator, said: str, version: int, expected: str
+def test_coordinator_error_is_translated_for_the_producer(
+    node: Node, client: Client, coordinator: Coordinator, reported: str, version: int, expected: str
 ) -> None:
     client.send(request(records(), records()), version)
-    coordinator.answer(said, "NONE")
-    assert told(client, version) == [expected, "NONE"]
+    coordinator.answer(reported, "NONE")
+    assert errors(client, version) == [expected, "NONE"]
     assert [node.partition("t", index).log.log_end_offset for index in (0, 1)] == [0, 1]
 
 
@@ -197,44 +204,46 @@ def test_what_the_producer_is_told(
         (AddPartitionsToTxnResponse(), "UNKNOWN_SERVER_ERROR"),
     ],
 )
-def test_without_a_word_on_the_partition(client: Client, coordinator: Coordinator, outcome: object, expected: str) -> None:
+def test_response_without_the_partition_rejects_the_batch(
+    client: Client, coordinator: Coordinator, outcome: object, expected: str
+) -> None:
     client.send(request(records()), VERIFYING)
-    coordinator.say(outcome)
-    assert told(client) == [expected]
+    coordinator.respond_with(outcome)
+    assert errors(client) == [expected]
 
 
-def test_without_a_coordinator(node: Node, client: Client) -> None:
+def test_missing_coordinator_gives_a_retriable_error(node: Node, client: Client) -> None:
     node.topic("t")
     client.send(request(records()), VERIFYING)
-    assert told(client) == ["NOT_ENOUGH_REPLICAS"]
+    assert errors(client) == ["NOT_ENOUGH_REPLICAS"]
 
 
 def test_no_batch_overtakes_one_that_was_not_verified(node: Node, client: Client, coordinator: Coordinator) -> None:
     client.feed(frame(request(records(0)), VERIFYING, 1) + frame(request(records(1)), VERIFYING, 2))
     coordinator.answer("COORDINATOR_LOAD_IN_PROGRESS")
     coordinator.answer("NONE")
-    assert (told(client), node.partition("t").log.log_end_offset) == (["NOT_ENOUGH_REPLICAS"] * 2, 0)
+    assert (errors(client), node.partition("t").log.log_end_offset) == (["NOT_ENOUGH_REPLICAS"] * 2, 0)
 
 
 def test_adding_is_tried_again_while_the_previous_transaction_ends(node: Node, client: Client, coordinator: Coordinator) -> None:
     client.send(request(records()), ADDING)
     coordinator.answer("CONCURRENT_TRANSACTIONS")
-    assert (told(client), coordinator.waiting) == ([], [])
+    assert (errors(client), coordinator.waiting) == ([], [])
     node.pass_time(node.config.add_partitions_to_txn_retry_backoff_ms)
     coordinator.answer("NONE")
-    assert told(client, ADDING) == ["NONE"]
+    assert errors(client, ADDING) == ["NONE"]
 
 
-def test_but_not_for_ever(node: Node, client: Client, coordinator: Coordinator) -> None:
+def test_retries_of_adding_stop_at_the_time_limit(node: Node, client: Client, coordinator: Coordinator) -> None:
     client.send(request(records()), ADDING)
     for _ in range(6):
-        assert told(client) == []
+        assert errors(client) == []
         coordinator.answer("CONCURRENT_TRANSACTIONS")
         node.pass_time(19)
-    assert told(client, ADDING) == ["CONCURRENT_TRANSACTIONS"]
+    assert errors(client, ADDING) == ["CONCURRENT_TRANSACTIONS"]
 
 
-def test_a_partition_that_appears_during_the_wait_takes_nothing_unverified(
+def test_partition_created_during_the_wait_rejects_the_unverified_batch(
     node: Node, client: Client, coordinator: Coordinator
 ) -> None:
     both = request(records())
@@ -261,31 +270,31 @@ def test_a_partition_that_appears_during_the_wait_takes_nothing_unverified(
         (request(records()[:16] + b"\1" + records()[17:], transactional_id=None), ["INVALID_RECORD"]),
     ],
 )
-def test_what_is_refused_without_a_request(
+def test_invalid_request_is_rejected_without_asking_the_coordinator(
     node: Node, client: Client, coordinator: Coordinator, sent: ProduceRequest, expected: list[str]
 ) -> None:
     client.send(sent, ADDING)
-    assert (told(client, ADDING), coordinator.asked, node.partition("t").log.log_end_offset) == (expected, [], 0)
+    assert (errors(client, ADDING), coordinator.asked, node.partition("t").log.log_end_offset) == (expected, [], 0)
 
 
-def test_an_old_epoch_is_refused_without_a_request(node: Node, client: Client, coordinator: Coordinator) -> None:
+def test_old_epoch_is_rejected_without_asking_the_coordinator(node: Node, client: Client, coordinator: Coordinator) -> None:
     end(node, epoch=1)
     client.send(request(records()), ADDING)
-    assert (told(client, ADDING), coordinator.asked) == (["INVALID_PRODUCER_EPOCH"], [])
+    assert (errors(client, ADDING), coordinator.asked) == (["INVALID_PRODUCER_EPOCH"], [])
 
 
-def test_a_client_writes_no_marker(client: Client, coordinator: Coordinator) -> None:
+def test_control_batch_from_a_client_is_rejected(client: Client, coordinator: Coordinator) -> None:
     client.send(request(records(control=True)), VERIFYING)
     coordinator.answer("NONE")
-    assert told(client) == ["INVALID_RECORD"]
+    assert errors(client) == ["INVALID_RECORD"]
 
 
-def test_verification_is_switched_off_at_run_time_and_adding_is_not(node: Node, client: Client, coordinator: Coordinator) -> None:
+def test_disabling_verification_does_not_disable_adding_partitions(node: Node, client: Client, coordinator: Coordinator) -> None:
     off = AlterableConfig(name="transaction.partition.verification.enable", value="false")
     altered = node.ask(IncrementalAlterConfigsRequest(resources=[AlterConfigsResource(resource_type=4, configs=[off])]))
     assert codes(altered.responses) == ["NONE"]
     client.send(request(records()), VERIFYING)
     node.pass_time(1)
-    assert (told(client), coordinator.asked) == (["NONE"], [])
+    assert (errors(client), coordinator.asked) == (["NONE"], [])
     Client(node).send(request(records(producer_id=8)), ADDING)
-    assert [one.producer_id for one in coordinator.asked] == [8]
+    assert [transaction.producer_id for transaction in coordinator.asked] == [8]

@@ -1,4 +1,4 @@
-"""Quotas of bytes: which one applies, who shares it, and that clients get their rate and no more."""
+"""Tests byte-rate quotas on a broker with a simulated clock: which quota applies, who shares it, and the resulting rates."""
 
 from collections.abc import Iterator
 
@@ -62,7 +62,7 @@ def test_the_most_specific_quota_applies_and_is_shared_by_what_it_names(node: No
     assert quota_of(node, "alice", "c") is None
 
 
-def test_only_so_many_clients_are_measured(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_least_recently_used_rate_is_evicted_at_the_limit(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(client_quotas, "RATES_MAX", 2)
     alter(node, {"client-id": None}, 1)
     busy, silent = quota_of(node, "u", "busy"), quota_of(node, "u", "silent")
@@ -83,7 +83,9 @@ def test_only_so_many_clients_are_measured(node: Node, monkeypatch: pytest.Monke
         ([("user", 2, None), ("ip", 2, None)], False, None),
     ],
 )
-def test_describing(node: Node, components: list[tuple[str, int, str | None]], strict: bool, expected: list[int] | None) -> None:
+def test_describe_client_quotas_applies_its_filter(
+    node: Node, components: list[tuple[str, int, str | None]], strict: bool, expected: list[int] | None
+) -> None:
     for number, entity in enumerate(PRECEDENCE, 1):
         alter(node, entity, number)
     assert alter(node, {"user": "nobody"}, 99, validate_only=True) == "NONE"
@@ -93,14 +95,14 @@ def test_describing(node: Node, components: list[tuple[str, int, str | None]], s
     assert [entry.values[0].value for entry in response.entries or ()] == list(expected or ())
 
 
-def test_a_quota_without_effect_is_stored_and_said_to_be_so(node: Node, caplog: pytest.LogCaptureFixture) -> None:
+def test_unsupported_quota_is_stored_with_a_warning(node: Node, caplog: pytest.LogCaptureFixture) -> None:
     assert alter(node, {"user": "alice"}, float("nan"), "request_percentage") == "INVALID_REQUEST"
     assert alter(node, {"user": "alice"}, 50.5, "request_percentage") == "NONE"
     assert node.services.metadata.image.quotas == {(("user", "alice"),): {"request_percentage": 50.5}}
     assert caplog.text.count("other quotas are stored for Apache Kafka") == 1
 
 
-def test_a_producer_is_answered_at_once_and_then_not_heard(node: Node) -> None:
+def test_throttled_producer_is_answered_at_once_and_then_muted(node: Node) -> None:
     alter(node, {"user": "alice"}, 1000)
     alice, request = User(node), produce_request("t", batch(bytes(15_000)), acks=1)
     size = len(frame(request, 12)) - 4

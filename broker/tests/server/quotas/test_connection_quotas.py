@@ -1,4 +1,4 @@
-"""Which connections are closed when there are too many, and which never are."""
+"""Tests which connections are closed when a connection limit is exceeded, mostly with fake connections."""
 
 from dataclasses import dataclass, field
 
@@ -14,10 +14,10 @@ LATER_MS = 10 * NEWCOMER_MS
 
 
 @dataclass(eq=False)
-class One:
-    """A connection that only counts."""
+class FakeClient:
+    """A fake connection that adds itself to `all`, and removes itself when it is aborted."""
 
-    all: "dict[One, None]" = field(repr=False)
+    all: "dict[FakeClient, None]" = field(repr=False)
     listener_name: str = "PLAINTEXT"
     client_host: str = "10.0.0.1"
     opened_ms: int = 0
@@ -40,47 +40,47 @@ def quotas(open_max: int = 10_000, **settings: str) -> ConnectionQuotas:
     return ConnectionQuotas(BrokerConfig(SHIPPED | given), open_max)
 
 
-def test_the_least_recently_used_are_closed_first_those_without_a_request() -> None:
-    there: dict[One, None] = {}
-    waits = One(there, last_active_ms=1, awaits_response=True)
-    recent, oldest, older = (One(there, last_active_ms=used_ms) for used_ms in (30, 10, 20))
-    quotas(max_connections="2").enforce(there, LATER_MS)
-    assert list(there) == [waits, recent]
+def test_least_recently_used_clients_without_a_pending_request_close_first() -> None:
+    connected: dict[FakeClient, None] = {}
+    waits = FakeClient(connected, last_active_ms=1, awaits_response=True)
+    recent, oldest, older = (FakeClient(connected, last_active_ms=used_ms) for used_ms in (30, 10, 20))
+    quotas(max_connections="2").enforce(connected, LATER_MS)
+    assert list(connected) == [waits, recent]
     assert "max.connections=2" in oldest.reason
     assert "max.connections=2" in older.reason
 
 
 def test_nodes_are_not_counted_and_not_closed() -> None:
-    there: dict[One, None] = {}
-    kept = [One(there, is_peer=True) for _ in range(10)] + [One(there, last_active_ms=1)]
-    One(there)
-    quotas(max_connections="1").enforce(there, LATER_MS)
-    assert list(there) == kept
+    connected: dict[FakeClient, None] = {}
+    kept = [FakeClient(connected, is_peer=True) for _ in range(10)] + [FakeClient(connected, last_active_ms=1)]
+    FakeClient(connected)
+    quotas(max_connections="1").enforce(connected, LATER_MS)
+    assert list(connected) == kept
 
 
-def test_so_many_cannot_be_nodes() -> None:
-    there: dict[One, None] = {}
+def test_implausibly_many_peers_are_treated_as_clients() -> None:
+    connected: dict[FakeClient, None] = {}
     for used_ms in range(PEERS_MAX + 2):
-        One(there, last_active_ms=used_ms, is_peer=True)
-    quotas(max_connections="100").enforce(there, LATER_MS)
-    assert [one.last_active_ms for one in there] == list(range(PEERS_MAX + 2 - 100, PEERS_MAX + 2))
+        FakeClient(connected, last_active_ms=used_ms, is_peer=True)
+    quotas(max_connections="100").enforce(connected, LATER_MS)
+    assert [client.last_active_ms for client in connected] == list(range(PEERS_MAX + 2 - 100, PEERS_MAX + 2))
 
 
-def test_the_controllers_listener_has_room_of_its_own() -> None:
-    there: dict[One, None] = {}
+def test_controller_listener_has_a_separate_limit() -> None:
+    connected: dict[FakeClient, None] = {}
     for listener in ("PLAINTEXT", "CONTROLLER"):
         for _ in range(3):
-            One(there, listener_name=listener)
-    quotas(max_connections="2").enforce(there, LATER_MS)
-    assert [one.listener_name for one in there] == ["PLAINTEXT"] * 2 + ["CONTROLLER"] * 2
+            FakeClient(connected, listener_name=listener)
+    quotas(max_connections="2").enforce(connected, LATER_MS)
+    assert [client.listener_name for client in connected] == ["PLAINTEXT"] * 2 + ["CONTROLLER"] * 2
 
 
-def test_so_has_an_inter_broker_listener_beside_others() -> None:
-    there: dict[One, None] = {}
+def test_dedicated_inter_broker_listener_has_a_separate_limit() -> None:
+    connected: dict[FakeClient, None] = {}
     listeners = "PLAINTEXT://:9092,OTHER://:9094,INSIDE://:9095,CONTROLLER://:9093"
     for listener in ("PLAINTEXT", "OTHER", "INSIDE"):
         for used_ms in range(3):
-            One(there, listener_name=listener, last_active_ms=used_ms)
+            FakeClient(connected, listener_name=listener, last_active_ms=used_ms)
     security = "PLAINTEXT:PLAINTEXT,OTHER:PLAINTEXT,INSIDE:PLAINTEXT,CONTROLLER:PLAINTEXT"
     limits = quotas(
         max_connections="2",
@@ -89,40 +89,40 @@ def test_so_has_an_inter_broker_listener_beside_others() -> None:
         listener_security_protocol_map=security,
         advertised_listeners="PLAINTEXT://a:9092,OTHER://a:9094,INSIDE://a:9095",
     )
-    limits.enforce(there, LATER_MS)
-    assert [one.listener_name for one in there] == ["PLAINTEXT", "OTHER", "INSIDE", "INSIDE"]
+    limits.enforce(connected, LATER_MS)
+    assert [client.listener_name for client in connected] == ["PLAINTEXT", "OTHER", "INSIDE", "INSIDE"]
 
 
-def test_the_clients_of_one_address() -> None:
-    there: dict[One, None] = {}
-    other = One(there, client_host="10.0.0.2")
-    leaked = [One(there, last_active_ms=number) for number in range(5)]
-    quotas(max_connections_per_ip="3").enforce(there, LATER_MS)
-    assert list(there) == [other, *leaked[2:]]
+def test_per_ip_limit_closes_only_clients_of_that_address() -> None:
+    connected: dict[FakeClient, None] = {}
+    other = FakeClient(connected, client_host="10.0.0.2")
+    leaked = [FakeClient(connected, last_active_ms=number) for number in range(5)]
+    quotas(max_connections_per_ip="3").enforce(connected, LATER_MS)
+    assert list(connected) == [other, *leaked[2:]]
     assert "max.connections.per.ip=3" in leaked[0].reason
 
 
-def test_what_the_process_may_open_is_a_limit_too() -> None:
-    there: dict[One, None] = {}
-    leaked = [One(there, last_active_ms=number) for number in range(8)]
-    quotas(open_max=5).enforce(there, LATER_MS)
-    assert list(there) == leaked[3:]
+def test_file_descriptor_limit_is_enforced() -> None:
+    connected: dict[FakeClient, None] = {}
+    leaked = [FakeClient(connected, last_active_ms=number) for number in range(8)]
+    quotas(open_max=5).enforce(connected, LATER_MS)
+    assert list(connected) == leaked[3:]
     assert "ulimit -n" in leaked[0].reason
 
 
-def test_newcomers_are_let_in_and_bounded() -> None:
-    """Any of them may be a node; which ones are not closed at once, however many clients there are."""
-    there: dict[One, None] = {}
+def test_new_connections_briefly_exceed_the_limit_within_a_bound() -> None:
+    """Any new connection may come from another node, so it is not closed at once."""
+    connected: dict[FakeClient, None] = {}
     limits = quotas(max_connections="3")
     most = 0
     for now_ms in range(LATER_MS, LATER_MS + NEWCOMER_MS // 2):
-        newcomer = One(there, opened_ms=now_ms, last_active_ms=now_ms)
-        limits.opened(there, now_ms)
-        assert newcomer in there
-        most = max(most, len(there))
+        newcomer = FakeClient(connected, opened_ms=now_ms, last_active_ms=now_ms)
+        limits.opened(connected, now_ms)
+        assert newcomer in connected
+        most = max(most, len(connected))
     assert NEWCOMERS_MAX <= most <= 2 * NEWCOMERS_MAX + 1
-    limits.enforce(there, 2 * LATER_MS)
-    assert len(there) == 3
+    limits.enforce(connected, 2 * LATER_MS)
+    assert len(connected) == 3
 
 
 def test_a_broker_closes_the_oldest_client_and_serves_the_newest() -> None:
@@ -136,9 +136,9 @@ def test_a_broker_closes_the_oldest_client_and_serves_the_newest() -> None:
 
 
 def test_a_listener_may_have_a_lower_limit() -> None:
-    there: dict[One, None] = {}
-    oldest, newest = (One(there, last_active_ms=used_ms) for used_ms in (1, 2))
-    others = [One(there, listener_name="CONTROLLER") for _ in range(3)]
-    quotas(listener_name_plaintext_max_connections="1").enforce(there, LATER_MS)
-    assert list(there) == [newest, *others]
+    connected: dict[FakeClient, None] = {}
+    oldest, newest = (FakeClient(connected, last_active_ms=used_ms) for used_ms in (1, 2))
+    others = [FakeClient(connected, listener_name="CONTROLLER") for _ in range(3)]
+    quotas(listener_name_plaintext_max_connections="1").enforce(connected, LATER_MS)
+    assert list(connected) == [newest, *others]
     assert "listener.name.plaintext.max.connections=1" in oldest.reason

@@ -1,4 +1,4 @@
-"""The memory of large requests: it is bounded, and whatever is asked for is granted in the end."""
+"""Unit tests of the memory budget for large requests: it stays bounded, is fair, and never deadlocks."""
 
 import random
 
@@ -7,7 +7,7 @@ from tinykraft.server.quotas.request_budget import Budget, Share
 
 
 class Request:
-    """One that grows until it is whole."""
+    """A fake request that counts how often memory was granted to it after a wait."""
 
     def __init__(self, budget: Budget, size: int) -> None:
         self.size = size
@@ -18,7 +18,7 @@ class Request:
         self.granted += 1
 
 
-def test_there_is_room_until_the_limit_and_then_for_one() -> None:
+def test_only_one_request_may_exceed_the_limit() -> None:
     budget = Budget(100)
     first, second, third, fourth = (Request(budget, 0) for _ in range(4))
     assert first.share.grow(60)
@@ -34,7 +34,7 @@ def test_there_is_room_until_the_limit_and_then_for_one() -> None:
     assert budget.used_bytes == 0
 
 
-def test_nobody_overtakes() -> None:
+def test_waiting_requests_are_admitted_in_order() -> None:
     """A small request that would fit waits behind a large one, which would else wait for ever."""
     budget = Budget(100)
     holders = [Request(budget, 0) for _ in range(3)]
@@ -48,7 +48,7 @@ def test_nobody_overtakes() -> None:
     assert small.granted == 1
 
 
-def test_who_goes_while_it_waits_is_forgotten() -> None:
+def test_cancelled_request_leaves_the_queue() -> None:
     budget = Budget(10)
     holder, beyond, gone, last = (Request(budget, 0) for _ in range(4))
     assert holder.share.grow(10)
@@ -62,8 +62,8 @@ def test_who_goes_while_it_waits_is_forgotten() -> None:
 
 @pytest.mark.full
 @pytest.mark.parametrize("seed", range(50))
-def test_whatever_the_order_all_are_finished_within_the_bound(seed: int) -> None:
-    """Half of them hold what others wait for; some go before they are whole."""
+def test_random_interleavings_finish_within_the_bound(seed: int) -> None:
+    """Requests hold memory that others wait for, and some are cancelled before they are complete."""
     rng = random.Random(seed)
     budget = Budget(1000)
     requests = [Request(budget, rng.randint(1, 700)) for _ in range(60)]

@@ -1,6 +1,6 @@
-"""What no single request shows: permissions that end during a session or a wait, peers, envelopes, very many ACLs.
+"""Tests ACL checks across several requests: revocation during a session or a wait, peers, envelopes and large requests.
 
-What each API answers is compared with Apache Kafka in tests/conformance/test_permissions.py.
+The error of each single API is compared with Apache Kafka in tests/conformance/test_permissions.py.
 """
 
 from collections.abc import Iterator
@@ -38,7 +38,7 @@ def node() -> Iterator[Node]:
 
 def fetched(response: Any) -> list[tuple[str, bool]]:
     """Of each partition: its error, and whether it has records."""
-    return [(codes([one])[0], bool(one.records)) for topic in response.responses for one in topic.partitions]
+    return [(codes([data])[0], bool(data.records)) for topic in response.responses for data in topic.partitions]
 
 
 def test_a_row_without_a_permission_is_for_nodes_only() -> None:
@@ -46,7 +46,7 @@ def test_a_row_without_a_permission_is_for_nodes_only() -> None:
     assert not [api.title for api in TABLE if api.permission is UNSTATED]
 
 
-def test_a_wait_brings_no_record_after_its_permission_has_ended(node: Node) -> None:
+def test_waiting_fetch_gets_no_records_after_its_permission_is_revoked(node: Node) -> None:
     grant(node, acl("READ", "TOPIC", "t"))
     alice, request = User(node), fetch("t", max_wait_ms=60_000, min_bytes=1)
     alice.send(request, 12)
@@ -92,7 +92,7 @@ def test_a_batch_that_is_denied_is_not_appended_and_its_neighbour_is(node: Node)
 
 
 @pytest.mark.parametrize("right", [acl("WRITE", "TOPIC", "any"), acl("IDEMPOTENT_WRITE", "CLUSTER")], ids=["topic", "cluster"])
-def test_who_gets_a_producer_id(node: Node, right: Any) -> None:
+def test_producer_id_requires_topic_write_or_idempotent_write(node: Node, right: Any) -> None:
     request = InitProducerIdRequest(transactional_id=None)
     assert codes([User(node).ask(request, 5)]) == ["CLUSTER_AUTHORIZATION_FAILED"]
     grant(node, right)
@@ -113,11 +113,11 @@ def test_a_transaction_shows_only_topics_that_may_be_described(node: Node) -> No
         assert codes(node.ask(request, 12).responses[0].partition_responses) == ["NONE"]
     grant(node, acl("DESCRIBE", "TRANSACTIONAL_ID", "x"), acl("READ", "TOPIC", "u"))
     (state,) = User(node).ask(DescribeTransactionsRequest(transactional_ids=["x"]), 0).transaction_states
-    assert [one.topic for one in state.topics] == ["u"]
+    assert [topic.topic for topic in state.topics] == ["u"]
 
 
 @pytest.mark.parametrize(("right", "is_created"), [("DESCRIBE", False), ("ALL", True)])
-def test_only_who_may_create_a_topic_does_so_by_asking_for_it(node: Node, right: str, is_created: bool) -> None:
+def test_auto_creation_requires_the_create_permission(node: Node, right: str, is_created: bool) -> None:
     grant(node, acl(right, "TOPIC", "new"))
     User(node).ask(MetadataRequest(topics=[MetadataRequestTopic(name="new")], allow_auto_topic_creation=True), 12)
     node.pass_time(1000)
@@ -134,7 +134,7 @@ def test_only_cluster_action_makes_a_peer(node: Node, is_allowed: bool) -> None:
     assert (follower.connection.is_peer, broker.connection.is_peer) == (is_allowed, is_allowed)
 
 
-def test_an_envelope_is_judged_by_its_sender_and_by_its_client(node: Node) -> None:
+def test_envelope_checks_the_permissions_of_both_broker_and_client(node: Node) -> None:
     grant(node, acl("DELETE", "TOPIC", "t", host="10.0.0.7"))
 
     def forward(principal: bytes, address: bytes, sender: str = "ANONYMOUS") -> str:
@@ -156,7 +156,7 @@ def test_an_envelope_is_judged_by_its_sender_and_by_its_client(node: Node) -> No
     assert len(node.services.metadata.image.acls) == 1
 
 
-def test_a_request_in_parts_is_judged_in_every_part(node: Node) -> None:
+def test_split_request_is_authorized_in_every_part(node: Node) -> None:
     grant(node, acl("CREATE", "TOPIC", "n249"))
     topics = [CreatableTopic(name=f"n{number}", num_partitions=1, replication_factor=1) for number in range(250)]
     assert codes(User(node).ask(CreateTopicsRequest(topics=topics, timeout_ms=1000), 7).topics) == [DENIED] * 249 + ["NONE"]
@@ -167,7 +167,10 @@ def test_many_acls_are_created_denials_first_and_answered_in_their_order(node: N
     acls += [acl("READ", "CLUSTER", "other"), acl("ANY", "TOPIC", "t"), acls[0], acl("ALL", "TOPIC", "last", "DENY")]
     response = node.ask(CreateAclsRequest(creations=acls))
     assert codes(response.results) == ["NONE"] * 250 + ["INVALID_REQUEST"] * 2 + ["NONE"] * 2
-    assert [one.resource_name for one in node.services.metadata.image.acls.values()] == ["last", *(f"n{n}" for n in range(250))]
+    assert [stored.resource_name for stored in node.services.metadata.image.acls.values()] == [
+        "last",
+        *(f"n{n}" for n in range(250)),
+    ]
     names = [f"n{number}" for number in range(251)]
     filters = [
         DeleteAclsFilter(
@@ -181,5 +184,7 @@ def test_many_acls_are_created_denials_first_and_answered_in_their_order(node: N
         for number, name in enumerate(names)
     ]
     results = node.ask(DeleteAclsRequest(filters=filters)).filter_results
-    assert [[one.resource_name for one in result.matching_acls] for result in results] == [[name] for name in names[:-1]] + [[]]
+    assert [[deleted.resource_name for deleted in result.matching_acls] for result in results] == [
+        [name] for name in names[:-1]
+    ] + [[]]
     assert len(node.services.metadata.image.acls) == 1

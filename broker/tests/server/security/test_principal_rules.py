@@ -1,4 +1,4 @@
-"""From the subject of a certificate to the name of a user."""
+"""Unit tests of `ssl.principal.mapping.rules`, which map the subject of a certificate to a user name."""
 
 import pytest
 from tinykraft.config import ConfigError
@@ -27,6 +27,6 @@ def test_the_first_rule_that_matches_the_whole_subject_applies(rules: str, name:
 @pytest.mark.parametrize(
     "rules", ["default", "DEFAULT,RULE:a/b", "RULE:a/b/X", "RULE:(/b/", r"RULE:\p{L}/b/", "RULE:[a-z&&[^b]]/b/", "RULE:a/${b}/"]
 )
-def test_a_rule_that_cannot_be_read(rules: str) -> None:
+def test_invalid_rule_raises_config_error(rules: str) -> None:
     with pytest.raises(ConfigError, match=r"^ssl\.principal\.mapping\.rules "):
         PrincipalRules(rules)
