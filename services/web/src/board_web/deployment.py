@@ -61,10 +61,10 @@ def read_secret_key() -> str:
 def proxies() -> list[str]:
     """Return the addresses in BOARD_PROXY: the HTTPS proxies whose X-Forwarded headers are trusted."""
     value = os.environ.get(PROXY_VARIABLE, "")
-    found = [one.strip() for one in value.split(",") if one.strip()]
+    found = [address.strip() for address in value.split(",") if address.strip()]
     try:
-        for one in found:
-            ip_network(one)
+        for address in found:
+            ip_network(address)
     except ValueError:
         environment.refuse(PROXY_VARIABLE, value, "addresses or networks such as 10.0.0.0/8, with commas between")
     return found

@@ -30,13 +30,13 @@ class Accounts(Table):
         return Fact(int(data["user_id"]), NAME, data.get("name"))
 
     def restate(self, logged: Mapping[int, Logged]) -> Iterator[Restated]:
-        users = {one.id: one for one in User.objects.select_for_update().filter(id__in=logged).order_by("id")}
+        users = {account.id: account for account in User.objects.select_for_update().filter(id__in=logged).order_by("id")}
         for user_id, in_log in logged.items():
             if (user := users.get(user_id)) is not None:
                 set_versions(user, version=in_log.version_for(account_events.created(user), account_events.updated(user)))
                 yield from map(Restated, account_events.state(user))
             elif in_log.parts:
-                version = max(said.version for said in in_log.parts.values())
+                version = max(part.version for part in in_log.parts.values())
                 is_new = in_log.note_deletion(account_events.deleted(user_id, version))
                 yield Restated(account_events.deleted(user_id, version + is_new))
 
@@ -52,7 +52,7 @@ class ViewCounts(Table):
 
     def restate(self, logged: Mapping[int, Logged]) -> Iterator[Restated]:
         # A count that only the log has gets a row, because its next version must be higher than the log's.
-        Views.objects.bulk_create([Views(article_id=one) for one in logged], ignore_conflicts=True)
+        Views.objects.bulk_create([Views(article_id=article_id) for article_id in logged], ignore_conflicts=True)
         for views in Views.objects.select_for_update().filter(pk__in=logged).order_by("pk"):
             in_log = logged[views.article_id]
             set_versions(views, view_version=in_log.version_for(counting_events.viewed(views)))

@@ -42,12 +42,12 @@ def test_the_first_has_its_time_and_others_their_distance(settings: Any) -> None
     stopped = BrokerStopped(2)
     happenings = tuple(TimedChange(at_ms, stopped) for at_ms in (14_200, 14_500, 40_000))
     with override("en"):
-        found = lines(Snapshot(50_000, Cluster(), happenings=happenings))
+        found = lines(Snapshot(50_000, Cluster(), recent_changes=happenings))
         assert [one.time for one in found] == ["09:00:14.2 KST", "+0.3 s", "09:00:40.0 KST"]
         assert found[1].at == "1970-01-01T09:00:14.500+09:00"
         # Also when others before it have gone.
         many = tuple(TimedChange(14_200 + 400 * number, stopped) for number in range(LINES_MAX + 1))
-        found = lines(Snapshot(50_000, Cluster(), happenings=many))
+        found = lines(Snapshot(50_000, Cluster(), recent_changes=many))
         assert [one.time for one in found[:3]] == ["09:00:14.6 KST", "+0.4 s", "+0.8 s"] and len(found) == LINES_MAX
 
 
@@ -55,7 +55,7 @@ def test_elections_are_told_from_the_newest(settings: Any) -> None:
     changes = BrokerStopped(2), ControllerChanged(1, 3, 4, 5), ControllerChanged(3, 2, 5, 7)
     happenings = tuple(TimedChange(14_200 + 1000 * place, one) for place, one in enumerate(changes))
     with override("en"):
-        assert [(one.time, one.text) for one in elections(Snapshot(50_000, Cluster(), happenings=happenings))] == [
+        assert [(one.time, one.text) for one in elections(Snapshot(50_000, Cluster(), recent_changes=happenings))] == [
             ("09:00:16.2 KST", "Controller 3 → 2, epoch 5 → 7"),
             ("09:00:15.2 KST", "Controller 1 → 3, epoch 4 → 5"),
         ]

@@ -24,14 +24,14 @@ def cluster(alive: tuple[int, ...] = (1, 2, 3), lag: int = 0, log_end: int = 50,
 def test_changes_that_are_alike_are_one_happening() -> None:
     before = next_snapshot(None, 1000, cluster())
     after = next_snapshot(before, 1500, cluster(alive=(1, 3)))
-    assert before.happenings == ()
-    assert [(type(one.change), one.at_ms, one.count) for one in after.happenings] == [
+    assert before.recent_changes == ()
+    assert [(type(one.change), one.at_ms, one.count) for one in after.recent_changes] == [
         (BrokerStopped, 1500, 1),
         (LeaderChanged, 1500, 9),
         (IsrChanged, 1500, 9),
     ]
     few = next_snapshot(next_snapshot(None, 1000, cluster(partitions=1)), 1500, cluster(alive=(1, 3), partitions=1))
-    assert few.happenings[1] == TimedChange(1500, LeaderChanged("orders", 0, 2, 3, 2, 3))
+    assert few.recent_changes[1] == TimedChange(1500, LeaderChanged("orders", 0, 2, 3, 2, 3))
 
 
 def test_another_controller_is_known_after_its_election() -> None:
@@ -39,12 +39,12 @@ def test_another_controller_is_known_after_its_election() -> None:
     assert voters is not None
     for at_ms in (1500, 2000):
         look = next_snapshot(look, at_ms, replace(cluster(), quorum=None))
-        assert (look.cluster.quorum, look.happenings) == (None, ())
+        assert (look.cluster.quorum, look.recent_changes) == (None, ())
     elected = replace(cluster(), quorum=replace(voters, leader=3, epoch=2))
-    assert next_snapshot(look, 2500, elected).happenings == (TimedChange(2500, ControllerChanged(1, 3, 1, 2)),)
+    assert next_snapshot(look, 2500, elected).recent_changes == (TimedChange(2500, ControllerChanged(1, 3, 1, 2)),)
     # Nobody knows when it was.
     late = next_snapshot(look, 2001 + GAP_MS, replace(cluster(), quorum=None))
-    assert next_snapshot(late, 2002 + GAP_MS, elected).happenings == ()
+    assert next_snapshot(late, 2002 + GAP_MS, elected).recent_changes == ()
 
 
 def test_replicas_that_return_one_after_another_are_counted_together() -> None:
@@ -52,20 +52,20 @@ def test_replicas_that_return_one_after_another_are_counted_together() -> None:
     for number in range(3):
         returned = {key: replace(one, isr=(1, 2, 3)) for key, one in short.partitions.items() if key[1] <= number}
         look = next_snapshot(look, 2000 + number, replace(short, partitions={**short.partitions, **returned}))
-    assert look.happenings == (TimedChange(2000, IsrChanged("orders", 0, (), (2,)), 3),)
+    assert look.recent_changes == (TimedChange(2000, IsrChanged("orders", 0, (), (2,)), 3),)
 
 
 def test_what_changed_while_nobody_looked_did_not_happen_now() -> None:
     before = next_snapshot(None, 1000, cluster())
-    assert next_snapshot(before, 1001 + GAP_MS, cluster(alive=(1, 3))).happenings == ()
+    assert next_snapshot(before, 1001 + GAP_MS, cluster(alive=(1, 3))).recent_changes == ()
 
 
 def test_it_is_forgotten_with_the_looks_of_that_time() -> None:
     look = next_snapshot(next_snapshot(None, 1000, cluster()), 1500, cluster(alive=(1, 3)))
     for now_ms in range(1500, 1501 + CHANGES_MS, GAP_MS):
         look = next_snapshot(look, now_ms, cluster(alive=(1, 3)))
-    assert look.happenings
-    assert next_snapshot(look, 1501 + CHANGES_MS, cluster(alive=(1, 3))).happenings == ()
+    assert look.recent_changes
+    assert next_snapshot(look, 1501 + CHANGES_MS, cluster(alive=(1, 3))).recent_changes == ()
 
 
 def test_groups_stay_while_nobody_coordinates_them() -> None:
@@ -120,7 +120,7 @@ def test_a_replica_that_leaves_twice_is_told_twice() -> None:
     look = next_snapshot(None, 1000, cluster())
     for at_ms, alive in ((1500, (1, 2)), (2000, (1, 2, 3)), (2500, (1, 2))):
         look = next_snapshot(look, at_ms, cluster(alive))
-    told = [(one.change.left, one.count) for one in look.happenings if isinstance(one.change, IsrChanged)]
+    told = [(one.change.left, one.count) for one in look.recent_changes if isinstance(one.change, IsrChanged)]
     assert told == [((3,), 9), ((), 9), ((3,), 9)]
 
 

@@ -35,7 +35,7 @@ def test_a_thousand_partitions_and_a_hundred_groups_are_folded() -> None:
     many = cluster({"article-topic": 3, "__consumer_offsets": 50, **others}, groups=100)
     found = draw(many)
     assert {row.topic for row in found.rows} == {"article-topic"}
-    assert (found.folded_partitions, found.folded_short, len(found.groups)) == (1000, 1000, 4)
+    assert (found.folded_partitions, found.folded_under_replicated, len(found.groups)) == (1000, 1000, 4)
     assert len(draw(cluster(others, groups=1)).rows) <= PARTITIONS_MAX
     assert len(matching(many, "TOPIC-00")) == 10
     assert len(draw(many, matching(many, "topic")).rows) <= FOUND_PARTITIONS_MAX

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 from board_services import BoardServices
-from board_web.console import brokers, journey_pages, letters, snapshots
+from board_web.console import brokers, dead_letters, journey_pages, snapshots
 from board_web.console.models import Decision
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient
@@ -395,14 +395,14 @@ def test_letters_of_a_topic_that_was_created_again_are_open(letter: str, seen: S
 def test_older_letters_follow_when_newer_ones_are_done(
     letter: str, log: Any, join: Callable[..., Visitor], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(letters, "LETTERS_MAX", 1)
+    monkeypatch.setattr(dead_letters, "LETTERS_MAX", 1)
     staff, offset = join("cheolsu", is_staff=True), int(letter.rpartition("/")[2])
     newer = log.write("article-topic.read-view.dlt", b"{}", "100")
-    before = letters.counts(snapshots.shown(HttpRequest()).cluster)["read-view"]
+    before = dead_letters.counts(snapshots.shown(HttpRequest()).cluster)["read-view"]
     assert f"dlt/0/{newer}" in staff.get("/console/dead-letters").html
     staff.post(f"/console/dead-letters/article-topic.read-view.dlt/0/{newer}", "/console/dead-letters", action="drop")
     assert f"dlt/0/{offset}" in staff.get("/console/dead-letters").html
-    assert letters.counts(snapshots.shown(HttpRequest()).cluster) == {"read-view": before - 1}
+    assert dead_letters.counts(snapshots.shown(HttpRequest()).cluster) == {"read-view": before - 1}
 
 
 @pytest.mark.full

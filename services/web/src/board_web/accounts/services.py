@@ -145,9 +145,9 @@ def log_in(*, name: str, password: str, address: str) -> User:
     owners = User.objects.filter(email__iexact=name.strip()) if "@" in name else User.objects.none()
     refusal: Exception = WrongPassword()
     # Attempts count against the account's name, so its address and other spellings give no further guesses.
-    for one in owners.order_by("id").values_list("name", flat=True)[:ACCOUNTS_PER_EMAIL] or [_account_name(name)]:
+    for account_name in owners.order_by("id").values_list("name", flat=True)[:ACCOUNTS_PER_EMAIL] or [_account_name(name)]:
         try:
-            if (user := _authenticate(one, password, address)) is not None:
+            if (user := _authenticate(account_name, password, address)) is not None:
                 return user
         except limits.TooMany as error:
             refusal = error

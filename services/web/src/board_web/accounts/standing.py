@@ -118,11 +118,11 @@ def deciding(user: User, by: User | None) -> Iterator[bool]:
         locked = list(User.objects.select_for_update().filter(Q(id=user.id) | Q(is_staff=True)).order_by("id"))
         if user not in locked:
             raise NotFound(f"account not found: {user.id}")
-        staff = [one for one in locked if one.is_staff and one.is_active]
+        staff = [account for account in locked if account.is_staff and account.is_active]
         if by is not None and by not in staff:
             raise PermissionDenied("only staff may decide about accounts")
         user.refresh_from_db()
-        yield by is not None and [one for one in staff if one.has_usable_password()] == [user]
+        yield by is not None and [account for account in staff if account.has_usable_password()] == [user]
 
 
 def _let_in(user: User) -> None:

@@ -78,7 +78,7 @@ class PageView:
         # refusal keeps other readers out, so these responses must not reach them.
         if user is not None and (user.is_staff or str(user.id) == article["writer_id"]) and not self._is_staff:
             return
-        if not any(one.get("hidden_reason") for one in (article, *comments["items"])):
+        if not any(text.get("hidden_reason") for text in (article, *comments["items"])):
             self._page.responses = article.copy(), _copy(comments)
 
     def page_for_guest(self, made_of: Hashable, render: Callable[[], HttpResponse]) -> HttpResponse:

@@ -237,7 +237,7 @@ def comments_by(writer_id: int, *, page_size: int, cursor: str | None) -> Commen
     url = f"{settings.COMMENT_URL}/v1/writers/{writer_id}/comments"
     found: CommentPage = ask("GET", url, query={"page_size": page_size, "cursor": cursor}).body
     # With their tokens, the writer and staff get hidden ones too.
-    found["items"] = [one for one in found["items"] if not one.get("hidden_reason")]
+    found["items"] = [comment for comment in found["items"] if not comment.get("hidden_reason")]
     return found
 
 

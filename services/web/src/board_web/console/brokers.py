@@ -38,19 +38,19 @@ def ask_each(cluster: Cluster, questions: Iterable[tuple[int, Query[T]]]) -> lis
     """Send each request to the broker with the paired id, concurrently. A missing response is None in the result."""
 
     async def ask_all() -> list[T | None]:
-        return await asyncio.gather(*(_maybe(cluster, node_id, request) for node_id, request in questions))
+        return await asyncio.gather(*(_ask_or_none(cluster, node_id, request) for node_id, request in questions))
 
     return asyncio.run(ask_all())
 
 
-async def _maybe(cluster: Cluster, node_id: int, request: Query[T]) -> T | None:
+async def _ask_or_none(cluster: Cluster, node_id: int, request: Query[T]) -> T | None:
     broker = cluster.brokers.get(node_id)
     # A broker that hung in the last snapshot would cost the page another timeout.
     if broker is None or broker.hangs:
         return None
-    asked: Awaitable[T] = ask_once((broker.host, broker.port), request, TIMEOUT_SECONDS, security())
+    response: Awaitable[T] = ask_once((broker.host, broker.port), request, TIMEOUT_SECONDS, security())
     try:
-        return await asked
+        return await response
     except NoResponse as error:
         log.warning("a part of the page is missing: %s", error)
         return None

@@ -92,19 +92,19 @@ class Readable:
 
 def entries(topic: str, records: Sequence[Record | Unreadable | Marker], *, for_staff: bool) -> list[Entry]:
     """Convert records to entries, in the same order and with only what this reader may see."""
-    events = {one.offset: _event(topic, one) for one in records if isinstance(one, Record)}
+    events = {record.offset: _event(topic, record) for record in records if isinstance(record, Record)}
     readable = _readable([event for event in events.values() if event is not None])
     return [
-        _entry(one, events[one.offset], readable, for_staff=for_staff) if isinstance(one, Record) else _without_contents(one)
-        for one in records
+        _entry(raw, events[raw.offset], readable, for_staff=for_staff) if isinstance(raw, Record) else _without_contents(raw)
+        for raw in records
     ]
 
 
-def _without_contents(one: Unreadable | Marker) -> Entry:
-    if isinstance(one, Unreadable):
-        return Entry(one.offset, last=one.last, problem=one.problem)
-    outcome = Outcome.COMMITTED if one.committed else Outcome.ABORTED
-    return Entry(one.offset, one.timestamp, outcome=outcome, producer_id=one.producer_id, is_marker=True)
+def _without_contents(record: Unreadable | Marker) -> Entry:
+    if isinstance(record, Unreadable):
+        return Entry(record.offset, last=record.last, problem=record.problem)
+    outcome = Outcome.COMMITTED if record.committed else Outcome.ABORTED
+    return Entry(record.offset, record.timestamp, outcome=outcome, producer_id=record.producer_id, is_marker=True)
 
 
 def _event(topic: str, record: Record) -> Envelope | None:
@@ -120,12 +120,12 @@ def _readable(events: Sequence[Envelope]) -> Readable:
     """Fetch the events' posts and comments concurrently. Whatever a service does not return counts as unreadable."""
     articles = part(lambda: _by_id(board.article_states, _ids(events, "article_id")))
     comments = part(lambda: _by_id(board.comment_states, _ids(events, "comment_id")))
-    return Readable(_answer(articles), _answer(comments))
+    return Readable(_result_or_empty(articles), _result_or_empty(comments))
 
 
-def _answer(asked: Future[dict[str, T]]) -> dict[str, T]:
+def _result_or_empty(future: Future[dict[str, T]]) -> dict[str, T]:
     try:
-        return part_or_none(asked) or {}
+        return part_or_none(future) or {}
     except Refused:
         return {}
 
@@ -151,7 +151,7 @@ def _entry(record: Record, event: Envelope | None, readable: Readable, *, for_st
     )
     if not for_staff:
         return shown
-    headers = [(_cut(name), _text(value) or "") for name, value in record.headers[:HEADERS_SHOWN_MAX]]
+    headers = [(_truncated(name), _text(value) or "") for name, value in record.headers[:HEADERS_SHOWN_MAX]]
     if len(record.headers) > HEADERS_SHOWN_MAX:
         headers.append(("…", f"+{len(record.headers) - HEADERS_SHOWN_MAX}"))
     return replace(shown, key=_text(record.key), value=_pretty(record.value), headers=tuple(headers))
@@ -182,7 +182,7 @@ def _indented(value: Any) -> str:
         text += piece
         if len(text) > SHOWN_MAX:
             break
-    return _cut(text)
+    return _truncated(text)
 
 
 # Formatting of raw keys and values, which only staff see.
@@ -207,8 +207,8 @@ def _text(value: bytes | None) -> str | None:
     if any(character < " " and character not in "\t\r\n" for character in text[:SHOWN_MAX]):
         more = " …" if len(value) > BYTES_SHOWN_MAX else ""
         return f"0x {value[:BYTES_SHOWN_MAX].hex(' ')}{more}"
-    return _cut(text)
+    return _truncated(text)
 
 
-def _cut(text: str) -> str:
+def _truncated(text: str) -> str:
     return with_visible_controls(text if len(text) <= SHOWN_MAX else f"{text[:SHOWN_MAX]} …")

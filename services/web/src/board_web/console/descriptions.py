@@ -11,7 +11,7 @@ from tinykraft_cluster import changes
 from tinykraft_cluster.changes import BrokerStopped, IsrChanged, LeaderChanged, PartitionCreated, PartitionDeleted
 from tinykraft_cluster.values import Cluster
 
-from board_web.console.history import following
+from board_web.console.history import caught_up_voters
 from board_web.console.snapshots import Snapshot, TimedChange
 
 LINES_MAX = 8
@@ -38,7 +38,7 @@ class Summary:
     controller: int | None
     following: int
     voters: int
-    short: int
+    under_replicated: int
 
 
 def clock(at_ms: int, *, tenths: bool = False) -> str:
@@ -56,30 +56,30 @@ def _local(at_ms: int) -> datetime:
     return timezone.localtime(datetime.fromtimestamp(at_ms / 1000, UTC))
 
 
-def lines(look: Snapshot) -> list[Line]:
+def lines(snapshot: Snapshot) -> list[Line]:
     """Describe the last LINES_MAX changes, oldest first. The first line always has an absolute time."""
-    told, first_ms, places = [], 0, Counter[int]()
-    first_shown = len(look.happenings) - LINES_MAX
-    for place, one in enumerate(look.happenings):
-        if place == first_shown or one.at_ms - first_ms > TOGETHER_MS:
-            first_ms = one.at_ms
-        after = (one.at_ms - first_ms) / 1000
-        time = f"+{after:.1f} s" if after else clock(one.at_ms, tenths=True)
-        places[one.at_ms] += 1
-        told.append(Line(f"{one.at_ms}-{places[one.at_ms]}", time, sentence(one), iso(one.at_ms)))
-    return told[-LINES_MAX:]
+    described, first_ms, places = [], 0, Counter[int]()
+    first_shown = len(snapshot.recent_changes) - LINES_MAX
+    for place, timed in enumerate(snapshot.recent_changes):
+        if place == first_shown or timed.at_ms - first_ms > TOGETHER_MS:
+            first_ms = timed.at_ms
+        after = (timed.at_ms - first_ms) / 1000
+        time = f"+{after:.1f} s" if after else clock(timed.at_ms, tenths=True)
+        places[timed.at_ms] += 1
+        described.append(Line(f"{timed.at_ms}-{places[timed.at_ms]}", time, sentence(timed), iso(timed.at_ms)))
+    return described[-LINES_MAX:]
 
 
-def elections(look: Snapshot) -> list[Line]:
+def elections(snapshot: Snapshot) -> list[Line]:
     """Describe the recent controller elections, newest first."""
-    found = [one for one in reversed(look.happenings) if isinstance(one.change, changes.ControllerChanged)]
-    return [Line(str(one.at_ms), clock(one.at_ms, tenths=True), sentence(one), iso(one.at_ms)) for one in found]
+    found = [timed for timed in reversed(snapshot.recent_changes) if isinstance(timed.change, changes.ControllerChanged)]
+    return [Line(str(timed.at_ms), clock(timed.at_ms, tenths=True), sentence(timed), iso(timed.at_ms)) for timed in found]
 
 
-def sentence(one: TimedChange) -> str:
+def sentence(timed_change: TimedChange) -> str:
     """Describe a change in one sentence, without its time."""
-    change = one.change
-    facts = {"count": one.count, **vars(change)}
+    change = timed_change.change
+    facts = {"count": timed_change.count, **vars(change)}
     match change:
         case changes.BrokerStopped(hangs=True):
             text = _("Broker %(node_id)s does not answer")
@@ -90,9 +90,9 @@ def sentence(one: TimedChange) -> str:
         case changes.ControllerChanged():
             text = _("Controller %(before)s → %(after)s, epoch %(epoch_before)s → %(epoch_after)s")
         case changes.LeaderChanged():
-            return _leader(change, one.count)
+            return _leader(change, timed_change.count)
         case changes.IsrChanged() | changes.PartitionCreated() | changes.PartitionDeleted():
-            return f"{_of_partitions(change)} ({_partitions(one.count)})"
+            return f"{_of_partitions(change)} ({_partitions(timed_change.count)})"
         case changes.MemberJoined():
             text = _("%(group)s: consumers joined: %(count)s")
         case changes.MemberLeft():
@@ -113,7 +113,7 @@ def _of_partitions(change: IsrChanged | PartitionCreated | PartitionDeleted) -> 
 
 
 def _leader(change: LeaderChanged, count: int) -> str:
-    moved = {name: "–" if one is None else one for name, one in (("before", change.before), ("after", change.after))}
+    moved = {name: "–" if node_id is None else node_id for name, node_id in (("before", change.before), ("after", change.after))}
     if count > 1:
         return _("leader %(before)s → %(after)s") % moved + f" ({_partitions(count)})"
     epochs = {"epoch_before": change.epoch_before, "epoch_after": change.epoch_after}
@@ -127,65 +127,64 @@ def _partitions(count: int) -> str:
 
 
 def summary(cluster: Cluster) -> Summary:
-    voters = following(cluster.quorum, cluster) if cluster.quorum is not None else ()
+    voters = caught_up_voters(cluster.quorum, cluster) if cluster.quorum is not None else ()
     return Summary(
         len(cluster.alive),
         len(cluster.brokers),
         cluster.controller,
         len(voters),
         len(cluster.quorum.voters) if cluster.quorum is not None else 0,
-        sum(not one.in_sync for one in cluster.partitions.values()),
+        sum(not partition.in_sync for partition in cluster.partitions.values()),
     )
 
 
-def trouble(look: Snapshot) -> str:
+def trouble(snapshot: Snapshot) -> str:
     """Describe the cluster's most serious problem. Return an empty string if it is healthy."""
-    cluster = look.cluster
-    if not look.seen_ms:
+    cluster = snapshot.cluster
+    if not snapshot.seen_ms:
         return _("No broker has answered yet.")
     if not cluster.alive:
-        return _("No broker answers. This is how the cluster looked at %(time)s.") % {"time": clock(look.seen_ms)}
+        return _("No broker answers. This is how the cluster looked at %(time)s.") % {"time": clock(snapshot.seen_ms)}
     down = [broker for broker in cluster.brokers.values() if not broker.alive]
     if down:
-        found = [sentence(TimedChange(look.at_ms, BrokerStopped(broker.node_id, broker.hangs))) + "." for broker in down]
-        return " ".join([*found, *_leaderless(cluster), *_moved(look, down[-1].node_id)])
+        found = [sentence(TimedChange(snapshot.at_ms, BrokerStopped(broker.node_id, broker.hangs))) + "." for broker in down]
+        return " ".join([*found, *_leaderless(cluster), *_moved(snapshot, down[-1].node_id)])
     if leaderless := _leaderless(cluster):
         return leaderless[0]
     return _catching_up(cluster)
 
 
 def _catching_up(cluster: Cluster) -> str:
-    if moving := sum(one.is_moving for one in cluster.partitions.values()):
+    if moving := sum(partition.is_moving for partition in cluster.partitions.values()):
         text = ngettext("%(count)s partition is being reassigned.", "%(count)s partitions are being reassigned.", moving)
         return text % {"count": moving}
-    short = sum(not one.in_sync for one in cluster.partitions.values())
-    if short:
-        return ngettext("%(count)s partition is catching up.", "%(count)s partitions are catching up.", short) % {"count": short}
+    if count := sum(not partition.in_sync for partition in cluster.partitions.values()):
+        return ngettext("%(count)s partition is catching up.", "%(count)s partitions are catching up.", count) % {"count": count}
     return ""
 
 
 def _leaderless(cluster: Cluster) -> list[str]:
-    count = sum(one.leader is None for one in cluster.partitions.values())
+    count = sum(partition.leader is None for partition in cluster.partitions.values())
     text = ngettext("%(count)s partition has no leader.", "%(count)s partitions have no leader.", count)
     return [text % {"count": count}] if count else []
 
 
 def _moved(snapshot: Snapshot, node_id: int) -> list[str]:
     """Describe how quickly other brokers took over a stopped broker's partitions, if the snapshots recorded that."""
-    stops = [one.at_ms for one in snapshot.happenings if one.change == BrokerStopped(node_id)]
+    stops = [timed.at_ms for timed in snapshot.recent_changes if timed.change == BrokerStopped(node_id)]
     moves = [
-        one
-        for one in snapshot.happenings
+        timed
+        for timed in snapshot.recent_changes
         if stops
-        and one.at_ms >= stops[-1]
-        and isinstance(one.change, LeaderChanged)
+        and timed.at_ms >= stops[-1]
+        and isinstance(timed.change, LeaderChanged)
         # Some partitions have no leader for a moment.
-        and one.change.before in (node_id, None)
-        and one.change.after is not None
+        and timed.change.before in (node_id, None)
+        and timed.change.after is not None
     ]
     if not moves:
         return []
-    count, seconds = sum(one.count for one in moves), max(0.1, (moves[-1].at_ms - stops[-1]) / 1000)
+    count, seconds = sum(move.count for move in moves), max(0.1, (moves[-1].at_ms - stops[-1]) / 1000)
     text = ngettext(
         "%(count)s partition had a new leader within %(seconds)s s.",
         "%(count)s partitions had a new leader within %(seconds)s s.",

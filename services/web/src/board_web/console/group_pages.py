@@ -7,7 +7,7 @@ from django.shortcuts import render
 from servicekit.rest.problems import Unavailable
 from tinykraft_cluster.values import SHARE, Group, total_lag
 
-from board_web.console import descriptions, letters, snapshots
+from board_web.console import dead_letters, descriptions, snapshots
 from board_web.console.access import readable
 
 # If a group has more partitions, those with the highest lag are shown.
@@ -28,7 +28,7 @@ class Summary:
     @property
     def seconds_behind(self) -> float | None:
         """The lag in seconds of the partition that is furthest behind."""
-        known = [one.seconds_behind for one in self.group.positions if one.committed is not None]
+        known = [position.seconds_behind for position in self.group.positions if position.committed is not None]
         return None if None in known else max((seconds or 0.0 for seconds in known), default=None)
 
 
@@ -36,9 +36,9 @@ class Summary:
 def show_all(request: HttpRequest) -> HttpResponse:
     """List the groups, or with `?group=` those whose names contain that text."""
     snapshot, wanted = snapshots.shown(request), request.GET.get("group", "").strip()
-    counts = letters.counts(snapshot.cluster)
-    every = (*snapshot.cluster.groups.items(), *snapshot.cluster.share_groups.items())
-    groups = [Summary(one, counts.get(name, 0)) for name, one in every if wanted.lower() in name.lower()]
+    counts = dead_letters.counts(snapshot.cluster)
+    all_groups = (*snapshot.cluster.groups.items(), *snapshot.cluster.share_groups.items())
+    groups = [Summary(group, counts.get(name, 0)) for name, group in all_groups if wanted.lower() in name.lower()]
     context = {"snapshot": snapshot, "groups": groups, "wanted": wanted, "is_missing": bool(wanted) and not groups}
     return render(request, "console/groups.html", context)
 
@@ -53,16 +53,16 @@ def show(request: HttpRequest, group: str) -> HttpResponse:
     if found is None:
         raise Http404
     if found.type == SHARE:
-        members = sorted(found.members, key=lambda one: one.member_id)[:ROWS_MAX]
+        members = sorted(found.members, key=lambda member: member.member_id)[:ROWS_MAX]
         shared = {"snapshot": snapshot, "group": found, "members": members, "left_out": len(found.members) - len(members)}
         return render(request, "console/share_group.html", shared)
-    shown = sorted(found.positions, key=lambda one: -(one.lag or 0))[:ROWS_MAX]
+    shown = sorted(found.positions, key=lambda position: -(position.lag or 0))[:ROWS_MAX]
     context = {
         "snapshot": snapshot,
         "group": found,
-        "positions": sorted(shown, key=lambda one: (one.topic, one.partition)),
+        "positions": sorted(shown, key=lambda position: (position.topic, position.partition)),
         "left_out": len(found.positions) - len(shown),
-        "letters": letters.counts(snapshot.cluster).get(group, 0),
+        "letters": dead_letters.counts(snapshot.cluster).get(group, 0),
         "is_rebalancing": found.state.endswith("Rebalance"),
         "is_reconciling": found.state in ("Assigning", "Reconciling"),
     }

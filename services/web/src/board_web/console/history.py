@@ -29,7 +29,7 @@ GAP_MS = 15_000
 CHANGES_MS = LAGS_MAX * LAG_SECONDS * 1000
 
 
-def following(quorum: Quorum, cluster: Cluster) -> tuple[int, ...]:
+def caught_up_voters(quorum: Quorum, cluster: Cluster) -> tuple[int, ...]:
     """Return the ids of the voters that keep up with the metadata log, except those that are also brokers and are down."""
     alive = {voter.node_id for voter in quorum.voters if voter.lag <= METADATA_LAG_MAX}
     return tuple(sorted(alive - (cluster.brokers.keys() - {*cluster.alive})))
@@ -39,12 +39,12 @@ def has_changed(before: Snapshot, after: Snapshot) -> bool:
     """Compare two snapshots, ignoring what grows by itself: the metadata log and the age of unconsumed records."""
     old, new = before.cluster, after.cluster
     same_groups = old.groups is new.groups or _positions(old) == _positions(new)
-    return not same_groups or _compared(old) != _compared(new) or before.happenings != after.happenings
+    return not same_groups or _compared(old) != _compared(new) or before.recent_changes != after.recent_changes
 
 
 def _compared(cluster: Cluster) -> tuple[object, ...]:
     quorum = cluster.quorum
-    voters = None if quorum is None else (quorum.leader, quorum.epoch, len(quorum.voters), following(quorum, cluster))
+    voters = None if quorum is None else (quorum.leader, quorum.epoch, len(quorum.voters), caught_up_voters(quorum, cluster))
     transactions = cluster.transactions, cluster.transactions_complete
     return voters, cluster.brokers, cluster.partitions, cluster.groups_complete, transactions, cluster.share_groups
 
@@ -56,7 +56,7 @@ def _positions(cluster: Cluster) -> list[tuple[object, ...]]:
             name,
             (group.state, group.type, group.epoch),
             group.members,
-            [(one.topic, one.partition, one.committed, one.log_end, one.lag) for one in group.positions],
+            [(read.topic, read.partition, read.committed, read.log_end, read.lag) for read in group.positions],
         )
         for name, group in cluster.groups.items()
     ]
@@ -77,7 +77,7 @@ def next_snapshot(last: Snapshot | None, now_ms: int, cluster: Cluster | None, *
         groups = cluster.groups if cluster.groups_complete else {**before.groups, **cluster.groups}
         shared = cluster.share_groups if cluster.groups_complete else {**before.share_groups, **cluster.share_groups}
         found, seen_ms = replace(cluster, brokers=_brokers(before, cluster), groups=groups, share_groups=shared), now_ms
-    happened = [one for one in last.happenings if now_ms - one.at_ms <= CHANGES_MS] if last is not None else []
+    recent = [timed for timed in last.recent_changes if now_ms - timed.at_ms <= CHANGES_MS] if last is not None else []
     quorum = found.quorum
     # After a gap in sampling the time of a change is unknown, so none is recorded.
     if last is not None and before.brokers and now_ms - last.at_ms <= GAP_MS:
@@ -85,17 +85,17 @@ def next_snapshot(last: Snapshot | None, now_ms: int, cluster: Cluster | None, *
         known = before.quorum or last.known_quorum
         quorum = quorum or known
         for timed in condensed(now_ms, changes(replace(before, quorum=known), found)):
-            _add(happened, timed)
+            _add(recent, timed)
     lags = _lags(last, now_ms, found if cluster is None else cluster)
-    return Snapshot(now_ms, found, seen_ms, tuple(happened[-CHANGES_MAX:]), lags, quorum)
+    return Snapshot(now_ms, found, seen_ms, tuple(recent[-CHANGES_MAX:]), lags, quorum)
 
 
 def _brokers(before: Cluster, after: Cluster) -> dict[int, Broker]:
     """Keep a broker marked as hanging while it responds again but is still fenced, so that it is not shown as down."""
-    hung = {node_id for node_id, one in before.brokers.items() if one.hangs}
+    hung = {node_id for node_id, broker in before.brokers.items() if broker.hangs}
     return {
-        node_id: replace(one, hangs=True) if node_id in hung and one.answers and one.fenced else one
-        for node_id, one in after.brokers.items()
+        node_id: replace(broker, hangs=True) if node_id in hung and broker.answers and broker.fenced else broker
+        for node_id, broker in after.brokers.items()
     }
 
 
@@ -109,7 +109,7 @@ def condensed(now_ms: int, found: Iterable[Change]) -> list[TimedChange]:
     timed_changes = []
     for same in alike.values():
         if len(same) <= ALIKE_MAX and not isinstance(same[0], IsrChanged):
-            timed_changes += [TimedChange(now_ms, one) for one in same]
+            timed_changes += [TimedChange(now_ms, change) for change in same]
         else:
             timed_changes.append(TimedChange(now_ms, same[0], len(same)))
     return timed_changes
@@ -129,18 +129,18 @@ def _kind(change: Change) -> object:
     return change
 
 
-def _add(happened: list[TimedChange], new: TimedChange) -> None:
+def _add(recent: list[TimedChange], new: TimedChange) -> None:
     """Append a change. An ISR change is merged into a recent one in which the same replicas joined or left."""
-    for place, one in reversed(list(enumerate(happened))):
-        if not isinstance(new.change, IsrChanged) or new.at_ms - one.at_ms > TOGETHER_MS:
+    for place, old in reversed(list(enumerate(recent))):
+        if not isinstance(new.change, IsrChanged) or new.at_ms - old.at_ms > TOGETHER_MS:
             break
-        if _kind(one.change) == _kind(new.change):
-            happened[place] = replace(one, count=one.count + new.count)
+        if _kind(old.change) == _kind(new.change):
+            recent[place] = replace(old, count=old.count + new.count)
             return
-        if isinstance(one.change, IsrChanged) and (one.change.left, one.change.joined) == (new.change.joined, new.change.left):
+        if isinstance(old.change, IsrChanged) and (old.change.left, old.change.joined) == (new.change.joined, new.change.left):
             # The opposite change has happened since, so this one is a separate entry.
             break
-    happened.append(new)
+    recent.append(new)
 
 
 def _lags(last: Snapshot | None, now_ms: int, cluster: Cluster) -> dict[str, tuple[int | None, ...]]:
@@ -153,7 +153,7 @@ def _lags(last: Snapshot | None, now_ms: int, cluster: Cluster) -> dict[str, tup
         group, known = cluster.groups.get(name), earlier.get(name, ())
         lag = None if group is None else sum(position.lag or 0 for position in group.positions)
         if known and spans <= 0:
-            found[name] = (*known[:-1], max((one for one in (known[-1], lag) if one is not None), default=None))
+            found[name] = (*known[:-1], max((sample for sample in (known[-1], lag) if sample is not None), default=None))
         else:
             found[name] = (*known, *(None,) * min(spans - 1, LAGS_MAX), lag)[-LAGS_MAX:]
     return found

@@ -150,7 +150,7 @@ def _steps(
 
 def _position(cluster: Cluster, group: str, partition: TopicPartition) -> Position | None:
     positions = cluster.groups[group].positions if group in cluster.groups else ()
-    return next((one for one in positions if (one.topic, one.partition) == partition), None)
+    return next((position for position in positions if (position.topic, position.partition) == partition), None)
 
 
 def _read_ms(group: str, partition: TopicPartition, offset: int, written_ms: int) -> int | None:

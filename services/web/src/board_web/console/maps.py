@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from board_events.topics import TOPICS
 from tinykraft_cluster.values import Broker, Cluster, Partition, Position
 
-from board_web.console.history import following
+from board_web.console.history import caught_up_voters
 
 # Further partitions are folded, so that the map can be read at a glance. A filtered map has the higher limit.
 PARTITIONS_MAX = 30
@@ -84,7 +84,7 @@ class Folded:
 
     topic: str
     partitions: int
-    short: int
+    under_replicated: int
 
 
 @dataclass(frozen=True)
@@ -98,11 +98,11 @@ class Map:
 
     @property
     def folded_partitions(self) -> int:
-        return sum(one.partitions for one in self.folded)
+        return sum(topic.partitions for topic in self.folded)
 
     @property
-    def folded_short(self) -> int:
-        return sum(one.short for one in self.folded)
+    def folded_under_replicated(self) -> int:
+        return sum(topic.under_replicated for topic in self.folded)
 
 
 def draw(cluster: Cluster, names: Collection[str] = (), about: Collection[str] = ()) -> Map:
@@ -114,13 +114,14 @@ def draw(cluster: Cluster, names: Collection[str] = (), about: Collection[str] =
     shown = _fitting(topics, topics, FOUND_PARTITIONS_MAX) if names else _shown(cluster, topics)
     places = {node_id: place for place, node_id in enumerate(sorted(cluster.brokers))}
     groups = readers(cluster, shown, about)
-    positions = {(one.group, one.topic, one.partition): one for name in groups for one in cluster.groups[name].positions}
+    committed = [position for name in groups for position in cluster.groups[name].positions]
+    positions = {(position.group, position.topic, position.partition): position for position in committed}
     return Map(
         tuple(_column(cluster, cluster.brokers[node_id]) for node_id in places),
         groups,
-        tuple(_row(cluster, places, one, groups, positions) for topic in shown for one in topics[topic]),
+        tuple(_row(cluster, places, partition, groups, positions) for topic in shown for partition in topics[topic]),
         tuple(
-            Folded(topic, len(found), sum(not one.in_sync for one in found))
+            Folded(topic, len(found), sum(not partition.in_sync for partition in found))
             for topic, found in sorted(topics.items())
             if topic not in shown
         ),
@@ -131,9 +132,9 @@ def controllers(cluster: Cluster) -> tuple[Controller, ...]:
     """Return the quorum's voters, including those that are not brokers. The result is empty during an election."""
     if cluster.quorum is None:
         return ()
-    followers = following(cluster.quorum, cluster)
+    followers = caught_up_voters(cluster.quorum, cluster)
     ids = [voter.node_id for voter in cluster.quorum.voters]
-    return tuple(Controller(one, one == cluster.controller, one in cluster.brokers, one in followers) for one in ids)
+    return tuple(Controller(node, node == cluster.controller, node in cluster.brokers, node in followers) for node in ids)
 
 
 def matching(cluster: Cluster, text: str) -> frozenset[str]:
@@ -143,8 +144,8 @@ def matching(cluster: Cluster, text: str) -> frozenset[str]:
 
 def _shown(cluster: Cluster, topics: Mapping[str, list[Partition]]) -> list[str]:
     """Choose the default topics that fit: the board's own, or else those that are consumed, or else all."""
-    positions = [one for group in cluster.groups.values() for one in group.positions]
-    read = {one.topic for one in positions if one.committed is not None}
+    positions = [position for group in cluster.groups.values() for position in group.positions]
+    read = {position.topic for position in positions if position.committed is not None}
     names = {*TOPICS} & topics.keys() or read & topics.keys() or topics
     return _fitting((name for name in names if not name.startswith(INTERNAL)), topics, PARTITIONS_MAX)
 
@@ -161,7 +162,7 @@ def _fitting(names: Iterable[str], topics: Mapping[str, list[Partition]], room: 
 
 def readers(cluster: Cluster, topics: Iterable[str], about: Collection[str] = ()) -> tuple[str, ...]:
     """Return the groups that consume most of these topics. If any group in `about` consumes them, return only those."""
-    read = {name: len({one.topic for one in group.positions} & set(topics)) for name, group in cluster.groups.items()}
+    read = {name: len({position.topic for position in group.positions} & set(topics)) for name, group in cluster.groups.items()}
     first = sorted((name for name, count in read.items() if count), key=lambda name: (-read[name], name))
     return tuple(sorted(([name for name in first if name in about] or first)[:GROUPS_MAX]))
 
@@ -189,7 +190,7 @@ def _row(
         partition.index,
         tuple(_tile(cluster.brokers[node_id], place % 3, partition) for node_id, place in places.items()),
         partition.log_end,
-        tuple(None if one is None else Reader(one.committed, one.lag) for one in read),
+        tuple(None if position is None else Reader(position.committed, position.lag) for position in read),
         partition.last_stable if partition.held_back else None,
     )
 

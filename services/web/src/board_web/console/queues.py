@@ -51,7 +51,7 @@ class _Counter:
     """Counts the tasks of one queue incrementally, reading only new records. Its connections are idle between counts."""
 
     def __init__(self, cluster: Cluster, namespace: str, name: str) -> None:
-        hosts = ((f"[{one.host}]" if ":" in one.host else one.host, one.port) for one in cluster.brokers.values())
+        hosts = ((f"[{broker.host}]" if ":" in broker.host else broker.host, broker.port) for broker in cluster.brokers.values())
         servers = ",".join(f"{host}:{port}" for host, port in hosts)
         self._url, self._name = f"tinykraft://{servers}/{namespace}", name
         self._queue: Queue | None = None
@@ -83,7 +83,7 @@ _counters: dict[tuple[str, str], _Counter] = {}
 
 def counted(cluster: Cluster) -> list[Row]:
     """Return the first QUEUES_MAX queues by name, with their task counts."""
-    topics = [(one.topic, one.topic_id) for one in cluster.partitions.values() if one.index == 0]
+    topics = [(partition.topic, partition.topic_id) for partition in cluster.partitions.values() if partition.index == 0]
     names = {key: found for key in sorted(topics) if (found := _TOPIC.fullmatch(key[0])) and found[2] == "queue"}
     shown = list(names)[:QUEUES_MAX]
     with _lock:

@@ -55,9 +55,9 @@ def show(request: HttpRequest, topic: str, partition: int) -> HttpResponse:
     if read is not None:
         excerpt, nearest = read
         for_staff = is_staff(request) and not is_live and not context["has_tasks"]
-        entries = [_with_outcome(one, excerpt) for one in contents.entries(topic, excerpt.records, for_staff=for_staff)]
+        entries = [_with_outcome(entry, excerpt) for entry in contents.entries(topic, excerpt.records, for_staff=for_staff)]
         context["held_at"] = excerpt.last_stable if excerpt.last_stable != excerpt.log_end else None
-        context |= {"for_staff": for_staff, "nearest": nearest, "entries": entries[::-1], **_ways(excerpt)}
+        context |= {"for_staff": for_staff, "nearest": nearest, "entries": entries[::-1], **_adjacent_pages(excerpt)}
     return render(request, "console/records.html", context)
 
 
@@ -104,7 +104,7 @@ async def _read(connection: Connection, partition: TopicPartition, wanted: Wante
     return found, found.records[-1].offset if found.records else None
 
 
-def _ways(excerpt: Excerpt) -> dict[str, int | None]:
+def _adjacent_pages(excerpt: Excerpt) -> dict[str, int | None]:
     """Return the top offsets of the next newer and older pages, or None where there is no such page."""
     if not excerpt.records:
         return {"newer": None, "older": None}

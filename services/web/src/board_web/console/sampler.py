@@ -47,7 +47,7 @@ class Sampler:
         self._stored_ms = 0
         self._changed_at = 0.0
         self._asked_at = -math.inf
-        self._unsettled_since = 0.0
+        self._leaderless_since = 0.0
 
     def run(self, stop: threading.Event) -> None:
         with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
@@ -98,7 +98,7 @@ class Sampler:
         except NoResponse as error:
             hangs = error.hangs
         if self._last is None:
-            self._last = self._earlier()
+            self._last = self._last_stored()
         snapshot = next_snapshot(self._last, int(time.time() * 1000), cluster, hangs=hangs)
         is_new = self._last is None or has_changed(self._last, snapshot)
         self._changed_at = began if is_new else self._changed_at
@@ -110,7 +110,7 @@ class Sampler:
         await self._pause(watch, began, snapshot.cluster)
         return is_wanted
 
-    def _earlier(self) -> Snapshot | None:
+    def _last_stored(self) -> Snapshot | None:
         """Load the last snapshot of an earlier process, to continue its history."""
         found = snapshot_store.last(self._valkey)
         with suppress(ValueError):
@@ -121,11 +121,11 @@ class Sampler:
         """Wait until the next snapshot is due. That is sooner if a broker disconnects or partitions have lost their leader."""
         await asyncio.sleep(began + HURRY_SECONDS - time.monotonic())
         alive = cluster.alive
-        if all(one.leader in alive for one in cluster.partitions.values()):
-            self._unsettled_since = 0.0
-        elif not self._unsettled_since:
-            self._unsettled_since = began
-        if not self._unsettled_since or began - self._unsettled_since > HURRY_SECONDS_MAX:
+        if all(partition.leader in alive for partition in cluster.partitions.values()):
+            self._leaderless_since = 0.0
+        elif not self._leaderless_since:
+            self._leaderless_since = began
+        if not self._leaderless_since or began - self._leaderless_since > HURRY_SECONDS_MAX:
             interval = INTERVAL_SECONDS if began - self._changed_at < QUIET_SECONDS else QUIET_INTERVAL_SECONDS
             with suppress(TimeoutError):
                 async with asyncio.timeout(max(0.0, began + interval - time.monotonic())):

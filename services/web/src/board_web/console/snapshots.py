@@ -50,7 +50,7 @@ class Snapshot:
     at_ms: int
     cluster: Cluster
     seen_ms: int = 0
-    happenings: tuple[TimedChange, ...] = ()
+    recent_changes: tuple[TimedChange, ...] = ()
     lags: Mapping[str, tuple[int | None, ...]] = field(default_factory=dict)
     known_quorum: Quorum | None = field(default=None, compare=False)
 
@@ -60,8 +60,10 @@ class Snapshot:
         return bool(self.cluster.alive) and self.at_ms - self.seen_ms <= CURRENT_MS
 
 
-def encode(look: Snapshot) -> bytes:
-    text = json.dumps((look.seen_ms, look.cluster, look.happenings, look.lags), default=plain, separators=(",", ":"))
+def encode(snapshot: Snapshot) -> bytes:
+    text = json.dumps(
+        (snapshot.seen_ms, snapshot.cluster, snapshot.recent_changes, snapshot.lags), default=plain, separators=(",", ":")
+    )
     return zlib.compress(text.encode(), 1)
 
 

@@ -26,12 +26,12 @@ class Topic:
     partitions: tuple[Partition, ...]
 
     @property
-    def short(self) -> int:
-        return sum(not one.in_sync for one in self.partitions)
+    def under_replicated(self) -> int:
+        return sum(not partition.in_sync for partition in self.partitions)
 
     @property
     def offsets(self) -> int | None:
-        sizes = [None if one.log_end is None or one.log_start is None else one.log_end - one.log_start for one in self.partitions]
+        sizes = [None if log.log_end is None or log.log_start is None else log.log_end - log.log_start for log in self.partitions]
         return None if None in sizes else sum(size or 0 for size in sizes)
 
     @property
@@ -50,7 +50,7 @@ def topics_of(cluster: Cluster) -> list[Topic]:
 def show_all(request: HttpRequest) -> HttpResponse:
     """List the topics, or with `?topic=` those whose names contain that text."""
     snapshot, wanted = snapshots.shown(request), request.GET.get("topic", "").strip()
-    topics = [one for one in topics_of(snapshot.cluster) if wanted.lower() in one.name.lower()]
+    topics = [topic for topic in topics_of(snapshot.cluster) if wanted.lower() in topic.name.lower()]
     context = {"snapshot": snapshot, "topics": topics, "wanted": wanted, "is_missing": bool(wanted) and not topics}
     return render(request, "console/topics.html", context)
 
@@ -59,16 +59,16 @@ def show_all(request: HttpRequest) -> HttpResponse:
 def show(request: HttpRequest, topic: str) -> HttpResponse:
     snapshot = snapshots.shown(request)
     cluster = snapshot.cluster
-    found = next((one for one in topics_of(cluster) if one.name == topic), None)
+    found = next((candidate for candidate in topics_of(cluster) if candidate.name == topic), None)
     if found is None:
         raise Http404
     settings, sizes = _details(cluster, found)
     is_large = len(found.partitions) > ROWS_MAX
-    shown = sorted(found.partitions, key=lambda one: (is_large and one.in_sync, one.index))[:ROWS_MAX]
+    shown = sorted(found.partitions, key=lambda partition: (is_large and partition.in_sync, partition.index))[:ROWS_MAX]
     context = {
         "snapshot": snapshot,
         "topic": found,
-        "rows": [(one, sizes.get(one.index)) for one in shown],
+        "rows": [(partition, sizes.get(partition.index)) for partition in shown],
         "left_out": len(found.partitions) - len(shown),
         "groups": _lags(cluster, topic),
         "settings": settings,
@@ -78,16 +78,16 @@ def show(request: HttpRequest, topic: str) -> HttpResponse:
 
 def _lags(cluster: Cluster, topic: str) -> list[tuple[str, int | None]]:
     """Return each group that consumes the topic, with its lag there."""
-    read = {name: [one for one in group.positions if one.topic == topic] for name, group in cluster.groups.items()}
+    read = {name: [position for position in group.positions if position.topic == topic] for name, group in cluster.groups.items()}
     return [(name, total_lag(positions)) for name, positions in read.items() if positions]
 
 
 def _details(cluster: Cluster, topic: Topic) -> tuple[tuple[Setting, ...] | None, dict[int, int]]:
     """Fetch the topic's configuration and each partition's size on its leader, as far as the brokers respond."""
     led: dict[int, list[int]] = defaultdict(list)
-    for one in topic.partitions:
-        if one.leader is not None:
-            led[one.leader].append(one.index)
+    for partition in topic.partitions:
+        if partition.leader is not None:
+            led[partition.leader].append(partition.index)
 
     async def ask(connection: Connection, partitions: list[int]) -> tuple[tuple[Setting, ...], dict[int, int]]:
         settings = await topic_settings(connection, topic.name)

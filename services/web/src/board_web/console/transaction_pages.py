@@ -43,13 +43,14 @@ class Row:
 def show(request: HttpRequest) -> HttpResponse:
     snapshot = snapshots.shown(request)
     cluster = snapshot.cluster
-    oldest = sorted(cluster.transactions.values(), key=lambda one: one.began_ms or snapshot.seen_ms)[:ROWS_MAX]
-    held = sorted((one for one in cluster.partitions.values() if one.held_back), key=lambda one: -one.held_back)
+    oldest = sorted(cluster.transactions.values(), key=lambda transaction: transaction.began_ms or snapshot.seen_ms)[:ROWS_MAX]
+    held = [partition for partition in cluster.partitions.values() if partition.held_back]
+    held.sort(key=lambda partition: -partition.held_back)
     context = {
         "snapshot": snapshot,
-        "rows": [Row(one, snapshot.seen_ms) for one in oldest],
+        "rows": [Row(transaction, snapshot.seen_ms) for transaction in oldest],
         "left_out": len(cluster.transactions) - len(oldest),
-        "held": sorted(held[:ROWS_MAX], key=lambda one: (one.topic, one.index)),
+        "held": sorted(held[:ROWS_MAX], key=lambda partition: (partition.topic, partition.index)),
         "held_left_out": len(held[ROWS_MAX:]),
     }
     return render(request, "console/transactions.html", context)

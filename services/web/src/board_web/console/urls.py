@@ -4,9 +4,9 @@ from board_rules.reading.routes import Rule, declare
 from django.urls import path
 
 from board_web.console import (
+    dead_letter_pages,
     group_pages,
     journey_pages,
-    letter_pages,
     queue_pages,
     record_pages,
     topic_pages,
@@ -27,11 +27,11 @@ urlpatterns = [
     path("console/transactions", declare(Rule.SITE, transaction_pages.show), name="transactions"),
     path("console/quorum", declare(Rule.SITE, group_pages.show_quorum), name="quorum"),
     path("console/journey/<id:article_id>", declare(Rule.SITE, journey_pages.show), name="journey"),
-    path("console/outbox", declare(Rule.SITE, letter_pages.show_outbox), name="outbox"),
-    path("console/dead-letters", declare(Rule.SITE, letter_pages.show), name="dead-letters"),
+    path("console/outbox", declare(Rule.SITE, dead_letter_pages.show_outbox), name="outbox"),
+    path("console/dead-letters", declare(Rule.SITE, dead_letter_pages.show), name="dead-letters"),
     path(
         "console/dead-letters/<str:topic>/<int:partition>/<int:offset>",
-        declare(Rule.STAFF, letter_pages.decide),
+        declare(Rule.STAFF, dead_letter_pages.decide),
         name="dead-letter",
     ),
 ]

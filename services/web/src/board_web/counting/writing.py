@@ -68,7 +68,7 @@ def write(batch: valkey.Batch) -> dict[int, int]:
         with unit_of_work():
             CountedBatch.objects.create(id=batch.id, counted_at=time)
             CountedBatch.objects.filter(counted_at__lt=time - BATCH_RETENTION).delete()
-            Views.objects.bulk_create([Views(article_id=one) for one in batch.views], ignore_conflicts=True)
+            Views.objects.bulk_create([Views(article_id=article_id) for article_id in batch.views], ignore_conflicts=True)
             changed = list(Views.objects.select_for_update().filter(article_id__in=batch.views).order_by("article_id"))
             for views in changed:
                 views.change(views.view_count + batch.views[views.article_id], time)

@@ -64,7 +64,7 @@ def sitemap_part(request: HttpRequest, before: int | None = None) -> HttpRespons
 def _part(origin: str, cursor: str | None) -> HttpResponse:
     urls = Element("urlset", xmlns=_NAMESPACE)
     if cursor is None:
-        boards = (cached_reverse("pages:board", one["slug"]) for one in board.boards.for_people())
+        boards = (cached_reverse("pages:board", listed["slug"]) for listed in board.boards.for_people())
         for path in (reverse("pages:home"), reverse("pages:popular"), *boards):
             add(add(urls, "url"), "loc", origin + path)
     for item in _posts(cursor):

@@ -46,7 +46,9 @@ def of_board(request: HttpRequest, slug: str) -> HttpResponse:
 def popular(request: HttpRequest) -> HttpResponse:
     ids = [item["article_id"] for item in board.popular()[:ENTRIES]]
     found = {item["id"]: item for item in board.articles_by_id(ids)} if ids else {}
-    return _feed(request, _("Popular"), reverse("pages:popular"), [found[one] for one in ids if one in found])
+    return _feed(
+        request, _("Popular"), reverse("pages:popular"), [found[article_id] for article_id in ids if article_id in found]
+    )
 
 
 def _feed(request: HttpRequest, title: str, page: str, items: list[Article]) -> HttpResponse:

@@ -48,7 +48,7 @@ class Predictions:
         return self._noted(CHOICES).get(name)
 
     def began(self, run: Run, answer: int) -> None:
-        self._session[SINGLE_RESULTS] = {name: one for name, one in self._noted(SINGLE_RESULTS).items() if name != run.name}
+        self._session[SINGLE_RESULTS] = {name: result for name, result in self._noted(SINGLE_RESULTS).items() if name != run.name}
         self._note(run.name, Result(run.id, answer, run.replicas))
 
     def _note(self, name: str, result: Result) -> None:

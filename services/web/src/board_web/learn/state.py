@@ -41,7 +41,7 @@ class State:
 
     gate: Gate
     run: Run | None
-    look: snapshots.Snapshot | None
+    snapshot: snapshots.Snapshot | None
     missing: tuple[str, ...] = ()
 
 
@@ -71,8 +71,8 @@ def _missing(cluster: Cluster) -> tuple[str, ...]:
     """Describe the cluster's current problems, which would be mistaken for effects of the drill."""
     if not cluster.brokers:
         return (_("No broker answers."),)
-    found = [_("Broker %(id)d is down.") % {"id": one} for one in cluster.brokers if one not in cluster.alive]
-    if behind := sum(not one.in_sync for one in cluster.partitions.values()):
+    found = [_("Broker %(id)d is down.") % {"id": node_id} for node_id in cluster.brokers if node_id not in cluster.alive]
+    if behind := sum(not partition.in_sync for partition in cluster.partitions.values()):
         text = ngettext("%(count)d partition is not fully in sync.", "%(count)d partitions are not fully in sync.", behind)
         found.append(text % {"count": behind})
     return tuple(found)

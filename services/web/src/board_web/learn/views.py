@@ -63,11 +63,11 @@ def _predictions(request: HttpRequest) -> Predictions:
 @access.about_kafka
 @require_http_methods(["GET", "HEAD", "POST"])
 def lesson(request: HttpRequest, number: int) -> HttpResponse:
-    found = next((one for one in LESSONS if one.number == number), None)
+    found = next((listed for listed in LESSONS if listed.number == number), None)
     if found is None:
         raise Http404
-    titles = {one.number: DRILLS[one.drill].title for one in LESSONS}
-    before, after = ({"number": one, "title": titles[one]} if one in titles else None for one in (number - 1, number + 1))
+    titles = {listed.number: DRILLS[listed.drill].title for listed in LESSONS}
+    before, after = ({"number": near, "title": titles[near]} if near in titles else None for near in (number - 1, number + 1))
     context = {"lesson": found, "count": len(LESSONS), "previous": before, "next": after}
     return _page(request, DRILLS[found.drill], context)
 
@@ -143,8 +143,8 @@ def _topics(shown: Drill, run: Run | None) -> tuple[str, ...]:
 def _place(found: state.State) -> tools.Place:
     if settings.COMPOSE_BROKERS:
         return tools.in_compose(settings.COMPOSE_BROKERS)
-    brokers = found.look.cluster.brokers.values() if found.look is not None else ()
-    return tools.place(settings.KAFKA_BOOTSTRAP_SERVERS, {one.node_id: one.port for one in brokers})
+    brokers = found.snapshot.cluster.brokers.values() if found.snapshot is not None else ()
+    return tools.place(settings.KAFKA_BOOTSTRAP_SERVERS, {broker.node_id: broker.port for broker in brokers})
 
 
 def _show(request: HttpRequest, shown: Drill, context: dict[str, Any], problem: str = "") -> HttpResponse:
@@ -158,7 +158,7 @@ def _show(request: HttpRequest, shown: Drill, context: dict[str, Any], problem: 
         "choice": predictions.choice(shown.name),
         "state": found,
         "topics": topics,
-        "exists": found.look is not None and any(topic in topics for topic, _index in found.look.cluster.partitions),
+        "exists": found.snapshot is not None and any(topic in topics for topic, _index in found.snapshot.cluster.partitions),
         "result": result,
         "has_ordinary_result": ordinary is not None and ordinary.outcome is not None,
         "measured": None if measured is None else shown.answers[measured],

@@ -28,7 +28,7 @@ class Changes:
         return True
 
     def of(self, article_ids: Iterable[str]) -> dict[str, Json]:
-        return {one: self._articles[one][1] for one in article_ids if one in self._articles}
+        return {article_id: self._articles[article_id][1] for article_id in article_ids if article_id in self._articles}
 
     def since(self, moment: float) -> dict[str, Json] | None:
         """Return the changes since this time, or None if the history does not reach back that far."""

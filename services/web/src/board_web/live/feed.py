@@ -78,9 +78,9 @@ class Viewer:
 class Feed:
     """Broadcasts the updates to all viewers, in one event loop. It calls `on_snapshot` for each new cluster snapshot."""
 
-    def __init__(self, viewers_max: int, hear_look: Callable[[], None] = lambda: None) -> None:
+    def __init__(self, viewers_max: int, on_snapshot: Callable[[], None] = lambda: None) -> None:
         self._viewers_max = viewers_max
-        self._on_snapshot = hear_look
+        self._on_snapshot = on_snapshot
         self._viewers: set[Viewer] = set()
         self.has_viewers = asyncio.Event()
         self._changes = Changes(time.monotonic())
@@ -177,10 +177,10 @@ class Feed:
         """Send the pending changes to all viewers."""
         self._timer = None
         self._sent_at = time.monotonic()
-        told = list(islice(self._unsent, ARTICLES_MAX))
-        articles = self._changes.of(told)
+        article_ids = list(islice(self._unsent, ARTICLES_MAX))
+        articles = self._changes.of(article_ids)
         message = self._message(articles)
-        for article_id in told:
+        for article_id in article_ids:
             del self._unsent[article_id]
         for viewer in self._viewers:
             if viewer in self._unsent_badges:

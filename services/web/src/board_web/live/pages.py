@@ -146,7 +146,7 @@ class Pages:
 
     def _new_page(self, key: object, client: str) -> _Page:
         """Register a page. Raises TooMany at the limit of pages."""
-        if len(self._pages) >= PAGES_MAX or sum(one.client == client for one in self._pages.values()) >= PAGES_OF_A_CLIENT_MAX:
+        if len(self._pages) >= PAGES_MAX or sum(page.client == client for page in self._pages.values()) >= PAGES_OF_A_CLIENT_MAX:
             raise TooMany
         self._pages[key] = _Page(key, client)
         return self._pages[key]

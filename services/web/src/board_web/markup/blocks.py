@@ -99,7 +99,7 @@ def _is_sum(state: StateBlock, line: int) -> bool:
 
     signs = set()
     for lines in (range(line, line + SUM_LINES_MAX), range(line, line - SUM_LINES_MAX, -1)):
-        signs |= {_text(state, one)[0] for one in takewhile(is_operation, lines)}
+        signs |= {_text(state, other)[0] for other in takewhile(is_operation, lines)}
     return len(signs) > 1
 
 

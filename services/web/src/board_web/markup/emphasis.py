@@ -40,8 +40,8 @@ def _marks(state: StateInline, silent: bool) -> bool:
     spend(state.env, len(run) - 1)
     known = len(state.delimiters)
     (strikethrough if mark == "~" else emphasis).tokenize(state, False)
-    for one in state.delimiters[known:]:
-        one.open, one.close = opens, closes
+    for delimiter in state.delimiters[known:]:
+        delimiter.open, delimiter.close = opens, closes
     return True
 
 

@@ -168,7 +168,7 @@ def _numbers(state: StateCore) -> None:
             lists.pop()
         elif token.type == "list_item_open" and token.info:
             (first, counted), number = lists[-1], int(token.info)
-            is_date = any(one.content[:1].isdigit() for one in state.tokens[index + 2 : index + 3])
+            is_date = any(following.content[:1].isdigit() for following in state.tokens[index + 2 : index + 3])
             if number == first <= 1 and not is_date:
                 number = counted
             if number != counted:

@@ -30,7 +30,7 @@ def unblock(user: User, person: User) -> None:
 
 def people_blocked_by(user: User) -> list[User]:
     """Return the blocked users, most recently blocked first."""
-    return [one.blocked for one in Block.objects.filter(user=user).select_related("blocked").order_by("-id")]
+    return [row.blocked for row in Block.objects.filter(user=user).select_related("blocked").order_by("-id")]
 
 
 def ids_blocked_by(user: User | None) -> frozenset[str]:

@@ -26,7 +26,7 @@ def erase_expired() -> None:
             ReportedText.objects.filter(id=text_id).update(title="", content="", is_erased=True)
             pictures.delete()
         if released:
-            remove_released(released[0].owner_id, {one.picture_id for one in released})
+            remove_released(released[0].owner_id, {picture.picture_id for picture in released})
 
 
 def needs_purge() -> bool:

@@ -42,7 +42,7 @@ class Case:
     @property
     def reason(self) -> Reason:
         """The most frequent reason among the shown reports. It is `OTHER` only if they give no other reason."""
-        given = [one.reason for one in self.reports if one.reason != Reason.OTHER]
+        given = [report.reason for report in self.reports if report.reason != Reason.OTHER]
         return Reason(max(given, key=given.count, default=Reason.OTHER))
 
     @property
@@ -104,7 +104,8 @@ def _copy(kind: Kind, subject_id: int, subject: Mapping[str, Any]) -> ReportedTe
     text = ReportedText.objects.create(title=title, content=content)
     ids = {address.id for address in picture_addresses.find(text.content)}
     pictures = Picture.objects.filter(owner_id=subject["writer_id"], id__in=ids)
-    ReportedPicture.objects.bulk_create(ReportedPicture(text=text, picture_id=one.id, owner_id=one.owner_id) for one in pictures)
+    rows = (ReportedPicture(text=text, picture_id=picture.id, owner_id=picture.owner_id) for picture in pictures)
+    ReportedPicture.objects.bulk_create(rows)
     return text
 
 
@@ -126,9 +127,9 @@ def _cases(among: QuerySet[Report], part: slice) -> list[Case]:
     found = {(kind, key): Case(kind, key, count, last) for kind, key, count, _, last in subjects.order_by("first")[part]}
     among = among.filter(subject_id__in=[subject_id for _, subject_id in found])
     place = Window(RowNumber(), partition_by=(F("kind"), F("subject_id")), order_by="id")
-    for one in among.annotate(place=place).filter(place__lte=SHOWN_MAX).select_related("reporter", "writer").order_by("id"):
-        if case := found.get((one.kind, one.subject_id)):
-            case.reports.append(one)
+    for row in among.annotate(place=place).filter(place__lte=SHOWN_MAX).select_related("reporter", "writer").order_by("id"):
+        if case := found.get((row.kind, row.subject_id)):
+            case.reports.append(row)
     _add_texts(found, among)
     return list(found.values())
 

@@ -21,7 +21,7 @@ def clear_thread(request: HttpRequest, user: User | None, article_id: int, comme
     # Nobody is reading a prefetched page, or the live update of a forgotten tab.
     if request.method != "GET" or "prefetch" in request.headers.get("Sec-Purpose", "") or request.META.get(PARTS_ALONE):
         return {}
-    comment_ids = [one["id"] for one in comments["items"]] if comments is not None else []
+    comment_ids = [comment["id"] for comment in comments["items"]] if comments is not None else []
     try:
         return {"unseen": part(lambda: service.read_thread(user, article_id, comment_ids)).result(WAIT_SECONDS)["unseen"]}
     except (Refused, Unavailable, TimeoutError):

@@ -24,10 +24,9 @@ def show(request: HttpRequest, user: User) -> HttpResponse:
 
 def _list(request: HttpRequest, user: User, *, is_full: bool = False) -> HttpResponse:
     found = service.follows(user, page_size=ROWS, cursor=request.GET.get("before") or None)
-    items = [
-        one | {"board": one["board_id"] and board.boards.by_id(one["board_id"])} for one in found["items"] if one["following"]
-    ]
-    context = found | {"items": [one for one in items if one["board"] or one["article_id"]], "is_full": is_full}
+    follows = [follow for follow in found["items"] if follow["following"]]
+    items = [follow | {"board": follow["board_id"] and board.boards.by_id(follow["board_id"])} for follow in follows]
+    context = found | {"items": [follow for follow in items if follow["board"] or follow["article_id"]], "is_full": is_full}
     return render(request, "notifications/follows.html", context, status=HTTPStatus.CONFLICT if is_full else HTTPStatus.OK)
 
 

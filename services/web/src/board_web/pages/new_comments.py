@@ -28,19 +28,19 @@ def count(article: Article, seen: Seen) -> int:
 
 def leave_out(blocked: frozenset[str], articles: list[Article], reader: User | None) -> None:
     """Recount `new_comments` without blocked users. If that request fails or is truncated, the estimates stay."""
-    marked = [one for one in articles if one.get("new_comments")]
+    marked = [article for article in articles if article.get("new_comments")]
     if reader is None or not blocked or not marked:
         return
     try:
-        found = board.comment_counts_since({one["id"]: one["seen"].until for one in marked}, reader)
+        found = board.comment_counts_since({article["id"]: article["seen"].until for article in marked}, reader)
     except (Refused, Unavailable):
         return
     if not found["has_more"]:
         counts, left_out = Counter[str](), blocked | {str(reader.id)}
         for item in found["items"]:
             counts[item["article_id"]] += 0 if item["writer_id"] in left_out else item["count"]
-        for one in marked:
-            one["new_comments"] = counts[one["id"]]
+        for article in marked:
+            article["new_comments"] = counts[article["id"]]
 
 
 def since_of(request: HttpRequest) -> str | None:
@@ -59,7 +59,7 @@ def visit(request: HttpRequest, user: User, article: Article, comments: ThreadPa
     """
     seen: Seen | None = article.get("seen")
     since, reader_id = since_of(request) or (seen.until if seen is not None else None), str(user.id)
-    times = [one["created_at"] for one in comments["items"]]
+    times = [comment["created_at"] for comment in comments["items"]]
     until = max(article["created_at"], article.get("last_comment_at") or "", seen.until if seen is not None else "", *times)
     if request.method == "GET" and "prefetch" not in request.headers.get("Sec-Purpose", ""):
         now = Seen(comments["comment_count"], until)
@@ -67,9 +67,9 @@ def visit(request: HttpRequest, user: User, article: Article, comments: ThreadPa
             visits.note(user.id, int(article["id"]), now)
     if since is None or since >= until:
         return {}
-    new = [one for one in comments["items"] if one["created_at"] > since and one["writer_id"] != reader_id]
-    shown = [one for one in new if not (one["deleted"] or one["is_blocked"] or one.get("hidden_reason"))]
-    for one in shown:
-        one["is_new"] = True
+    new = [comment for comment in comments["items"] if comment["created_at"] > since and comment["writer_id"] != reader_id]
+    shown = [comment for comment in new if not (comment["deleted"] or comment["is_blocked"] or comment.get("hidden_reason"))]
+    for comment in shown:
+        comment["is_new"] = True
     has_more = comments["next_cursor"] and (SINCE in request.GET or article.get("new_comments", 0) > len(new))
     return {"since": since, "here": shown, "more": bool(has_more)}

@@ -40,7 +40,7 @@ class PagesStorage(CompressedManifestStaticFilesStorage):  # type: ignore[misc] 
 def _take(paths: dict[str, Any], directory: str) -> str:
     """Remove the files of this directory from `paths`, and return their joined contents."""
     contents = []
-    for name in sorted(one for one in paths if one.startswith(directory)):
+    for name in sorted(collected for collected in paths if collected.startswith(directory)):
         storage, path = paths.pop(name)
         with storage.open(path) as file:
             contents.append(file.read().decode())

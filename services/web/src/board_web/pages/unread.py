@@ -48,7 +48,7 @@ class NewestPosts:
         """Fetch the newest posts from the read-view service. Raises Refused or Unavailable if that fails."""
         url, query = f"{settings.READ_VIEW_URL}/v1/articles", SHORT_VIEW | {"page_size": NEWEST_MAX}
         items = ask("GET", url, query=query, headers=service_key.headers()).body["items"]
-        self.posts = [Post(int(one["id"]), one["board_id"], one["writer_id"], one["created_at"]) for one in items]
+        self.posts = [Post(int(post["id"]), post["board_id"], post["writer_id"], post["created_at"]) for post in items]
 
     def run(self) -> None:
         loaded_mark, due = None, 0.0

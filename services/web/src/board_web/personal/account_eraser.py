@@ -130,8 +130,8 @@ def _remove_article(user: User, article_id: str, *, keeps_shell: bool) -> None:
 
 def _delete_sessions(user: User) -> None:
     """Delete the user's sessions. They are already invalid, but their rows hold the titles of recent posts."""
-    theirs = [one.pk for one in Session.objects.iterator() if one.get_decoded().get(SESSION_KEY) == str(user.id)]
-    for key in theirs:
+    keys = [session.pk for session in Session.objects.iterator() if session.get_decoded().get(SESSION_KEY) == str(user.id)]
+    for key in keys:
         Session.objects.filter(pk=key).delete()
 
 

@@ -103,8 +103,8 @@ def _pieces(user: User) -> Iterator[bytes]:
 
 def _with_pictures(beginning: Any, pictures: list[Picture]) -> Iterator[bytes]:
     yield from beginning
-    yield from _uploads("pictures", [one for one in pictures if not one.name])
-    yield from _uploads("files", [one for one in pictures if one.name])
+    yield from _uploads("pictures", [upload for upload in pictures if not upload.name])
+    yield from _uploads("files", [upload for upload in pictures if upload.name])
     yield b"\n}\n"
 
 

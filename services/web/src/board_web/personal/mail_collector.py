@@ -44,7 +44,7 @@ class MailCollector(LeaderPeriodic):
         found = service.ask_as_service("GET", "mail")
         if found["items"]:
             _store(found["items"])
-            service.ask_as_service("POST", "mail", {"ids": [one["id"] for one in found["items"]]})
+            service.ask_as_service("POST", "mail", {"ids": [notification["id"] for notification in found["items"]]})
         begin_batch(is_bulk=False)
         begin_batch(is_bulk=True)
         self._pruning.prune_if_due()
@@ -52,14 +52,15 @@ class MailCollector(LeaderPeriodic):
 
 
 def _store(notifications: list[Json]) -> None:
-    subscribers = Subscription.objects.select_related("user").in_bulk({int(one["user_id"]) for one in notifications})
+    user_ids = {int(notification["user_id"]) for notification in notifications}
+    subscribers = Subscription.objects.select_related("user").in_bulk(user_ids)
     items = []
-    for one in notifications:
-        subscription, at = subscribers.get(int(one["user_id"])), datetime.fromisoformat(one["created_at"])
+    for notification in notifications:
+        subscription, at = subscribers.get(int(notification["user_id"])), datetime.fromisoformat(notification["created_at"])
         if subscription is not None and subscription.is_active and at >= max(subscription.since, now() - AGE_MAX):
             due_at = subscriptions.next_mail_at(subscription.frequency)
-            is_bulk = one["is_bulk"] or subscription.frequency == Frequency.DAILY
-            items.append(MailItem(subscription=subscription, cause=one["cause"], at=at, is_bulk=is_bulk, due_at=due_at))
+            is_bulk = notification["is_bulk"] or subscription.frequency == Frequency.DAILY
+            items.append(MailItem(subscription=subscription, cause=notification["cause"], at=at, is_bulk=is_bulk, due_at=due_at))
     if items:
         with unit_of_work():
             MailItem.objects.bulk_create(items, ignore_conflicts=True)

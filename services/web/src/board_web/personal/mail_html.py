@@ -74,10 +74,10 @@ def render(site: Site, reader: str, heading: str, paragraphs: list[str], **parts
     `parts` may have `button` (a Link), `sections` and `footer` (Links). The button replaces the paragraph that is its address.
     """
     heading, *paragraphs = (text.replace(reader, direction.isolated(reader)) for text in (heading, *paragraphs))
-    look = {
+    branding = {
         "name": direction.one_line(site.name),
         "initial": people.initial(direction.one_line(site.name)),
         "accent": ACCENTS.get(site.accent, ACCENTS[Accent.INDIGO]),
         "language": get_language(),
     }
-    return render_to_string("personal/mails/layout.html", look | {"heading": heading, "paragraphs": paragraphs} | parts)
+    return render_to_string("personal/mails/layout.html", branding | {"heading": heading, "paragraphs": paragraphs} | parts)

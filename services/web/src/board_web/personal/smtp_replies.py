@@ -87,8 +87,8 @@ def explain(error: Exception, username: str, password: str) -> str:
     """Tell staff why a test message has failed and what to change, in the active language."""
     code, words = _censored(error, username, password)
     # Only SMTP rejections are quoted, or the form could be used to read the banners of internal services.
-    said = _("The server said: %(reply)s") % {"reply": f"{code} {words}"} if code in _REFUSALS else ""
-    return f"{_advice(error, code)} {said}".strip()
+    quotation = _("The server said: %(reply)s") % {"reply": f"{code} {words}"} if code in _REFUSALS else ""
+    return f"{_advice(error, code)} {quotation}".strip()
 
 
 def _advice(error: Exception, code: int) -> str:

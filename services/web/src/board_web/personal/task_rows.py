@@ -47,13 +47,13 @@ class Kind(Generic[E]):
     task: str
     model: type[E]
     work: Callable[[E], None]
-    patience: timedelta
+    timeout: timedelta
 
-    def begin(self, errand: E) -> None:
+    def begin(self, row: E) -> None:
         """Save a new row and enqueue its task. Call it in a transaction."""
-        errand.created_at = errand.due_at = now()
-        errand.task_id = enqueue(self.task)
-        errand.save(force_insert=True)
+        row.created_at = row.due_at = now()
+        row.task_id = enqueue(self.task)
+        row.save(force_insert=True)
 
     def attempt(self, task_id: uuid.UUID) -> timedelta | None:
         """Run the work for this task's row. Return the pause before the next attempt, or None if none is needed."""
@@ -73,8 +73,8 @@ class Kind(Generic[E]):
     def _work(self, row: E) -> tuple[timedelta | None, str | None]:
         """Return the pause before the next attempt and the failure, or None for both if the work has ended."""
         age = now() - row.created_at
-        if age > self.patience:
-            log.error("%s is given up: it has not succeeded within %s", self.task, self.patience)
+        if age > self.timeout:
+            log.error("%s is given up: it has not succeeded within %s", self.task, self.timeout)
             return None, None
         try:
             self.work(row)

@@ -13,7 +13,9 @@ def required() -> dict[str, str]:
     if Picture._meta.db_table not in connection.introspection.table_names():
         return {}
     pictures = Picture.objects.only("owner_id", "width", "height", "ending").iterator()
-    return {one.file_name(path): one.id for one in pictures for path in (one.address.path, one.address.page_path)}
+    return {
+        picture.file_name(path): picture.id for picture in pictures for path in (picture.address.path, picture.address.page_path)
+    }
 
 
 def missing(storage: Storage) -> dict[str, str]:

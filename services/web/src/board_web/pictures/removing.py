@@ -50,7 +50,7 @@ def remove_unused(owner: User, *, at_once: bool = False) -> None:
     pictures = list(Picture.objects.filter(owner=owner))
     used = uses.ids_used_by(owner)
     uses.note_seen(owner, used & {picture.id for picture in pictures})
-    due = [one for one in pictures if one.id not in used and _is_due(one, at_once=at_once)]
+    due = [picture for picture in pictures if picture.id not in used and _is_due(picture, at_once=at_once)]
     if due:
         _require_whole_databases()
     for picture in due:

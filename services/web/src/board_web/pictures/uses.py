@@ -41,7 +41,7 @@ def may_see(picture: Picture, reader: User | None) -> bool:
     with _lock:
         known = _shown_in.get(picture.id)
     failure = None
-    for kind in sorted(KINDS, key=lambda one: known is not None and known[0] != one):
+    for kind in sorted(KINDS, key=lambda candidate: known is not None and known[0] != candidate):
         try:
             if known is not None and known[0] == kind and _shows(*known, picture, reader):
                 return True

@@ -41,4 +41,4 @@ def saved_and_blocked(user: User | None, article_id: int) -> tuple[bool, frozens
     sql = """SELECT blocked_id FROM block WHERE user_id = %s
              UNION ALL SELECT NULL FROM saved_post WHERE user_id = %s AND article_id = %s"""
     found = [blocked_id for (blocked_id,) in rows(sql, user.id, user.id, article_id)]
-    return None in found, frozenset(str(one) for one in found if one is not None)
+    return None in found, frozenset(str(blocked_id) for blocked_id in found if blocked_id is not None)

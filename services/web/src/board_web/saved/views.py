@@ -53,9 +53,11 @@ def _list(request: HttpRequest, user: User, before_id: int | None, *, is_full: b
     saved = posts.saved_by(user, before_id=before_id, limit=ROWS + 1)
     if before_id is not None and not saved:
         return see_other(reverse("saved:list"))
-    ids = [str(one.article_id) for one in saved[:ROWS]]
+    ids = [str(bookmark.article_id) for bookmark in saved[:ROWS]]
     found, blocked = OwnWrites(request.session).complete_items(board.articles_by_id(ids) if ids else []), ids_blocked_by(user)
-    shown = {one["id"]: one | {"board": board.boards.by_id(one["board_id"])} for one in found if one["writer_id"] not in blocked}
+    shown = {
+        post["id"]: post | {"board": board.boards.by_id(post["board_id"])} for post in found if post["writer_id"] not in blocked
+    }
     people.add_names(shown.values())
     context = {
         "rows": [(article_id, shown.get(article_id)) for article_id in ids],

@@ -69,15 +69,15 @@ class _Server(uvicorn.Server):
         self._on_exit()
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
-        self._following = [asyncio.create_task(one.run()) for one in self._followers]
+        self._following = [asyncio.create_task(follower.run()) for follower in self._followers]
         await super().startup(sockets)
 
     async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
         await self._drain()
         for task in self._following:
             task.cancel()
-        for one in self._followers:
-            one.end()
+        for follower in self._followers:
+            follower.end()
         await super().shutdown(sockets)
 
     async def _drain(self) -> None:

@@ -51,7 +51,9 @@ def parts() -> Finding:
     names = [str(label) for name, label in SERVICES.items() if name in silent]
     if _result(valkey) != {}:
         names.append(_("Live updates"))
-    if snapshot is not None and not (snapshot.cluster.alive and all(one.alive for one in snapshot.cluster.brokers.values())):
+    if snapshot is not None and not (
+        snapshot.cluster.alive and all(broker.alive for broker in snapshot.cluster.brokers.values())
+    ):
         names.append(_("Delivery of changes"))
     texts = [_("Not responding: %(parts)s.") % {"parts": ", ".join(names)}] if names else []
     texts += _delivery_problems([found for future in outboxes if (found := _result(future)) is not None])
@@ -87,10 +89,10 @@ def _without_workers(snapshot: snapshots.Snapshot | None) -> set[str]:
 
 
 def _delivery_problems(outboxes: list[Outbox]) -> list[str]:
-    oldest = [backlog.waiting().oldest_at, *(datetime.fromisoformat(at) for one in outboxes if (at := one["oldest_at"]))]
+    oldest = [backlog.waiting().oldest_at, *(datetime.fromisoformat(at) for outbox in outboxes if (at := outbox["oldest_at"]))]
     texts = []
     if any(at is not None and timezone.now() - at > UNSENT_MAX for at in oldest):
         texts.append(_("New posts and other changes are saved, but have waited for over a minute to be shown everywhere."))
-    if any(one.get("log", faults.AGREES) not in (faults.AGREES, faults.NOT_EXAMINED) for one in outboxes):
+    if any(outbox.get("log", faults.AGREES) not in (faults.AGREES, faults.NOT_EXAMINED) for outbox in outboxes):
         texts.append(_("Some of the board's data needs repair."))
     return texts

@@ -33,8 +33,8 @@ def show(request: HttpRequest, user: User) -> HttpResponse:
     steps = [] if site.hides_checklist else checklist.items(site)
     context = {
         "steps": steps,
-        "done": sum(one.is_done for one in steps),
-        "next_step": next((one for one in steps if not one.is_done), None),
+        "done": sum(step.is_done for step in steps),
+        "next_step": next((step for step in steps if not step.is_done), None),
         "entries": cards_of(reports.cases(skip=0, limit=CASES), user),
         "count": reports.count_cases(),
         "is_closed": admission.mode() == admission.CLOSED,

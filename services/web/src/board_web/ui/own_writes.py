@@ -77,12 +77,12 @@ class OwnWrites:
         """Record the article service's response to a like or unlike."""
         self._note(likes["article_id"], likes={name: likes.get(name) for name in LIKES})
 
-    def comment_key(self, said: list[Any], key: str) -> str:
+    def comment_key(self, comment: list[Any], key: str) -> str:
         """Return the idempotency key with which the same comment was recently sent, or else `key`.
 
         After "back", the browser shows the submitted text in a new form with a new key.
         """
-        text = str(uuid.uuid5(uuid.NAMESPACE_URL, json.dumps(said)))
+        text = str(uuid.uuid5(uuid.NAMESPACE_URL, json.dumps(comment)))
         before = self._session.get(COMMENT, {})
         if before.get("text") == text and time.time() - before["at"] < SAME_COMMENT_SECONDS:
             return str(before["key"])

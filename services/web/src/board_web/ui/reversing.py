@@ -43,7 +43,7 @@ class CachedURLNode(defaulttags.URLNode):
     """A `{% url %}` tag with positional arguments, rendered by `cached_reverse`."""
 
     def render(self, context: template.Context) -> str:
-        path = cached_reverse(self.view_name.resolve(context), *[one.resolve(context) for one in self.args])
+        path = cached_reverse(self.view_name.resolve(context), *[argument.resolve(context) for argument in self.args])
         if self.asvar is None:
             return path
         context[self.asvar] = path

@@ -51,7 +51,11 @@ class Visits:
     def waiting(self, user_id: int, article_ids: set[int]) -> dict[int, Seen]:
         """Return the buffered visits. Call this before querying the table, because stored visits leave the buffer."""
         with self._changed:
-            return {one: self._waiting[user_id, one] for one in article_ids if (user_id, one) in self._waiting}
+            return {
+                article_id: self._waiting[user_id, article_id]
+                for article_id in article_ids
+                if (user_id, article_id) in self._waiting
+            }
 
     def write(self) -> None:
         """Write the buffered visits. After a database error they stay in the buffer."""

@@ -1,3 +1,5 @@
+"""Adds the skeleton of each user name, a key that is equal for names that look alike."""
+
 from typing import Any
 
 from django.db import migrations, models

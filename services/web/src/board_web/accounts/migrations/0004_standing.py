@@ -1,3 +1,5 @@
+"""Adds suspensions, token revocations, the sign-up mode and invitations."""
+
 import django.db.models.deletion
 from django.conf import settings
 from django.db import migrations, models

@@ -1,3 +1,5 @@
+"""Adds the column that remembers the last value of BOARD_SIGN_UP."""
+
 from django.db import migrations, models
 
 

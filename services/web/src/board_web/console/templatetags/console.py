@@ -42,26 +42,26 @@ STATES = {
 
 def listed(folded: Collection[maps.Folded]) -> list[maps.Folded]:
     """Choose the folded topics to name, under-replicated ones first. Sort them by name, so that no line moves later."""
-    chosen = sorted(folded, key=lambda one: (not one.short, one.topic))[:FOLDED_MAX]
-    return sorted(chosen, key=lambda one: one.topic)
+    chosen = sorted(folded, key=lambda line: (not line.under_replicated, line.topic))[:FOLDED_MAX]
+    return sorted(chosen, key=lambda line: line.topic)
 
 
 @register.inclusion_tag("console/_map.html", takes_context=True)
-def cluster_map(context: template.Context, look: Snapshot, topics: Collection[str] = (), about: str = "") -> dict[str, Any]:
+def cluster_map(context: template.Context, snapshot: Snapshot, topics: Collection[str] = (), about: str = "") -> dict[str, Any]:
     """Render the table of partitions and brokers. `topics` and the groups in `about` are passed to `maps.draw`."""
-    request, drawn, language = context["request"], maps.draw(look.cluster, topics, about.split()), get_language() or ""
+    request, drawn, language = context["request"], maps.draw(snapshot.cluster, topics, about.split()), get_language() or ""
     return {
         "request": request,
         "map": drawn,
         "rows": mark_safe("".join(_row(row, language) for row in drawn.rows)),  # noqa: S308 - _row escapes the topic
         "listed": listed(drawn.folded),
-        "is_current": look.is_current,
+        "is_current": snapshot.is_current,
         "name": f"map{sum(name.startswith('map') for name in noted(request))}",
     }
 
 
 @register.inclusion_tag("console/_times.html", takes_context=True)
-def time_steps(context: template.Context, look: Snapshot) -> dict[str, Any]:
+def time_steps(context: template.Context, snapshot: Snapshot) -> dict[str, Any]:
     """Render the snapshot's time with links to earlier and later ones. A live page needs this tag or `time_shown`."""
     query = context["request"].GET.copy()
     query.pop("at", None)
@@ -72,26 +72,26 @@ def time_steps(context: template.Context, look: Snapshot) -> dict[str, Any]:
 
     return {
         "request": context["request"],
-        "snapshot": look,
+        "snapshot": snapshot,
         "is_past": is_past,
-        "time": _time(look.at_ms),
-        "seen": _time(look.seen_ms),
-        "earlier": at(look.at_ms - STEP_MS if is_past else -STEP_MS),
-        "later": at(look.at_ms + STEP_MS),
+        "time": _time(snapshot.at_ms),
+        "seen": _time(snapshot.seen_ms),
+        "earlier": at(snapshot.at_ms - STEP_MS if is_past else -STEP_MS),
+        "later": at(snapshot.at_ms + STEP_MS),
         "now": f"?{query.urlencode()}",
     }
 
 
 @register.inclusion_tag("console/_moment.html", takes_context=True)
-def time_shown(context: template.Context, look: Snapshot) -> dict[str, Any]:
+def time_shown(context: template.Context, snapshot: Snapshot) -> dict[str, Any]:
     """Render whether the snapshot is current, for a live page that has no links to the past."""
-    return {"request": context["request"], "snapshot": look, "seen": _time(look.seen_ms)}
+    return {"request": context["request"], "snapshot": snapshot, "seen": _time(snapshot.seen_ms)}
 
 
 @register.inclusion_tag("console/_old.html")
-def time_if_old(look: Snapshot) -> dict[str, Any]:
+def time_if_old(snapshot: Snapshot) -> dict[str, Any]:
     """Render a warning if the snapshot is out of date, for a page without live updates."""
-    return {"snapshot": look, "seen": _time(look.seen_ms), "trouble": "" if look.cluster.alive else trouble(look)}
+    return {"snapshot": snapshot, "seen": _time(snapshot.seen_ms), "trouble": "" if snapshot.cluster.alive else trouble(snapshot)}
 
 
 def _time(at_ms: int) -> SafeString:
@@ -99,11 +99,11 @@ def _time(at_ms: int) -> SafeString:
 
 
 @register.simple_tag
-def lag_line(look: Snapshot, group: str, seconds: int = 60) -> SafeString:
+def lag_line(snapshot: Snapshot, group: str, seconds: int = 60) -> SafeString:
     """Render a line chart of a group's lag in the last `seconds`, up to ten minutes."""
-    known = look.lags.get(group, ())[-(seconds // LAG_SECONDS) :]
-    positions = look.cluster.groups[group].positions if group in look.cluster.groups else ()
-    return _lag(group, known, sum(one.lag or 0 for one in positions), seconds // LAG_SECONDS, get_language() or "")
+    known = snapshot.lags.get(group, ())[-(seconds // LAG_SECONDS) :]
+    positions = snapshot.cluster.groups[group].positions if group in snapshot.cluster.groups else ()
+    return _lag(group, known, sum(position.lag or 0 for position in positions), seconds // LAG_SECONDS, get_language() or "")
 
 
 @lru_cache(CACHE_ENTRIES)

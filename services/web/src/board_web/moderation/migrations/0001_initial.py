@@ -1,3 +1,5 @@
+"""Creates the tables of reports, blocks and bulk removals."""
+
 import django.db.models.deletion
 from django.conf import settings
 from django.db import migrations, models

@@ -1,3 +1,5 @@
+"""Adds the column that records whether a service ever failed during a bulk removal."""
+
 from django.db import migrations, models
 
 

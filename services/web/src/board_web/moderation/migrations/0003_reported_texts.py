@@ -1,3 +1,5 @@
+"""Creates the tables for copies of reported texts and their pictures."""
+
 import django.db.models.deletion
 from django.conf import settings
 from django.db import migrations, models

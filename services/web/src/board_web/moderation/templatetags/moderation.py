@@ -43,5 +43,5 @@ def applicants() -> dict[str, Any]:
     """Render the accounts that have waited longest for approval."""
     found = list(User.objects.filter(is_waiting=True).order_by("id")[: APPLICANTS + 1])
     # One query fills the cache for all avatars.
-    selectors.people_of(one.id for one in found)
+    selectors.people_of(applicant.id for applicant in found)
     return {"applicants": found[:APPLICANTS], "has_more": len(found) > APPLICANTS}

@@ -38,7 +38,7 @@ def find(request: HttpRequest, user: User) -> HttpResponse:
         _("Staff"): User.objects.filter(is_staff=True).order_by("id")[:ACCOUNTS],
     }
     # One query fills the cache for all avatars.
-    selectors.people_of(one.id for accounts in lists.values() for one in accounts)
+    selectors.people_of(account.id for accounts in lists.values() for account in accounts)
     return render(request, "moderation/accounts.html", {"lists": lists, "name": name})
 
 

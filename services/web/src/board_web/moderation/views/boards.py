@@ -68,16 +68,16 @@ class NewBoardForm(BoardForm):
 
     def clean_slug(self) -> str:
         slug: str = self.cleaned_data["slug"].lower()
-        taken = {*board.MACHINES, *(one["slug"] for one in board.boards.all())}
+        taken = {*board.MACHINES, *(existing["slug"] for existing in board.boards.all())}
         if slug in taken:
             raise forms.ValidationError(gettext("This address is taken. Please choose another one."))
         name = self.cleaned_data.get("name_en") or self.cleaned_data.get("name_ko", "")
         # A form that is sent twice would otherwise make two boards, and boards are never removed.
-        if not slug and any(name in (one["name_en"], one["name_ko"]) for one in board.boards.all()):
+        if not slug and any(name in (existing["name_en"], existing["name_ko"]) for existing in board.boards.all()):
             raise forms.ValidationError(gettext("A board has this name already. To make another, give it an address."))
         from_name: str = slugify(name.replace("_", " "))[:SLUG_MAX].strip("-")
         numbered = (f"board-{number}" for number in range(1, len(taken) + 2))
-        return next(one for one in (slug, from_name, *numbered) if one and one not in taken)
+        return next(candidate for candidate in (slug, from_name, *numbered) if candidate and candidate not in taken)
 
 
 class MoveForm(Form):
@@ -107,9 +107,9 @@ def list_context() -> dict[str, Any]:
 
 def _rows() -> list[tuple[Board, int | None, int | None]]:
     """Return each board with the positions of its visible neighbours, skipping the boards of drills and load tests."""
-    shown = [(at, one) for at, one in enumerate(board.boards.all(), 1) if one["slug"] not in board.MACHINES]
-    positions = [None, *(at for at, _one in shown), None]
-    return [(one, positions[index], positions[index + 2]) for index, (_at, one) in enumerate(shown)]
+    shown = [(at, listed) for at, listed in enumerate(board.boards.all(), 1) if listed["slug"] not in board.MACHINES]
+    positions = [None, *(at for at, _board in shown), None]
+    return [(listed, positions[index], positions[index + 2]) for index, (_at, listed) in enumerate(shown)]
 
 
 @require_http_methods(["GET", "HEAD", "POST"])

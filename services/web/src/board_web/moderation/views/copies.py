@@ -31,7 +31,7 @@ def show_closed(request: HttpRequest, user: User) -> HttpResponse:
         closed = closed.filter(writer=person)
     found = list(closed[(number - 1) * CASES : number * CASES + 1])
     # One query fills the cache for all avatars.
-    people_of(one.writer_id for one in found if one.writer_id)
-    entries = [{"report": one, "address": subjects.address_of(one.kind, one.subject_id)} for one in found[:CASES]]
+    people_of(report.writer_id for report in found if report.writer_id)
+    entries = [{"report": report, "address": subjects.address_of(report.kind, report.subject_id)} for report in found[:CASES]]
     context = {"entries": entries, "about": name, "next": number + 1 if len(found) > CASES else None}
     return render(request, "moderation/closed.html", context)

@@ -89,6 +89,6 @@ def show_blocks(request: HttpRequest, user: User) -> HttpResponse:
 def _list(request: HttpRequest, user: User, status: HTTPStatus) -> HttpResponse:
     people = blocks.people_blocked_by(user)
     # One query fills the cache for all avatars.
-    people_of(one.id for one in people)
+    people_of(person.id for person in people)
     context = {"people": people, "is_full": len(people) >= blocks.BLOCKS_MAX, "most": blocks.BLOCKS_MAX}
     return render(request, "moderation/blocks.html", context, status=status)

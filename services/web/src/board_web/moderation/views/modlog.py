@@ -59,10 +59,10 @@ def show(request: HttpRequest) -> HttpResponse:
         raise Http404
     asked = [part(partial(_newest_of, url, before)) for url in (settings.ARTICLE_URL, settings.COMMENT_URL)]
     readable = log.readable_page(reader.scope(), before_id=before, size=ROWS + 1)[0]
-    own = [cast("Decision", DecisionOutput(one).data) for one in readable]
+    own = [cast("Decision", DecisionOutput(decision).data) for decision in readable]
     logs = [own, *map(part_or_none, asked)]
-    merged = sorted((one for found in logs for one in found or []), key=lambda one: -int(one["id"]))
-    entries = [_entry(one) for one in merged[:ROWS]]
+    merged = sorted((decision for found in logs for decision in found or []), key=lambda decision: -int(decision["id"]))
+    entries = [_entry(decision) for decision in merged[:ROWS]]
     people.add_names(person for entry in entries for person in (entry["staff"], entry["person"]) if person)
     context = {"entries": entries, "is_partial": None in logs, "older": entries[-1]["id"] if len(merged) > ROWS else None}
     return render(request, "moderation/modlog.html", context)

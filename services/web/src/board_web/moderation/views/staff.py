@@ -57,7 +57,7 @@ def cards_of(cases: list[reports.Case], user: User) -> list[dict[str, Any]]:
     """Build the `entry` of _card.html for each case."""
     found = _subjects_of(cases, user)
     # One query fills the cache for all avatars.
-    selectors.people_of(one.writer_id for case in cases for one in case.reports if one.writer_id)
+    selectors.people_of(report.writer_id for case in cases for report in case.reports if report.writer_id)
     return [
         {
             "case": case,
@@ -96,8 +96,8 @@ def _subjects_of(cases: list[reports.Case], user: User) -> dict[str, dict[str, A
         Kind.COMMENT: part(lambda: board.comment_states(ids[Kind.COMMENT], user) if ids[Kind.COMMENT] else []),
     }
     found = {kind: part_or_none(future) for kind, future in asked.items()}
-    people.add_names(one for items in found.values() for one in items or [])
-    return {kind: None if items is None else {one["id"]: one for one in items} for kind, items in found.items()}
+    people.add_names(subject for items in found.values() for subject in items or [])
+    return {kind: None if items is None else {subject["id"]: subject for subject in items} for kind, items in found.items()}
 
 
 @require_POST
@@ -134,7 +134,7 @@ def decide(request: HttpRequest, user: User, kind: Kind, subject_id: int) -> Htt
         "origin": origin,
         "case": case,
         "change": _change_since(case, subject) if case is not None else UNCHANGED,
-        "others": [one for one in board.boards.for_people() if one["id"] != subject.get("board_id")],
+        "others": [other_board for other_board in board.boards.for_people() if other_board["id"] != subject.get("board_id")],
     }
     return form_page(request, "moderation/decide.html", form, **context)
 

@@ -9,7 +9,7 @@ from django.db import migrations, models
 
 def note_all_blocks(apps: Any, schema_editor: Any) -> None:
     changed, blocks = apps.get_model("notifications", "ChangedBlocks"), apps.get_model("moderation", "Block").objects
-    changed.objects.bulk_create(changed(user_id=one) for one in blocks.values_list("user_id", flat=True).distinct())
+    changed.objects.bulk_create(changed(user_id=user_id) for user_id in blocks.values_list("user_id", flat=True).distinct())
 
 
 class Migration(migrations.Migration):

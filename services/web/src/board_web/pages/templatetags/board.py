@@ -126,13 +126,15 @@ def thread_items(comments: list[Comment], reader: Any, is_closed: bool, deleted:
     `deleted` places the notice about a deletion: the id of the comment that follows it, or "1" for the end.
     """
     now, reader_id = timezone.localtime(), str(reader.id)
-    own = [one for one in comments if one["writer_id"] == reader_id]
-    warnings = {one["id"]: warning for one in own if (warning := mention_warning(reader, one.get("content")))}
+    own = [comment for comment in comments if comment["writer_id"] == reader_id]
+    warnings = {comment["id"]: warning for comment in own if (warning := mention_warning(reader, comment.get("content")))}
     items: list[Mapping[str, Any]] = [
-        {**one, "warning": format_html("{}{}", one.get("warning", ""), warnings[one["id"]])} if one["id"] in warnings else one
-        for one in comments
+        {**comment, "warning": format_html("{}{}", comment.get("warning", ""), warnings[comment["id"]])}
+        if comment["id"] in warnings
+        else comment
+        for comment in comments
     ]
-    shown = tuple((_age(one["created_at"], now), *map(one.get, IN_THREAD)) for one in items)
+    shown = tuple((_age(comment["created_at"], now), *map(comment.get, IN_THREAD)) for comment in items)
     alike = _Reader(reader.id if own else None, reader.is_authenticated, reader.is_staff)
     return _completed(_thread(shown, alike, is_closed, deleted, year=now.year, language=_language()))
 
@@ -147,7 +149,7 @@ def _thread(
     shown: tuple[tuple[Any, ...], ...], reader: _Reader, is_closed: bool, deleted: str, *, year: int, language: str
 ) -> SafeString:
     def pieces() -> Iterator[str]:
-        for entry in threads.build([dict(zip(("age", *IN_THREAD), one, strict=True)) for one in shown]):
+        for entry in threads.build([dict(zip(("age", *IN_THREAD), values, strict=True)) for values in shown]):
             if entry.comment["id"] == deleted:
                 yield get_template("pages/_deleted.html").render()
             time = _ago(entry.comment["created_at"], entry.comment["age"], year, language)

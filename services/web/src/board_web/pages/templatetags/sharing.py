@@ -30,9 +30,9 @@ def list_head(request: HttpRequest, title: str, feed: str, board_id: str | None 
     policy = reader.scope().policy
     audience = policy.site if board_id is None else policy.audience_of_board(int(board_id))
     site, title = current.site, one_line(str(title))
-    said = {"og:type": "website", "og:title": title, "og:description": site.tagline or site.name}
+    meta = {"og:type": "website", "og:title": title, "og:description": site.tagline or site.name}
     link = format_html('<link rel="alternate" type="application/atom+xml" href="{}" title="{}">\n', feed, title)
-    return (link if audience == EVERYBODY else mark_safe("")) + _tags(site.name, origin_of(request) + request.path, said)
+    return (link if audience == EVERYBODY else mark_safe("")) + _tags(site.name, origin_of(request) + request.path, meta)
 
 
 @register.simple_tag
@@ -40,20 +40,20 @@ def post_head(request: HttpRequest, article: Article) -> SafeString:
     """Render the tags for a post, or nothing if it is hidden."""
     if article.get("hidden_reason"):
         return mark_safe("")
-    said = article["id"], article["title"], article["content"], article["created_at"]
-    return _post_head(current.site.name, origin_of(request), said, get_language())
+    post = article["id"], article["title"], article["content"], article["created_at"]
+    return _post_head(current.site.name, origin_of(request), post, get_language())
 
 
 @memoized(CACHE_BYTES)
 def _post_head(site_name: str, origin: str, post: tuple[str, str, str, str], language: str | None) -> SafeString:
     """`language` is part of the cache key, because an excerpt describes pictures in the active language."""
     article_id, title, content, created_at = post
-    said = {"og:type": "article", "og:title": title, "og:description": description(content), "article:published_time": created_at}
+    meta = {"og:type": "article", "og:title": title, "og:description": description(content), "article:published_time": created_at}
     shown = _PICTURE.search(markdown.render(content, top_heading=2))
     if picture := shown and picture_addresses.parse(shown[1]):
         width, height = map(str, picture.page_size)
-        said |= {"og:image": origin + picture.page_path, "og:image:width": width, "og:image:height": height}
-    return _tags(site_name, origin + cached_reverse("pages:article", article_id), said)
+        meta |= {"og:image": origin + picture.page_path, "og:image:width": width, "og:image:height": height}
+    return _tags(site_name, origin + cached_reverse("pages:article", article_id), meta)
 
 
 @register.filter
@@ -67,11 +67,11 @@ def _description(content: str, language: str | None) -> str:
     return markdown.excerpt(content)
 
 
-def _tags(site_name: str, address: str, said: dict[str, str]) -> SafeString:
-    said = {"og:site_name": site_name, "og:url": address} | said
+def _tags(site_name: str, address: str, meta: dict[str, str]) -> SafeString:
+    meta = {"og:site_name": site_name, "og:url": address} | meta
     tags = format_html_join(
-        "", '<meta property="{}" content="{}">\n', ((name, one_line(text)) for name, text in said.items() if text)
+        "", '<meta property="{}" content="{}">\n', ((name, one_line(text)) for name, text in meta.items() if text)
     )
     return tags + format_html(
-        '<meta name="twitter:card" content="{}">\n', "summary_large_image" if "og:image" in said else "summary"
+        '<meta name="twitter:card" content="{}">\n', "summary_large_image" if "og:image" in meta else "summary"
     )

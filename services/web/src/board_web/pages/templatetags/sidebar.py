@@ -39,5 +39,5 @@ def sidebar(context: template.Context) -> SafeString:
 
 @memoized(CACHE_BYTES)
 def _render(shown: tuple[tuple[Any, ...], ...], **others: Any) -> SafeString:
-    boards = [dict(zip(("unread", *SHOWN), one, strict=True)) for one in shown]
+    boards = [dict(zip(("unread", *SHOWN), values, strict=True)) for values in shown]
     return mark_safe(get_template("pages/_sidebar.html").render({"boards": boards, **others}))  # noqa: S308 - a rendered template

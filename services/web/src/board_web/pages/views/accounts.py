@@ -56,7 +56,7 @@ def safe_next(request: HttpRequest) -> str:
     return address if is_ours else reverse("pages:home")
 
 
-def _go_on(request: HttpRequest, user: User) -> HttpResponse:
+def _redirect_to_next(request: HttpRequest, user: User) -> HttpResponse:
     """Redirect to `next` after a log-in. If the visitor had clicked a like button, apply that like first."""
     address = safe_next(request)
     if article := LIKE.fullmatch(address):
@@ -99,7 +99,7 @@ def _sign_up(request: HttpRequest, form: SignUpForm) -> HttpResponse:
             if user.is_waiting:
                 return render(request, "pages/waiting.html", status=HTTPStatus.ACCEPTED)
             login(request, user, backend=settings.AUTHENTICATION_BACKENDS[0])
-            return _go_on(request, user)
+            return _redirect_to_next(request, user)
     return form_page(request, "pages/sign_up.html", form, next=safe_next(request))
 
 
@@ -111,7 +111,7 @@ def log_in(request: HttpRequest) -> HttpResponse:
     form = LogInForm(request.POST or None)
     user = enter(request, form) if form.is_bound else None
     if user is not None:
-        return _go_on(request, user)
+        return _redirect_to_next(request, user)
     address = safe_next(request)
     reason = next((text for wanted, text in REASONS.items() if wanted.fullmatch(address)), None)
     if reader.scope().policy.site == MEMBERS:

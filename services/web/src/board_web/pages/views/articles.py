@@ -83,14 +83,14 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
     }
     if settings.SESSION_COOKIE_NAME in request.COOKIES:
         return render(request, "pages/article.html", context | clear_thread(request, user, article_id, comments))
-    made_of = cache_key(request), article["view_count"], tuple((one.get("writer"), one.get("picture_hash")) for one in written)
+    made_of = cache_key(request), article["view_count"], tuple((text.get("writer"), text.get("picture_hash")) for text in written)
     return visit.page_for_guest(made_of, lambda: render(request, "pages/article.html", context))
 
 
 def _participants(written: list[Article | Comment]) -> list[Article | Comment]:
     """Return one item for each author whose name the page shows, up to PARTICIPANTS_MAX."""
-    shown = {one["writer_id"]: one for one in written if not one.get("deleted")}.values()
-    return [one for one in shown if one.get("has_page") and not one["is_blocked"]][:PARTICIPANTS_MAX]
+    shown = {text["writer_id"]: text for text in written if not text.get("deleted")}.values()
+    return [text for text in shown if text.get("has_page") and not text["is_blocked"]][:PARTICIPANTS_MAX]
 
 
 def _add_warnings(readers: audiences.Readers, own_texts: list[Article | Comment]) -> None:
@@ -124,7 +124,7 @@ def write(request: HttpRequest, user: User, slug: str) -> HttpResponse:
         raise Http404
     offered = board.boards.for_people()
     offered = offered if shown in offered else [*offered, shown]
-    choices = [(one["slug"], option_label(one)) for one in offered if board.may_write(user, one)]
+    choices = [(listed["slug"], option_label(listed)) for listed in offered if board.may_write(user, listed)]
     audience_by_slug = {listed["slug"]: audiences.of_board(listed["id"]) for listed in offered}
     form = ArticleForm(request.POST or None, choices, slug, audience_by_slug)
     attach(request, user, form)
@@ -211,7 +211,7 @@ def _may_have_comments_of_others(article_id: int, user: User) -> bool:
             page = board.comments(article_id, page_size=COMMENTS, cursor=cursor, user=user)
         except Unavailable:
             return True
-        if any(one["writer_id"] != str(user.id) for one in page["items"] if not one["deleted"]):
+        if any(comment["writer_id"] != str(user.id) for comment in page["items"] if not comment["deleted"]):
             return True
         if (cursor := page["next_cursor"]) is None:
             return False

@@ -45,7 +45,7 @@ def show(request: HttpRequest, comment_id: int) -> HttpResponse:
     """Redirect to the page of the thread that holds this comment."""
     place = board.comment_place(comment_id, page_size=COMMENTS, user=user_of(request))
     if place["cursor"] and ALONE not in request.GET:
-        page = {one["id"]: one for one in _page(request, place)}
+        page = {comment["id"]: comment for comment in _page(request, place)}
         parent_id = page[str(comment_id)]["parent_id"] if str(comment_id) in page else None
         if parent_id is not None and parent_id not in page:
             return see_other(reverse("pages:comment-below", args=[comment_id, parent_id]))
@@ -56,7 +56,7 @@ def show(request: HttpRequest, comment_id: int) -> HttpResponse:
 def show_below(request: HttpRequest, comment_id: int, parent_id: int) -> HttpResponse:
     """Redirect to a reply on a page that begins with its parent, unless too many comments lie between them."""
     place = board.comment_place(parent_id, page_size=1, user=user_of(request))
-    if any(one["id"] == str(comment_id) for one in _page(request, place)):
+    if any(comment["id"] == str(comment_id) for comment in _page(request, place)):
         return see_other(_address(place, f"c{comment_id}"))
     return see_other(reverse("pages:comment", args=[comment_id], query={ALONE: 1}))
 
@@ -65,7 +65,7 @@ def show_below(request: HttpRequest, comment_id: int, parent_id: int) -> HttpRes
 def show_before(request: HttpRequest, comment_id: int) -> HttpResponse:
     """Redirect to the previous comment, which may be the last one of an earlier page."""
     place, page = _around(request, comment_id)
-    before = list(takewhile(lambda one: one["id"] != str(comment_id), page))
+    before = list(takewhile(lambda comment: comment["id"] != str(comment_id), page))
     return see_other(reverse("pages:comment", args=[before[-1]["id"]]) if before else _thread_address(place["article_id"]))
 
 
@@ -111,8 +111,8 @@ def _page(request: HttpRequest, place: CommentPlace) -> list[Comment]:
     return list(page["items"])
 
 
-def _address(place: CommentPlace, fragment: str, **said: str) -> str:
-    query = ({"after": place["cursor"]} if place["cursor"] else {}) | said
+def _address(place: CommentPlace, fragment: str, **parameters: str) -> str:
+    query = ({"after": place["cursor"]} if place["cursor"] else {}) | parameters
     return reverse("pages:article", args=[place["article_id"]], query=query, fragment=fragment)
 
 
@@ -237,7 +237,7 @@ def delete(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
     form = ReasonForm(request.POST if request.method == "POST" else None)
     if form.is_valid():
         place, page = _around(request, comment_id)
-        following = list(dropwhile(lambda one: one["id"] != str(comment_id), page))[1:]
+        following = list(dropwhile(lambda other: other["id"] != str(comment_id), page))[1:]
         board.comment_delete(user, comment_id, form.cleaned_data["reason"])
         if not is_mine:
             reports.close(Kind.COMMENT, comment_id)

@@ -68,7 +68,7 @@ def show(request: HttpRequest) -> HttpResponse:
 
 def _boards(slug: str) -> list[Board]:
     """Return the boards for the filter: those in the menu, and the chosen one."""
-    return [one for one in board.boards.all() if one in board.boards.for_people() or one["slug"] == slug]
+    return [listed for listed in board.boards.all() if listed in board.boards.for_people() or listed["slug"] == slug]
 
 
 def _periods(since: str) -> dict[str, Any]:

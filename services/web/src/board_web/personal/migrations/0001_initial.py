@@ -1,3 +1,5 @@
+"""Creates the tables of pending password reset mails and of data exports."""
+
 import django.db.models.deletion
 from django.conf import settings
 from django.db import migrations, models

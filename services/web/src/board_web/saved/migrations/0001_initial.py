@@ -1,3 +1,5 @@
+"""Creates the table of saved posts (bookmarks)."""
+
 import django.db.models.deletion
 from django.conf import settings
 from django.db import migrations, models

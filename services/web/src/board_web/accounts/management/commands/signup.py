@@ -6,7 +6,7 @@ from django.core.management.base import BaseCommand, CommandParser
 
 from board_web.accounts import admission
 
-SAYS = {
+DESCRIPTIONS = {
     admission.OPEN: "sign-up is open to everybody",
     admission.BY_INVITATION: "sign-up is by invitation",
     admission.CLOSED: "sign-up is closed",
@@ -23,4 +23,4 @@ class Command(BaseCommand):
     def handle(self, *args: Any, **options: Any) -> None:
         if options["mode"] is not None:
             admission.set_mode(options["mode"])
-        self.stdout.write(SAYS[admission.mode()])
+        self.stdout.write(DESCRIPTIONS[admission.mode()])

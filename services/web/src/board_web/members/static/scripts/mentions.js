@@ -19,7 +19,7 @@ document.querySelectorAll(".editor textarea").forEach((field) => {
 
   function choose(option) {
     chosen = option;
-    for (const one of list.children) one.setAttribute("aria-selected", one === option);
+    for (const child of list.children) child.setAttribute("aria-selected", child === option);
     field.setAttribute("aria-controls", list.id);
     field.setAttribute("aria-activedescendant", option.id);
   }

@@ -97,7 +97,7 @@ function removed(node) {
   return next;
 }
 
-const isSame = (one, other) => one.nodeName === other.nodeName && one.dataset?.key === other.dataset?.key;
+const isSame = (node, other) => node.nodeName === other.nodeName && node.dataset?.key === other.dataset?.key;
 const mark = (node, changed) => {
   const cell = node.closest?.("td, li");
   if (cell) changed.add(cell);

@@ -92,7 +92,7 @@ document.querySelectorAll(".editor").forEach((editor) => {
     button.addEventListener("click", () => button.dataset.mark && applyMark(field, button.dataset.mark));
     button.addEventListener("keydown", ({ key }) => {
       const step = { ArrowLeft: -1, ArrowRight: 1 }[key];
-      const shown = buttons.filter((one) => one.checkVisibility());
+      const shown = buttons.filter((other) => other.checkVisibility());
       if (step) shown.at((shown.indexOf(button) + step) % shown.length).focus();
     });
   });

@@ -135,7 +135,7 @@ const blockedWriters = new Set(strip?.dataset.blocked?.split(" "));
 
 function announce(id, facts) {
   if (!strip || !facts.board_id || !["", facts.board_id].includes(strip.dataset.board)) return;
-  if (newest.some((one) => one >= BigInt(id)) || blockedWriters.has(facts.writer_id)) return;
+  if (newest.some((shownId) => shownId >= BigInt(id)) || blockedWriters.has(facts.writer_id)) return;
   if (facts.is_deleted) unseen.delete(id);
   else unseen.add(id);
   strip.hidden = !unseen.size;
@@ -195,7 +195,7 @@ function takePage(page) {
   takeThread(page);
   for (const place of page.querySelectorAll("[data-article]")) {
     const numbers = [...place.querySelectorAll("[data-count]")];
-    const facts = Object.fromEntries(numbers.map((one) => [one.dataset.count, Number(one.textContent.replaceAll(",", ""))]));
+    const facts = Object.fromEntries(numbers.map((counter) => [counter.dataset.count, Number(counter.textContent.replaceAll(",", ""))]));
     facts.like_version = Number(place.querySelector("[data-version]")?.dataset.version);
     take(place.dataset.article, { ...facts, board_id: strip?.dataset.board || "any", is_on_its_way: Boolean(place.querySelector(".way, .late")) });
   }
@@ -250,9 +250,9 @@ function insert(item) {
 
 // A comment that was edited, deleted, hidden or shown again. Its replies stay, and so does one that is being written.
 function change(known, item) {
-  const says = (one) => [...one.querySelectorAll(":scope > .by > i, :scope > details > .prose")].map((part) => part.innerHTML).join();
-  const body = (one) => [...one.querySelectorAll(":scope > details > :is(.prose, .by)")];
-  if (says(known) === says(item)) return;
+  const textOf = (comment) => [...comment.querySelectorAll(":scope > .by > i, :scope > details > .prose")].map((part) => part.innerHTML).join();
+  const body = (comment) => [...comment.querySelectorAll(":scope > details > :is(.prose, .by)")];
+  if (textOf(known) === textOf(item)) return;
   known.querySelector(":scope > .by").replaceWith(document.importNode(item.querySelector(":scope > .by"), true));
   body(known).forEach((part) => part.remove());
   known.querySelector(":scope > details > summary").after(...body(item).map((part) => document.importNode(part, true)));

@@ -13,7 +13,7 @@ function goToComment(item) {
 function nextNew() {
   const all = newComments();
   const here = document.activeElement.closest(".thread li[id]") ?? document.querySelector(".thread li:target");
-  const next = here ? all.find((one) => here.compareDocumentPosition(one) & Node.DOCUMENT_POSITION_FOLLOWING) : all[0];
+  const next = here ? all.find((comment) => here.compareDocumentPosition(comment) & Node.DOCUMENT_POSITION_FOLLOWING) : all[0];
   const later = document.querySelector("[data-key=new]");
   if (!next && later) later.click();
   else if (all.length) goToComment(next ?? all[0]);

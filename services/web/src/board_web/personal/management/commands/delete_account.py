@@ -34,7 +34,7 @@ class Command(BaseCommand):
             self.stdout.write(f"deleted {user.name} with all posts, comments and likes")
         else:
             self.stdout.write(f"deleted {user.name}; posts, comments and likes are still being removed, which goes on by itself")
-        if user.is_staff and not any(one.has_usable_password() for one in User.objects.filter(is_staff=True)):
+        if user.is_staff and not any(staff.has_usable_password() for staff in User.objects.filter(is_staff=True)):
             self.stdout.write("warning: nobody who can log in is staff now; the command `staff NAME` makes somebody staff")
 
 

@@ -141,7 +141,7 @@ document.querySelectorAll(".attach").forEach((box) => {
     if (isComposing) return;
     uploads.filter(({ response, placeholder }) => response && content.value.includes(placeholder)).forEach(place);
     if (!batch.length || batch.some(({ response }) => !response)) return;
-    batch.filter(({ response, isPlaced }) => response.markdown && !isPlaced).forEach((one) => complain(one, box.dataset.removed));
+    batch.filter(({ response, isPlaced }) => response.markdown && !isPlaced).forEach((upload) => complain(upload, box.dataset.removed));
     status.textContent = batch.some(({ isPlaced }) => isPlaced) ? wording("added", hasFiles()) : "";
     const submit = held;
     [batch, held] = [[], null];

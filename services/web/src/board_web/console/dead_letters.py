@@ -32,7 +32,7 @@ EFFECT_FAILED = "the effect failed"
 
 
 @dataclass(frozen=True)
-class Letter:
+class DeadLetter:
     """`origin` is the topic, partition and offset of the original record. `reason` may quote it, so only staff see it."""
 
     topic: str
@@ -45,7 +45,7 @@ class Letter:
     reason: str
 
     @property
-    def was_read(self) -> bool:
+    def handler_failed(self) -> bool:
         return self.reason.startswith(EFFECT_FAILED)
 
     @property
@@ -64,73 +64,76 @@ def group_of(topic: str, groups: Iterable[str]) -> str:
 
 
 @dataclass(frozen=True)
-class _Pile:
+class _PartitionDeadLetters:
     """The offsets of a partition's dead letters, and those of them that are decided. At least one is still open."""
 
     partition: Partition
     offsets: range
-    done: frozenset[int]
+    decided: frozenset[int]
 
     @property
     def newest(self) -> int:
-        return next(offset for offset in reversed(self.offsets) if offset not in self.done)
+        return next(offset for offset in reversed(self.offsets) if offset not in self.decided)
 
 
 def counts(cluster: Cluster) -> dict[str, int]:
     """Count the open dead letters of each group."""
     found = Counter[str]()
-    for pile in _piles(cluster):
-        found[group_of(pile.partition.topic, cluster.groups)] += len(pile.offsets) - len(pile.done)
+    for backlog in _open_partitions(cluster):
+        found[group_of(backlog.partition.topic, cluster.groups)] += len(backlog.offsets) - len(backlog.decided)
     return dict(found)
 
 
-def _piles(cluster: Cluster) -> list[_Pile]:
+def _open_partitions(cluster: Cluster) -> list[_PartitionDeadLetters]:
     with_letters = {
-        (one.topic_id, one.index): (one, range(one.log_start, one.log_end))
-        for one in cluster.partitions.values()
-        if one.topic.endswith(SUFFIX) and one.log_start is not None and one.log_end is not None and one.log_end > one.log_start
+        (partition.topic_id, partition.index): (partition, range(start, end))
+        for partition in cluster.partitions.values()
+        for start, end in [(partition.log_start, partition.log_end)]
+        if partition.topic.endswith(SUFFIX) and start is not None and end is not None and end > start
     }
-    done = defaultdict[tuple[str, int], set[int]](set)
+    decided = defaultdict[tuple[str, int], set[int]](set)
     if with_letters:
-        decided = Decision.objects.filter(topic_id__in={topic_id for topic_id, _ in with_letters})
-        for topic_id, index, offset in decided.values_list("topic_id", "partition", "offset"):
+        decisions = Decision.objects.filter(topic_id__in={topic_id for topic_id, _ in with_letters})
+        for topic_id, index, offset in decisions.values_list("topic_id", "partition", "offset"):
             if (topic_id, index) in with_letters and offset in with_letters[topic_id, index][1]:
-                done[topic_id, index].add(offset)
-    piles = [_Pile(partition, offsets, frozenset(done[key])) for key, (partition, offsets) in with_letters.items()]
-    return [pile for pile in piles if len(pile.done) < len(pile.offsets)]
+                decided[topic_id, index].add(offset)
+    backlogs = [
+        _PartitionDeadLetters(partition, offsets, frozenset(decided[key])) for key, (partition, offsets) in with_letters.items()
+    ]
+    return [backlog for backlog in backlogs if len(backlog.decided) < len(backlog.offsets)]
 
 
-def newest(cluster: Cluster) -> tuple[list[Letter], bool]:
+def newest(cluster: Cluster) -> tuple[list[DeadLetter], bool]:
     """Return the newest open dead letters of all groups, and whether every partition's leader responded."""
-    piles = _piles(cluster)[:PARTITIONS_MAX]
+    backlogs = _open_partitions(cluster)[:PARTITIONS_MAX]
     responses = ask_each(
-        cluster, [(-1 if pile.partition.leader is None else pile.partition.leader, _read(pile)) for pile in piles]
+        cluster, [(-1 if backlog.partition.leader is None else backlog.partition.leader, _read(backlog)) for backlog in backlogs]
     )
     found = [
-        letter_of(pile.partition, record, cluster.groups)
-        for pile, excerpt in zip(piles, responses, strict=True)
+        letter_of(backlog.partition, record, cluster.groups)
+        for backlog, excerpt in zip(backlogs, responses, strict=True)
         if excerpt is not None
         for record in excerpt.records
-        if isinstance(record, Record) and record.offset not in pile.done
+        if isinstance(record, Record) and record.offset not in backlog.decided
     ]
     # A partition without offsets in the snapshot was not read.
-    ends = [one.log_end for one in cluster.partitions.values() if one.topic.endswith(SUFFIX)]
+    ends = [partition.log_end for partition in cluster.partitions.values() if partition.topic.endswith(SUFFIX)]
     is_complete = bool(cluster.alive) and None not in ends and None not in responses
-    return sorted(found, key=lambda one: one.at_ms, reverse=True), is_complete
+    return sorted(found, key=lambda letter: letter.at_ms, reverse=True), is_complete
 
 
-def _read(pile: _Pile) -> Callable[[Connection], Awaitable[Excerpt]]:
-    address, end = (pile.partition.topic, pile.partition.index), pile.newest + 1
+def _read(backlog: _PartitionDeadLetters) -> Callable[[Connection], Awaitable[Excerpt]]:
+    address, end = (backlog.partition.topic, backlog.partition.index), backlog.newest + 1
     return lambda connection: before(connection, address, end, LETTERS_MAX)
 
 
-def letter_of(partition: Partition, record: Record, groups: Iterable[str]) -> Letter:
+def letter_of(partition: Partition, record: Record, groups: Iterable[str]) -> DeadLetter:
     """Build a dead letter from a record, whose headers name the original record and the reason for the failure."""
     group = group_of(partition.topic, groups)
     headers = {name: (value or b"").decode("utf-8", "replace") for name, value in record.headers}
     numbers = headers.get("dlt.partition", ""), headers.get("dlt.offset", "")
     is_complete = all(number.isascii() and number.isdigit() for number in numbers)
-    return Letter(
+    return DeadLetter(
         partition.topic,
         partition.topic_id,
         partition.index,
@@ -142,7 +145,7 @@ def letter_of(partition: Partition, record: Record, groups: Iterable[str]) -> Le
     )
 
 
-def find(cluster: Cluster, address: Address) -> Letter | None:
+def find(cluster: Cluster, address: Address) -> DeadLetter | None:
     """Return the open or decided dead letter at this address, or None. Raises Unavailable if the leader is down."""
     topic, number, offset = address
     partition = cluster.partitions.get((topic, number))
@@ -151,11 +154,11 @@ def find(cluster: Cluster, address: Address) -> Letter | None:
     excerpt = ask_leader(cluster, partition, lambda connection: before(connection, (topic, number), offset + 1, 1))
     if excerpt is None:
         raise Unavailable(f"the leader of {topic}-{number} does not answer")
-    records = [one for one in excerpt.records if isinstance(one, Record)]
-    return next((letter_of(partition, one, cluster.groups) for one in records if one.offset == offset), None)
+    records = [record for record in excerpt.records if isinstance(record, Record)]
+    return next((letter_of(partition, record, cluster.groups) for record in records if record.offset == offset), None)
 
 
-def replay(letter: Letter, user: User) -> None:
+def replay(letter: DeadLetter, user: User) -> None:
     """Have the group's service process the original record again, and close the dead letter if that succeeds.
 
     Raises Refused with status 409 if it fails again, and Unavailable if the service is down.
@@ -166,12 +169,12 @@ def replay(letter: Letter, user: User) -> None:
     _decide(letter, user, Decision.Action.REPLAY)
 
 
-def drop(letter: Letter, user: User) -> None:
+def drop(letter: DeadLetter, user: User) -> None:
     """Close the dead letter without processing its record."""
     _decide(letter, user, Decision.Action.DROP)
 
 
-def _decide(letter: Letter, user: User, action: Decision.Action) -> None:
+def _decide(letter: DeadLetter, user: User, action: Decision.Action) -> None:
     """Record the decision. This is idempotent, so a second click changes nothing."""
     Decision.objects.get_or_create(
         topic_id=letter.topic_id,

@@ -13,7 +13,7 @@ from servicekit.rest.problems import Unavailable
 from board_web.accounts.models import User
 from board_web.clients import board
 from board_web.clients.http import Refused, part, part_or_none
-from board_web.console import letters, snapshots
+from board_web.console import dead_letters, snapshots
 from board_web.console.access import changed_by_staff, is_staff, readable
 from board_web.console.models import Decision
 from board_web.ui.responses import see_other
@@ -27,9 +27,11 @@ def show(request: HttpRequest) -> HttpResponse:
     return _page(request)
 
 
-def _page(request: HttpRequest, failed: letters.Letter | None = None, why: str = "", status: int = HTTPStatus.OK) -> HttpResponse:
+def _page(
+    request: HttpRequest, failed: dead_letters.DeadLetter | None = None, why: str = "", status: int = HTTPStatus.OK
+) -> HttpResponse:
     """Render the list. After a failed replay, `failed` is the dead letter and `why` the service's error message."""
-    found, is_complete = letters.newest(snapshots.shown(request).cluster)
+    found, is_complete = dead_letters.newest(snapshots.shown(request).cluster)
     context = {
         "letters": found,
         "is_complete": is_complete,
@@ -47,15 +49,15 @@ def _page(request: HttpRequest, failed: letters.Letter | None = None, why: str =
 @changed_by_staff
 def decide(request: HttpRequest, user: User, topic: str, partition: int, offset: int) -> HttpResponse:
     """Replay or drop a dead letter, as the form's `action` says."""
-    letter = letters.find(snapshots.shown(request).cluster, (topic, partition, offset))
+    letter = dead_letters.find(snapshots.shown(request).cluster, (topic, partition, offset))
     if letter is None:
         raise Http404
     action = request.POST.get("action")
     if action == Decision.Action.DROP:
-        letters.drop(letter, user)
+        dead_letters.drop(letter, user)
     elif action == Decision.Action.REPLAY and letter.can_be_replayed:
         try:
-            letters.replay(letter, user)
+            dead_letters.replay(letter, user)
         except Refused as error:
             return _page(request, letter, error.problem.get("title", ""), error.status)
         except Unavailable:
@@ -68,14 +70,14 @@ def decide(request: HttpRequest, user: User, topic: str, partition: int, offset:
 @readable
 def show_outbox(request: HttpRequest) -> HttpResponse:
     """Show each service's unsent events, and the services whose database is inconsistent with the Kafka log."""
-    asked = {
+    futures = {
         "article": part(lambda: board.outbox(settings.ARTICLE_URL)),
         "comment": part(lambda: board.outbox(settings.COMMENT_URL)),
     }
     own = backlog.waiting()
-    found = {name: part_or_none(one) for name, one in asked.items()}
+    found = {name: part_or_none(future) for name, future in futures.items()}
     found["web"] = {"unsent": own.unsent, "oldest_at": None if own.oldest_at is None else own.oldest_at.isoformat(), "events": []}
-    states = {name: one.get("log") for name, one in found.items() if one is not None} | {"web": position_table.state()}
+    states = {name: outbox.get("log") for name, outbox in found.items() if outbox is not None} | {"web": position_table.state()}
     faulty = [name for name, state in states.items() if state in list(Fault)]
-    is_empty = all(one is not None and one["unsent"] == 0 for one in found.values())
+    is_empty = all(outbox is not None and outbox["unsent"] == 0 for outbox in found.values())
     return render(request, "console/outbox.html", {"outboxes": found, "is_empty": is_empty, "faulty": faulty})
