@@ -4,7 +4,6 @@ An invitation is a link that a limited number of people can use. The operator's 
 sign-up is closed, so that a board can be closed from the start.
 """
 
-import hashlib
 import re
 import secrets
 from datetime import timedelta
@@ -17,6 +16,7 @@ from servicekit.outbox.publishing import now, unit_of_work
 from servicekit.rest.problems import BadInput, FieldForbidden
 
 from board_web.accounts.models import NOTE_MAX, Invitation, SignUpMode, User
+from board_web.accounts.set_up import digest_of
 
 OPEN, BY_INVITATION, CLOSED = MODES = ("open", "invitation", "closed")
 DAYS_DEFAULT = 7
@@ -92,7 +92,7 @@ def invite(*, by: User | None, days: int = DAYS_DEFAULT, note: str = "", makes_s
         if unused().count() >= INVITATIONS_MAX:
             raise BadInput("days", f"{INVITATIONS_MAX} invitations are unused; revoke some at /mod/sign-up", "too_many")
         Invitation.objects.create(
-            digest=_digest(code), note=note, makes_staff=makes_staff, created_by=by, expires_at=end, uses_left=uses
+            digest=digest_of(code), note=note, makes_staff=makes_staff, created_by=by, expires_at=end, uses_left=uses
         )
     return reverse("pages:sign-up", query={"invitation": code})
 
@@ -110,7 +110,7 @@ def revoke(invitation_id: int) -> None:
 def admit(given: str) -> Invitation | None:
     """Check that the visitor may sign up, or raise NotAdmitted. Return their invitation, if any, without using it up."""
     code = _CODE.search(given.lower())
-    invitation = None if code is None else unused().filter(digest=_digest(code[0])).first()
+    invitation = None if code is None else unused().filter(digest=digest_of(code[0])).first()
     current = mode()
     if current == CLOSED and not (invitation is not None and invitation.makes_staff):
         raise NotAdmitted("this board takes no new members", "sign_up_closed")
@@ -132,8 +132,3 @@ def use_up(invitation: Invitation) -> None:
 
 def _invalid() -> NotAdmitted:
     return NotAdmitted("this invitation has been used, has expired or was revoked; ask for a new one", "invitation_invalid")
-
-
-def _digest(code: str) -> str:
-    """A fast hash is enough: nobody guesses 128 random bits."""
-    return hashlib.sha256(code.encode()).hexdigest()

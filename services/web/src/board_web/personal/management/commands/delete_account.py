@@ -1,10 +1,10 @@
 """`manage.py delete_account NAME`: delete an account, and wait a while for the worker to remove what the person wrote."""
 
-import time
 from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 from servicekit.rest.problems import BadInput, NotFound
+from servicekit.waiting import wait_until
 
 from board_web.accounts import selectors
 from board_web.accounts.models import Departure, User
@@ -30,18 +30,9 @@ class Command(BaseCommand):
             leaving.account_delete(user, by=None, reason=options["reason"])
         except (BadInput, NotFound) as error:
             raise CommandError(str(error)) from error
-        if _is_erased_soon(user.id):
+        if wait_until(Departure.objects.filter(user_id=user.id, is_done=True).exists, WAIT_SECONDS, POLL_SECONDS):
             self.stdout.write(f"deleted {user.name} with all posts, comments and likes")
         else:
             self.stdout.write(f"deleted {user.name}; posts, comments and likes are still being removed, which goes on by itself")
         if user.is_staff and not any(staff.has_usable_password() for staff in User.objects.filter(is_staff=True)):
             self.stdout.write("warning: nobody who can log in is staff now; the command `staff NAME` makes somebody staff")
-
-
-def _is_erased_soon(user_id: int) -> bool:
-    deadline = time.monotonic() + WAIT_SECONDS
-    while not Departure.objects.filter(user_id=user_id, is_done=True).exists():
-        if time.monotonic() >= deadline:
-            return False
-        time.sleep(POLL_SECONDS)
-    return True
