@@ -19,14 +19,7 @@ from board_lessons.text import LANGUAGES
 
 from board_cli import __version__
 from board_cli.deployment.containers import require_offered
-from board_cli.deployment.layout import (
-    BROKER_PORT_OFFSET,
-    BROKERS,
-    PORT_BASE,
-    PORT_BASE_MAX,
-    PORT_BASE_MIN,
-    VALKEY_PORT_OFFSET,
-)
+from board_cli.deployment.layout import BROKER_PORT_OFFSET, BROKERS, PORT_BASE, PORT_BASE_MAX, PORT_BASE_MIN, VALKEY_PORT_OFFSET
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM, default_data, tinykraft
 from board_cli.services import IN_CHECKOUT, ROOT

@@ -6,15 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import TypeVar
 
-from tinykraft_cluster.changes import (
-    BrokerStarted,
-    BrokerStopped,
-    Change,
-    ControllerChanged,
-    IsrChanged,
-    LeaderChanged,
-    changes,
-)
+from tinykraft_cluster.changes import BrokerStarted, BrokerStopped, Change, ControllerChanged, IsrChanged, LeaderChanged, changes
 from tinykraft_cluster.snapshots import OFFSETS_TOPIC, TRANSACTIONS_TOPIC, NoResponse, take_snapshot
 from tinykraft_cluster.values import Cluster
 

@@ -64,11 +64,7 @@ class Member:
     """A member of a classic consumer group. As the group's leader, it gets the sizes of topics from `partition_counts`."""
 
     def __init__(
-        self,
-        cluster: Cluster,
-        group: str,
-        settings: MemberSettings,
-        partition_counts: Callable[[set[str]], Mapping[str, int]],
+        self, cluster: Cluster, group: str, settings: MemberSettings, partition_counts: Callable[[set[str]], Mapping[str, int]]
     ) -> None:
         self._cluster, self._group, self._settings = cluster, group, settings
         self._partition_counts = partition_counts

@@ -139,12 +139,7 @@ class Comparison:
     """One run of the comparison for the documents of one `kind`."""
 
     def __init__(
-        self,
-        store: ProjectionStore,
-        kind: str,
-        rules: Rules,
-        origins: Sequence[OwnerEndpoint],
-        log_is_read: Callable[[], bool],
+        self, store: ProjectionStore, kind: str, rules: Rules, origins: Sequence[OwnerEndpoint], log_is_read: Callable[[], bool]
     ) -> None:
         """`origins` are the endpoints to compare with. `log_is_read` says whether the projection has applied the whole log."""
         self._store, self._kind, self._rules, self._endpoints = store, kind, rules, origins

@@ -257,12 +257,7 @@ class ProjectionStore:
         raise DependencyDown(f"valkey: {TRIES_MAX} transactions in a row were overtaken by others")
 
     def _attempt(
-        self,
-        pipe: "Pipeline",
-        aggregate: tuple[str, str] | None,
-        decide: Decide | None,
-        step: Step | None,
-        event_ms: int | None,
+        self, pipe: "Pipeline", aggregate: tuple[str, str] | None, decide: Decide | None, step: Step | None, event_ms: int | None
     ) -> Document | None:
         """Watch and read the keys, check them, and write. Raises WatchError if the attempt has to be repeated."""
         generation = self._generation or self._known

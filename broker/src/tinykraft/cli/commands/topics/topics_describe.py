@@ -5,9 +5,7 @@ import sys
 from collections.abc import Iterator, Sequence
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
-from tinykraft_wire.protocol.messages.describe_configs import (
-    DescribeConfigsResourceResult,
-)
+from tinykraft_wire.protocol.messages.describe_configs import DescribeConfigsResourceResult
 from tinykraft_wire.protocol.messages.describe_topic_partitions import (
     Cursor,
     DescribeTopicPartitionsRequest,
