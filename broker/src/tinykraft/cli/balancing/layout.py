@@ -8,19 +8,10 @@ from tinykraft_wire.protocol.messages.describe_cluster import DescribeClusterReq
 
 from tinykraft.cli.balancing.move_progress import in_units
 from tinykraft.cli.balancing.planner import Broker, Partition
+from tinykraft.cli.client import reassignments
 from tinykraft.cli.client.cluster import Cluster
 from tinykraft.cli.client.offsets import TopicPartition
-from tinykraft.cli.client.reassignments import (
-    Moves,
-    PartitionStates,
-    free_bytes,
-    joined,
-    list_moves,
-    log_directories,
-    name_of,
-    partition_states,
-    replica_sizes,
-)
+from tinykraft.cli.client.reassignments import Moves, PartitionStates, free_bytes, joined, name_of, replica_sizes
 from tinykraft.cli.failures import check
 from tinykraft.cli.tables import print_table
 
@@ -40,18 +31,18 @@ class Layout(NamedTuple):
 
 def read_layout(cluster: Cluster, topics: Collection[str] | None) -> Layout:
     """Read the layout of these topics, or of all for None. Raises Unavailable if an unfenced broker does not respond."""
-    moves = list_moves(cluster.any())
+    moves = reassignments.list_moves(cluster.any())
     described = cluster.any().ask(DescribeClusterRequest(include_fenced_brokers=True), DescribeClusterResponse)
     check(described.error_code, "listing brokers", described.error_message)
     brokers, sizes, free = [], {}, {}
     for broker in described.brokers:
-        directories = [] if broker.is_fenced else log_directories(cluster, broker.broker_id)
+        directories = [] if broker.is_fenced else reassignments.log_directories(cluster, broker.broker_id)
         sizes[broker.broker_id] = replica_sizes(directories)
         if (usable := free_bytes(directories)) is not None:
             free[broker.broker_id] = usable
         cordoned = not broker.is_fenced and all(directory.is_cordoned for directory in directories)
         brokers.append(Broker(broker.broker_id, broker.rack, broker.is_fenced, cordoned))
-    states = partition_states(cluster, topics, must_exist=True)
+    states = reassignments.partition_states(cluster, topics, must_exist=True)
     partitions = []
     for key, state in states.items():
         size = max((sizes[broker].get(key, 0) for broker in state.replica_nodes if broker in sizes), default=0)

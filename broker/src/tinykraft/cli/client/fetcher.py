@@ -16,16 +16,9 @@ from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest,
 from tinykraft_wire.record.batch import TimestampType, check_crc, iter_batches
 from tinykraft_wire.record.records import Record, iter_records
 
+from tinykraft.cli.client import offsets
 from tinykraft.cli.client.cluster import Cluster
-from tinykraft.cli.client.offsets import (
-    EARLIEST,
-    LATEST,
-    READ_COMMITTED,
-    READ_UNCOMMITTED,
-    TopicPartition,
-    by_leader,
-    list_offsets,
-)
+from tinykraft.cli.client.offsets import TopicPartition, by_leader, list_offsets
 from tinykraft.cli.client.retrying import PAUSE_S
 from tinykraft.cli.failures import Unavailable, check
 
@@ -35,7 +28,7 @@ FETCH_VERSION = 12
 RESPONSE_MARGIN_S = 30.0
 # How long to retry while leaders are unavailable.
 UNAVAILABLE_S = 60.0
-RESETS = {"earliest": EARLIEST, "latest": LATEST}
+RESETS = {"earliest": offsets.EARLIEST, "latest": offsets.LATEST}
 
 
 class Consumed(NamedTuple):
@@ -61,7 +54,7 @@ class Fetcher:
 
     def __init__(self, cluster: Cluster, settings: FetcherSettings) -> None:
         self._cluster, self._settings = cluster, settings
-        self._isolation = READ_COMMITTED if settings.read_committed else READ_UNCOMMITTED
+        self._isolation = offsets.READ_COMMITTED if settings.read_committed else offsets.READ_UNCOMMITTED
         self._leaders: dict[str, dict[int, int]] = {}
         self._ready: deque[Iterator[Consumed]] = deque()
         self._next_offsets: dict[TopicPartition, int] = {}

@@ -8,15 +8,8 @@ import time
 from collections.abc import Callable, Mapping
 from typing import NamedTuple, TypeVar
 
-from tinykraft_wire.client.consumer_protocol import (
-    PROTOCOL_TYPE,
-    RANGE,
-    assign_range,
-    decode_assignment,
-    decode_subscription,
-    encode_assignment,
-    encode_subscription,
-)
+from tinykraft_wire.client import consumer_protocol
+from tinykraft_wire.client.consumer_protocol import PROTOCOL_TYPE, RANGE
 from tinykraft_wire.client.retriable import STALE_COORDINATOR, error_of
 from tinykraft_wire.protocol.codec import MalformedMessage
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
@@ -105,7 +98,7 @@ class Member:
                 member_id=self._member_id,
                 group_instance_id=self._settings.group_instance_id,
                 protocol_type=PROTOCOL_TYPE,
-                protocols=[JoinGroupRequestProtocol(name=RANGE, metadata=encode_subscription(topics))],
+                protocols=[JoinGroupRequestProtocol(name=RANGE, metadata=consumer_protocol.encode_subscription(topics))],
             )
 
         timeout_s = self._settings.max_poll_interval_ms / 1000 + RESPONSE_MARGIN_S
@@ -128,16 +121,16 @@ class Member:
         timeout_s = self._settings.max_poll_interval_ms / 1000 + RESPONSE_MARGIN_S
         response = self._ask(lambda: request, SyncGroupResponse, lambda result: result.error_code, timeout_s)
         try:
-            return decode_assignment(response.assignment)
+            return consumer_protocol.decode_assignment(response.assignment)
         except MalformedMessage as error:
             raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, f"group '{self._group}': {error}") from error
 
     def _assign(self, joined: JoinGroupResponse) -> list[SyncGroupRequestAssignment]:
-        wanted = {member.member_id: decode_subscription(member.metadata).topics for member in joined.members}
+        wanted = {member.member_id: consumer_protocol.decode_subscription(member.metadata).topics for member in joined.members}
         counts = self._partition_counts({topic for topics in wanted.values() for topic in topics})
         return [
-            SyncGroupRequestAssignment(member_id=member, assignment=encode_assignment(partitions))
-            for member, partitions in assign_range(wanted, counts).items()
+            SyncGroupRequestAssignment(member_id=member, assignment=consumer_protocol.encode_assignment(partitions))
+            for member, partitions in consumer_protocol.assign_range(wanted, counts).items()
         ]
 
     def beat(self) -> None:

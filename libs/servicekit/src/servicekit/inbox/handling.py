@@ -29,13 +29,7 @@ from servicekit.inbox.calling import SAVEPOINT_ADVICE, HandlerFailed, call, chec
 from servicekit.inbox.models import database
 from servicekit.inbox.outages import close_broken_connections, guarded
 from servicekit.inbox.positions import TablePositions
-from servicekit.runtime.project import (
-    bootstrap_servers,
-    inbox_group,
-    inbox_retry_delays,
-    inbox_retry_later_seconds,
-    outbox_creates_topics,
-)
+from servicekit.runtime import project
 
 log = logging.getLogger(__name__)
 Handler = Callable[[Envelope], Any]
@@ -212,9 +206,8 @@ def make_consumer() -> GroupConsumer | None:
     if not connections[database()].settings_dict["AUTOCOMMIT"]:
         raise ImproperlyConfigured(f"the inbox needs AUTOCOMMIT in the database {database()}: Django commits nothing without it")
     # Let the broker create a topic that nobody has published to yet, if its own settings allow that.
-    overrides = {"allow.auto.create.topics": "true" if outbox_creates_topics() else "false"}
-    retries = RetryPolicy(inbox_retry_delays(), inbox_retry_later_seconds())
+    overrides = {"allow.auto.create.topics": "true" if project.outbox_creates_topics() else "false"}
+    retries = RetryPolicy(project.inbox_retry_delays(), project.inbox_retry_later_seconds())
     needs_all = bool(getattr(settings, "INBOX_NEEDS_ALL_TOPICS", False))
-    return GroupConsumer(
-        bootstrap_servers(), inbox_group(), inbox.topics, inbox, overrides, retries=retries, needs_all_topics=needs_all
-    )
+    servers, group = project.bootstrap_servers(), project.inbox_group()
+    return GroupConsumer(servers, group, inbox.topics, inbox, overrides, retries=retries, needs_all_topics=needs_all)

@@ -5,15 +5,7 @@ import threading
 from celery.worker import state
 
 from servicekit.outbox.tasks import renew_lost
-from servicekit.tasks.jobs import (
-    ALONE,
-    IN_MEMORY,
-    NO_BROKER,
-    NO_SHARE_GROUPS,
-    STOP_TIMEOUT_SECONDS,
-    uses_share_groups,
-    wait_for_cluster,
-)
+from servicekit.tasks import jobs
 from servicekit.telemetry.tasks import observe_tasks
 
 # With several threads, a short task need not wait for a long one.
@@ -29,7 +21,7 @@ class TaskRunner:
     name = "tasks"
 
     def __init__(self) -> None:
-        self._warning: str | None = NO_BROKER
+        self._warning: str | None = jobs.NO_BROKER
         self._has_failed = False
 
     def problem(self) -> str | None:
@@ -45,19 +37,19 @@ class TaskRunner:
         stop.wait()
         # This is how Celery's own handler of SIGTERM asks the worker to stop. 0 is the exit status.
         state.should_stop = 0
-        thread.join(STOP_TIMEOUT_SECONDS / 2)
+        thread.join(jobs.STOP_TIMEOUT_SECONDS / 2)
         if self._has_failed:
             raise RuntimeError("Celery's worker has ended; see the lines before")
 
     def _work(self, stop: threading.Event) -> None:
         def ready(_: object) -> None:
-            self._warning = None if uses_share_groups(app) else NO_SHARE_GROUPS
+            self._warning = None if jobs.uses_share_groups(app) else jobs.NO_SHARE_GROUPS
 
         try:
-            if (app := wait_for_cluster(stop)) is not None:
-                if app.conf.broker_url == IN_MEMORY:
+            if (app := jobs.wait_for_cluster(stop)) is not None:
+                if app.conf.broker_url == jobs.IN_MEMORY:
                     renew_lost()
-                app.WorkController(pool_cls="threads", concurrency=THREADS, ready_callback=ready, **ALONE).start()
+                app.WorkController(pool_cls="threads", concurrency=THREADS, ready_callback=ready, **jobs.ALONE).start()
         finally:
             self._has_failed = not stop.is_set()
             stop.set()

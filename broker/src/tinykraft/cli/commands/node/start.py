@@ -17,18 +17,8 @@ import sys
 from tinykraft.cli.commands.node.bootstrap_server import check_bootstrap_server
 from tinykraft.cli.failures import UsageError
 from tinykraft.cli.files import read_text
-from tinykraft.config import BrokerConfig, ConfigError
+from tinykraft.config import BrokerConfig, ConfigError, sources
 from tinykraft.config.listeners import is_loopback
-from tinykraft.config.sources import (
-    ANY_HOST,
-    PROVIDERS,
-    cluster_id,
-    combine,
-    foreign,
-    is_for_bitnami,
-    unknown_variables,
-    with_secrets,
-)
 from tinykraft.log.properties import MetaProperties
 from tinykraft.node.broker import Broker
 from tinykraft.node.runtime import Address, MakeWorld, StartError, real_world, run
@@ -48,17 +38,17 @@ def load_config(file: str | None, overrides: list[str]) -> BrokerConfig:
         text = None if file is None else read_text(file)
     except UsageError as error:
         raise ConfigError(str(error)) from error
-    settings = combine(text, with_secrets(os.environ, _secret), overrides, _provided)
+    settings = sources.combine(text, sources.with_secrets(os.environ, _secret), overrides, _provided)
     config = BrokerConfig(settings)
     is_secured = config.sasl_listener_names or config.tls_listener_names
-    if is_secured and is_for_bitnami(os.environ):
+    if is_secured and sources.is_for_bitnami(os.environ):
         config = _as_bitnami(config, settings)
-    config.unknown_variables = unknown_variables(os.environ)
+    config.unknown_variables = sources.unknown_variables(os.environ)
     return config
 
 
 def _provided(settings: dict[str, str]) -> dict[str, str]:
-    if not any(name.startswith(PROVIDERS) for name in settings):
+    if not any(name.startswith(sources.PROVIDERS) for name in settings):
         return settings
     from tinykraft.config.providers import Providers  # noqa: PLC0415 - few brokers need it
 
@@ -112,7 +102,7 @@ def main(argv: list[str], world: MakeWorld = real_world) -> int:
         check_bootstrap_server(config)
         find_host_name(config)
         _read_jaas_file(config)
-        for line in [*foreign(os.environ), *config.without_effect(), *config.doubtful_paths()]:
+        for line in [*sources.foreign(os.environ), *config.without_effect(), *config.doubtful_paths()]:
             log.warning(line)
         metrics = _metrics_address(options.metrics)
         if metrics is not None and metrics[1] and metrics[1] in [endpoint.port for endpoint in config.listeners]:
@@ -131,7 +121,7 @@ def find_host_name(config: BrokerConfig) -> None:
     if config.is_alone or any(voter.node_id == config.node_id for voter in config.voters):
         return
     quorum = [voter.host for voter in config.voters] or [host for host, _ in config.quorum_bootstrap_servers]
-    if not all(map(is_loopback, quorum)) and any(endpoint.host in ANY_HOST for endpoint in config.advertised.values()):
+    if not all(map(is_loopback, quorum)) and any(endpoint.host in sources.ANY_HOST for endpoint in config.advertised.values()):
         config.host_name = socket.getfqdn()
 
 
@@ -181,7 +171,7 @@ def _cluster_id(config: BrokerConfig) -> str | None:
     """Return the cluster id from the environment. As in Bitnami's image, its variables apply only to an unformatted directory."""
     if os.path.exists(os.path.join(config.log_directory, MetaProperties.FILE)):
         return os.environ.get("CLUSTER_ID", "").strip() or None
-    return cluster_id(os.environ)
+    return sources.cluster_id(os.environ)
 
 
 def _print_ready(broker: Broker) -> None:

@@ -9,29 +9,12 @@ from collections.abc import Collection, Iterable, Mapping, Sized
 from tinykraft.cli import risks
 from tinykraft.cli.balancing.layout import read_layout
 from tinykraft.cli.balancing.planner import Assignment, plan
-from tinykraft.cli.client import throttles
+from tinykraft.cli.client import reassignments, throttles
 from tinykraft.cli.client.cluster import Cluster
-from tinykraft.cli.client.reassignments import (
-    Move,
-    by_topic,
-    check_may_reassign,
-    joined,
-    list_moves,
-    log_directories,
-    name_of,
-    partition_states,
-    reassign,
-    replica_sizes,
-)
+from tinykraft.cli.client.reassignments import Move, by_topic, joined, name_of, partition_states, replica_sizes
 from tinykraft.cli.client.wire import Connection
-from tinykraft.cli.commands.replicas.reassignment_file import (
-    FORMAT,
-    TOPICS_FORMAT,
-    Replica,
-    format_assignment,
-    read_assignment,
-    read_topics,
-)
+from tinykraft.cli.commands.replicas import reassignment_file
+from tinykraft.cli.commands.replicas.reassignment_file import Replica, format_assignment
 from tinykraft.cli.failures import Failure, UsageError
 from tinykraft.cli.options import Parser, at_least, client_settings, connect, make_parser, run
 from tinykraft.metadata.image import BROKER_RESOURCE
@@ -66,8 +49,8 @@ def _parser() -> Parser:
         "list": "show all reassignments in progress",
     }.items():
         actions.add_argument(f"--{action}", dest="action", action="store_const", const=action, help=text)
-    parser.add_argument(FILE, metavar="FILE", help=FORMAT)
-    parser.add_argument("--topics-to-move-json-file", metavar="FILE", help=f"with --generate: {TOPICS_FORMAT}")
+    parser.add_argument(FILE, metavar="FILE", help=reassignment_file.FORMAT)
+    parser.add_argument("--topics-to-move-json-file", metavar="FILE", help=f"with --generate: {reassignment_file.TOPICS_FORMAT}")
     parser.add_argument("--broker-list", type=_broker_list, metavar="ID[,…]", help="with --generate: the brokers to use")
     parser.add_argument("--throttle", type=at_least(-1), metavar="BYTES", help="bytes per second that each broker may copy")
     parser.add_argument("--replica-alter-log-dirs-throttle", type=at_least(-1), metavar="BYTES", help="the same within a broker")
@@ -107,7 +90,7 @@ def _run(options: argparse.Namespace) -> int:
 
 def _generate(cluster: Cluster, options: argparse.Namespace) -> None:
     """Kafka's tool places every partition anew. This proposal is that of `rebalance`, which copies as few as possible."""
-    layout = read_layout(cluster, read_topics(options.topics_to_move_json_file))
+    layout = read_layout(cluster, reassignment_file.read_topics(options.topics_to_move_json_file))
     _check_brokers(cluster, options.broker_list)
     brokers = [broker for broker in layout.brokers if broker.id in options.broker_list]
     if options.disable_rack_aware:
@@ -121,9 +104,9 @@ def _generate(cluster: Cluster, options: argparse.Namespace) -> None:
 
 
 def _execute(cluster: Cluster, options: argparse.Namespace) -> None:
-    targets, directories = read_assignment(options.reassignment_json_file)
+    targets, directories = reassignment_file.read_assignment(options.reassignment_json_file)
     _check_targets(targets)
-    moves = list_moves(cluster.any())
+    moves = reassignments.list_moves(cluster.any())
     if moves and not options.additional:
         raise Failure("Cannot execute because there is an existing partition assignment. Wait for it, or add --additional.")
     _check_brokers(cluster, {broker for replicas in targets.values() for broker in replicas})
@@ -133,7 +116,7 @@ def _execute(cluster: Cluster, options: argparse.Namespace) -> None:
         raise Failure(f"Unable to find partition: {', '.join(missing)}")
     current = {key: tuple(states[key].replica_nodes) for key in targets}
     # The controller would refuse these too, but only after the throttle is set and the other partitions have begun to move.
-    check_may_reassign(cluster.any())
+    reassignments.check_may_reassign(cluster.any())
     if options.disallow_replication_factor_change:
         _check_factors({key: moves[key].target if key in moves else current[key] for key in targets}, targets)
     print(f"Current partition replica assignment\n\n{_with_directories(cluster, current)}\n")
@@ -149,7 +132,7 @@ def _execute(cluster: Cluster, options: argparse.Namespace) -> None:
     if directory_rate not in NO_THROTTLE:
         throttles.alter_brokers(cluster, _brokers_of(directories), {throttles.LOG_DIRECTORY_RATE: str(directory_rate)})
         print(f"The replica-alter-dir throttle limit was set to {directory_rate} B/s")
-    refused = reassign(cluster.any(), targets, same_factor=bool(options.disallow_replication_factor_change))
+    refused = reassignments.reassign(cluster.any(), targets, same_factor=bool(options.disallow_replication_factor_change))
     risks.warn(found if len(refused) < len(targets) else ())
     if refused:
         raise Failure("\n".join(["Error reassigning partition(s):", *refused]))
@@ -157,8 +140,8 @@ def _execute(cluster: Cluster, options: argparse.Namespace) -> None:
 
 
 def _verify(cluster: Cluster, options: argparse.Namespace) -> None:
-    targets, directories = read_assignment(options.reassignment_json_file)
-    moves = list_moves(cluster.any())
+    targets, directories = reassignment_file.read_assignment(options.reassignment_json_file)
+    moves = reassignments.list_moves(cluster.any())
     current = {key: tuple(state.replica_nodes) for key, state in partition_states(cluster, by_topic(targets)).items()}
     print("Status of partition reassignment:")
     for key, target in targets.items():
@@ -174,12 +157,12 @@ def _verify(cluster: Cluster, options: argparse.Namespace) -> None:
 
 
 def _cancel(cluster: Cluster, options: argparse.Namespace) -> None:
-    targets, _ = read_assignment(options.reassignment_json_file)
+    targets, _ = reassignment_file.read_assignment(options.reassignment_json_file)
     node = _node(cluster, options)
-    moves = list_moves(node)
+    moves = reassignments.list_moves(node)
     active = dict.fromkeys(sorted(targets.keys() & moves.keys()))
     found = risks.checked(risks.of_reassignments(cluster, node, active, moves, has_metadata=not options.bootstrap_controller))
-    refused = reassign(node, active)
+    refused = reassignments.reassign(node, active)
     risks.warn(found if len(refused) < len(active) else ())
     if refused:
         raise Failure("\n".join([f"Error cancelling partition reassignment{_plural(refused)} for:", *refused]))
@@ -192,7 +175,7 @@ def _cancel(cluster: Cluster, options: argparse.Namespace) -> None:
 
 
 def _list(cluster: Cluster, options: argparse.Namespace) -> None:
-    moves = list_moves(_node(cluster, options))
+    moves = reassignments.list_moves(_node(cluster, options))
     print("Current partition reassignments:" if moves else "No partition reassignments found.")
     for key, move in sorted(moves.items()):
         print(f"{name_of(key)}:", *(f"{field}: {joined(brokers)}." for field, brokers in move._asdict().items() if brokers))
@@ -253,7 +236,10 @@ def _plural(things: Sized) -> str:
 
 
 def _check_directories(cluster: Cluster, directories: Mapping[Replica, str]) -> None:
-    paths = {broker: [directory.log_dir for directory in log_directories(cluster, broker)] for broker in _brokers_of(directories)}
+    paths = {
+        broker: [directory.log_dir for directory in reassignments.log_directories(cluster, broker)]
+        for broker in _brokers_of(directories)
+    }
     for (broker, topic, index), wanted in directories.items():
         if paths[broker] != [wanted]:
             raise UsageError(
@@ -270,7 +256,7 @@ def _directories(cluster: Cluster, brokers: set[int]) -> dict[Replica, str]:
     return {
         (broker, *key): directory.log_dir
         for broker in brokers.intersection(cluster.node_ids())
-        for directory in log_directories(cluster, broker)
+        for directory in reassignments.log_directories(cluster, broker)
         for key in replica_sizes([directory])
     }
 
