@@ -10,14 +10,10 @@ from functools import cache
 
 from tinykraft_wire.protocol.errors import KafkaError
 from tinykraft_wire.protocol.messages.create_topics import CreatableTopicResult
-from tinykraft_wire.protocol.messages.describe_configs import (
-    DescribeConfigsRequest,
-    DescribeConfigsResource,
-    DescribeConfigsResponse,
-    DescribeConfigsResult,
-)
+from tinykraft_wire.protocol.messages.describe_configs import DescribeConfigsResult
 
 from tinykraft.cli.client.cluster import Cluster
+from tinykraft.cli.client.configs import describe_configs
 from tinykraft.cli.client.offsets import TopicPartition
 from tinykraft.cli.client.reassignments import Move, Moves, by_topic, partition_states
 from tinykraft.cli.client.wire import Connection
@@ -76,8 +72,7 @@ def _broker_config(static: frozenset[tuple[str, str]]) -> BrokerConfig:
 
 
 def _describe(node: Connection, kind: int, names: Iterable[str], keys: Sequence[str]) -> list[DescribeConfigsResult]:
-    resources = [DescribeConfigsResource(resource_type=kind, resource_name=name, configuration_keys=list(keys)) for name in names]
-    return node.ask(DescribeConfigsRequest(resources=resources, include_synonyms=True), DescribeConfigsResponse).results
+    return describe_configs(node, kind, names, keys, synonyms=True)
 
 
 def _layers(*results: DescribeConfigsResult) -> Layers:

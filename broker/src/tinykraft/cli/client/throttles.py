@@ -7,12 +7,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from tinykraft_wire.protocol.errors import ErrorCode
-from tinykraft_wire.protocol.messages.describe_configs import (
-    DescribeConfigsRequest,
-    DescribeConfigsResource,
-    DescribeConfigsResourceResult,
-    DescribeConfigsResponse,
-)
+from tinykraft_wire.protocol.messages.describe_configs import DescribeConfigsResourceResult
 from tinykraft_wire.protocol.messages.incremental_alter_configs import (
     AlterableConfig,
     AlterConfigsResource,
@@ -21,7 +16,7 @@ from tinykraft_wire.protocol.messages.incremental_alter_configs import (
 )
 
 from tinykraft.cli.client.cluster import Cluster
-from tinykraft.cli.client.configs import DELETE, SET
+from tinykraft.cli.client.configs import DELETE, SET, describe_configs
 from tinykraft.cli.client.offsets import TopicPartition
 from tinykraft.cli.client.reassignments import Moves, by_topic, joined
 from tinykraft.cli.client.wire import Connection
@@ -72,9 +67,7 @@ def describe(
     node: Connection, kind: int, resources: Iterable[str], names: Collection[str] | None, *, strict: bool = False
 ) -> dict[tuple[str, str], DescribeConfigsResourceResult]:
     """Settings by resource and name; all with None. With `strict`, an existing resource that cannot be read raises KafkaError."""
-    keys = None if names is None else list(names)
-    asked = [DescribeConfigsResource(resource_type=kind, resource_name=name, configuration_keys=keys) for name in resources]
-    results = node.ask(DescribeConfigsRequest(resources=asked), DescribeConfigsResponse).results
+    results = describe_configs(node, kind, resources, names)
     for result in results if strict else ():
         _check(kind, result.resource_name, result.error_code, result.error_message)
     return {(result.resource_name, entry.name): entry for result in results for entry in result.configs}

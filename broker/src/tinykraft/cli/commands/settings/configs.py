@@ -10,12 +10,7 @@
 import argparse
 import re
 
-from tinykraft_wire.protocol.messages.describe_configs import (
-    DescribeConfigsRequest,
-    DescribeConfigsResource,
-    DescribeConfigsResourceResult,
-    DescribeConfigsResponse,
-)
+from tinykraft_wire.protocol.messages.describe_configs import DescribeConfigsResourceResult
 from tinykraft_wire.protocol.messages.incremental_alter_configs import (
     AlterableConfig,
     AlterConfigsResource,
@@ -27,7 +22,7 @@ from tinykraft_wire.protocol.messages.list_groups import ListGroupsRequest, List
 
 from tinykraft.cli import risks
 from tinykraft.cli.client.cluster import Cluster
-from tinykraft.cli.client.configs import DELETE, SET
+from tinykraft.cli.client.configs import DELETE, SET, describe_configs
 from tinykraft.cli.client.wire import Connection
 from tinykraft.cli.commands.settings import configs_clients
 from tinykraft.cli.commands.settings.configs_clients import CLIENTS, DEFAULT, IPS, USERS, Entity
@@ -165,10 +160,7 @@ def _describe(cluster: Cluster, kind: str, name: str | None, *, everything: bool
         return
     for entity_name in existing if name is None else [name]:
         broker = cluster.node(int(entity_name)) if kind == BROKERS and entity_name else cluster.any()
-        resource = DescribeConfigsResource(resource_type=RESOURCES[kind], resource_name=entity_name, configuration_keys=None)
-        (result,) = broker.ask(
-            DescribeConfigsRequest(resources=[resource], include_synonyms=True), DescribeConfigsResponse
-        ).results
+        (result,) = describe_configs(broker, RESOURCES[kind], [entity_name], synonyms=True)
         check(result.error_code, f"{kind[:-1]} '{entity_name}'" if entity_name else kind, result.error_message)
         if entity_name:
             print(f"{'All' if everything else 'Dynamic'} configs for {kind[:-1]} {entity_name} are:")
