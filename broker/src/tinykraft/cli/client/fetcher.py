@@ -74,9 +74,8 @@ class Fetcher:
             return
         time_wanted = RESETS.get(self._settings.auto_offset_reset)
         if time_wanted is None:
-            raise KafkaError(
-                ErrorCode.OFFSET_OUT_OF_RANGE, f"no committed offset for {_names(wanted)}, and auto.offset.reset=none"
-            )
+            names = ", ".join(f"{topic}-{index}" for topic, index in wanted)
+            raise KafkaError(ErrorCode.OFFSET_OUT_OF_RANGE, f"no committed offset for {names}, and auto.offset.reset=none")
         self.positions |= list_offsets(self._cluster, wanted, time_wanted, self._isolation)
 
     def poll(self, max_wait_ms: int) -> Iterator[Consumed]:
@@ -177,7 +176,3 @@ class Fetcher:
                         yield Consumed(*partition, header.timestamp_type, record)
             # Advance past skipped records too.
             self.positions[partition] = header.next_offset
-
-
-def _names(partitions: Iterable[TopicPartition]) -> str:
-    return ", ".join(f"{topic}-{index}" for topic, index in partitions)

@@ -139,12 +139,9 @@ def _replica(replica: ReplicaState, listeners: list[Listener]) -> str:
     if replica.replica_directory_id != NO_DIRECTORY:
         parts.append(f'"directoryId": "{uuid_to_base64(replica.replica_directory_id)}"')
     if listeners:
-        parts.append(f'"endpoints": [{", ".join(_endpoint(listener) for listener in listeners)}]')
+        endpoints = [f'"{endpoint_text(listener.name, listener.host, listener.port)}"' for listener in listeners]
+        parts.append(f'"endpoints": [{", ".join(endpoints)}]')
     return "{" + ", ".join(parts) + "}"
-
-
-def _endpoint(listener: Listener) -> str:
-    return f'"{endpoint_text(listener.name, listener.host, listener.port)}"'
 
 
 def _rows(quorum: ResponsePartitionData, leader: ReplicaState, *, ago: bool) -> Iterator[tuple[object, ...]]:
