@@ -11,7 +11,7 @@ from tinykraft.cli.balancing.layout import read_layout
 from tinykraft.cli.balancing.planner import Assignment, plan
 from tinykraft.cli.client import reassignments, throttles
 from tinykraft.cli.client.cluster import Cluster
-from tinykraft.cli.client.reassignments import Move, by_topic, joined, name_of, partition_states, replica_sizes
+from tinykraft.cli.client.reassignments import Move, by_topic, joined, log_directories, name_of, partition_states, replica_sizes
 from tinykraft.cli.client.wire import Connection
 from tinykraft.cli.commands.replicas import reassignment_file
 from tinykraft.cli.commands.replicas.reassignment_file import Replica, format_assignment
@@ -236,10 +236,7 @@ def _plural(things: Sized) -> str:
 
 
 def _check_directories(cluster: Cluster, directories: Mapping[Replica, str]) -> None:
-    paths = {
-        broker: [directory.log_dir for directory in reassignments.log_directories(cluster, broker)]
-        for broker in _brokers_of(directories)
-    }
+    paths = {broker: [directory.log_dir for directory in log_directories(cluster, broker)] for broker in _brokers_of(directories)}
     for (broker, topic, index), wanted in directories.items():
         if paths[broker] != [wanted]:
             raise UsageError(
@@ -256,7 +253,7 @@ def _directories(cluster: Cluster, brokers: set[int]) -> dict[Replica, str]:
     return {
         (broker, *key): directory.log_dir
         for broker in brokers.intersection(cluster.node_ids())
-        for directory in reassignments.log_directories(cluster, broker)
+        for directory in log_directories(cluster, broker)
         for key in replica_sizes([directory])
     }
 
