@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Sequence
 
 from tinykraft_cluster.snapshots import NoResponse, take_snapshot
-from tinykraft_cluster.values import Position
+from tinykraft_cluster.values import Cluster, Position
 
 from board_cli.deployment import kafka_clients
 from board_cli.errors import CliError
@@ -22,14 +22,17 @@ class BrokerSilent(CliError):
     """No broker responds, or one that coordinates a group or leads one of its partitions does not."""
 
 
+def cluster_snapshot(servers: str, timeout_seconds: float = REQUEST_TIMEOUT_SECONDS, *, with_seconds: bool = False) -> Cluster:
+    """Take a snapshot of the cluster with the board's credentials. Raises NoResponse if no broker responds."""
+    security = kafka_clients.security(servers)
+    return asyncio.run(take_snapshot(servers, timeout_seconds, with_seconds=with_seconds, security=security))
+
+
 def group_positions(bootstrap_servers: str, *, with_seconds: bool = False) -> list[Position]:
     """Return the sorted positions of all groups, including assigned partitions without a commit. Raises BrokerSilent."""
-    security = kafka_clients.security(bootstrap_servers)
     for _ in attempts(TIMEOUT_SECONDS, POLL_SECONDS):
         try:
-            found = asyncio.run(
-                take_snapshot(bootstrap_servers, REQUEST_TIMEOUT_SECONDS, with_seconds=with_seconds, security=security)
-            )
+            found = cluster_snapshot(bootstrap_servers, with_seconds=with_seconds)
         except NoResponse as error:
             raise BrokerSilent(f"no broker answers: {error}") from error
         if found.lag_is_known:

@@ -1,6 +1,5 @@
 """Observes a running board while it is scaled: stores which brokers it should have, and waits for the supervisor to comply."""
 
-import asyncio
 import contextlib
 import os
 import signal
@@ -10,9 +9,10 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
-from tinykraft_cluster.snapshots import NoResponse, take_snapshot
+from tinykraft_cluster.snapshots import NoResponse
 from tinykraft_cluster.values import Cluster
 
+from board_cli.clients.groups import cluster_snapshot
 from board_cli.deployment import kafka_clients
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.state import ProcessState, State, running_state
@@ -69,11 +69,8 @@ class RunningCluster:
 
     def snapshot(self) -> Cluster:
         """Return an empty snapshot if no broker responds."""
-        servers = self.layout.bootstrap_servers
         try:
-            return asyncio.run(
-                take_snapshot(servers, RESPONSE_SECONDS, with_seconds=False, security=kafka_clients.security(servers))
-            )
+            return cluster_snapshot(self.layout.bootstrap_servers, RESPONSE_SECONDS)
         except NoResponse:
             return Cluster()
 

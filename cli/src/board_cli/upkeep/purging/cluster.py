@@ -1,13 +1,11 @@
 """Cluster queries for the purge of deleted content: whether all replicas are in sync, offset ranges, and the groups' lag."""
 
-import asyncio
 from collections.abc import Collection, Mapping
 
-from tinykraft_cluster.snapshots import NoResponse, take_snapshot
+from tinykraft_cluster.snapshots import NoResponse
 from tinykraft_cluster.values import Cluster, Partition, TopicPartition
 
-from board_cli.clients.groups import REQUEST_TIMEOUT_SECONDS, group_positions
-from board_cli.deployment import kafka_clients
+from board_cli.clients.groups import cluster_snapshot, group_positions
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.services import GROUPS
@@ -21,12 +19,9 @@ Offsets = Mapping[TopicPartition, int]
 
 def ranges(bootstrap_servers: str, topics: Collection[str]) -> dict[TopicPartition, range]:
     """Return the offsets in each partition of these topics. Raises CliError if not all their replicas are in sync."""
-    security = kafka_clients.security(bootstrap_servers)
     for _ in attempts(IN_SYNC_SECONDS, POLL_SECONDS):
         try:
-            cluster = asyncio.run(
-                take_snapshot(bootstrap_servers, REQUEST_TIMEOUT_SECONDS, with_seconds=False, security=security)
-            )
+            cluster = cluster_snapshot(bootstrap_servers)
             partitions = {key: partition for key, partition in cluster.partitions.items() if partition.topic in topics}
             problem = _problem(cluster, partitions.values(), topics)
         except NoResponse as error:
