@@ -93,6 +93,13 @@ def at_least(least: int) -> Callable[[str], int]:
     return parse
 
 
+def reject_both_names(options: argparse.Namespace, older_names: Mapping[str, str]) -> None:
+    """Raise UsageError if an option is given under both its present name and its older one."""
+    for option, older_name in older_names.items():
+        if getattr(options, option) and getattr(options, older_name):
+            raise UsageError(f"--{option.replace('_', '-')} and its older name cannot be used together")
+
+
 # Running.
 
 

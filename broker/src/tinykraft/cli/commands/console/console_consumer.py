@@ -29,11 +29,13 @@ from tinykraft.cli.options import (
     make_parser,
     number,
     read_properties,
+    reject_both_names,
     run,
 )
 from tinykraft.metadata.topic_names import INTERNAL
 
 NAME = "console-consumer"
+OLDER_NAMES = {"command_property": "consumer_property", "command_config": "consumer_config", "formatter_property": "property"}
 KNOWN = frozenset(
     {
         "group.id",
@@ -96,13 +98,7 @@ def _parser() -> Parser:
 
 
 def _check_options(options: argparse.Namespace) -> None:
-    for option, older_name in (
-        ("command_property", "consumer_property"),
-        ("command_config", "consumer_config"),
-        ("formatter_property", "property"),
-    ):
-        if getattr(options, option) and getattr(options, older_name):
-            raise UsageError(f"--{option.replace('_', '-')} and its older name cannot be used together")
+    reject_both_names(options, OLDER_NAMES)
     if (options.topic is None) == (options.include is None):
         raise UsageError("exactly one of --topic and --include is needed")
     if options.partition is None and options.offset is not None:

@@ -25,10 +25,12 @@ from tinykraft.cli.options import (
     make_parser,
     number,
     read_properties,
+    reject_both_names,
     run,
 )
 
 NAME = "console-producer"
+OLDER_NAMES = {"command_property": "producer_property", "command_config": "producer_config", "reader_property": "property"}
 ACKS = {"all": ALL_REPLICAS, "-1": ALL_REPLICAS, "0": 0, "1": 1}
 # Options that are shorthands for a producer property. The option wins if both are given.
 AS_SETTINGS = {
@@ -116,13 +118,7 @@ def sender_settings(settings: dict[str, str]) -> SenderSettings:
 
 
 def _settings(options: argparse.Namespace) -> dict[str, str]:
-    for option, older_name in (
-        ("command_property", "producer_property"),
-        ("command_config", "producer_config"),
-        ("reader_property", "property"),
-    ):
-        if getattr(options, option) and getattr(options, older_name):
-            raise UsageError(f"--{option.replace('_', '-')} and its older name cannot be used together")
+    reject_both_names(options, OLDER_NAMES)
     pairs = options.command_property + options.producer_property
     settings = client_settings(options.command_config or options.producer_config, pairs, KNOWN)
     given = {name: getattr(options, option) for option, name in AS_SETTINGS.items() if getattr(options, option) is not None}
