@@ -1,6 +1,6 @@
 """`./board verify`: compare the projections with the owning services, the event log and the load's ledger.
 
-Seven checks, all without the projections' own code:
+The checks use none of the projections' own code:
 1. the owning services have every acknowledged write of the ledger
 2. read-view shows the owning services' data from the projection, article by article and list by list
 3. the log is complete, and the counts in its newest events equal those of the owning services

@@ -113,7 +113,6 @@ class Mover:
         return self.layout()
 
     def carry_out(self, layout: Layout, targets: Assignment) -> None:
-        """Check and show a plan, start its moves and wait for them."""
         moves = move_checks.moves_to(layout, targets)
         self._check_rights(moves, moves)
         print_plan(layout, moves, each_partition=self._options.dry_run)

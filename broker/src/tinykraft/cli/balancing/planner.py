@@ -9,9 +9,7 @@ The goals, each only as far as those before it allow:
 5. Each topic, and then the bytes, are spread evenly.
 6. The brokers are the preferred leaders of equal numbers of partitions. This only reorders replicas.
 
-This file meets the first two goals, `balancer` the others.
-
-A fenced or cordoned broker keeps its replicas and gets no new ones.
+This file meets the first two goals, `balancer` the others. A fenced or cordoned broker keeps its replicas and gets no new ones.
 """
 
 from collections import Counter, defaultdict

@@ -1,8 +1,7 @@
 """Finds out whether ACLs may hide topics from the user, since a Metadata response for all topics leaves those out silently.
 
-The client knows neither its principal nor the super users, so it does not evaluate the ACLs itself. A broker refuses a topic that
-is requested by name whether or not it exists, and decides alike for all names that match the same ACL patterns. So one name for
-each pattern, and one that matches none, cover every topic that could exist.
+The client knows neither its principal nor the super users, so it asks the broker. A broker refuses a named topic even if it
+does not exist, and decides by the matching ACL patterns. So one name per pattern, and one that matches none, cover every topic.
 """
 
 import string

@@ -1,8 +1,7 @@
 """Stores the bindings of durable queues to exchanges in one compacted topic, so that every sender knows them.
 
-A record's key is the JSON list [exchange, queue, binding key], and its value is the type of the exchange. Every lookup first
-reads the topic to its end, so a binding takes effect in all processes as soon as `add` has returned. If ACLs deny access to the
-topic, bindings stay in the process that declared them, and a warning is logged.
+A key is the JSON list [exchange, queue, binding key], and its value is the exchange's type. Every lookup first reads to the end,
+so `add` takes effect in all processes at once. If ACLs deny the topic, bindings stay in their own process, with a warning.
 """
 
 import json

@@ -1,8 +1,7 @@
 """Chooses a consumer's group protocol: that of KIP-848 if the project and the cluster allow it, and otherwise the classic one.
 
-An operator's choice wins, be it `group.protocol` or a setting that only the classic protocol has. If no broker responds, the
-consumer starts with the classic protocol, and the cluster is queried again once it has joined. A change of protocol loses no
-offsets, because they belong to the group (ADR 0069).
+An operator's `group.protocol`, or a setting that only the classic protocol has, wins. If no broker responds, the consumer starts
+as a classic one, and asks again once it has joined. Offsets belong to the group, so a change of protocol loses none (ADR 0069).
 """
 
 import logging

@@ -23,11 +23,9 @@ LATER_BACKOFF_MAX_SECONDS = 60.0
 class RetryLater(Exception):
     """Raise this in a handler that cannot handle its event yet. Its writes are rolled back, and it is called again later.
 
-    `delay` is a number of seconds or a timedelta. Without it, the delay is one second at first and doubles up to a minute. Later
-    events of the same partition wait meanwhile. An event that has been postponed for `RetryPolicy.later_seconds` in all
-    (INBOX_RETRY_LATER_SECONDS in the inbox) becomes a dead letter.
-
-    Raises ValueError if `delay` has another type, or is passed as the first argument.
+    `delay` is a number of seconds or a timedelta; another type, or passing it as the first argument, raises ValueError. Without
+    it, the delay starts at one second and doubles up to a minute. Later events of the partition wait meanwhile. An event that has
+    been postponed for `RetryPolicy.later_seconds` in all (INBOX_RETRY_LATER_SECONDS in the inbox) becomes a dead letter.
     """
 
     def __init__(self, reason: object = "", *, delay: float | timedelta | None = None) -> None:

@@ -60,10 +60,8 @@ def handles(event_type: str, *, topic: str | None = None) -> Callable[[H], H]:
     If it raises an exception, its writes are rolled back and the event is retried after each of INBOX_RETRY_DELAYS. Then the
     event becomes a dead letter. Raise `RetryLater` to postpone an event without using up those retries.
 
-    `topic` is required unless the type is described in `servicekit.envelope.KINDS`. A name that begins with `^` is a regular
-    expression.
-
-    Raises ValueError if the topic is missing. Raises TypeError if an argument is not a string, or the function is a generator.
+    `topic` is required unless the type is described in `servicekit.envelope.KINDS`; a leading `^` makes it a regular expression.
+    Raises ValueError if it is missing, and TypeError if an argument is not a string or the function is a generator.
     """
     if not all(isinstance(name, str) for name in (event_type, topic or "")):
         raise TypeError(f'write @handles("TYPE", topic="TOPIC"), once for each type and topic; found {event_type!r}, {topic!r}')

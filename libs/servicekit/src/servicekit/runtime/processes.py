@@ -1,8 +1,7 @@
 """The worker process of a service, and its graceful shutdown.
 
-A worker runs components, each in its own thread. SIGTERM and SIGINT stop all of them; a component that does not stop within
-STOP_TIMEOUT_SECONDS is abandoned, which loses nothing, because all its work can be repeated. A component that fails ends the
-whole worker, and its supervisor restarts it.
+A worker runs components, each in its own thread, until SIGTERM or SIGINT. One that takes longer than STOP_TIMEOUT_SECONDS to stop
+is abandoned, which is safe because its work can be repeated. One that fails ends the worker, and its supervisor restarts it.
 """
 
 import logging
