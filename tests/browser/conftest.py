@@ -1,4 +1,4 @@
-"""A seeded board, and browsers that look at it."""
+"""Fixtures of the browser tests: a seeded board, and a factory for visitors who use it in Chromium."""
 
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
@@ -37,7 +37,7 @@ def chromium() -> Iterator[Browser]:
 
 @pytest.fixture
 def visitor(board: EmbeddedBoard, chromium: Browser) -> Iterator[NewVisitor]:
-    """Makes visitors; each fails its test when a page reported an error to the browser's console."""
+    """Return a factory for visitors. The test fails if one of their pages logs an error to the browser's console."""
     with ExitStack() as stack:
 
         def make(**profile: Any) -> Visitor:

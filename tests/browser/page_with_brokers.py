@@ -1,4 +1,4 @@
-"""The page with three brokers in it, built for the tests, and a web server for it that allows no more than the page needs."""
+"""Builds the playground (the page that runs three brokers in a browser) and serves it with a strict Content-Security-Policy."""
 
 import functools
 import json
@@ -15,7 +15,7 @@ from typing import Any
 ROOT = Path(__file__).resolve().parents[2]
 BUILD_TIMEOUT_SECONDS = 600
 POLICY = "default-src 'self'; script-src 'self' 'wasm-unsafe-eval'"
-# A browser that no test can drive opens this: it uses the page as a person does, and tells what it saw.
+# Playwright cannot drive Firefox here, so Firefox opens this script, which uses the page and posts its results to the server.
 GUEST = "/guest.html"
 GUEST_PAGE = """<!doctype html><meta charset="utf-8"><iframe src="/index.html" width="1200" height="900"></iframe><script>
 const page = document.querySelector("iframe"), sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
@@ -33,14 +33,14 @@ page.onload = async () => {
 
 
 def build(directory: Path) -> None:
-    """`./board page`."""
+    """Build the playground, as `./board page` does."""
     command = [sys.executable, "playground/build.py", "--output", str(directory)]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=BUILD_TIMEOUT_SECONDS, check=False)
     assert done.returncode == 0, done.stderr
 
 
 class _Handler(SimpleHTTPRequestHandler):
-    """The site's files, and what a guest reports."""
+    """Serves the site's files, and receives the results that the test script posts."""
 
     def __init__(self, *arguments: Any, reports: "Queue[dict[str, str]]", **options: Any) -> None:
         self._reports = reports
@@ -66,12 +66,12 @@ class _Handler(SimpleHTTPRequestHandler):
         self.end_headers()
 
     def log_message(self, format: str, *args: object) -> None:
-        """What was asked for is of no interest."""
+        """Do not log requests."""
 
 
 @contextmanager
 def served(directory: Path) -> Iterator[tuple[str, "Queue[dict[str, str]]"]]:
-    """The address of a site, and what guests report."""
+    """Serve a directory. Yields its URL and a queue of the results that the test script posts."""
     reports: Queue[dict[str, str]] = Queue()
     handler = functools.partial(_Handler, directory=str(directory), reports=reports)
     with ThreadingHTTPServer(("127.0.0.1", 0), handler) as server:

@@ -1,4 +1,4 @@
-"""Writing where boards have different readers: each tab's draft, the board that it goes to, and the editor's warnings."""
+"""Browser tests of drafts and editor warnings on a site whose boards have different audiences (public, members, staff)."""
 
 import json
 import re
@@ -155,7 +155,7 @@ def test_restoring_a_draft_never_selects_a_board_with_more_readers(visitor: NewV
     assert not page.evaluate("document.querySelector('form.writing').checkValidity()")
 
 
-def test_a_draft_notices_that_its_board_has_got_more_readers(visitor: NewVisitor, club: Club) -> None:
+def test_draft_warns_when_its_board_has_gained_more_readers(visitor: NewVisitor, club: Club) -> None:
     writer, slug = club.staff(visitor()), club.add("plans", "staff")
     try:
         wait_until(lambda: slug in writer.open("/").content(), "the new board")
@@ -170,7 +170,7 @@ def test_a_draft_notices_that_its_board_has_got_more_readers(visitor: NewVisitor
     expect_form(form, "", "secret")
 
 
-def test_the_next_account_in_a_browser_gets_no_draft(visitor: NewVisitor) -> None:
+def test_draft_is_not_offered_to_the_next_account_in_the_same_browser(visitor: NewVisitor) -> None:
     first, second = visitor(), visitor()
     first.join()
     second.join()
@@ -183,7 +183,7 @@ def test_the_next_account_in_a_browser_gets_no_draft(visitor: NewVisitor) -> Non
     expect(button(page, "불러오기")).to_be_hidden()
 
 
-def test_the_writer_is_warned_while_typing_and_before_the_text_is_published(visitor: NewVisitor, club: Club) -> None:
+def test_writer_is_warned_about_the_audience_while_typing_and_before_publishing(visitor: NewVisitor, club: Club) -> None:
     colleague, writer, member = club.staff(visitor(script=False), "colleague"), club.staff(visitor(width=360)), visitor()
     member.join()
     page = colleague.open(f"/b/{club.committee}/new")

@@ -1,4 +1,4 @@
-"""The console of a board that runs: what happens to the cluster shows on the open page."""
+"""Browser tests of the console's cluster map: an open page shows changes of the running Kafka cluster without a reload."""
 
 import re
 
@@ -12,7 +12,7 @@ from running_board import EmbeddedBoard
 
 pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
 BYTES_MAX, REQUESTS_MAX = 45_000, 5
-# What moves although nobody has touched anything, as browsers measure it. The lines of the log make room for new ones.
+# Records layout shifts that no user input caused. The event log is exempt, because its lines move down for new ones.
 SHIFTS = """new PerformanceObserver((list) => {
   const moved = list.getEntries().filter((one) => !one.hadRecentInput).flatMap((one) => one.sources);
   const others = moved.map((one) => one.node).filter((node) => node && !node.parentElement?.closest(".happened"));
@@ -31,7 +31,7 @@ def leader(page: Page) -> int:
     return found[0]
 
 
-def test_a_leader_is_killed_and_its_cell_moves(visitor: NewVisitor, board: EmbeddedBoard) -> None:
+def test_map_shows_the_new_leader_after_a_kill_without_layout_shifts(visitor: NewVisitor, board: EmbeddedBoard) -> None:
     page = visitor().open("/console")
     page.evaluate(SHIFTS)
     page.locator("details.folded summary").click()
@@ -48,13 +48,13 @@ def test_a_leader_is_killed_and_its_cell_moves(visitor: NewVisitor, board: Embed
     expect(happened.filter(has_text=f"브로커 {before} 켜짐")).to_have_count(1)
     # Every five minutes the controller elects the preferred leaders again.
     assert leader(page) != before or happened.filter(has_text=re.compile(rf"리더 \d → {before}")).count()
-    # What somebody has opened, and where they are, is as it was.
+    # The expanded sections and the keyboard focus are unchanged.
     expect(page.locator("details.folded")).to_have_attribute("open", "")
     expect(page.locator("#topic")).to_be_focused()
     assert page.evaluate("window.shifts ?? []") == []
 
 
-def test_pause_and_go_back(visitor: NewVisitor) -> None:
+def test_map_can_be_paused_and_stepped_back_in_time(visitor: NewVisitor) -> None:
     page = visitor().open("/console")
     moment = page.locator("#moment")
     expect(moment).to_have_text("지금")
@@ -77,7 +77,7 @@ def expect_marked(page: Page, marked: int | None) -> None:
         expect(tile(page, broker).locator("..")).to_have_css("box-shadow", shadow)
 
 
-def test_a_digit_marks_a_broker(visitor: NewVisitor) -> None:
+def test_digit_key_highlights_a_broker(visitor: NewVisitor) -> None:
     page = visitor().open("/console")
     for broker in (1, 2, 3):
         page.keyboard.press(str(broker))
@@ -93,7 +93,7 @@ def test_a_digit_marks_a_broker(visitor: NewVisitor) -> None:
 
 
 @pytest.mark.parametrize("width", [1280, 360])
-def test_all_groups_and_numbers_only(visitor: NewVisitor, width: int) -> None:
+def test_map_shows_all_groups_and_the_t_key_toggles_cell_labels(visitor: NewVisitor, width: int) -> None:
     page = visitor(width=width).open("/console")
     for group in GROUPS:
         expect(page.get_by_role("columnheader", name=group)).to_be_in_viewport(ratio=0.99)
@@ -105,18 +105,18 @@ def test_all_groups_and_numbers_only(visitor: NewVisitor, width: int) -> None:
     expect(leading.locator("b")).to_be_visible()
 
 
-def test_a_stream_that_ends_is_said(visitor: NewVisitor) -> None:
-    one = visitor()
-    page = one.open("/console")
+def test_page_reports_a_lost_stream_and_reconnects(visitor: NewVisitor) -> None:
+    user = visitor()
+    page = user.open("/console")
     page.route("**/live/page?*", lambda route: route.abort())
     page.evaluate("leave(); followCluster()")
     expect(page.locator("#moment")).to_have_text(re.compile(r"연결 끊김, \d\d:\d\d:\d\d KST 기준"))
     page.unroute("**/live/page?*")
     expect(page.locator("#moment")).to_have_text("지금")
-    one.complaints.clear()
+    user.complaints.clear()
 
 
-def test_without_javascript(visitor: NewVisitor) -> None:
+def test_history_and_topic_filter_work_without_javascript(visitor: NewVisitor) -> None:
     page = visitor(script=False).open("/console")
     expect(page.locator(".map tbody tr")).to_have_count(9)
     page.get_by_role("link", name="10초").click()
@@ -126,10 +126,10 @@ def test_without_javascript(visitor: NewVisitor) -> None:
     expect(page.locator(".map tbody tr")).to_have_count(50)
 
 
-def test_a_first_visit_is_light(visitor: NewVisitor) -> None:
-    one: Visitor = visitor()
-    sizes = transfers(one.page)
-    one.open("/console")
-    expect(one.page.locator(".brokers i")).to_have_count(3)
+def test_first_visit_stays_within_the_request_and_byte_budget(visitor: NewVisitor) -> None:
+    user: Visitor = visitor()
+    sizes = transfers(user.page)
+    user.open("/console")
+    expect(user.page.locator(".brokers i")).to_have_count(3)
     assert 1 < len(sizes) <= REQUESTS_MAX
     assert 1000 < sum(sizes) <= BYTES_MAX

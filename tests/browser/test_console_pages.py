@@ -1,4 +1,4 @@
-"""The pages of the console on a real board: a record and its post, and a dead letter that is handled again."""
+"""Browser tests of the console's detail pages on a real board: records, their posts, and the replay of a dead letter."""
 
 from collections.abc import Iterator
 
@@ -37,49 +37,49 @@ PATHS = (
     ("theme", "width", "language"),
     soak_after(1, [("dark", 360, "ko"), ("light", 1280, "ko"), ("light", 360, "en"), ("dark", 1280, "en")]),
 )
-def test_accessible_and_no_wider_than_the_screen(visitor: NewVisitor, theme: Theme, width: int, language: str) -> None:
-    one = visitor(theme=theme, width=width, language=language)
-    for path in (*PATHS, f"/console/journey/{one.paths()['post'].rpartition('/')[2]}"):
-        page = one.open(path)
+def test_pages_are_accessible_and_do_not_scroll_sideways(visitor: NewVisitor, theme: Theme, width: int, language: str) -> None:
+    user = visitor(theme=theme, width=width, language=language)
+    for path in (*PATHS, f"/console/journey/{user.paths()['post'].rpartition('/')[2]}"):
+        page = user.open(path)
         for details in page.locator("details").all()[:3]:
             details.locator("summary").click()
         assert violations(page) == [], path
         assert page.evaluate("document.documentElement.scrollWidth") <= width, path
 
 
-def test_a_first_visit_is_light(visitor: NewVisitor) -> None:
-    one = visitor()
-    sizes = transfers(one.page)
-    one.open("/console/topics/article-topic/0")
-    one.page.wait_for_load_state("networkidle")
+def test_first_visit_stays_within_the_byte_budget(visitor: NewVisitor) -> None:
+    user = visitor()
+    sizes = transfers(user.page)
+    user.open("/console/topics/article-topic/0")
+    user.page.wait_for_load_state("networkidle")
     assert 1000 < sum(sizes) <= CONSOLE_BYTES_MAX
 
 
 @pytest.mark.parametrize("script", [True, False])
-def test_a_post_leads_to_its_record_and_back(visitor: NewVisitor, script: bool) -> None:
-    one = visitor(script=script)
-    one.join()
-    title = f"기록 {one.name}"
-    path = one.write(title)
-    address = one.page.get_by_role("link", name="레코드 보기")
-    wait_until(lambda: bool(one.open(path)) and address.count() == 1, "the address of the post in the log")
+def test_post_links_to_its_record_and_the_record_links_back(visitor: NewVisitor, script: bool) -> None:
+    user = visitor(script=script)
+    user.join()
+    title = f"기록 {user.name}"
+    path = user.write(title)
+    address = user.page.get_by_role("link", name="레코드 보기")
+    wait_until(lambda: bool(user.open(path)) and address.count() == 1, "the address of the post in the log")
     address.click()
-    one.page.wait_for_url("**/console/topics/**")
-    record = one.page.locator(".near")
+    user.page.wait_for_url("**/console/topics/**")
+    record = user.page.locator(".near")
     # A page leaves out the record when a slow broker answers late, and its post when a slow service does.
-    wait_until(lambda: record.get_by_role("link", name=title).count() == 1 or not one.page.reload(), "the record")
+    wait_until(lambda: record.get_by_role("link", name=title).count() == 1 or not user.page.reload(), "the record")
     expect(record).to_contain_text(title)
     record.locator("summary").click()
     expect(record.locator("pre")).to_contain_text('"article_id"')
     record.get_by_role("link", name=title).click()
-    expect(one.page.get_by_role("heading", name=title, level=1)).to_be_visible()
-    one.page.get_by_role("link", name="콘솔에서 보기").click()
-    one.page.wait_for_url("**/console/journey/**")
-    groups = one.page.locator(".journey .done", has_text="읽었습니다")
-    wait_until(lambda: bool(one.page.reload()) and groups.count() == len(GROUPS), "every group")
+    expect(user.page.get_by_role("heading", name=title, level=1)).to_be_visible()
+    user.page.get_by_role("link", name="콘솔에서 보기").click()
+    user.page.wait_for_url("**/console/journey/**")
+    groups = user.page.locator(".journey .done", has_text="읽었습니다")
+    wait_until(lambda: bool(user.page.reload()) and groups.count() == len(GROUPS), "every group")
 
 
-def test_new_records_come_while_somebody_looks(visitor: NewVisitor, board: EmbeddedBoard) -> None:
+def test_open_partition_page_shows_new_records(visitor: NewVisitor, board: EmbeddedBoard) -> None:
     reader = visitor()
     found = board.post(f"실시간 {reader.name}")
     wait_until(lambda: event_of(board, found["id"]), "its event")
@@ -94,7 +94,7 @@ def test_new_records_come_while_somebody_looks(visitor: NewVisitor, board: Embed
 
 
 def event_of(board: EmbeddedBoard, article_id: str) -> dict[str, int]:
-    """The address of its last event; empty before there is one."""
+    """Return the partition and offset of the post's last event, or an empty dict if there is none yet."""
     return dict(board.made("read-view", "GET", f"articles/{article_id}")["event"] or {})
 
 
@@ -103,10 +103,10 @@ def event_of(board: EmbeddedBoard, article_id: str) -> dict[str, int]:
 
 @pytest.fixture
 def staff(visitor: NewVisitor, board: EmbeddedBoard) -> Visitor:
-    one = visitor()
-    one.join()
-    board.must("token", one.name, "--staff", "--existing")
-    return one
+    user = visitor()
+    user.join()
+    board.must("token", user.name, "--staff", "--existing")
+    return user
 
 
 @pytest.fixture
@@ -115,10 +115,8 @@ def valkey(board: EmbeddedBoard) -> Iterator[Redis]:
         yield client
 
 
-def test_a_dead_letter_is_handled_again_and_takes_effect_once(
-    staff: Visitor, visitor: NewVisitor, board: EmbeddedBoard, valkey: Redis
-) -> None:
-    """Somebody has damaged the document of a post, so a like has no effect in the lists until it is mended."""
+def test_replayed_dead_letter_takes_effect_once(staff: Visitor, visitor: NewVisitor, board: EmbeddedBoard, valkey: Redis) -> None:
+    """The post's document in Valkey is corrupted, so a like does not reach the lists until the document is repaired."""
     title = f"데드 레터 {staff.name}"
     article = board.post(title)
     wait_until(lambda: event_of(board, article["id"]), "its event")
@@ -137,13 +135,13 @@ def test_a_dead_letter_is_handled_again_and_takes_effect_once(
     handle_again(letter, staff.page.get_by_text("그룹이 레코드를 처리했습니다."))
     expect(letter).to_have_count(0)
     assert likes(reader, title) == "1"
-    # The group has continued behind it all the time.
+    # The consumer group has kept processing the records after the dead letter.
     board.like(article["id"], 3)
     wait_until(lambda: likes(reader, title) == "2", "the next like")
 
 
 def handle_again(letter: Locator, answer: Locator) -> None:
-    """A service that answers late has no answer on the page, and may be asked again."""
+    """Click the replay button until the service answers in time."""
 
     def is_answered() -> bool:
         letter.get_by_role("button", name="다시 처리").click()

@@ -1,4 +1,4 @@
-"""The buttons and the preview of the box in which people write."""
+"""Browser tests of the editor's formatting buttons and preview."""
 
 import pytest
 from browser.conftest import NewVisitor
@@ -19,23 +19,23 @@ MARKED = (
 )
 
 
-def test_marks_can_be_undone_and_keep_a_syllable_that_is_being_composed(visitor: NewVisitor) -> None:
-    one = visitor()
-    one.join()
-    one.write("글", "본문")
-    page, box = one.page, one.page.locator("#composer textarea")
+def test_formatting_buttons_can_be_undone_and_keep_a_syllable_being_composed(visitor: NewVisitor) -> None:
+    user = visitor()
+    user.join()
+    user.write("글", "본문")
+    page, box = user.page, user.page.locator("#composer textarea")
     for button, before, after in MARKED:
         typed = before.replace("«", "").replace("»", "")
         box.fill(typed)
         box.evaluate("(box, at) => box.setSelectionRange(...at)", [before.index("«"), before.index("»") - 1])
-        one.press(button)
+        user.press(button)
         expect(box).to_have_value(after)
         page.keyboard.press("Control+z")
         expect(box).to_have_value(typed)
 
     box.fill("")
     page.context.new_cdp_session(page).send("Input.imeSetComposition", {"text": "한", "selectionStart": 1, "selectionEnd": 1})
-    one.press("굵게")
+    user.press("굵게")
     page.keyboard.insert_text("글자")
     expect(box).to_have_value("한**글자**")
     for key in ("Shift+Tab", "ArrowLeft", "ArrowLeft", "Enter"):  # past the button for code
@@ -44,8 +44,8 @@ def test_marks_can_be_undone_and_keep_a_syllable_that_is_being_composed(visitor:
 
     box.fill("**굵게**")
     address = page.url
-    one.press("미리보기")
+    user.press("미리보기")
     expect(page.locator("#composer #preview strong")).to_have_text("굵게")
-    one.choose("저장")
+    user.choose("저장")
     expect(page.get_by_role("button", name="저장 취소")).to_be_focused()
     assert (page.url, box.input_value()) == (address, "**굵게**")

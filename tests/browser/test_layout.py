@@ -1,4 +1,4 @@
-"""Where things are on a page, and that they stay there, also below a post that five hundred people have answered."""
+"""Browser tests of page layout: dimensions, layout shifts during loading, and a post with 500 comments."""
 
 import re
 
@@ -11,7 +11,7 @@ from waiting import wait_until
 
 pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
 TOLERANCE = 4
-# What a browser has to lay out for one page: it takes longer with each element, and on a slow phone people notice beyond these.
+# Limits on the size of a page. Layout time grows with each element, and beyond these it is noticeable on a slow phone.
 ELEMENTS_MAX = 1600
 COMMENTS, COMMENTS_A_PAGE = 500, 100
 CROWDED = "점심 뭐 드셨어요? 적고 가세요"
@@ -22,11 +22,11 @@ SLOWER = 6
 
 WIDTHS = (360, 1280)
 ROW, TAP = 64, 44
-# Of what can be seen.
+# Counts visible elements only.
 BOXES = """found => found.map(one => one.getBoundingClientRect()).filter(box => box.width > 0)
     .map(box => [box.left, box.right, box.top, box.height])"""
-# Kept from the first moment on; layout shifts are told in their order, each with what moved. A page that takes itself for hidden
-# hears no news: somebody may be editing the post just now.
+# Records every layout shift from the start, with the elements that moved. The page is made to believe that it is hidden, so that
+# live updates from other tests cannot change it.
 WATCH_SHIFTS = """
 Object.defineProperty(document, "hidden", {value: true});
 window.shifts = [];
@@ -37,13 +37,13 @@ new PerformanceObserver((list) => shifts.push(...list.getEntries().map((shift) =
 
 
 @pytest.mark.parametrize("width", WIDTHS)
-def test_lists_have_the_measures_of_the_design(visitor: NewVisitor, width: int) -> None:
-    one = visitor(width=width)
-    page = one.page
+def test_list_rows_have_the_designed_height_and_aligned_columns(visitor: NewVisitor, width: int) -> None:
+    user = visitor(width=width)
+    page = user.page
 
     def is_whole() -> bool:
-        """A list that is behind says so, which takes room; and a service that answers late has none."""
-        one.open("/b/free")
+        """Whether the list is complete and has no "lagging" notice, which would change the layout."""
+        user.open("/b/free")
         return page.locator(".strip").count() == 0 and page.locator("ul.posts li").count() >= 30
 
     def heights() -> list[float]:
@@ -54,37 +54,37 @@ def test_lists_have_the_measures_of_the_design(visitor: NewVisitor, width: int) 
     for cell, edge in ((".avatar", 0), (".t", 0), (".talk", 1)):
         assert len({box[edge] for box in page.locator(f"ul.posts {cell}").evaluate_all(BOXES)}) == 1, cell
     if width == WIDTHS[-1]:
-        one.open("/settings")
-        one.press("좁게")
+        user.open("/settings")
+        user.press("좁게")
         wait_until(is_whole, "a list that is not behind")
         assert set(heights()) == {ROW / 2}
 
 
 @pytest.mark.parametrize("script", [True, False], ids=["script", "no-script"])
-def test_a_phone_has_the_boards_in_a_drawer(visitor: NewVisitor, script: bool) -> None:
-    one = visitor(width=360, language="en", script=script)
-    menu = one.open("/b/free").get_by_role("navigation", name="Menu")
+def test_phone_layout_has_the_boards_in_a_drawer(visitor: NewVisitor, script: bool) -> None:
+    user = visitor(width=360, language="en", script=script)
+    menu = user.open("/b/free").get_by_role("navigation", name="Menu")
     for name in ("Notices", "Free talk"):
         expect(menu).to_be_hidden()
-        one.page.get_by_role("button", name="Menu").click()
+        user.page.get_by_role("button", name="Menu").click()
         menu.get_by_role("link", name=name).click()
-        expect(one.page.get_by_role("heading", level=1)).to_have_text(name)
-        expect(one.page.locator(".side [aria-current]")).to_have_text(name)
-    one.page.get_by_role("link", name="Search", exact=True).click()
-    expect(one.page.get_by_role("searchbox")).to_be_focused()
+        expect(user.page.get_by_role("heading", level=1)).to_have_text(name)
+        expect(user.page.locator(".side [aria-current]")).to_have_text(name)
+    user.page.get_by_role("link", name="Search", exact=True).click()
+    expect(user.page.get_by_role("searchbox")).to_be_focused()
 
 
 @pytest.mark.parametrize("width", soak_after(1, WIDTHS))
-def test_nothing_moves_while_a_page_loads(visitor: NewVisitor, width: int) -> None:
-    one = visitor(width=width)
-    paths = one.paths()
-    one.page.add_init_script(WATCH_SHIFTS)
-    one.page.context.new_cdp_session(one.page).send("Emulation.setCPUThrottlingRate", {"rate": SLOWER})
+def test_pages_load_without_layout_shifts(visitor: NewVisitor, width: int) -> None:
+    user = visitor(width=width)
+    paths = user.paths()
+    user.page.add_init_script(WATCH_SHIFTS)
+    user.page.context.new_cdp_session(user.page).send("Emulation.setCPUThrottlingRate", {"rate": SLOWER})
     for name, path in paths.items():
-        page = one.open(path)
+        page = user.open(path)
         page.wait_for_load_state("networkidle")
         assert page.locator("*").count() <= ELEMENTS_MAX, name
-        # The observer tells late: this one comes behind all others.
+        # The observer reports asynchronously, so this deliberate shift marks the end of the list.
         page.evaluate("document.querySelector('main').style.paddingTop = '300px'")
         page.evaluate("new Promise((done) => { const ask = () => (shifts.length ? done() : setTimeout(ask, 10)); ask(); })")
         assert page.evaluate("shifts.slice(0, -1)") == [], name
@@ -92,8 +92,8 @@ def test_nothing_moves_while_a_page_loads(visitor: NewVisitor, width: int) -> No
 
 @pytest.mark.parametrize("width", soak_after(1, WIDTHS))
 def test_five_hundred_comments_are_read_page_by_page(visitor: NewVisitor, width: int) -> None:
-    one = visitor(width=width)
-    page = open_crowded(one)
+    user = visitor(width=width)
+    page = open_crowded(user)
     seen = set[str]()
     while True:
         comments = page.locator(".thread li").evaluate_all("found => found.map(one => one.id)")
@@ -110,7 +110,7 @@ def test_five_hundred_comments_are_read_page_by_page(visitor: NewVisitor, width:
     assert following.count() == 0
 
 
-def test_a_thread_that_grows_beyond_its_page_goes_on_behind_a_link(visitor: NewVisitor) -> None:
+def test_thread_that_outgrows_its_page_gets_a_next_page_link(visitor: NewVisitor) -> None:
     page = open_crowded(visitor())
     following = page.get_by_role("link", name="다음 댓글")
     page.evaluate("document.querySelector('[rel=next]').parentElement.remove()")
@@ -119,28 +119,28 @@ def test_a_thread_that_grows_beyond_its_page_goes_on_behind_a_link(visitor: NewV
     expect(following).to_be_visible()
 
 
-def open_crowded(one: Visitor) -> Page:
-    """The post that everybody has answered, found as a person finds it."""
+def open_crowded(user: Visitor) -> Page:
+    """Open the seeded post with 500 comments by following its link in the list."""
     for number in LISTED_PAGES:
-        link = one.open(f"/b/free?page={number}").get_by_role("link", name=CROWDED, exact=True)
+        link = user.open(f"/b/free?page={number}").get_by_role("link", name=CROWDED, exact=True)
         if link.count():
             link.click()
-            one.page.get_by_role("heading", name=CROWDED, level=1).wait_for()
-            return one.page
+            user.page.get_by_role("heading", name=CROWDED, level=1).wait_for()
+            return user.page
     raise AssertionError("the seeded board has lost its long thread")
 
 
 def test_the_toolbar_of_the_composer_is_one_row_on_a_phone(visitor: NewVisitor) -> None:
-    one = visitor(width=360)
-    one.join()
-    boxes = one.open("/b/free/new").locator(".marks button").evaluate_all(BOXES)
+    user = visitor(width=360)
+    user.join()
+    boxes = user.open("/b/free/new").locator(".marks button").evaluate_all(BOXES)
     assert len(boxes) == 7 and len({top for _, _, top, _ in boxes}) == 1
     assert all(right - left >= TAP and height >= TAP and right <= 360 for left, right, _, height in boxes)
 
 
-def test_the_way_of_a_post_stands_beside_it(visitor: NewVisitor) -> None:
-    one = visitor()
-    one.write(f"글 {one.join()}")
-    steps = one.page.locator(".way-steps li.icon-circle-check")
+def test_post_page_shows_the_steps_of_its_event_through_the_services(visitor: NewVisitor) -> None:
+    user = visitor()
+    user.write(f"글 {user.join()}")
+    steps = user.page.locator(".way-steps li.icon-circle-check")
     expect(steps.locator("b")).to_contain_text(["저장", "로그", "복제", "notification", "popular", "read-view", "search"])
     expect(steps.nth(1)).to_contain_text(re.compile(r"article-topic·\d @\d+[\d,]+ m?s"))

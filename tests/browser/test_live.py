@@ -1,4 +1,4 @@
-"""An open page shows what others do: numbers, comments, new posts, and the brokers that carry all of it."""
+"""Browser tests of live updates: an open page shows new counts, comments, posts and broker states without a reload."""
 
 import re
 
@@ -12,14 +12,14 @@ pytestmark = pytest.mark.timeout(600)  # the first test also starts the board an
 STREAM = "**/live?*"
 
 
-def watching(one: Visitor, path: str) -> Page:
-    """The page, once it hears what changes."""
-    page = one.open(path)
+def watching(user: Visitor, path: str) -> Page:
+    """Open a page and wait until its event stream is connected."""
+    page = user.open(path)
     expect(page.locator(".brokers i")).to_have_count(3)
     return page
 
 
-def test_numbers_change_in_another_browser(visitor: NewVisitor) -> None:
+def test_counts_update_in_another_browser(visitor: NewVisitor) -> None:
     writer, reader = visitor(), visitor()
     writer.join()
     title = f"글 {writer.name}"
@@ -33,7 +33,7 @@ def test_numbers_change_in_another_browser(visitor: NewVisitor) -> None:
     expect(row.locator(".n")).to_contain_text("1")
 
 
-def test_a_comment_appears_where_somebody_reads_and_loses_nothing_there(visitor: NewVisitor) -> None:
+def test_new_comment_appears_without_disturbing_the_readers_input(visitor: NewVisitor) -> None:
     writer, reader = visitor(), visitor()
     writer.join()
     path = writer.write(f"글 {writer.name}")
@@ -56,7 +56,7 @@ def test_a_comment_appears_where_somebody_reads_and_loses_nothing_there(visitor:
     expect(page.get_by_label(re.compile("답글"))).to_have_value("아직 쓰는 중")
 
 
-def test_a_text_that_somebody_reads_is_edited_and_deleted(visitor: NewVisitor) -> None:
+def test_open_post_shows_its_edit_and_deletion(visitor: NewVisitor) -> None:
     writer, reader, guest = visitor(), visitor(), visitor()
     writer.join()
     title = f"글 {writer.name}"
@@ -72,7 +72,7 @@ def test_a_text_that_somebody_reads_is_edited_and_deleted(visitor: NewVisitor) -
     expect(row).to_have_class("gone")
 
 
-def test_a_comment_that_somebody_reads_is_edited_and_deleted(visitor: NewVisitor) -> None:
+def test_open_comment_shows_its_edit_and_deletion(visitor: NewVisitor) -> None:
     writer, reader = visitor(), visitor()
     writer.join()
     path = writer.write(f"글 {writer.name}")
@@ -92,7 +92,7 @@ def test_a_comment_that_somebody_reads_is_edited_and_deleted(visitor: NewVisitor
     expect(page.locator(".thread .prose")).to_have_text(["답"])
 
 
-def test_new_posts_are_announced_and_nothing_moves(visitor: NewVisitor) -> None:
+def test_new_posts_are_announced_without_moving_the_list(visitor: NewVisitor) -> None:
     writer, reader = visitor(), visitor()
     writer.join()
     page = watching(reader, "/b/free")
@@ -109,8 +109,7 @@ def test_new_posts_are_announced_and_nothing_moves(visitor: NewVisitor) -> None:
     expect(page.get_by_role("link", name="보기")).to_have_count(0)
 
 
-def test_a_page_that_was_away_catches_up(visitor: NewVisitor) -> None:
-    """Its stream ends, and what happens meanwhile is told when it is back."""
+def test_page_catches_up_after_its_stream_reconnects(visitor: NewVisitor) -> None:
     writer, reader = visitor(), visitor()
     writer.join()
     path = writer.write(f"글 {writer.name}")
@@ -123,7 +122,7 @@ def test_a_page_that_was_away_catches_up(visitor: NewVisitor) -> None:
     expect(reader.comment_of("그사이")).to_be_visible()
 
 
-def test_a_page_that_cannot_be_made_right_now_is_looked_at_again(visitor: NewVisitor) -> None:
+def test_page_retries_a_refresh_that_failed_with_503(visitor: NewVisitor) -> None:
     writer, reader = visitor(), visitor()
     writer.join()
     path = writer.write(f"글 {writer.name}")
@@ -133,8 +132,8 @@ def test_a_page_that_cannot_be_made_right_now_is_looked_at_again(visitor: NewVis
     expect(reader.comment_of("그래도")).to_be_visible()
 
 
-def test_one_stream_is_enough_for_all_windows_of_a_browser(visitor: NewVisitor) -> None:
-    """A browser has six connections to a server."""
+def test_all_windows_of_a_browser_share_one_stream(visitor: NewVisitor) -> None:
+    """A browser opens at most six connections to one server."""
     writer, reader = visitor(), visitor()
     writer.join()
     pages = [reader.page.context.new_page() for _ in range(8)]
@@ -144,14 +143,14 @@ def test_one_stream_is_enough_for_all_windows_of_a_browser(visitor: NewVisitor) 
     writer.write(f"하나 {writer.name}")
     for page in pages:
         expect(page.get_by_role("link", name="새 글 1개 보기")).to_be_visible()
-    # Whichever of them has it hands it over.
+    # The window that owns the stream hands it over when it closes.
     for page in pages[:7]:
         page.close()
     writer.write(f"둘 {writer.name}")
     expect(pages[7].get_by_role("link", name="새 글 2개 보기")).to_be_visible()
 
 
-def test_a_page_that_nobody_sees_has_no_stream(visitor: NewVisitor) -> None:
+def test_hidden_page_closes_its_stream(visitor: NewVisitor) -> None:
     page = watching(visitor(), "/b/free")
     hide = "hidden => { Object.defineProperty(document, 'hidden', { value: hidden, configurable: true });"
     hide += " document.dispatchEvent(new Event('visibilitychange')); return stream === null }"
@@ -160,7 +159,7 @@ def test_a_page_that_nobody_sees_has_no_stream(visitor: NewVisitor) -> None:
         assert not page.evaluate(hide, False)
 
 
-def test_a_broker_that_is_down_is_dotted(visitor: NewVisitor, board: EmbeddedBoard) -> None:
+def test_header_marks_a_broker_that_is_down(visitor: NewVisitor, board: EmbeddedBoard) -> None:
     page = watching(visitor(), "/")
     expect(page.get_by_role("img", name="작동 중인 브로커: 3/3")).to_be_visible()
     with board.stopped(board.broker_names()[1]):

@@ -1,4 +1,4 @@
-"""A spammer comes, is reported and blocked, and staff get rid of him: staff without JavaScript, on a phone."""
+"""Browser test of moderation: a spammer is reported and blocked, and staff remove the spam on a phone without JavaScript."""
 
 import pytest
 from browser.conftest import NewVisitor

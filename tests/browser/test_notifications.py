@@ -1,4 +1,4 @@
-"""The badge of an open page, the list of notifications, and the way to new comments."""
+"""Browser test of notifications: the badge on an open page, the notification list, and jumping to new comments."""
 
 import pytest
 from browser.accessibility import violations
@@ -9,7 +9,7 @@ from waiting import wait_until
 pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
 
 
-def test_an_answer_shows_in_its_authors_badge_and_keys_lead_to_the_new_comments(visitor: NewVisitor) -> None:
+def test_comment_updates_the_authors_badge_and_shortcuts_jump_to_new_comments(visitor: NewVisitor) -> None:
     author, other = visitor(width=360), visitor(script=False)
     author.join()
     title = f"글 {author.name}"

@@ -1,5 +1,7 @@
-"""Who writes sees it at once, whatever the events are waiting for: the six rules of own writes, with the consumer of read-view
-standing still, and with read-view down."""
+"""Browser tests of read-your-own-writes: writers see their changes at once, even when read-view has not processed the events.
+
+The `late` fixture runs each test with read-view's consumer paused, and with read-view down altogether.
+"""
 
 import re
 import time
@@ -17,7 +19,7 @@ pytestmark = pytest.mark.timeout(600)  # the first test also starts the board an
 
 @pytest.fixture(params=["consumer paused", "read-view down"])
 def late(request: pytest.FixtureRequest, board: EmbeddedBoard) -> Iterator[AbstractContextManager[None]]:
-    """The read side does not hear of anything inside of this."""
+    """Yield a context manager inside which read-view processes no events."""
     names = ["read-view worker"] if request.param == "consumer paused" else ["read-view worker", "read-view"]
     yield board.stopped(*names)
     board.wait_ready()
@@ -25,33 +27,33 @@ def late(request: pytest.FixtureRequest, board: EmbeddedBoard) -> Iterator[Abstr
     wait_until(lambda: 'rel="next"' in board.page("/b/free"), "lists from read-view")
 
 
-def test_a_new_post_is_in_the_list_and_on_its_way(visitor: NewVisitor, late: AbstractContextManager[None]) -> None:
-    one = visitor()
-    one.join()
+def test_writer_sees_a_new_post_in_the_list_marked_as_pending(visitor: NewVisitor, late: AbstractContextManager[None]) -> None:
+    user = visitor()
+    user.join()
     with late:
-        title = f"방금 쓴 글 {one.name}"
-        path = one.write(title)
-        row = one.open("/b/free").locator(".posts li", has_text=title)
+        title = f"방금 쓴 글 {user.name}"
+        path = user.write(title)
+        row = user.open("/b/free").locator(".posts li", has_text=title)
         expect(row).to_contain_text("반영 중")
         # The text can be changed meanwhile, and the change is seen.
-        one.open(path)
-        one.choose("수정")
-        one.page.get_by_label("내용").fill("고친 본문입니다.")
-        one.press("저장")
-        expect(one.page.locator("article .prose")).to_have_text("고친 본문입니다.")
+        user.open(path)
+        user.choose("수정")
+        user.page.get_by_label("내용").fill("고친 본문입니다.")
+        user.press("저장")
+        expect(user.page.locator("article .prose")).to_have_text("고친 본문입니다.")
     # The events were late, not lost.
-    row = one.page.locator(".posts li", has_text=title)
-    wait_until(lambda: bool(one.open("/b/free")) and "반영 중" not in row.inner_text(), "the post as its event told it")
+    row = user.page.locator(".posts li", has_text=title)
+    wait_until(lambda: bool(user.open("/b/free")) and "반영 중" not in row.inner_text(), "the post as its event told it")
 
 
-def test_a_late_post_says_so_until_its_event_comes(visitor: NewVisitor, late: AbstractContextManager[None]) -> None:
-    one = visitor()
-    one.join()
+def test_post_is_marked_as_pending_until_its_event_is_processed(visitor: NewVisitor, late: AbstractContextManager[None]) -> None:
+    user = visitor()
+    user.join()
     with late:
-        path = one.write(f"늦는 글 {one.name}")
-        saved = one.page.get_by_text("글이 저장되었습니다.")
-        wait_until(lambda: bool(one.open(path)) and saved.count() == 1, "the page of the post says that it is late")
-        lists = one.page.context.new_page()
+        path = user.write(f"늦는 글 {user.name}")
+        saved = user.page.get_by_text("글이 저장되었습니다.")
+        wait_until(lambda: bool(user.open(path)) and saved.count() == 1, "the page of the post says that it is late")
+        lists = user.page.context.new_page()
         lists.goto("/b/free")
         expect(lists.get_by_text("글이 저장되었습니다.")).to_be_visible()
     # Nobody loads the pages again.
@@ -60,35 +62,35 @@ def test_a_late_post_says_so_until_its_event_comes(visitor: NewVisitor, late: Ab
     expect(lists.get_by_text("반영 중")).to_have_count(0)
 
 
-def test_a_deleted_post_is_out_of_the_list(visitor: NewVisitor, late: AbstractContextManager[None]) -> None:
-    one = visitor()
-    one.join()
-    title = f"곧 지울 글 {one.name}"
-    path = one.write(title)
+def test_writer_no_longer_sees_a_deleted_post_in_the_list(visitor: NewVisitor, late: AbstractContextManager[None]) -> None:
+    user = visitor()
+    user.join()
+    title = f"곧 지울 글 {user.name}"
+    path = user.write(title)
     with late:
-        one.open(f"{path}/delete")
-        one.press("삭제")
-        expect(one.open("/b/free").locator(".posts li", has_text=title)).to_have_count(0)
+        user.open(f"{path}/delete")
+        user.press("삭제")
+        expect(user.open("/b/free").locator(".posts li", has_text=title)).to_have_count(0)
 
 
-def test_a_comment_and_a_like_count_at_once(visitor: NewVisitor, late: AbstractContextManager[None]) -> None:
-    one = visitor()
-    one.join()
-    path = one.write(f"글 {one.name}")
+def test_writer_sees_own_comment_and_like_counted_at_once(visitor: NewVisitor, late: AbstractContextManager[None]) -> None:
+    user = visitor()
+    user.join()
+    path = user.write(f"글 {user.name}")
     with late:
-        one.comment(path, "내 댓글")
-        expect(one.page.get_by_role("heading", name=re.compile("댓글"), level=2)).to_have_text("댓글 1")
-        one.page.get_by_role("button", name=re.compile("좋아요 0")).click()
-        expect(one.page.get_by_role("button", name=re.compile("좋아요 1"))).to_have_attribute("aria-pressed", "true")
-        expect(one.open(path).get_by_role("button", name=re.compile("좋아요 1"))).to_have_attribute("aria-pressed", "true")
+        user.comment(path, "내 댓글")
+        expect(user.page.get_by_role("heading", name=re.compile("댓글"), level=2)).to_have_text("댓글 1")
+        user.page.get_by_role("button", name=re.compile("좋아요 0")).click()
+        expect(user.page.get_by_role("button", name=re.compile("좋아요 1"))).to_have_attribute("aria-pressed", "true")
+        expect(user.open(path).get_by_role("button", name=re.compile("좋아요 1"))).to_have_attribute("aria-pressed", "true")
 
 
 @pytest.mark.soak
-def test_a_crowd_sees_each_change_with_its_next_page(board: EmbeddedBoard) -> None:
+def test_frequently_read_page_shows_an_edit_on_the_next_request(board: EmbeddedBoard) -> None:
     article_id = board.post()["id"]
     comment_id = board.comment(article_id)["id"]
     for text in ("first edit", "second edit"):
-        # Long enough for the note about the last change to go.
+        # Long enough for the marker of the last change to expire.
         until = time.monotonic() + 3
         while time.monotonic() < until:
             assert text not in board.page(f"/a/{article_id}")

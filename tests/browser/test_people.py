@@ -1,4 +1,4 @@
-"""What people come for: sign up, write, reply, like, edit, delete. With and without JavaScript, on a wide and a narrow screen."""
+"""Browser tests of the main flows (sign up, write, reply, like, edit, delete), with and without JavaScript, at two widths."""
 
 import re
 
@@ -11,7 +11,7 @@ pytestmark = pytest.mark.timeout(600)  # the first test also starts the board an
 
 
 @pytest.mark.parametrize(("script", "width"), soak_after(2, [(True, 360), (False, 360), (True, 1280)]))
-def test_a_post_and_what_becomes_of_it(visitor: NewVisitor, script: bool, width: int) -> None:
+def test_post_is_written_answered_edited_and_deleted(visitor: NewVisitor, script: bool, width: int) -> None:
     writer, reader = visitor(script=script, width=width), visitor(script=script, width=width)
     writer.sign_up()
     title = f"오프셋은 누구의 것인가 {writer.name}"
@@ -60,38 +60,38 @@ def test_a_post_and_what_becomes_of_it(visitor: NewVisitor, script: bool, width:
 
 
 @pytest.mark.parametrize("script", [True, False], ids=["script", "no-script"])
-def test_who_was_logged_out_returns_to_where_they_were(visitor: NewVisitor, script: bool) -> None:
-    one = visitor(script=script)
-    name = one.sign_up()
-    one.page.get_by_role("button", name="내 메뉴").click()
-    one.page.get_by_role("button", name="로그아웃").click()
-    one.open("/b/kafka")
-    one.page.get_by_role("link", name="로그인").click()
-    one.page.get_by_label("닉네임").fill(name)
-    one.page.get_by_label("비밀번호").fill("not this one")
-    one.press("로그인")
-    expect(one.page.get_by_role("alert")).to_contain_text("올바르지 않습니다")
-    one.page.get_by_label("비밀번호").fill("correct horse battery staple")
-    one.press("로그인")
-    expect(one.page).to_have_url(re.compile("/b/kafka$"))
-    one.page.get_by_role("button", name="내 메뉴").click()
-    expect(one.page.get_by_text(name)).to_be_visible()
+def test_login_returns_to_the_page_that_required_it(visitor: NewVisitor, script: bool) -> None:
+    user = visitor(script=script)
+    name = user.sign_up()
+    user.page.get_by_role("button", name="내 메뉴").click()
+    user.page.get_by_role("button", name="로그아웃").click()
+    user.open("/b/kafka")
+    user.page.get_by_role("link", name="로그인").click()
+    user.page.get_by_label("닉네임").fill(name)
+    user.page.get_by_label("비밀번호").fill("not this one")
+    user.press("로그인")
+    expect(user.page.get_by_role("alert")).to_contain_text("올바르지 않습니다")
+    user.page.get_by_label("비밀번호").fill("correct horse battery staple")
+    user.press("로그인")
+    expect(user.page).to_have_url(re.compile("/b/kafka$"))
+    user.page.get_by_role("button", name="내 메뉴").click()
+    expect(user.page.get_by_text(name)).to_be_visible()
 
 
 @pytest.mark.parametrize("script", [True, False], ids=["script", "no-script"])
 def test_one_click_quotes_a_comment(visitor, script):
-    one = visitor(script=script, width=360)
-    name = one.join()
-    one.comment(one.write(f"글 {name}"), "아이젠을 꼭 챙기세요")
-    one.comment_of("아이젠").get_by_role("link", name="인용").click()
-    box = one.page.locator("textarea")
+    user = visitor(script=script, width=360)
+    name = user.join()
+    user.comment(user.write(f"글 {name}"), "아이젠을 꼭 챙기세요")
+    user.comment_of("아이젠").get_by_role("link", name="인용").click()
+    box = user.page.locator("textarea")
     expect(box).to_have_value(re.compile(rf"^> \[{name}\]\(/c/\d+\)\n> 아이젠을 꼭 챙기세요\n\n$"))
     box.fill(f"{box.input_value()}네")
-    one.press("등록")
-    expect(one.page.locator(".thread ol blockquote")).to_have_text(f"{name} 아이젠을 꼭 챙기세요")
+    user.press("등록")
+    expect(user.page.locator(".thread ol blockquote")).to_have_text(f"{name} 아이젠을 꼭 챙기세요")
     if script:
-        one.page.locator(".thread .prose p").first.evaluate(
+        user.page.locator(".thread .prose p").first.evaluate(
             "p => getSelection().setBaseAndExtent(p.firstChild, 0, p.firstChild, 3)"
         )
-        one.page.get_by_role("link", name="인용").first.click()
+        user.page.get_by_role("link", name="인용").first.click()
         expect(box).to_have_value(re.compile(r"\)\n> 아이젠\n\n$"))

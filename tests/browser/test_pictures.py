@@ -1,4 +1,4 @@
-"""Photos in a browser, on a phone's screen: chosen, pasted, dropped, and sent with a plain form."""
+"""Browser tests of picture uploads on a phone: by file chooser, paste, drag and drop, and a plain form."""
 
 import re
 from pathlib import Path
@@ -16,7 +16,7 @@ from waiting import wait_until
 pytestmark = pytest.mark.timeout(600)  # the first test also starts the board
 # Not "free": other tests weigh the page of its newest post, which must be text.
 BOARD = "show"
-# With a film behind it, as phones write them: more than any other request may have.
+# Padded like a phone's motion photo, so that it exceeds the size limit of all other requests.
 PHOTO = FilePayload(name="IMG_1.jpg", mimeType="image/jpeg", buffer=photo((2000, 1000)) + bytes(2 << 20))
 GIVE = """(field, [kind, bytes]) => {
   const data = new DataTransfer();
@@ -26,9 +26,9 @@ GIVE = """(field, [kind, bytes]) => {
 }"""
 
 
-def shown(one: Visitor, board: EmbeddedBoard, alt: str, ratio: float = 2) -> None:
-    """Within the screen, in its own shape or that of a gallery's cell, and upright for guests as well."""
-    picture = one.page.get_by_role("img", name=alt)
+def shown(user: Visitor, board: EmbeddedBoard, alt: str, ratio: float = 2) -> None:
+    """Assert that the picture fits the screen, has the expected aspect ratio, and is upright for guests too."""
+    picture = user.page.get_by_role("img", name=alt)
     expect(picture).to_have_js_property("naturalWidth", 1344)
     box = picture.bounding_box()
     assert box is not None and box["x"] + box["width"] <= 360 and box["width"] / box["height"] == pytest.approx(ratio, abs=0.05)
@@ -36,45 +36,45 @@ def shown(one: Visitor, board: EmbeddedBoard, alt: str, ratio: float = 2) -> Non
     assert shows_scene(image) and not image.getexif()
 
 
-def test_a_photo_is_chosen_pasted_and_dropped(visitor: NewVisitor, board: EmbeddedBoard) -> None:
-    one = visitor(width=360)
-    one.join()
-    one.write("산에 다녀왔습니다", board=BOARD)
-    page, text = one.page, one.page.get_by_label("댓글 쓰기")
+def test_photo_is_uploaded_by_chooser_paste_and_drop(visitor: NewVisitor, board: EmbeddedBoard) -> None:
+    user = visitor(width=360)
+    user.join()
+    user.write("산에 다녀왔습니다", board=BOARD)
+    page, text = user.page, user.page.get_by_label("댓글 쓰기")
     text.fill("저도요")
     with page.expect_file_chooser() as chooser:
-        one.press("사진")
+        user.press("사진")
     chooser.value.set_files(PHOTO)
     page.get_by_label("사진 설명").fill("남산")
     assert text.input_value().startswith("저도요\n![남산](/pictures/")
 
-    # Who posts while pictures are on their way does not lose them.
+    # Submitting while uploads are still running must not lose the pictures.
     held: list[Route] = []
     page.route("**/pictures", lambda route: held.append(route), times=1)  # noqa: PLW0108 - Playwright inspects it
     with page.expect_request("**/pictures"):
         for kind in ("paste", "drop"):
             text.evaluate(GIVE, [kind, list(photo())])
-    one.press("등록")
+    user.press("등록")
     held[0].continue_()
-    expect(one.comment_of("저도요").get_by_role("img")).to_have_count(3)
-    expect(one.comment_of("저도요").locator(".gallery img")).to_have_count(3)
-    shown(one, board, "남산", ratio=4 / 3)
+    expect(user.comment_of("저도요").get_by_role("img")).to_have_count(3)
+    expect(user.comment_of("저도요").locator(".gallery img")).to_have_count(3)
+    shown(user, board, "남산", ratio=4 / 3)
 
     text.fill("남는 글")
     text.evaluate(GIVE, ["paste", list(b"<svg/>")])
     expect(page.locator(".attach .wrong")).to_contain_text("image.png: 게시판에 올릴 수 있는 사진이 아닙니다.")
     expect(text).to_have_value("남는 글")
-    assert ["400" in line for line in one.complaints] == [True]
-    one.complaints.clear()
+    assert ["400" in line for line in user.complaints] == [True]
+    user.complaints.clear()
     assert "/PIL/" not in Path(f"/proc/{board.pid('web')}/maps").read_text("utf-8")
 
 
 class SlowLine:
     """A member who writes a post, and whose uploads wait until the test lets each one go on."""
 
-    def __init__(self, one: Visitor) -> None:
-        one.join()
-        self.page = one.open(f"/b/{BOARD}/new")
+    def __init__(self, user: Visitor) -> None:
+        user.join()
+        self.page = user.open(f"/b/{BOARD}/new")
         self.text, self.status = self.page.get_by_label("내용"), self.page.locator(".attach [aria-live=polite]")
         self._held: list[Route] = []
         self.page.route("**/pictures", lambda route: self._held.append(route))  # noqa: PLW0108 - Playwright inspects it
@@ -84,7 +84,7 @@ class SlowLine:
         with self.page.expect_file_chooser() as chooser:
             self.page.get_by_role("button", name="사진", exact=True).click()
         chooser.value.set_files(
-            [FilePayload(name=f"{one}.jpg", mimeType="image/jpeg", buffer=photo((one, 50))) for one in widths]
+            [FilePayload(name=f"{width}.jpg", mimeType="image/jpeg", buffer=photo((width, 50))) for width in widths]
         )
 
     def next_upload(self) -> Route:
@@ -98,9 +98,9 @@ class SlowLine:
         expect(self.text).to_have_value(re.compile(f"^{pattern}$"))
 
 
-def test_pictures_go_where_the_caret_was_while_the_member_types_on(visitor: NewVisitor) -> None:
-    one = visitor()
-    line = SlowLine(one)
+def test_pictures_are_inserted_at_the_original_caret_while_typing_continues(visitor: NewVisitor) -> None:
+    user = visitor()
+    line = SlowLine(user)
     page, keys = line.page, line.page.keyboard
     line.text.fill("Top.End.")
     for _ in "End.":
@@ -136,14 +136,14 @@ def test_pictures_go_where_the_caret_was_while_the_member_types_on(visitor: NewV
     assert [picture.get_attribute("width") for picture in page.locator("article .prose img").all()] == ["60", "70", "80"]
 
 
-def test_an_upload_that_leaves_no_picture_says_so_and_leaves_no_placeholder(visitor: NewVisitor) -> None:
-    one = visitor()
-    line = SlowLine(one)
+def test_failed_upload_shows_an_error_and_removes_its_placeholder(visitor: NewVisitor) -> None:
+    user = visitor()
+    line = SlowLine(user)
     page, keys, problems = line.page, line.page.keyboard, line.page.locator(".attach .wrong")
     line.text.fill("Look")
     line.choose(60, 70)
     keys.type("More")
-    one.press("등록")
+    user.press("등록")
     line.next_upload().fulfill(body="the answer of a proxy")
     line.next_upload().continue_()
     line.expect("Look\n<70>\nMore")
@@ -165,40 +165,40 @@ def test_an_upload_that_leaves_no_picture_says_so_and_leaves_no_placeholder(visi
     line.expect("Look\n<70>\nMore")
 
 
-def test_without_javascript_a_file_that_is_too_large_costs_no_text(
+def test_oversized_file_does_not_lose_the_text_without_javascript(
     visitor: NewVisitor, board: EmbeddedBoard, tmp_path: Path
 ) -> None:
-    one = visitor(script=False, width=360)
-    one.join()
+    user = visitor(script=False, width=360)
+    user.join()
     with (tmp_path / "film.jpg").open("wb") as film:
         film.truncate(110 * 10**6)
-    page = one.open(f"/b/{BOARD}/new")
+    page = user.open(f"/b/{BOARD}/new")
     page.get_by_label("제목").fill("사진 한 장")
     page.get_by_label("내용").fill("남는 글")
     page.get_by_label("사진 넣기").set_input_files(tmp_path / "film.jpg")
-    one.press("등록")
+    user.press("등록")
     expect(page.locator(".wrong.strip")).to_contain_text("100 MB까지")
     expect(page.get_by_label("내용")).to_have_value("남는 글")
     page.get_by_label("사진 넣기").set_input_files(PHOTO)
     page.get_by_label("사진 설명").fill("남산")
-    one.press("등록")
-    shown(one, board, "남산")
+    user.press("등록")
+    shown(user, board, "남산")
 
 
-def test_an_album_with_minutes_has_thumbnails_a_viewer_and_a_download(visitor: NewVisitor) -> None:
-    one = visitor(width=360)
-    line = SlowLine(one)
+def test_post_with_pictures_and_a_file_has_thumbnails_a_viewer_and_a_download(visitor: NewVisitor) -> None:
+    user = visitor(width=360)
+    line = SlowLine(user)
     page = line.page
     page.unroute("**/pictures")
     line.choose(60, 1400)
     with page.expect_file_chooser() as chooser:
-        one.press("파일")
+        user.press("파일")
     chooser.value.set_files(FilePayload(name="3월 회의록.hwp", mimeType="application/x-hwp", buffer=b"minutes"))
     expect(line.text).to_have_value(re.compile("/files/"))
     expect(page.locator(".thumbnails img").nth(1)).to_have_js_property("naturalWidth", 1344)
     page.locator(".thumbnails button").first.click()
     page.keyboard.insert_text("남산")
-    one.press("등록")
+    user.press("등록")
 
     page.get_by_role("img", name="남산").click()
     viewer = page.get_by_role("dialog")

@@ -1,4 +1,4 @@
-"""The page with three brokers in it: from a single file without a network, from a web server, in Chromium and in Firefox."""
+"""Browser tests of the playground, which simulates three brokers in a page, both as an offline file and as a site."""
 
 import os
 import re
@@ -19,7 +19,7 @@ pytestmark = pytest.mark.timeout(900)  # the first test also builds the page
 FILE_BYTES_MAX, SITE_BROTLI_BYTES_MAX = 9_000_000, 5_000_000
 FIREFOX_SECONDS = 300
 LOOKS: tuple[tuple[Theme, int], ...] = (("light", 1280), ("dark", 360))
-# What stands behind the address of each part, and what is there once it is complete.
+# The URL fragment of each part, and a selector that matches once the part has loaded.
 PARTS_OF_PAGE = (
     ("", "#kill-leader:enabled"),
     ("#bugs", "#bugs a"),
@@ -70,7 +70,7 @@ def assert_accessible_and_no_wider_than_the_screen(page: Page) -> None:
         assert page.evaluate("document.documentElement.scrollWidth") <= width, (theme, width)
 
 
-def test_a_file_without_a_network_shows_who_takes_over(file: str, reader: Visitor) -> None:
+def test_single_file_works_offline_and_shows_a_leader_failover(file: str, reader: Visitor) -> None:
     reader.page.context.set_offline(True)
     open_cluster(reader.page, file)
     press = reader.page.locator("#kill-leader")
@@ -83,7 +83,7 @@ def test_a_file_without_a_network_shows_who_takes_over(file: str, reader: Visito
     assert reader.page.locator("#promise").inner_text().startswith("0 of ")
 
 
-def test_a_site_needs_no_more_than_web_assembly(built: Path, chromium: Browser) -> None:
+def test_site_runs_under_a_strict_content_security_policy(built: Path, chromium: Browser) -> None:
     with served(built / "site") as (address, _), Visitor(chromium, address, language="ko") as reader:
         page = reader.open("/")
         expect(page.locator("#kill-leader")).to_be_enabled()
@@ -91,7 +91,7 @@ def test_a_site_needs_no_more_than_web_assembly(built: Path, chromium: Browser) 
         assert_accessible_and_no_wider_than_the_screen(page)
 
 
-def test_a_lesson_is_told_by_what_happens(file: str, reader: Visitor) -> None:
+def test_lesson_reports_the_outcome_of_its_experiment(file: str, reader: Visitor) -> None:
     open_cluster(reader.page, file)
     lesson = reader.page.locator(".lesson").first
     press = lesson.get_by_role("button")
@@ -102,7 +102,7 @@ def test_a_lesson_is_told_by_what_happens(file: str, reader: Visitor) -> None:
     expect(lesson.locator(".verdict")).to_contain_text("0 were lost")
 
 
-# Whether the simulated time has stood still for a second; it is asked again and again.
+# Whether the simulated time has stood still for a second. It is polled.
 STANDS_STILL = """() => {
   const now = document.getElementById("clock").textContent.split(" ")[0];
   if (now !== window.seen) [window.seen, window.since] = [now, performance.now()];
@@ -110,7 +110,7 @@ STANDS_STILL = """() => {
 }"""
 
 
-def test_a_record_is_followed_and_time_is_stopped_and_stepped(file: str, reader: Visitor) -> None:
+def test_record_can_be_traced_and_time_paused_and_stepped(file: str, reader: Visitor) -> None:
     open_cluster(reader.page, file)
     reader.page.get_by_label("Key").fill("sora")
     reader.page.get_by_role("button", name="Send").click()
@@ -123,7 +123,7 @@ def test_a_record_is_followed_and_time_is_stopped_and_stepped(file: str, reader:
     reader.page.wait_for_function("before => document.getElementById('clock').textContent.split(' ')[0] !== before", arg=before)
 
 
-def test_a_seed_is_the_same_run_here(file: str, reader: Visitor) -> None:
+def test_seed_gives_the_same_digest_in_the_browser_as_in_python(file: str, reader: Visitor) -> None:
     reader.page.goto(f"{file}#kind=process&seed=1")
     expect(reader.page.locator("#run-command")).to_contain_text(run(1, "process").digest)
     reader.page.locator("#back").click()
@@ -131,7 +131,7 @@ def test_a_seed_is_the_same_run_here(file: str, reader: Visitor) -> None:
     assert_accessible_and_no_wider_than_the_screen(reader.page)
 
 
-def test_a_planted_bug_is_a_story(file: str, reader: Visitor) -> None:
+def test_planted_bug_opens_a_run_that_shows_the_failure(file: str, reader: Visitor) -> None:
     reader.page.goto(f"{file}#bugs")
     reader.page.locator("#bugs a").first.wait_for()
     assert_accessible_and_no_wider_than_the_screen(reader.page)
@@ -139,15 +139,15 @@ def test_a_planted_bug_is_a_story(file: str, reader: Visitor) -> None:
     expect(reader.page.locator("#run-verdict")).to_contain_text("It ended here: ")
 
 
-def test_examples_run_and_one_that_never_ends_is_stopped(file: str, reader: Visitor) -> None:
+def test_examples_run_and_an_endless_example_is_stopped(file: str, reader: Visitor) -> None:
     reader.page.goto(f"{file}#examples")
     example = reader.page.locator(".example").first
     expect(reader.page.locator("#status")).to_have_text("")
     assert_accessible_and_no_wider_than_the_screen(reader.page)
-    said = example.locator("output").inner_text()
+    first_output = example.locator("output").inner_text()
     example.get_by_role("button", name="Run").click()
     expect(example.get_by_role("button", name="Run")).to_be_enabled()
-    assert example.locator("output").inner_text() == said
+    assert example.locator("output").inner_text() == first_output
     example.locator("textarea").fill("while True: pass")
     example.get_by_role("button", name="Run").click()
     expect(example.locator("output")).to_contain_text("did not end")
@@ -163,20 +163,20 @@ def test_every_part_is_accessible_in_korean_too(built: Path, chromium: Browser, 
         assert_accessible_and_no_wider_than_the_screen(page)
 
 
-def test_it_is_small_enough_to_be_sent(built: Path) -> None:
+def test_file_and_site_stay_within_their_size_budgets(built: Path) -> None:
     assert (built / "cluster.html").stat().st_size <= FILE_BYTES_MAX
     files = [str(path) for path in (built / "site").rglob("*") if path.is_file()]
     done = subprocess.run(["node", "-e", BROTLI, *files], capture_output=True, text=True, timeout=200, check=True)
     assert int(done.stdout) <= SITE_BROTLI_BYTES_MAX
 
 
-def test_firefox_runs_it_as_well(built: Path, tmp_path: Path) -> None:
+def test_playground_runs_in_firefox(built: Path, tmp_path: Path) -> None:
     firefox = shutil.which("firefox-esr") or shutil.which("firefox")
     if firefox is None:
         pytest.skip("there is no Firefox; on Debian: apt-get install firefox-esr")
     with served(built / "site") as (address, reports):
         command = [firefox, "--headless", "--no-remote", "--profile", str(tmp_path), f"{address}{GUEST}"]
-        # It looks at whose home it is in.
+        # Firefox checks who owns its home directory.
         with subprocess.Popen(command, env=os.environ | {"HOME": str(tmp_path)}, stderr=subprocess.DEVNULL) as process:
             try:
                 seen = reports.get(timeout=FIREFOX_SECONDS)

@@ -1,4 +1,4 @@
-"""A board on the internet: behind a real Caddy with TLS and the configuration of the docs, told nothing but its address."""
+"""Tests of a public board behind a real Caddy proxy with TLS and docs/Caddyfile. The board is given only its public URL."""
 
 import os
 import re
@@ -22,12 +22,12 @@ from waiting import wait_until
 
 pytestmark = pytest.mark.timeout(600)  # the first test also starts the board
 WRONG_PASSWORDS_MAX = 10
-# What the services have for each other and for the operator.
+# Routes for other services and for the operator, which the proxy must not publish.
 INTERNAL = re.compile(
     r"/v1/(outbox|comparison|replays|entries|articles/(states|access|cursors|slice|total|gone)|comments/states|comment-counts/new"
     r"|reading(/articles)?|internal/(mail|staff))$"
 )
-# What several services have is published behind their names.
+# Routes that several services have are published under the service's name.
 SHARED = ("/v1/decisions", "/v1/openapi")
 
 
@@ -37,7 +37,7 @@ class Public:
     proxy: Caddy
 
     def command(self, *arguments: str) -> str:
-        """The output of `./board …` in a shell that knows nothing of the address."""
+        """Return the output of `./board …` run without the public URL in the environment."""
         done = subprocess.run(self.board.command(*arguments), capture_output=True, text=True, env=os.environ, check=False)
         assert done.returncode == 0, done.stdout + done.stderr
         return done.stdout
@@ -115,7 +115,7 @@ def test_pictures_pass_the_proxy_and_a_text_survives_one_that_is_too_large(visit
     expect(page.locator("article .prose")).to_have_text("남는 글")
 
 
-def test_the_rest_api_has_the_same_name(public: Public) -> None:
+def test_rest_api_is_served_under_the_public_host_name(public: Public) -> None:
     ask, token = public.proxy.ask, {"Authorization": f"Bearer {public.account()['token']}"}
     article = ask("POST", "/v1/articles", {"board_id": "1", "title": "제목", "content": "본문"}, headers=token).json()
     assert ask("POST", "/v1/comments", {"article_id": article["id"], "content": "댓글"}, headers=token).status == 201
@@ -134,7 +134,7 @@ def test_every_route_of_every_service_is_published_or_known_to_be_internal(publi
         for route in (*document["paths"], "/v1/openapi"):
             path = re.sub(r"\{\w+\}", "1", route)
             has_prefix = service == "read-view" or (path in SHARED and service != "web")
-            # Each view names its methods, and so tells who has answered.
+            # The `Allow` header differs between views, so it shows which view answered.
             own = requests.request("TRACE", url + path, timeout=60)
             published = public.proxy.ask("TRACE", f"/{service}{path}" if has_prefix else path)
             if INTERNAL.match(path):
@@ -151,7 +151,7 @@ def test_every_route_of_every_service_is_published_or_known_to_be_internal(publi
         assert public.proxy.ask("GET", path).status == 404, path
 
 
-def test_while_the_board_is_down_the_proxy_says_so(tmp_path: Path) -> None:
+def test_proxy_shows_an_error_page_while_the_board_is_down(tmp_path: Path) -> None:
     proxy = Caddy(tmp_path)
     if not proxy.is_installed:
         pytest.skip("there is no Caddy; on Debian and Ubuntu: apt-get install caddy")
@@ -166,14 +166,14 @@ def test_while_the_board_is_down_the_proxy_says_so(tmp_path: Path) -> None:
         wait_until(lambda: "connection refused" in (tmp_path / "caddy.log").read_text("utf-8"), "the cause in Caddy's log")
 
 
-def test_limits_go_by_the_visitors_own_address(public: Public) -> None:
+def test_rate_limits_use_the_real_client_address_and_ignore_a_forged_header(public: Public) -> None:
     name = public.account()["name"]
 
     def log_in(password: str, source: str, claimed: str) -> int:
         headers = {"X-Forwarded-For": claimed}
         return public.proxy.ask("POST", "/v1/tokens", {"name": name, "password": password}, headers=headers, source=source).status
 
-    assert {log_in("wrong", "127.0.0.2", f"192.0.2.{one}") for one in range(WRONG_PASSWORDS_MAX)} == {401}
+    assert {log_in("wrong", "127.0.0.2", f"192.0.2.{number}") for number in range(WRONG_PASSWORDS_MAX)} == {401}
     assert log_in(PASSWORD, "127.0.0.2", "127.0.0.3") == 429
     assert log_in(PASSWORD, "127.0.0.3", "127.0.0.2") == 201
 

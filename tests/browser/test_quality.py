@@ -1,4 +1,4 @@
-"""The bars of every page, in both languages and themes, on a wide and a narrow screen: accessible, light, no sideways scroll."""
+"""Browser tests of every page's accessibility, download size and width, in both languages and themes, at two widths."""
 
 import re
 
@@ -16,7 +16,7 @@ FIRST_REQUESTS_MAX = 5
 PHONE = 360
 # The first two have every theme, width and language between them, and all four have each width in each theme and each language.
 PROFILES = [("light", 1280, "ko"), ("dark", 360, "en"), ("light", 360, "ko"), ("dark", 1280, "en")]
-# Puts another page into the open one, as it is without its script. Loading axe anew would take longer than its checks.
+# Loads another page's HTML into the open one, without its script. Loading axe again would take longer than its checks.
 SHOW = """async path => {
     const answer = await fetch(path);
     const page = new DOMParser().parseFromString(await answer.text(), "text/html");
@@ -26,10 +26,12 @@ SHOW = """async path => {
 
 
 @pytest.mark.parametrize(("theme", "width", "language"), soak_after(2, PROFILES))
-def test_accessible_and_no_wider_than_the_screen(visitor: NewVisitor, theme: Theme, width: int, language: str) -> None:
-    one = visitor(theme=theme, width=width, language=language)
-    for name, path in one.paths().items():
-        page = one.open(path)
+def test_guest_pages_are_accessible_and_do_not_scroll_sideways(
+    visitor: NewVisitor, theme: Theme, width: int, language: str
+) -> None:
+    user = visitor(theme=theme, width=width, language=language)
+    for name, path in user.paths().items():
+        page = user.open(path)
         assert page.locator("html").get_attribute("lang") == language
         assert violations(page) == [], name
         assert width > PHONE or small_targets(page) == [], name
@@ -37,10 +39,10 @@ def test_accessible_and_no_wider_than_the_screen(visitor: NewVisitor, theme: The
 
 
 @pytest.mark.parametrize(("theme", "width", "language"), soak_after(1, sorted(PROFILES)))
-def test_so_are_the_pages_of_members_and_staff(
+def test_member_and_staff_pages_are_accessible_and_do_not_scroll_sideways(
     visitor: NewVisitor, board: EmbeddedBoard, theme: Theme, width: int, language: str
 ) -> None:
-    staff, one = visitor(script=False), visitor(theme=theme, width=width, language=language)
+    staff, user = visitor(script=False), visitor(theme=theme, width=width, language=language)
     paths = staff.paths()
     board.must("token", staff.join(), "--staff", "--existing")
     # A member with a report in the queue. The person of `paths` may be staff, for whom some pages do not exist.
@@ -48,9 +50,9 @@ def test_so_are_the_pages_of_members_and_staff(
     paths["person"] = f"/u/{member.join()}"
     member.open(member.further_paths(paths)["report"])
     member.press("신고")
-    one.is_also(staff)
-    page = one.open("/settings")
-    for name, path in (one.further_paths(paths) | one.staff_paths(paths)).items():
+    user.is_also(staff)
+    page = user.open("/settings")
+    for name, path in (user.further_paths(paths) | user.staff_paths(paths)).items():
         assert page.evaluate(SHOW, path) == 200, name
         assert violations(page) == [], name
         assert width > PHONE or small_targets(page) == [], name
@@ -71,24 +73,23 @@ def test_a_link_that_is_scrolled_under_the_header_is_no_violation(visitor: NewVi
 
 
 @pytest.mark.parametrize(("name", "most"), [("list", LIST_BYTES_MAX), ("post", ARTICLE_BYTES_MAX)])
-def test_a_first_visit_is_light(visitor: NewVisitor, name: str, most: int) -> None:
+def test_first_visit_stays_within_the_request_and_byte_budget(visitor: NewVisitor, name: str, most: int) -> None:
     path = visitor().paths()[name]
-    one = visitor()
-    sizes = transfers(one.page)
-    one.open(path)
-    one.page.wait_for_load_state("networkidle")
+    user = visitor()
+    sizes = transfers(user.page)
+    user.open(path)
+    user.page.wait_for_load_state("networkidle")
     assert 1 < len(sizes) <= FIRST_REQUESTS_MAX
     assert 1000 < sum(sizes) <= most
-    again = transfers(one.page)
-    one.open(path)
-    one.page.wait_for_load_state("networkidle")
-    # The way of a post is fetched beside it.
+    again = transfers(user.page)
+    user.open(path)
+    user.page.wait_for_load_state("networkidle")
+    # A post's page makes one more request, for the progress of its event.
     assert len([size for size in again if size]) == 1 + (name == "post")
 
 
 def transfers(page: Page) -> list[int]:
-    """The sizes of what comes over the network from now on, as it is filled; without people's pictures, and without the
-    stream of news, which has no end."""
+    """Return a list that collects the size of each response from now on, except uploads and the endless event stream."""
     sizes: list[int] = []
     asked: set[str] = set()
     session = page.context.new_cdp_session(page)
@@ -106,7 +107,7 @@ def transfers(page: Page) -> list[int]:
     return sizes
 
 
-def test_the_seeded_board_looks_like_life(visitor: NewVisitor) -> None:
-    one = visitor()
-    one.open("/b/free")
-    assert one.page.locator(".posts li").count() >= 30
+def test_seeded_board_has_a_full_page_of_posts(visitor: NewVisitor) -> None:
+    user = visitor()
+    user.open("/b/free")
+    assert user.page.locator(".posts li").count() >= 30

@@ -1,4 +1,4 @@
-"""Finding an old comment: by keyboard on a wide screen, and on a phone without JavaScript."""
+"""Browser test of searching for a comment: by keyboard on a wide screen, and on a phone without JavaScript."""
 
 import secrets
 
@@ -16,8 +16,8 @@ def test_a_comment_is_found_and_opened(visitor: NewVisitor, board: EmbeddedBoard
     word, article_id = f"w{secrets.token_hex(6)}", board.post()["id"]
     board.made("comment", "POST", "comments", {"article_id": article_id, "content": f"서울에서 {word}"})
     wait_until(lambda: board.call("search", "GET", "search", q=word).json().get("items"), "the comment in the index")
-    one = visitor(script=script, width=width)
-    page = one.open("/b/free")
+    user = visitor(script=script, width=width)
+    page = user.open("/b/free")
     if script:
         page.keyboard.press("/")
     else:
@@ -26,7 +26,7 @@ def test_a_comment_is_found_and_opened(visitor: NewVisitor, board: EmbeddedBoard
     page.keyboard.type(f"서울 {word}\n")
     expect(page.locator(".found mark")).to_have_text(["서울", word])
     page.get_by_label("게시판").select_option("kafka")
-    one.press("검색")
+    user.press("검색")
     expect(page.get_by_text("찾은 결과가 없습니다")).to_be_visible()
     page.go_back()
     page.locator(".found .t a").click()

@@ -1,7 +1,7 @@
-"""A person at a browser: one profile with its own cookies, and the things that people do on the board.
+"""`Visitor`, the page object of the browser tests: a Playwright profile with its own cookies, and the usual user actions.
 
-Actions go by what a person sees (labels, names of buttons), in Korean, the board's first language. Nothing here waits for a
-time: Playwright waits until what is asked for is there.
+Actions find elements by their visible labels, in Korean, the board's default language. Nothing here sleeps: Playwright waits
+until an element appears.
 """
 
 import os
@@ -40,21 +40,21 @@ class BrowserMissing(Exception):
 
 @contextmanager
 def open_chromium() -> Iterator[Browser]:
-    """The one that BOARD_BROWSER names, or the one in PATH. BrowserMissing."""
+    """Launch the Chromium that BOARD_BROWSER names, or the one on the PATH. Raises BrowserMissing if there is none."""
     path = os.environ.get("BOARD_BROWSER") or next(filter(None, map(shutil.which, CHROMIUM_NAMES)), None)
     if path is None:
         raise BrowserMissing("there is no Chromium; on Debian and Ubuntu: apt-get install chromium fonts-noto-cjk")
     expect.set_options(timeout=TIMEOUT_MS)
     with sync_playwright() as playwright:
         flags = ["--disable-gpu", f"--disable-features={','.join(DISABLED_FEATURES)}"]
-        # Its sandbox does not run as root, as containers and CI have it.
+        # Chromium's sandbox does not work as root, which is the user in containers and CI.
         browser = playwright.chromium.launch(executable_path=path, args=flags, chromium_sandbox=os.geteuid() != 0)
         yield browser
         browser.close()
 
 
 class Visitor:
-    """`script`: whether JavaScript runs. `theme` is what the system prefers. `any_certificate`: also a test's own."""
+    """One browser profile. `script` enables JavaScript, and `any_certificate` accepts a test's self-signed certificate."""
 
     def __init__(
         self,
@@ -92,7 +92,7 @@ class Visitor:
         assert kind is not None or not self.complaints, self.complaints
 
     def _said(self, line: ConsoleMessage) -> None:
-        """A page that answers 4xx on purpose (a refused form, a deleted post) is reported under its own address."""
+        """Record console errors, except for the page's own status: tests open pages that answer 4xx on purpose."""
         if line.type == "error" and line.location["url"] != self.page.url:
             self.complaints.append(line.text)
 
@@ -101,17 +101,17 @@ class Visitor:
         return self.page
 
     def press(self, name: str) -> None:
-        """The button of this name, in the main part of the page."""
+        """Click the button with this name in the main part of the page."""
         self.page.locator("main").get_by_role("button", name=name, exact=True).click()
 
     def choose(self, name: str, comment: str | None = None) -> None:
-        """An entry in the menu of the open post, or of the comment with this text."""
+        """Click an entry in the menu of the open post, or of the comment with this text."""
         place = self.page.locator("article") if comment is None else self.comment_of(comment)
         place.get_by_role("button", name=re.compile("메뉴")).first.click()
         self.page.locator(".menu:popover-open").get_by_text(name, exact=True).click()
 
     def sign_up(self) -> str:
-        """A new account; its name."""
+        """Create an account through the sign-up page, and return its name."""
         self.name = f"방문자{secrets.token_hex(4)}"
         self.open("/signup")
         self.page.get_by_label("닉네임").fill(self.name)
@@ -121,7 +121,7 @@ class Visitor:
         return self.name
 
     def join(self) -> str:
-        """As `sign_up`, for tests of something else: it sends the form without showing a page."""
+        """Like `sign_up`, but faster: posts the form without rendering a page."""
         self.name, request = f"방문자{secrets.token_hex(4)}", self._context.request
         token = re.findall(r'name="csrfmiddlewaretoken" value="(\w+)"', request.get("/signup").text())[0]
         form = {"csrfmiddlewaretoken": token, "name": self.name, "password": PASSWORD}
@@ -138,11 +138,11 @@ class Visitor:
         self.page.get_by_role("button", name="내 메뉴").wait_for()
 
     def is_also(self, other: "Visitor") -> None:
-        """The same person at another browser."""
+        """Log in as the same account as `other`, by copying its cookies."""
         self._context.add_cookies(other._context.cookies())
 
     def write(self, title: str, content: str = "본문입니다.", board: str = "free") -> str:
-        """A new post; its path."""
+        """Write a post and return its path."""
         self.open(f"/b/{board}/new")
         return self.send_post(title, content)
 
@@ -161,7 +161,7 @@ class Visitor:
         self.comment_of(text).wait_for()
 
     def paths(self) -> dict[str, str]:
-        """A page of each kind: its name and where links lead to it."""
+        """Return the path of one page of each kind, by name."""
         discussed = self.page.locator(".posts li", has=self.page.locator(".n:not(.none)"))
         # When read-view answers late, the list comes from the article service and has no comment counts.
         wait_until(lambda: self.open("/b/free") and discussed.count(), "a post with comments; ./board seed writes some")
@@ -184,7 +184,7 @@ class Visitor:
 
     @staticmethod
     def further_paths(paths: dict[str, str]) -> dict[str, str]:
-        """Beyond what `paths` gave: the other pages that a member sees."""
+        """Return the pages that only members see, given the result of `paths`."""
         return {
             "write": "/b/free/new",
             "settings": "/settings",

@@ -1,4 +1,4 @@
-"""The board in containers, as a project of its own on free ports, gone with all it kept when the tests are over."""
+"""Fixtures that run the board under Docker Compose, as a separate project on free ports that is removed afterwards."""
 
 import json
 import os
@@ -43,22 +43,22 @@ class Project:
         return {**os.environ, **NO_LIMITS, **{name: str(port) for name, port in self.ports.items()}}
 
     def run(self, *arguments: str) -> str:
-        """What it said; AssertionError with that and the containers' last words when it failed."""
+        """Run a Compose command and return its output. On failure, raise AssertionError with the end of the containers' logs."""
         done = self.attempt(*arguments)
         logs = "" if done.returncode == 0 else self._call(self.command("logs", "--tail", "30", "--no-color")).stdout
         assert done.returncode == 0, f"docker compose {shlex.join(arguments)}:\n{done.stdout}{done.stderr}\n{logs}"
         return done.stdout
 
     def attempt(self, *arguments: str) -> "subprocess.CompletedProcess[str]":
-        """As `run`, however it ends."""
+        """Like `run`, but return the finished process whatever its exit status."""
         return self._call(self.command(*arguments))
 
     def board(self, *arguments: str) -> str:
-        """What one of the board's commands said."""
+        """Run a `board` command and return its output."""
         return self.run("run", "--rm", "--no-TTY", "board", *arguments)
 
     def inside(self, container: str, *command: str) -> str:
-        """What a command said in a running container."""
+        """Run a command in a running container and return its output."""
         return self.run("exec", "--no-TTY", container, *command).strip()
 
     def addresses(self) -> RunningBoard:
@@ -74,7 +74,9 @@ class Project:
         """Service -> `running healthy`, `exited 0` and the like."""
         lines = self.run("ps", "--all", "--format", "json").splitlines()
         found = [json.loads(line) for line in lines]
-        return {one["Service"]: f"{one['State']} {one['Health'] or one['ExitCode']}" for one in found}
+        return {
+            container["Service"]: f"{container['State']} {container['Health'] or container['ExitCode']}" for container in found
+        }
 
     def kept(self) -> list[str]:
         """Containers, volumes and networks of this project that exist."""
@@ -87,7 +89,7 @@ class Project:
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    run_last_in_file(items, "test_a_board_is_switched_and_stays_secured")
+    run_last_in_file(items, "test_board_switched_to_secure_mode_stays_secured")
 
 
 @pytest.fixture(scope="session")
@@ -103,14 +105,14 @@ def engine() -> None:
 
 
 def volumes() -> set[str]:
-    """Of the whole engine: those without a name belong to no project."""
+    """Return all volumes of the Docker engine, because anonymous volumes belong to no project."""
     done = subprocess.run(["docker", "volume", "ls", "--quiet"], capture_output=True, text=True, timeout=60, check=True)
     return set(done.stdout.split())
 
 
 @pytest.fixture(scope="module")
 def project(engine: None) -> Iterator[Project]:
-    """Built and up."""
+    """Yield a project whose images are built and whose containers are running."""
     project = Project()
     before = volumes()
     try:

@@ -1,4 +1,4 @@
-"""`docker compose up --build --wait` and what follows: the commands, the console, the roles, brokers that go and come."""
+"""Tests of the board after `docker compose up --build --wait`: commands, console, database roles, and broker outages."""
 
 import re
 import shlex
@@ -53,20 +53,20 @@ def shown(board: RunningBoard, article_id: str) -> bool:
 
 
 def in_sync_everywhere(board: RunningBoard, broker_ids: list[int]) -> bool:
-    """Every partition of every topic, the cluster's own among them, has these in its ISR and is led by one of them."""
+    """Whether every partition, internal ones included, has exactly these brokers in its ISR and one of them as leader."""
     admin = AdminClient({"bootstrap.servers": board.bootstrap_servers, "log_level": 0})
     try:
         topics = admin.list_topics(timeout=ANSWER_TIMEOUT_SECONDS).topics
     except KafkaException:
-        return False  # Asked of one that was about to end.
-    partitions = [one for topic in topics.values() for one in topic.partitions.values()]
+        return False  # The broker was shutting down.
+    partitions = [partition for topic in topics.values() for partition in topic.partitions.values()]
     known = {"article-topic", "comment-topic", "__consumer_offsets"} <= set(topics)
-    return known and all(sorted(one.isrs) == broker_ids and one.leader in broker_ids for one in partitions)
+    return known and all(sorted(partition.isrs) == broker_ids and partition.leader in broker_ids for partition in partitions)
 
 
 @contextmanager
 def posts_written(board: RunningBoard) -> Iterator[list[str]]:
-    """One after the other meanwhile; the ids of those that were taken. The first that is refused is raised at the end."""
+    """Write posts in a background thread and yield the list of accepted ids. The first failure is raised on exit."""
     ids, stop, failures = list[str](), threading.Event(), list[Exception]()
 
     def write() -> None:
@@ -87,20 +87,20 @@ def posts_written(board: RunningBoard) -> Iterator[list[str]]:
         raise failures[0]
 
 
-def test_all_that_runs_is_healthy_and_what_runs_once_has_ended_well(project: Project) -> None:
+def test_services_are_healthy_and_one_off_containers_exited_with_0(project: Project) -> None:
     assert project.states() == dict.fromkeys(RUNNING, "running healthy") | dict.fromkeys(ONCE, "exited 0")
 
 
-def test_one_command_each_seeds_shows_the_offsets_and_verifies(project: Project) -> None:
+def test_seed_groups_and_verify_commands_work(project: Project) -> None:
     assert "30 posts" in project.board("seed", "--small")
     header, *rows = (line.split() for line in project.board("groups").splitlines())
     positions = [dict(zip(header, row, strict=True)) for row in rows]
     for group in GROUPS:
-        own = [one for one in positions if (one["GROUP"], one["TOPIC"]) == (group, "article-topic")]
-        assert sum(int(one["LOG-END-OFFSET"]) for one in own) >= sum(int(one["COMMITTED-OFFSET"]) for one in own) >= 30
-    said = project.board("verify")
+        own = [row for row in positions if (row["GROUP"], row["TOPIC"]) == (group, "article-topic")]
+        assert sum(int(row["LOG-END-OFFSET"]) for row in own) >= sum(int(row["COMMITTED-OFFSET"]) for row in own) >= 30
+    output = project.board("verify")
     # Other tests may have written before.
-    assert int(re.findall(r"compared (\d+) articles", said)[0]) >= 30 and "no difference" in said
+    assert int(re.findall(r"compared (\d+) articles", output)[0]) >= 30 and "no difference" in output
 
 
 @pytest.mark.soak
@@ -109,7 +109,7 @@ def test_verify_finds_the_ledger_of_an_earlier_load(project: Project) -> None:
     assert re.search(r" [1-9]\d* promises of the ledger", project.board("verify"))
 
 
-def test_a_guest_of_this_machine_reads_the_console_but_no_deleted_text(board: RunningBoard) -> None:
+def test_local_guest_reads_the_console_but_not_deleted_text(board: RunningBoard) -> None:
     wait_until(lambda: all(group in board.page("/console/groups") for group in GROUPS), "the groups in the console", 120)
     elsewhere = requests.get(f"{board.urls['web']}/console", headers={"Host": "board.example"}, allow_redirects=False, timeout=30)
     assert elsewhere.status_code == 302
@@ -135,7 +135,7 @@ def test_valkey_is_the_version_that_board_up_runs(project: Project) -> None:
 
 
 @pytest.mark.soak
-def test_a_falsified_count_is_right_after_the_next_comparison(project: Project, board: RunningBoard) -> None:
+def test_corrupted_like_count_is_reported_by_verify_and_repaired(project: Project, board: RunningBoard) -> None:
     article_id = board.post("거짓 좋아요")["id"]
     board.like(article_id, 1)
 
@@ -160,7 +160,7 @@ def test_no_process_is_root(project: Project) -> None:
 
 
 @pytest.mark.soak
-def test_the_same_end_to_end_tests_pass(project: Project, board: RunningBoard, tmp_path: Path) -> None:
+def test_end_to_end_suite_passes_under_compose(project: Project, board: RunningBoard, tmp_path: Path) -> None:
     report = tmp_path / "report.xml"
     names = {f"BOARD_E2E_{SERVICES[name].variable}_URL": url for name, url in board.urls.items()}
     staff_token = project.board("token", "staff", "--staff").strip()
@@ -188,7 +188,7 @@ def test_the_same_end_to_end_tests_pass(project: Project, board: RunningBoard, t
 
 
 @pytest.mark.soak
-def test_the_board_goes_on_without_one_broker_and_it_comes_back(project: Project, board: RunningBoard) -> None:
+def test_board_keeps_working_while_a_broker_is_killed_and_rejoins(project: Project, board: RunningBoard) -> None:
     wait_until(lambda: in_sync_everywhere(board, [1, 2, 3]), "three replicas in sync", 120)
     with posts_written(board) as ids:
         wait_until(lambda: len(ids) >= POSTS_EACH, "posts before", 120)
@@ -196,16 +196,16 @@ def test_the_board_goes_on_without_one_broker_and_it_comes_back(project: Project
         away_from = len(ids)
         wait_until(lambda: len(ids) >= away_from + POSTS_EACH, "posts while it is away", 120)
         away = ids[away_from : away_from + POSTS_EACH]
-        wait_until(lambda: all(shown(board, one) for one in away), "posts in the projection while it is away", 120)
+        wait_until(lambda: all(shown(board, post_id) for post_id in away), "posts in the projection while it is away", 120)
         assert project.states()["broker-2"].startswith("exited 137")
         wait_until(lambda: in_sync_everywhere(board, [1, 3]), "an ISR without it", 120)
         project.run("up", "--wait", "--no-deps", "broker-2")
     wait_until(lambda: in_sync_everywhere(board, [1, 2, 3]), "three replicas in sync", 120)
-    wait_until(lambda: all(shown(board, one) for one in ids), "all posts in the projection", 120)
+    wait_until(lambda: all(shown(board, post_id) for post_id in ids), "all posts in the projection", 120)
 
 
 @pytest.mark.soak
-def test_posts_are_taken_while_all_brokers_are_away(project: Project, board: RunningBoard) -> None:
+def test_posts_are_accepted_while_all_brokers_are_down(project: Project, board: RunningBoard) -> None:
     project.run("kill", *BROKERS)
     article_id = board.post("브로커 없이")["id"]
     board.like(article_id, 1)
@@ -215,8 +215,8 @@ def test_posts_are_taken_while_all_brokers_are_away(project: Project, board: Run
     wait_until(lambda: board.made("read-view", "GET", f"articles/{article_id}")["like_count"] == 1, "the like", 120)
 
 
-def test_everything_is_there_after_down_and_up_also_from_before_the_roles(project: Project, board: RunningBoard) -> None:
-    """Containers go, volumes stay: the tables, the log and the projections. One database is the superuser's, as all once were."""
+def test_data_survives_down_and_up_including_a_database_without_its_own_role(project: Project, board: RunningBoard) -> None:
+    """One database is first given to the superuser, as in releases before each service had its own role."""
     article_id = board.post("다시 만나요")["id"]
     board.comment(article_id)
     wait_until(lambda: board.made("read-view", "GET", f"articles/{article_id}")["comment_count"] == 1, "the comment", 120)

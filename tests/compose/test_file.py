@@ -1,4 +1,4 @@
-"""docker-compose.yml as Compose reads it, and the Dockerfile. Nothing is built or started."""
+"""Static checks of docker-compose.yml (through `docker compose config`) and the Dockerfile. Nothing is built or started."""
 
 import os
 from typing import Any
@@ -14,16 +14,18 @@ Containers = dict[str, dict[str, Any]]
 
 @pytest.fixture(scope="module")
 def containers(engine: None) -> Containers:
-    """With that of the commands."""
+    """Return the definitions of all containers, including the one that runs `board` commands."""
     return dict(yaml.safe_load(Project().run("--profile", "*", "config"))["services"])
 
 
-def test_the_file_is_valid_and_names_every_part(engine: None) -> None:
+def test_file_defines_all_services_with_health_checks_and_loopback_ports(engine: None) -> None:
     found = yaml.safe_load(Project().run("config"))
     assert set(found["services"]) == RUNNING | ONCE
     for name in RUNNING:
         assert found["services"][name]["healthcheck"]["test"], name
-    published = {port["published"]: port["host_ip"] for one in found["services"].values() for port in one.get("ports", [])}
+    published = {
+        port["published"]: port["host_ip"] for container in found["services"].values() for port in container.get("ports", [])
+    }
     # Nothing is reachable from other machines.
     assert len(published) == len(PORTS)
     assert set(published.values()) == {"127.0.0.1"}
@@ -40,7 +42,7 @@ def test_the_override_for_replicas_gives_each_service_a_range_of_its_own(engine:
     assert len(taken) == 10 * len(SERVICES)
 
 
-def test_another_broker_is_another_image_and_nothing_else(engine: None, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_broker_image_variable_changes_only_the_brokers_image(engine: None, monkeypatch: pytest.MonkeyPatch) -> None:
     ours = Project()
     before = yaml.safe_load(ours.run("config"))
     monkeypatch.setenv("BROKER_IMAGE", "apache/kafka:4.3.1")
@@ -51,13 +53,13 @@ def test_another_broker_is_another_image_and_nothing_else(engine: None, monkeypa
         assert after["services"][name].pop("pull_policy") == "missing"
         assert before["services"][name].pop("pull_policy") == "never"
         assert "build" not in after["services"][name]
-    # What starts with x- is what the parts are put together from.
+    # Keys that start with x- are templates for the services.
     for found in (before, after):
         del found["x-broker"]
     assert after == before
 
 
-def test_the_brokers_differ_in_what_is_their_own_only(engine: None) -> None:
+def test_brokers_differ_only_in_their_ids_addresses_and_volumes(engine: None) -> None:
     project = Project()
     found = yaml.safe_load(project.run("config"))["services"]
     shared, addresses, data = list[dict[str, str]](), set[str](), set[str]()
@@ -66,26 +68,26 @@ def test_the_brokers_differ_in_what_is_their_own_only(engine: None) -> None:
         assert environment.pop("KAFKA_NODE_ID") == str(number)
         advertised = environment.pop("KAFKA_ADVERTISED_LISTENERS")
         assert advertised == f"PLAINTEXT://{name}:19092,EXTERNAL://127.0.0.1:{project.ports[port]}"
-        published = {one["target"]: one["published"] for one in found[name]["ports"]}
+        published = {mapping["target"]: mapping["published"] for mapping in found[name]["ports"]}
         assert published == {9092: str(project.ports[port]), 9404: str(project.ports[metrics])}
         shared.append(environment)
         addresses.add(f"{name}:19092")
-        data.update(one["source"] for one in found[name]["volumes"] if not one.get("read_only"))
+        data.update(volume["source"] for volume in found[name]["volumes"] if not volume.get("read_only"))
     assert shared[0] == shared[1] == shared[2]
     assert data == set(BROKERS)
     for name in (*SERVICES, *(f"{name}-worker" for name in SERVICES)):
         assert set(found[name]["environment"]["KAFKA_BOOTSTRAP_SERVERS"].split(",")) == addresses
 
 
-def test_the_pages_know_where_this_machine_reaches_the_brokers(engine: None) -> None:
+def test_web_is_given_the_brokers_published_addresses(engine: None) -> None:
     project = Project()
     environment = yaml.safe_load(project.run("config"))["services"]["web"]["environment"]
     assert environment["BOARD_COMPOSE_BROKERS"].split(",") == [f"127.0.0.1:{project.ports[name]}" for name in BROKER_PORTS]
 
 
 @pytest.mark.quick
-def test_nothing_of_this_machine_is_in_an_image() -> None:
-    """The recipe names no host, and copies no tests, no caches and no data."""
+def test_images_contain_nothing_specific_to_the_build_machine() -> None:
+    """The Dockerfile names no host, and copies no tests, caches or data."""
     recipe = (ROOT / "Dockerfile").read_text()
     assert "://" not in recipe
     assert "--index-url" not in recipe
@@ -98,39 +100,51 @@ def test_nothing_of_this_machine_is_in_an_image() -> None:
     assert os.path.isdir(ROOT / "broker" / "src")
 
 
-def test_secrets_are_in_the_containers_of_one_service_and_of_the_operator(containers: Containers) -> None:
+def test_each_secret_is_mounted_only_by_its_service_and_operator_containers(containers: Containers) -> None:
     def having(volume: str) -> set[str]:
-        return {name for name, one in containers.items() if any(v["source"] == volume for v in one.get("volumes", []))}
+        return {
+            name for name, container in containers.items() if any(v["source"] == volume for v in container.get("volumes", []))
+        }
 
     operators = {"board", "restore", "republish", "purge"}
     assert having("private-keys") == {"web", "web-worker", "web-keys", "web-migrate", "secrets"} | operators
     assert having("postgres-socket") == {"postgres", "databases"}
     for name in (name for name, service in SERVICES.items() if service.database):
-        assert having(f"{name}-password") == {one for one in containers if one.startswith(name)} | {"databases"} | operators
+        assert (
+            having(f"{name}-password")
+            == {container_name for container_name in containers if container_name.startswith(name)} | {"databases"} | operators
+        )
     for name in SERVICES:
-        assert having(f"{name}-client") == {one for one in containers if one.startswith(name)} | {"secrets"}
+        assert having(f"{name}-client") == {
+            container_name for container_name in containers if container_name.startswith(name)
+        } | {"secrets"}
     assert having("authority-secrets") == {"secrets"}
     assert having("brokers-secrets") == {*BROKERS, "secrets"}
     assert having("admin-secrets") == operators - {"restore"} | {"secrets", "acls", "topics"}
 
 
 def test_no_image_of_ours_is_ever_pulled_and_each_is_built_by_up(containers: Containers) -> None:
-    pulled = {one["image"] for one in containers.values() if one.get("pull_policy") != "never"}
-    built = {one["image"] for one in containers.values() if "build" in one and "profiles" not in one}
+    pulled = {container["image"] for container in containers.values() if container.get("pull_policy") != "never"}
+    built = {container["image"] for container in containers.values() if "build" in container and "profiles" not in container}
     assert pulled == {"postgres:17"}
-    assert {one["image"] for one in containers.values()} == pulled | built
+    assert {container["image"] for container in containers.values()} == pulled | built
 
 
 def test_every_log_rotates(containers: Containers) -> None:
-    for name, one in containers.items():
-        assert one["logging"]["driver"] == "local" and one["logging"]["options"].keys() == {"max-size", "max-file"}, name
+    for name, container in containers.items():
+        assert container["logging"]["driver"] == "local" and container["logging"]["options"].keys() == {"max-size", "max-file"}, (
+            name
+        )
 
 
-def test_web_knows_the_address_that_its_port_alone_is_published_on(engine: None, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_web_address_variable_moves_only_the_web_port(engine: None, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("WEB_ADDRESS", "192.0.2.7")
     found = yaml.safe_load(Project().run("config"))["services"]
     moved = {
-        name: port["host_ip"] for name, one in found.items() for port in one.get("ports", []) if port["host_ip"] != "127.0.0.1"
+        name: port["host_ip"]
+        for name, container in found.items()
+        for port in container.get("ports", [])
+        if port["host_ip"] != "127.0.0.1"
     }
     assert moved == {"web": "192.0.2.7"}
     assert found["web"]["environment"]["BOARD_COMPOSE_ADDRESS"] == "192.0.2.7"

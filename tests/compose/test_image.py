@@ -33,7 +33,7 @@ def round_trip(container: LocalKafkaContainer, security: dict[str, str]) -> str:
         return consumer.list_topics(timeout=TIMEOUT_SECONDS).cluster_id
 
 
-def test_python_in_zookeeper_mode() -> None:
+def test_testcontainers_python_starts_it_in_zookeeper_mode() -> None:
     acls = {"KAFKA_AUTHORIZER_CLASS_NAME": "kafka.security.authorizer.AclAuthorizer", "KAFKA_SUPER_USERS": "User:ANONYMOUS"}
     with LocalKafkaContainer().with_envs(KAFKA_BROKER_ID="7", TINYKRAFT_LOG_LEVEL="ERROR", **acls) as container:
         round_trip(container, {})
@@ -43,7 +43,7 @@ def test_python_in_zookeeper_mode() -> None:
         assert b"tc-start.sh" not in errors, "a line of the library's script failed"
 
 
-def test_python_in_kraft_mode() -> None:
+def test_testcontainers_python_starts_it_in_kraft_mode() -> None:
     with LocalKafkaContainer().with_kraft() as container:
         assert round_trip(container, {}) == container.cluster_id
 
@@ -78,7 +78,7 @@ def test_a_broker_that_cannot_start_is_not_reported_as_ready() -> None:
         pytest.param("kafka", "1.21.4", JAVA_CASES, marks=pytest.mark.soak),
     ],
 )
-def test_java(artifact: str, version: str, cases: list[str], tmp_path: Path) -> None:
+def test_testcontainers_java_starts_it(artifact: str, version: str, cases: list[str], tmp_path: Path) -> None:
     try:
         java.libs()
         jars = java.jars_of_testcontainers(artifact, version)
@@ -95,7 +95,7 @@ def test_java(artifact: str, version: str, cases: list[str], tmp_path: Path) -> 
     assert [line for line in done.stdout.splitlines() if line.startswith("read ")] == [f"read {case}" for case in cases]
 
 
-def test_without_settings_it_serves_kafkas_scripts_and_stops_cleanly() -> None:
+def test_image_without_settings_serves_kafkas_scripts_and_stops_cleanly() -> None:
     name = docker("run", "--detach", "--network=none", "--read-only", "--volume=/var/lib/kafka/data", IMAGE).strip()
     server = ("--bootstrap-server", "localhost:9092")
     try:
@@ -120,7 +120,7 @@ def test_no_program_hides_a_command_of_tinykraft() -> None:
     assert "tinykraft COMMAND" in docker("run", "--rm", "--network=none", IMAGE, "--help")
 
 
-def test_it_holds_only_the_broker() -> None:
+def test_image_contains_only_the_broker_and_its_dependencies() -> None:
     installed = shell("cd /opt/venv/lib/*/site-packages && ls -d *.dist-info").lower().split()
     needed = {"tinykraft", "crc32c", "cramjam", "uvloop", "pyjwt", "cryptography", "cffi", "pycparser"}
     assert {name.partition("-")[0] for name in installed} == needed

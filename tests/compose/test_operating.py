@@ -36,7 +36,7 @@ def holders(project: Project, text: str) -> set[str]:
     return {name for name, done in found.items() if done.stdout}
 
 
-def test_a_deleted_account_is_in_no_volume(project: Project) -> None:
+def test_deleted_account_is_erased_from_every_volume(project: Project) -> None:
     board, name, text = project.addresses(), "who-leaves-7391", "010-5555-0123"
     headers = {"Authorization": f"Bearer {project.board('token', name).strip()}"}
     post = board.ask("article", "POST", "articles", {"board_id": "1", "title": text, "content": text}, headers=headers).json()
@@ -65,7 +65,7 @@ def test_a_proxy_on_the_host_is_trusted(project: Project, monkeypatch: pytest.Mo
         project.run("up", "--wait")
 
 
-def test_a_backup_becomes_another_project(project: Project, tmp_path: Path) -> None:
+def test_backup_is_restored_into_another_project(project: Project, tmp_path: Path) -> None:
     board, copy = project.addresses(), Project(name=f"{project.name}-copy")
     project.board("seed", "--small")
     article_id = board.post("백업에 든 글")["id"]
@@ -84,14 +84,14 @@ def test_a_backup_becomes_another_project(project: Project, tmp_path: Path) -> N
         copy.run("up", "--wait")
         shown = copy.addresses().call("read-view", "GET", f"articles/{article_id}")
         assert (shown.headers["X-Source"], shown.json()["comment_count"]) == ("projection", 1)
-        said = copy.board("verify")
-        assert int(re.findall(r"compared (\d+) articles", said)[0]) >= 30 and "no difference" in said
+        output = copy.board("verify")
+        assert int(re.findall(r"compared (\d+) articles", output)[0]) >= 30 and "no difference" in output
     finally:
         copy.run("down", "--volumes", "--timeout", "15")
         project.run("up", "--wait")
 
 
-def test_a_board_is_switched_and_stays_secured(project: Project, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_board_switched_to_secure_mode_stays_secured(project: Project, monkeypatch: pytest.MonkeyPatch) -> None:
     board = project.addresses()
     assert project.inside("valkey", "valkey-cli", "PING") == "PONG"
     article_id = board.post()["id"]

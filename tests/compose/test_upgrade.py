@@ -1,4 +1,4 @@
-"""Volumes that the Compose file of an earlier commit has written, under today's."""
+"""Upgrade test: today's docker-compose.yml opens the volumes that the Compose file of an earlier commit wrote."""
 
 import subprocess
 from dataclasses import replace
@@ -16,7 +16,9 @@ POST = {"board_id": "1", "writer_id": "1", "title": "예전 글", "content": "�
 
 
 @pytest.mark.parametrize(("commit", "has_accounts"), [("7c3e7dc", True), ("1834e65", False)])
-def test_a_post_of_an_earlier_version_is_still_there(engine: None, tmp_path: Path, commit: str, has_accounts: bool) -> None:
+def test_post_written_by_an_earlier_version_survives_the_upgrade(
+    engine: None, tmp_path: Path, commit: str, has_accounts: bool
+) -> None:
     archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, timeout=60, check=True).stdout
     subprocess.run(["tar", "-x", "-C", tmp_path], input=archive, timeout=60, check=True)
     today = Project()
@@ -35,7 +37,7 @@ def test_a_post_of_an_earlier_version_is_still_there(engine: None, tmp_path: Pat
         assert today.inside("valkey", "valkey-cli", "GET", "left-behind") == commit
         # With the token from before, where there was one.
         board.comment(board.post("새 글")["id"])
-        said = today.board("verify")
-        assert "compared 2 articles" in said and "no difference" in said
+        output = today.board("verify")
+        assert "compared 2 articles" in output and "no difference" in output
     finally:
         today.run("down", "--volumes", "--remove-orphans", "--timeout", "15")

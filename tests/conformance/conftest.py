@@ -1,4 +1,4 @@
-"""The two brokers every conformance test runs against: ours, and Apache Kafka 4.3.1 as the judge.
+"""Fixtures that run each conformance test against two brokers: tinykraft, and Apache Kafka 4.3.1 as the reference.
 
 A test that passes on both asserts nothing that Kafka itself does not do. No change of our broker can alter what Kafka does, so
 its half runs in the soak tier: run `./board test --soak conformance` after a change of a test, a client or Kafka's version.
@@ -24,7 +24,7 @@ OVERRIDES = {
     "share.coordinator.state.topic.num.partitions": "5",
     "group.consumer.assignment.interval.ms": "0",
     "group.consumer.heartbeat.interval.ms": "100",
-    # What the settings of a group may go down to.
+    # Lower bounds for the settings of a group.
     "group.consumer.min.heartbeat.interval.ms": "100",
     "group.share.min.heartbeat.interval.ms": "100",
     "group.share.min.record.lock.duration.ms": "1000",

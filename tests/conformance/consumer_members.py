@@ -1,4 +1,4 @@
-"""Members of a consumer group that say word by word what a test wants: with the consumer protocol, and with the classic one."""
+"""Scripted group members that send raw requests: `Modern` uses the consumer protocol (KIP-848), `Classic` the old one."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -28,7 +28,7 @@ def error(response: Any) -> str:
 
 
 class Modern(Member):
-    """Its generation is its epoch. `assigned` is what it was last told; it owns nothing but what `confirm` has said."""
+    """A member with the consumer protocol. `assigned` is its latest assignment, which it owns only after `confirm`."""
 
     def __init__(self, target: Target, group: str, topic: str, instance: str | None = None) -> None:
         super().__init__(target, group, instance=instance)
@@ -45,7 +45,7 @@ class Modern(Member):
         if response.error_code == ErrorCode.NONE:
             self.member_id, self.generation = response.member_id, response.member_epoch
             if response.assignment is not None:
-                self.by_topic = {one.topic_id: one.partitions for one in response.assignment.topic_partitions}
+                self.by_topic = {topic.topic_id: topic.partitions for topic in response.assignment.topic_partitions}
         return response
 
     def join(self, **fields: Any) -> Any:
@@ -58,7 +58,7 @@ class Modern(Member):
 
 
 class Classic(Member):
-    """It tells the coordinator what it `owns` when it joins: nothing if it is eager."""
+    """A member with the classic protocol. It reports the partitions that it `owns` when it joins; an eager member owns none."""
 
     def __init__(self, target: Target, group: str, topic: str, instance: str | None = None) -> None:
         super().__init__(target, group, instance=instance)
@@ -71,12 +71,12 @@ class Classic(Member):
         return super().request(**values | {"rebalance_timeout_ms": 120_000} | options)
 
     def lead(self) -> None:
-        """Alone in a classic group, it gives itself all partitions."""
+        """Join a classic group as its only member, and assign all partitions to this member."""
         assert self.join().leader == self.member_id, "it does not lead"
         assert error(self.sync({self: encode_assignment((self.topic, index) for index in ALL)})) == "NONE", "it has not synced"
 
     def rejoin(self, owns: set[int] | None = None) -> set[int]:
-        """In a consumer group; returns its assignment."""
+        """Join and sync in a group of type `consumer`, and return the assignment."""
         self.owns = owns or set()
         joined = self.join()
         assert (error(joined), joined.leader, joined.members) == ("NONE", "", []), joined
@@ -108,8 +108,8 @@ class Group:
         return self.raw.ask(ConsumerGroupDescribeRequest(group_ids=[self.id]), 1).groups[0]
 
     def listed(self) -> tuple[str, str]:
-        """Type and state."""
-        (found,) = [one for one in self.raw.ask(ListGroupsRequest()).groups if one.group_id == self.id]
+        """Return the group's type and state, as ListGroups reports them."""
+        (found,) = [group for group in self.raw.ask(ListGroupsRequest()).groups if group.group_id == self.id]
         return found.group_type, found.group_state
 
 

@@ -1,12 +1,11 @@
-"""The judge of a data directory: Kafka's own dump-log over every file of the log, and what that tool does not look at.
+"""Validates a broker's data directory with Kafka's `DumpLogSegments` tool, and adds checks that the tool lacks.
 
-Owns: which files there are, running `DumpLogSegments` over them (with the decoder of their topic, records opened, indexes
-compared with the log), telling its findings from its harmless remarks, and own checks of what it passes over: epochs in
-`leader-epoch-checkpoint`, the shape of an index beyond its first empty entry, segments that overlap.
+The tool runs over every log file, with the decoder for its topic, deep iteration and index verification. The extra checks cover
+`leader-epoch-checkpoint`, index entries after the first empty one, and overlapping segments.
 
-The tool ends with status 0 whatever it finds, ends at the first file that makes it throw, and stops reading an index at an
-entry of zeros, and cuts an index to whole entries by opening it; a segment that does not begin at 0 is "non-consecutive"
-for it. All that is seen to here.
+This module works around the tool's quirks. It exits with 0 whatever it finds, stops at the first file that makes it throw, stops
+reading an index at an entry of zeros, truncates an index to whole entries by opening it, and calls a segment that does not begin
+at offset 0 "non-consecutive".
 """
 
 import itertools
@@ -51,7 +50,7 @@ class Batch:
 
 @dataclass
 class Dump:
-    """What the tool said: findings, and the batches of every log."""
+    """The tool's parsed output: the problems that it found, and the batches of every log."""
 
     # Topics whose offsets may have holes.
     compacted: Collection[str] = ()
@@ -80,7 +79,9 @@ def dump_log_problems(*data_dirs: Path | str, compacted: Collection[str] = ()) -
         problems += overlap_problems(segments)
         # The epochs of deleted records are forgotten, though their segment may stay.
         start = log_start_offset(directory)
-        problems += epoch_problems(directory, [one for _, batches in segments for one in batches if one.base_offset >= start])
+        problems += epoch_problems(
+            directory, [batch for _, batches in segments for batch in batches if batch.base_offset >= start]
+        )
     return problems
 
 
@@ -101,14 +102,14 @@ def topic_partition(path: Path) -> tuple[str, int]:
 
 
 def log_start_offset(directory: Path) -> int:
-    """Of a partition, as `log-start-offset-checkpoint` has it."""
+    """Return a partition's log start offset from `log-start-offset-checkpoint`."""
     checkpoint = directory.with_name("log-start-offset-checkpoint")
     entries = [line.split(" ") for line in checkpoint.read_text().splitlines()[2:]] if checkpoint.exists() else []
     return next((int(offset) for topic, index, offset in entries if f"{topic}-{index}" == directory.name), 0)
 
 
 def log_files(root: Path) -> list[Path]:
-    """Every file that the tool reads, but for partitions that are gone: they wait to be deleted."""
+    """Return every file that the tool can read, except those of deleted partitions."""
     found = [path for path in sorted(root.rglob("*")) if path.suffix in SUFFIXES and path.is_file()]
     return [path for path in found if not GONE.search(path.parent.name)]
 
@@ -138,7 +139,7 @@ def _decoder(path: Path) -> tuple[str, ...]:
 
 
 def _run(decoder: tuple[str, ...], paths: Sequence[Path], dump: Dump) -> None:
-    """One run, and another one behind each file that ends it."""
+    """Run the tool, and run it again on the remaining files whenever a file makes it crash."""
     rest = list(paths)
     while rest:
         files = ",".join(str(path) for path in rest)
@@ -157,7 +158,7 @@ def _run(decoder: tuple[str, ...], paths: Sequence[Path], dump: Dump) -> None:
 
 
 def _read_output(text: str, dump: Dump) -> Path | None:
-    """Batches and findings of the standard output; the file that was read last."""
+    """Add the batches and problems in the tool's standard output to `dump`, and return the file that it read last."""
     current: Path | None = None
     for line in text.splitlines():
         if line.startswith("Dumping "):
@@ -175,7 +176,7 @@ def _read_output(text: str, dump: Dump) -> Path | None:
 
 
 def _findings_of_errors(text: str, compacted: Collection[str]) -> Iterator[str]:
-    """The standard error holds findings, each perhaps with lines of detail, and remarks."""
+    """Yield the problems in the tool's standard error, skipping harmless remarks."""
     non_consecutive = ""
     for line in text.splitlines():
         if found := NON_CONSECUTIVE.match(line):
@@ -223,11 +224,11 @@ def epoch_problems(directory: Path, batches: Sequence[Batch]) -> Iterator[str]:
         if next_epoch <= epoch or next_start <= start:
             yield f"{path}: epoch {next_epoch} from {next_start} follows epoch {epoch} from {start}"
     for batch in batches:
-        said = max((entry for entry in entries if entry[1] <= batch.base_offset), key=lambda entry: entry[1], default=(None, 0))[
-            0
-        ]
-        if said != batch.epoch:
-            yield f"{path}: it gives epoch {said} for offset {batch.base_offset}, the batch has {batch.epoch}"
+        checkpoint_epoch = max(
+            (entry for entry in entries if entry[1] <= batch.base_offset), key=lambda entry: entry[1], default=(None, 0)
+        )[0]
+        if checkpoint_epoch != batch.epoch:
+            yield f"{path}: it gives epoch {checkpoint_epoch} for offset {batch.base_offset}, the batch has {batch.epoch}"
 
 
 def read_epochs(text: str) -> list[tuple[int, int]]:

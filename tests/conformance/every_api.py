@@ -1,4 +1,4 @@
-"""One request, or several, for each API: about a topic that exists and one that does not, a group and a transactional id.
+"""Sample requests for every Kafka API, about an existing topic, a missing topic, a group and a transactional id.
 
 They are written as plain values for all versions at once; `built` makes the message of one version.
 """
@@ -16,7 +16,7 @@ Values = dict[str, Any]
 
 
 def built(cls: type[Struct], values: Values, version: int) -> Any:
-    """Fields that the version lacks are left out."""
+    """Build a message of one version from plain values, leaving out the fields that the version lacks."""
     fields = {field.name: field for field in cls.FIELDS}
     given = {}
     for name, value in values.items():
@@ -26,7 +26,7 @@ def built(cls: type[Struct], values: Values, version: int) -> Any:
         if isinstance(value, dict):
             given[name] = built(field.kind, value, version)
         elif isinstance(value, list):
-            given[name] = [built(field.element, one, version) if isinstance(one, dict) else one for one in value]
+            given[name] = [built(field.element, element, version) if isinstance(element, dict) else element for element in value]
         elif value is not None or field.nullable.first <= version <= field.nullable.last:
             given[name] = value
     return cls(**given)
@@ -44,7 +44,10 @@ def _topics(field: str = "name", **values: Any) -> list[Values]:
 
 
 def _with_ids(topic_id: uuid.UUID, field: str = "name", **values: Any) -> list[Values]:
-    return [topic | {"topic_id": one} for topic, one in zip(_topics(field, **values), (topic_id, NO_TOPIC_ID), strict=True)]
+    return [
+        topic | {"topic_id": requested_id}
+        for topic, requested_id in zip(_topics(field, **values), (topic_id, NO_TOPIC_ID), strict=True)
+    ]
 
 
 def _of_records(topic_id: uuid.UUID, version: int) -> dict[ApiKey, list[Values]]:
@@ -54,7 +57,11 @@ def _of_records(topic_id: uuid.UUID, version: int) -> dict[ApiKey, list[Values]]
 
     fetch = {"topics": _with_ids(topic_id, "topic", partitions=[{"partition": 0, "partition_max_bytes": 1000}])}
     operations = {"include_cluster_authorized_operations": True, "include_topic_authorized_operations": True}
-    by_id = [{"topics": [{"name": None, "topic_id": one} for one in (topic_id, NO_TOPIC_ID)]}] if version >= 12 else []
+    by_id = (
+        [{"topics": [{"name": None, "topic_id": requested_id} for requested_id in (topic_id, NO_TOPIC_ID)]}]
+        if version >= 12
+        else []
+    )
     in_transaction = produce(producer_id=1, producer_epoch=0, base_sequence=0, transactional=True)
     return {
         ApiKey.PRODUCE: [produce(), in_transaction | {"transactional_id": TRANSACTION}],
@@ -110,7 +117,10 @@ def _of_groups(topic_id: uuid.UUID) -> dict[ApiKey, list[Values]]:
 
 def _of_share_groups(topic_id: uuid.UUID) -> dict[ApiKey, list[Values]]:
     group = {"group_id": GROUP}
-    states = [group | {"topics": [{"topic_id": one, "partitions": [{"partition": 0}]} for one in (topic_id, NO_TOPIC_ID)]}]
+    states = [
+        group
+        | {"topics": [{"topic_id": requested_id, "partitions": [{"partition": 0}]} for requested_id in (topic_id, NO_TOPIC_ID)]}
+    ]
     return {
         ApiKey.SHARE_GROUP_HEARTBEAT: [group | {"member_id": "m", "subscribed_topic_names": [TOPIC]}],
         ApiKey.SHARE_GROUP_DESCRIBE: [{"group_ids": [GROUP], "include_authorized_operations": True}],
@@ -150,7 +160,11 @@ def _of_admins(topic_id: uuid.UUID, version: int) -> dict[ApiKey, list[Values]]:
         return {"resources": [{"resource_type": kind, "resource_name": name, **values} for kind, name in named]}
 
     wait = {"timeout_ms": 30_000}
-    by_id = [wait | {"topics": [{"name": None, "topic_id": one} for one in (topic_id, NO_TOPIC_ID)]}] if version >= 6 else []
+    by_id = (
+        [wait | {"topics": [{"name": None, "topic_id": requested_id} for requested_id in (topic_id, NO_TOPIC_ID)]}]
+        if version >= 6
+        else []
+    )
     acl = {"resource_type": 2, "resource_name": "*", "principal": "User:*", "host": "*", "operation": 2, "permission_type": 3}
     of_topics = {"resource_type_filter": 2, "pattern_type_filter": 1, "operation": 1, "permission_type": 1}
     of_topics |= dict.fromkeys(("resource_name_filter", "principal_filter", "host_filter"))
@@ -202,7 +216,7 @@ def _of_missing_features() -> dict[ApiKey, list[Values]]:
 
 
 def _of_nodes() -> dict[ApiKey, list[Values]]:
-    """These are refused before anybody looks at them."""
+    """Requests between nodes. They have no content, because authorization rejects them before it is read."""
     names = """VOTE BEGIN_QUORUM_EPOCH END_QUORUM_EPOCH FETCH_SNAPSHOT UPDATE_RAFT_VOTER ALTER_PARTITION ENVELOPE
     BROKER_REGISTRATION BROKER_HEARTBEAT ALLOCATE_PRODUCER_IDS CONTROLLER_REGISTRATION ASSIGN_REPLICAS_TO_DIRS"""
     return {ApiKey[name]: [{}] for name in names.split()}

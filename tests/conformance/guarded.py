@@ -47,17 +47,17 @@ class Guarded:
         return raw
 
     def settings(self, user: str) -> dict[str, Any]:
-        """For confluent-kafka."""
+        """Return confluent-kafka settings that log in as this user."""
         login = {"sasl.mechanism": "PLAIN", "sasl.username": user, "sasl.password": "secret"}
         return {"bootstrap.servers": self.broker, "security.protocol": "SASL_PLAINTEXT", "log_level": 0, **login}
 
     def properties(self, user: str) -> str:
-        """For --command-config."""
+        """Return the text of a `--command-config` file that logs in as this user."""
         jaas = f'{MODULE} username="{user}" password="secret";'
         return f"security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config={jaas}\n"
 
     def create(self, topic: str) -> Any:
-        """Its id, when the broker knows it."""
+        """Create a topic, wait until the broker knows it, and return its id."""
         wanted = CreatableTopic(name=topic, num_partitions=1, replication_factor=1)
         asked = MetadataRequest(topics=[MetadataRequestTopic(name=topic)], allow_auto_topic_creation=False)
         with self.raw("admin") as admin:
@@ -66,11 +66,11 @@ class Guarded:
         return made.topic_id
 
     def grant(self, *acls: Acl) -> None:
-        """Returns when the broker knows them."""
+        """Create ACLs and wait until the broker applies them."""
         fields = [field.name for field in AclCreation.FIELDS]
         with self.raw("admin") as admin:
             answer = admin.ask(CreateAclsRequest(creations=[AclCreation(**dict(zip(fields, acl, strict=True))) for acl in acls]))
-            assert not any(one.error_code for one in answer.results), answer
+            assert not any(result.error_code for result in answer.results), answer
         wait_until(lambda: self.acls() >= set(acls), "the ACLs to be known")
 
     def acls(self) -> set[Acl]:
@@ -82,21 +82,21 @@ class Guarded:
                     of.resource_type,
                     of.resource_name,
                     of.pattern_type,
-                    one.principal,
-                    one.host,
-                    one.operation,
-                    one.permission_type,
+                    acl.principal,
+                    acl.host,
+                    acl.operation,
+                    acl.permission_type,
                 )
                 for of in admin.ask(everything).resources
-                for one in of.acls
+                for acl in of.acls
             }
 
 
 @contextmanager
 def guarded(name: str) -> Iterator[Guarded]:
-    """`name`: ours or apache_kafka."""
+    """Start a broker with the authorizer. `name` is "ours" or "apache_kafka"."""
     port, *ports = free_ports(3)
-    broker, controller = (f"127.0.0.1:{one}" for one in ports)
+    broker, controller = (f"127.0.0.1:{listener_port}" for listener_port in ports)
     users = " ".join(f'user_{user}="secret"' for user in USERS)
     jaas = f'{MODULE} username="admin" password="secret" {users};'
     plain = f"PLAINTEXT://127.0.0.1:{port}"

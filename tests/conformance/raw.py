@@ -1,6 +1,6 @@
-"""A client that sends what a test wants, one request at a time: our codec, one socket, no retries, no version of its own.
+"""A minimal Kafka client that sends exactly the requests that a test gives it, over one socket and without retries.
 
-What real clients would not send (wrong generations, fenced members, versions of old) is asked of both brokers with it.
+Tests use it for requests that real clients would not send: wrong generations, fenced members, old versions.
 """
 
 import socket
@@ -21,7 +21,7 @@ CLIENT_ID = "raw"
 
 
 def response_class(request: Request) -> type[Response]:
-    """The answer's declaration stands beside the request's."""
+    """Return the response class, which is declared in the request's module."""
     import sys
 
     name = type(request).__name__.removesuffix("Request") + "Response"
@@ -48,7 +48,7 @@ class Raw:
         self._socket.close()
 
     def send(self, request: Request, version: int | None = None) -> None:
-        """Ask, and read the answer later with `receive`."""
+        """Send a request without waiting. Read the response later with `receive`."""
         chosen = BY_KEY[request.API_KEY].last if version is None else version
         self._correlation_id += 1
         flexible = request.FLEXIBLE_FROM is not None and chosen >= request.FLEXIBLE_FROM

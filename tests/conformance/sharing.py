@@ -1,4 +1,4 @@
-"""A share group with a topic of its own, and members that send their requests one by one."""
+"""Helpers for share group tests (KIP-932): a group with its own topic, and members that send raw requests."""
 
 import uuid
 from collections.abc import Callable, Iterator
@@ -27,13 +27,13 @@ from .conftest import Target
 from .raw import Raw
 
 GAP, ACCEPT, RELEASE, REJECT, RENEW = AcknowledgeType
-# First offset, last offset, and the types.
+# An acknowledgement: first offset, last offset, and the acknowledge types.
 Ack = tuple[int, ...]
 QUICK = {"auto_offset_reset": "earliest", "heartbeat_interval_ms": 100, "assignment_interval_ms": 0}
 
 
 def configure(bootstrap_servers: str, group: str, **settings: object) -> None:
-    """The group's settings `share.…`, beside `QUICK`."""
+    """Set the group's `share.…` settings, in addition to those in `QUICK`."""
     entries = [
         ConfigEntry(f"share.{name.replace('_', '.')}", str(value), incremental_operation=AlterConfigOpType.SET)
         for name, value in (QUICK | settings).items()
@@ -52,7 +52,9 @@ def partitions(response: Any) -> list[Any]:
 
 def acquired(response: Any) -> list[tuple[int, int, int]]:
     return [
-        (one.first_offset, one.last_offset, one.delivery_count) for data in partitions(response) for one in data.acquired_records
+        (acquired_range.first_offset, acquired_range.last_offset, acquired_range.delivery_count)
+        for data in partitions(response)
+        for acquired_range in data.acquired_records
     ]
 
 
@@ -65,7 +67,7 @@ class Queue:
         self.topic_id = self._raw.ask(MetadataRequest(topics=[MetadataRequestTopic(name=topic)])).topics[0].topic_id
 
     def produce(self, *sizes: int, timestamp: int = 1000) -> "Queue":
-        """A batch of each size."""
+        """Produce one batch of each given size."""
         for size in sizes:
             data = [PartitionProduceData(index=0, records=build_batch([(b"k", b"v")] * size, timestamp))]
             request = ProduceRequest(
@@ -78,21 +80,21 @@ class Queue:
         return bool(self._raw.ask(request, 12).responses[0].partition_responses[0].error_code == ErrorCode.NONE)
 
     def join(self) -> "Member":
-        """A member that was assigned the partition."""
+        """Join the group and return the member once it is assigned the partition."""
         beat = ShareGroupHeartbeatRequest(group_id=self.group, member_id=str(uuid.uuid4()), subscribed_topic_names=[self.topic])
 
         def is_assigned() -> bool:
             self._raw.ask(FindCoordinatorRequest(coordinator_keys=[self.group]))
             answer = self._raw.ask(beat)
             beat.member_epoch = max(beat.member_epoch, answer.member_epoch)
-            return answer.assignment is not None and any(one.partitions for one in answer.assignment.topic_partitions)
+            return answer.assignment is not None and any(topic.partitions for topic in answer.assignment.topic_partitions)
 
         wait_until(is_assigned, "an assignment")
         return self._stack.enter_context(Member(self, beat.member_id))
 
 
 class Member(Raw):
-    """Its connection to the partition's leader."""
+    """A share group member, with its connection to the partition's leader."""
 
     def __init__(self, queue: Queue, member_id: str) -> None:
         super().__init__(queue.target)
@@ -102,7 +104,7 @@ class Member(Raw):
         self.__exit__(None, None, None)
 
     def _fields(self, given: dict[str, Any]) -> dict[str, Any]:
-        """An epoch that is given is not counted."""
+        """Return the common request fields. The session epoch advances unless the caller gives one."""
         usual = {"group_id": self.queue.group, "member_id": self.member_id, "share_session_epoch": self.epoch}
         self.epoch += "share_session_epoch" not in given
         return usual | given
@@ -126,7 +128,7 @@ class Member(Raw):
         return not acquired(self.fetch(max_wait_ms=100))
 
     def acknowledge(self, *acks: Ack, version: int = 2, **fields: Any) -> str:
-        """The name of the error, of the whole or of the partition."""
+        """Acknowledge records, and return the name of the request's or the partition's error code."""
         topics = [
             AcknowledgeTopic(
                 topic_id=self.queue.topic_id, partitions=[AcknowledgePartition(acknowledgement_batches=_batches(acks))]
@@ -143,7 +145,7 @@ def _batches(acks: tuple[Ack, ...]) -> list[AcknowledgementBatch]:
 
 @pytest.fixture
 def make_queue(target: Target, make_topic: Callable[..., str]) -> Iterator[Callable[..., Queue]]:
-    """Takes the group's settings. They come before the topic, so a broker that knows the topic knows them."""
+    """Yield a factory that takes the group's settings. They are set before the topic is made, so they apply once it exists."""
     with ExitStack() as stack:
 
         def make(**settings: object) -> Queue:

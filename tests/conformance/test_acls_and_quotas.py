@@ -1,4 +1,4 @@
-"""ACLs and quotas as librdkafka, Kafka's tools and ours see them, on both brokers."""
+"""Conformance tests of ACLs and quotas through librdkafka, Kafka's tools and ours, against tinykraft and Apache Kafka."""
 
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -63,14 +63,14 @@ def kafkas_tool(as_admin: tuple[str, ...], kafka_jars: str) -> Command:
 
 
 def sent(producer: Producer, topic: str) -> int:
-    """The code of one record's delivery."""
+    """Produce one record and return the error code of its delivery, or 0."""
     errors: list[Any] = []
     producer.produce(topic, b"v", on_delivery=lambda error, message: errors.append(error))
     assert producer.flush(WAIT_S) == 0
     return errors[0].code() if errors[0] else 0
 
 
-def test_a_user_writes_and_reads_what_it_may_until_that_is_taken_away(broker: Guarded, our_tool: Command) -> None:
+def test_user_can_write_and_read_allowed_topics_until_the_acls_are_removed(broker: Guarded, our_tool: Command) -> None:
     broker.create("orders")
     broker.create("secrets")
     our_tool("acls", "--add --allow-principal User:alice --producer --consumer --topic orders --group billing")
@@ -89,7 +89,7 @@ def test_a_user_writes_and_reads_what_it_may_until_that_is_taken_away(broker: Gu
         consumer.close()
 
 
-def test_a_transaction_needs_its_id_and_nothing_of_the_cluster(broker: Guarded) -> None:
+def test_transaction_needs_an_acl_on_its_id_but_none_on_the_cluster(broker: Guarded) -> None:
     broker.create("ledger")
     broker.grant(allow("bob", "WRITE", "TOPIC", "ledger"), allow("bob", "WRITE", "TRANSACTIONAL_ID", "bob-"))
     producer = Producer(broker.settings("bob") | {"transactional.id": "bob-1"})
@@ -106,7 +106,7 @@ def test_a_transaction_needs_its_id_and_nothing_of_the_cluster(broker: Guarded) 
     assert refused.value.args[0].code() == KafkaError.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
 
 
-def test_a_controller_judges_the_client_that_our_envelope_names(broker: Guarded) -> None:
+def test_controller_authorizes_the_client_named_in_a_forwarded_envelope(broker: Guarded) -> None:
     broker.grant(*(allow("지수", "CREATE", "TOPIC", "sent")._replace(host=host) for host in ("10.0.0.7", "0:0:0:0:0:0:0:1")))
     topic = {"name": "sent", "num_partitions": 1, "replication_factor": 1}
     request = built(CreateTopicsRequest, {"topics": [topic], "validate_only": True}, 7)
@@ -122,7 +122,9 @@ def test_a_controller_judges_the_client_that_our_envelope_names(broker: Guarded)
 def test_librdkafka_administers_acls(broker: Guarded) -> None:
     admin = rd.AdminClient(broker.settings("admin"))
     kinds, entry = rd.ResourcePatternType, ("User:rd", "*", rd.AclOperation.READ, rd.AclPermissionType.DENY)
-    acls = [rd.AclBinding(rd.ResourceType.GROUP, *one, *entry) for one in (("rd", kinds.PREFIXED), ("rd-1", kinds.LITERAL))]
+    acls = [
+        rd.AclBinding(rd.ResourceType.GROUP, *pattern, *entry) for pattern in (("rd", kinds.PREFIXED), ("rd-1", kinds.LITERAL))
+    ]
     assert [future.result(WAIT_S) for future in admin.create_acls(acls).values()] == [None, None]
 
     def wanted(name: str, kind: Any) -> rd.AclBindingFilter:
@@ -134,7 +136,7 @@ def test_librdkafka_administers_acls(broker: Guarded) -> None:
 
 
 @pytest.mark.soak
-def test_both_tools_say_the_same(broker: Guarded, our_tool: Command, kafkas_tool: Command) -> None:
+def test_our_acls_tool_prints_the_same_as_kafkas(broker: Guarded, our_tool: Command, kafkas_tool: Command) -> None:
     resources = "--topic tool- --group tool- --transactional-id tool- --resource-pattern-type prefixed"
     add = f"--add --allow-principal User:tool --allow-host 10.0.0.1 --producer --consumer {resources}"
 
@@ -182,11 +184,11 @@ def alter_quota(broker: Guarded, entity: dict[str, str | None], key: str, value:
         ({"user": "u"}, "producer_byte_rate", float("inf")),
     ],
 )
-def test_a_quota_that_cannot_be(broker: Guarded, entity: dict[str, str | None], key: str, value: float) -> None:
+def test_invalid_quota_is_rejected(broker: Guarded, entity: dict[str, str | None], key: str, value: float) -> None:
     assert alter_quota(broker, entity, key, value) == KafkaError.INVALID_REQUEST
 
 
-def test_clients_over_their_quotas_are_told_to_wait(broker: Guarded) -> None:
+def test_clients_over_their_quotas_get_a_throttle_time(broker: Guarded) -> None:
     broker.create("metered")
     broker.grant(allow("carol", "ALL", "TOPIC", "metered"))
     for key in ("producer_byte_rate", "consumer_byte_rate"):
@@ -196,9 +198,9 @@ def test_clients_over_their_quotas_are_told_to_wait(broker: Guarded) -> None:
     produce = built(ProduceRequest, {"acks": -1, "timeout_ms": 30_000, "topic_data": [data]}, 12)
     fetch = built(FetchRequest, {"topics": [{"topic": "metered", "partitions": [{"partition_max_bytes": 9500}]}]}, 12)
     with broker.raw("admin") as admin, broker.raw("carol") as writer, broker.raw("carol") as reader:
-        wait_until(lambda: [len(one.values) for one in admin.ask(of_carol).entries] == [2], "the quotas")
+        wait_until(lambda: [len(entry.values) for entry in admin.ask(of_carol).entries] == [2], "the quotas")
         wait_until(lambda: admin.ask(produce, 12).responses[0].partition_responses[0].error_code == 0, "a leader")
-        # Ten seconds' worth is free, and the second request is beyond it.
+        # A burst of ten seconds' quota is allowed, and the second request exceeds it.
         first, second = writer.ask(produce, 12), writer.ask(produce, 12)
         assert (first.throttle_time_ms, second.responses[0].partition_responses[0].error_code) == (0, 0)
         assert 5000 < second.throttle_time_ms < 9000

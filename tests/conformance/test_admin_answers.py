@@ -1,7 +1,7 @@
-"""What administrators are told, case by case and word by word: topics, partitions and settings that are refused.
+"""Conformance tests of the error codes and messages of the admin APIs for topics, partitions and configs.
 
-The codes are those of both brokers; a text is given where both say the same. Where ours differs on purpose (a value that is
-not allowed says what is, and a setting that it does not know is refused), the unit tests of the controller hold it.
+Each test runs against tinykraft and Apache Kafka. A message is compared only where both brokers use the same words. Deliberate
+differences (tinykraft lists the allowed values, and rejects unknown settings) are covered by the controller's unit tests.
 """
 
 from collections.abc import Iterator, Sequence
@@ -54,7 +54,7 @@ def raw(target: Target) -> Iterator[Raw]:
 
 @pytest.fixture
 def there(raw: Raw, target: Target) -> str:
-    """A topic of two partitions."""
+    """Create a topic with two partitions and return its name."""
     name = target.fresh("there")
     assert told(raw, create(topic(name, 2))) == [(name, "NONE")]
     return name
@@ -68,8 +68,12 @@ def said(raw: Raw, request: Request, version: int | None = None) -> list[Told]:
     answer: Any = raw.ask(request, version)
     results = next(getattr(answer, name) for name in ("topics", "responses", "results") if hasattr(answer, name))
     found = [
-        (one.resource_name if hasattr(one, "resource_name") else one.name, ErrorCode(one.error_code).name, one.error_message)
-        for one in results
+        (
+            result.resource_name if hasattr(result, "resource_name") else result.name,
+            ErrorCode(result.error_code).name,
+            result.error_message,
+        )
+        for result in results
     ]
     return sorted(found, key=str)
 
@@ -91,7 +95,9 @@ def create(*topics: CreatableTopic, validate_only: bool = False) -> CreateTopics
 
 
 def delete(*names: str | None, ids: Sequence[UUID] = ()) -> DeleteTopicsRequest:
-    states = [DeleteTopicState(name=name) for name in names] + [DeleteTopicState(name=None, topic_id=one) for one in ids]
+    states = [DeleteTopicState(name=name) for name in names] + [
+        DeleteTopicState(name=None, topic_id=topic_id) for topic_id in ids
+    ]
     return DeleteTopicsRequest(topics=states, timeout_ms=TIMEOUT_MS)
 
 
@@ -140,13 +146,13 @@ def alter(
         (topic("z", retention_ms=None), "INVALID_CONFIG", "Null value not supported for topic configs: retention.ms"),
     ],
 )
-def test_topics_that_are_not_made(raw: Raw, made: CreatableTopic, code: str, text: str | None) -> None:
+def test_invalid_topic_is_not_created(raw: Raw, made: CreatableTopic, code: str, text: str | None) -> None:
     ((name, found, words),) = said(raw, create(made))
     assert (name, found) == (made.name, code)
     assert text in (None, words)
 
 
-def test_topics_that_are_there_or_look_alike(raw: Raw, there: str) -> None:
+def test_existing_or_colliding_topic_name_is_rejected(raw: Raw, there: str) -> None:
     twin = there.replace("-", ".")
     assert told(raw, create(topic(twin))) == [(twin, "NONE")]
     other = twin.replace(".", "_")
@@ -155,13 +161,13 @@ def test_topics_that_are_there_or_look_alike(raw: Raw, there: str) -> None:
     assert said(raw, create(topic(other))) == [(other, "INVALID_TOPIC_EXCEPTION", text)]
 
 
-def test_a_topic_that_is_named_twice(raw: Raw, target: Target) -> None:
+def test_topic_named_twice_in_one_request_is_rejected(raw: Raw, target: Target) -> None:
     twice, once = target.fresh("twice"), target.fresh("zonce")
     found = said(raw, create(topic(twice), topic(twice), topic(twice), topic(once)))
     assert found == [(twice, "INVALID_REQUEST", "Duplicate topic name."), (once, "NONE", None)]
 
 
-def test_validating_makes_nothing(raw: Raw, target: Target, there: str) -> None:
+def test_validate_only_changes_nothing(raw: Raw, target: Target, there: str) -> None:
     name = target.fresh("alpha")
     for _ in range(2):
         found = told(raw, create(topic(name), topic(there), validate_only=True))
@@ -171,7 +177,7 @@ def test_validating_makes_nothing(raw: Raw, target: Target, there: str) -> None:
     assert told(raw, alter(there, ("retention.ms", SET, "5"), validate_only=True)) == [(there, "NONE")]
 
 
-def test_deleting(raw: Raw, there: str) -> None:
+def test_delete_topics_returns_kafkas_error_codes(raw: Raw, there: str) -> None:
     missing = "This server does not host this topic-partition."
     assert said(raw, delete("no-such")) == [("no-such", "UNKNOWN_TOPIC_OR_PARTITION", missing)]
     assert said(raw, delete("__cluster_metadata")) == [("__cluster_metadata", "UNKNOWN_TOPIC_OR_PARTITION", missing)]
@@ -203,11 +209,13 @@ def test_deleting(raw: Raw, there: str) -> None:
         (3, [[1]], "NONE"),
     ],
 )
-def test_more_partitions(raw: Raw, there: str, count: int, assignments: list[list[int]] | None, code: str) -> None:
+def test_create_partitions_validates_the_count_and_assignments(
+    raw: Raw, there: str, count: int, assignments: list[list[int]] | None, code: str
+) -> None:
     assert told(raw, partitions(grow(there, count, assignments))) == [(there, code)]
 
 
-def test_more_partitions_of_other_topics(raw: Raw, there: str) -> None:
+def test_create_partitions_rejects_unknown_and_duplicate_topics(raw: Raw, there: str) -> None:
     assert told(raw, partitions(grow("no-such", 3))) == [("no-such", "UNKNOWN_TOPIC_OR_PARTITION")]
     assert said(raw, partitions(grow(there, 3), grow(there, 4))) == [(there, "INVALID_REQUEST", "Duplicate topic name.")]
 
@@ -234,7 +242,7 @@ def test_more_partitions_of_other_topics(raw: Raw, there: str) -> None:
         ([("retention.ms", SUBTRACT, "5")], "INVALID_CONFIG", "Can't SUBTRACT to key retention.ms because its type is not LIST."),
     ],
 )
-def test_settings_of_topics(
+def test_incremental_topic_config_changes_return_kafkas_error_codes(
     raw: Raw, there: str, changes: list[tuple[str, int, str | None]], code: str, text: str | None
 ) -> None:
     ((name, found, words),) = said(raw, alter(there, *changes))
@@ -254,18 +262,20 @@ def test_settings_of_topics(
         (3, "x", "retention.ms", "5", "INVALID_REQUEST", None),
     ],
 )
-def test_settings_that_are_refused(raw: Raw, kind: int, name: str, key: str, value: str, code: str, text: str | None) -> None:
+def test_invalid_config_change_is_rejected(
+    raw: Raw, kind: int, name: str, key: str, value: str, code: str, text: str | None
+) -> None:
     ((_, found, words),) = said(raw, alter(name, (key, SET, value), kind=kind))
     assert found == code
     assert text in (None, words)
 
 
-def test_a_resource_that_is_named_twice(raw: Raw, there: str) -> None:
+def test_config_resource_named_twice_is_rejected(raw: Raw, there: str) -> None:
     request = alter(there, ("retention.ms", SET, "5"))
     request.resources = request.resources * 2
     found = said(raw, request)
-    assert {one[:2] for one in found} == {(there, "INVALID_REQUEST")}
-    assert {one[2] for one in found} == {"Each resource must appear at most once."}
+    assert {result[:2] for result in found} == {(there, "INVALID_REQUEST")}
+    assert {result[2] for result in found} == {"Each resource must appear at most once."}
 
 
 def replace(name: str, *settings: tuple[str, str | None], kind: int = TOPIC) -> alter_configs.AlterConfigsRequest:
@@ -279,14 +289,14 @@ def test_alter_configs_replaces_all_settings(raw: Raw, there: str, version: int)
     def settings() -> dict[str, str]:
         resource = DescribeConfigsResource(resource_type=TOPIC, resource_name=there, configuration_keys=None)
         (result,) = raw.ask(DescribeConfigsRequest(resources=[resource])).results
-        return {one.name: one.value for one in result.configs if one.config_source == DYNAMIC_TOPIC_CONFIG}
+        return {config.name: config.value for config in result.configs if config.config_source == DYNAMIC_TOPIC_CONFIG}
 
     for new in ({"retention.ms": "5", "segment.ms": "70000"}, {"retention.ms": "6"}, {}):
         assert told(raw, replace(there, *new.items()), version) == [(there, "NONE")]
         wait_until(lambda new=new: settings() == new, f"the settings to be {new}")
 
 
-def test_replacements_that_are_refused(raw: Raw, there: str) -> None:
+def test_invalid_alter_configs_requests_are_rejected(raw: Raw, there: str) -> None:
     cases = [
         (replace("no-such"), "UNKNOWN_TOPIC_OR_PARTITION"),
         (replace(there, ("no.such", "1")), "INVALID_CONFIG"),

@@ -1,4 +1,4 @@
-"""Unmodified aiokafka, which speaks the old encodings only, against our broker and against Apache Kafka."""
+"""Conformance tests with unmodified aiokafka, which uses only old API versions, against tinykraft and Apache Kafka."""
 
 import asyncio
 from collections.abc import Callable
@@ -15,7 +15,9 @@ MakeTopic = Callable[..., str]
 
 @pytest.mark.parametrize("codec", [None, "gzip", "snappy", "lz4", "zstd"])
 @pytest.mark.parametrize("idempotent", [False, True])
-def test_produce_and_consume(target: Target, make_topic: MakeTopic, codec: str | None, idempotent: bool) -> None:
+def test_produced_records_are_consumed_in_order(
+    target: Target, make_topic: MakeTopic, codec: str | None, idempotent: bool
+) -> None:
     topic = make_topic()
 
     async def scenario() -> None:
@@ -36,7 +38,7 @@ def test_produce_and_consume(target: Target, make_topic: MakeTopic, codec: str |
     asyncio.run(asyncio.wait_for(scenario(), TIMEOUT_SECONDS))
 
 
-def test_a_group_commits_and_goes_on(target: Target, make_topic: MakeTopic) -> None:
+def test_group_resumes_from_its_committed_offsets(target: Target, make_topic: MakeTopic) -> None:
     topic, group = make_topic(2), target.fresh("aio-group")
 
     async def consumer() -> AIOKafkaConsumer:
@@ -72,7 +74,7 @@ def test_a_group_commits_and_goes_on(target: Target, make_topic: MakeTopic) -> N
     asyncio.run(asyncio.wait_for(scenario(), TIMEOUT_SECONDS))
 
 
-def test_admin(target: Target) -> None:
+def test_admin_client_creates_and_describes_a_topic(target: Target) -> None:
     name = target.fresh("aio-admin")
 
     async def scenario() -> None:
@@ -80,7 +82,7 @@ def test_admin(target: Target) -> None:
         await admin.start()
         await admin.create_topics([NewTopic(name=name, num_partitions=3, replication_factor=1)])
         while name not in await admin.list_topics():
-            await asyncio.sleep(0.05)  # Apache Kafka answers when it is agreed on, and brokers hear of that later.
+            await asyncio.sleep(0.05)  # Apache Kafka answers before its brokers know the topic.
         described = await admin.describe_topics([name])
         assert len(described[0]["partitions"]) == 3
         await admin.delete_topics([name])

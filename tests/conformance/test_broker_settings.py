@@ -43,7 +43,9 @@ def stored(raw: Raw, broker: str) -> dict[str, str | None]:
     """Leaves out min.insync.replicas, which a cluster with eligible leader replicas always has."""
     source = ConfigSource.DYNAMIC_BROKER if broker else ConfigSource.DYNAMIC_DEFAULT_BROKER
     entries = describe(raw, broker).values()
-    return {one.name: one.value for one in entries if one.config_source == source and one.name != "min.insync.replicas"}
+    return {
+        config.name: config.value for config in entries if config.config_source == source and config.name != "min.insync.replicas"
+    }
 
 
 def alter(raw: Raw, broker: str, values: Mapping[str, str | None], operation: int = Operation.SET, **options: bool) -> str:
@@ -66,7 +68,7 @@ def raw(target: Target) -> Iterator[Raw]:
         delete_all(connection)
 
 
-def test_every_setting_has_kafkas_type_and_null(raw: Raw) -> None:
+def test_every_setting_has_kafkas_type_flags_and_nullability(raw: Raw) -> None:
     entries = describe(raw, ONE)
     assert (entries["broker.id"].value, entries["broker.rack"].value) == ("1", None)
     for name, kind, mode, *null in ROWS:
@@ -113,14 +115,14 @@ def test_a_bad_value_is_refused(raw: Raw, broker: str, name: str, value: str) ->
 
 
 @pytest.mark.parametrize("name", ["no.such.setting", "listener.name.other.plain.sasl.jaas.config"])
-def test_what_may_be_a_secret_is_stored_and_not_shown(raw: Raw, name: str) -> None:
+def test_possibly_secret_setting_is_stored_but_not_shown(raw: Raw, name: str) -> None:
     assert alter(raw, ONE, {name: "s3cret"}) == "NONE"
     wait_until(lambda: name in stored(raw, ONE), "the setting to be described")
     entry = describe(raw, ONE)[name]
-    assert (entry.value, entry.is_sensitive, [one.value for one in entry.synonyms]) == (None, True, [None])
+    assert (entry.value, entry.is_sensitive, [synonym.value for synonym in entry.synonyms]) == (None, True, [None])
 
 
-def test_a_list_without_effect_is_changed_from_its_default(raw: Raw) -> None:
+def test_subtracting_from_an_unset_list_setting_starts_from_its_default(raw: Raw) -> None:
     assert alter(raw, ONE, {"metric.reporters": "none"}, Operation.SUBTRACT) == "NONE"
     expected = {"metric.reporters": "org.apache.kafka.common.metrics.JmxReporter"}
     wait_until(lambda: stored(raw, ONE) == expected, "the setting to be described")
@@ -128,7 +130,9 @@ def test_a_list_without_effect_is_changed_from_its_default(raw: Raw) -> None:
 
 @pytest.mark.filterwarnings("ignore:alter_configs has been deprecated")
 @pytest.mark.parametrize("call", ["alter_configs", "incremental_alter_configs"])
-def test_a_topic_a_broker_and_a_missing_topic_in_one_call(raw: Raw, target: Target, make_topic: Any, call: str) -> None:
+def test_one_request_alters_a_topic_and_a_broker_and_reports_a_missing_topic(
+    raw: Raw, target: Target, make_topic: Any, call: str
+) -> None:
     """Test 0081 of librdkafka sends these requests."""
     resources = []
     for kind, name, values in (

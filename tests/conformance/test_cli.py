@@ -1,6 +1,6 @@
-"""Our command line tools beside Kafka's own: the same command through both, against our broker and against Apache Kafka.
+"""Compares tinykraft's command line tools with Kafka's: each command runs through both, against both brokers.
 
-Output is compared line by line, with runs of blanks as one and without empty lines; what one tool writes, the other reads.
+Output is compared line by line, ignoring repeated blanks and empty lines. Records that one tool writes are read with the other.
 """
 
 import io
@@ -32,7 +32,7 @@ EVERY_COLUMN = [
 
 
 def ours(name: str, target: Target, *arguments: str, stdin: str = "") -> Done:
-    """The console clients use file descriptors and signals, so they get a process. The others are much faster in this one."""
+    """Run one of our tools, in this process if possible. Console clients need their own descriptors and signals."""
     words = [name, "--bootstrap-server", target.bootstrap_servers, *arguments]
     if name.startswith("console-"):
         command = [sys.executable, "-m", "tinykraft.cli.main", *words]
@@ -56,13 +56,13 @@ def output(done: Done) -> list[str]:
 
 
 def both(name: str, target: Target, *arguments: str, about: str = "") -> list[str]:
-    """What both tools print `about` something, the same but for the order of lines: Kafka's comes out of hash maps."""
+    """Assert that both tools print the same lines containing `about`, and return them. Kafka's order of lines is arbitrary."""
     mine, other = ([line for line in output(run(name, target, *arguments)) if about in line] for run in (ours, theirs))
     assert sorted(mine) == sorted(other)
     return mine
 
 
-def test_topics(target: Target) -> None:
+def test_topics_tool_matches_kafkas(target: Target) -> None:
     name = target.fresh("cli-topic")
     create = ("--create", "--topic", name, "--partitions", "3", "--config", "retention.ms=86400000")
     assert output(ours("topics", target, *create)) == [f"Created topic {name}."]
@@ -91,13 +91,13 @@ def test_topics(target: Target) -> None:
     assert both("topics", target, "--describe", "--topic", name, "--if-exists") == []
 
 
-def test_topics_with_replicas_of_ones_own_choice(target: Target) -> None:
+def test_topics_tool_creates_a_topic_with_a_replica_assignment(target: Target) -> None:
     name = target.fresh("cli-assigned")
     output(ours("topics", target, "--create", "--topic", name, "--replica-assignment", "1,1"))
     assert "PartitionCount: 2" in both("topics", target, "--describe", "--topic", name)[0]
 
 
-def test_get_offsets(target: Target, make_topic: MakeTopic) -> None:
+def test_get_offsets_tool_matches_kafkas(target: Target, make_topic: MakeTopic) -> None:
     topic = make_topic(3)
     send(target, topic, [b"x"] * 20)
     for time in ("-1", "-2", "latest", "earliest", "0", "4102444800000"):
@@ -111,21 +111,21 @@ def test_get_offsets(target: Target, make_topic: MakeTopic) -> None:
     assert "Could not match any topic-partitions" in nothing.stderr
 
 
-def test_delete_records(target: Target, make_topic: MakeTopic, tmp_path: Path) -> None:
+def test_delete_records_tool_matches_kafkas(target: Target, make_topic: MakeTopic, tmp_path: Path) -> None:
     topic, file = make_topic(), tmp_path / "offsets.json"
     send(target, topic, [b"x"] * 7)
-    for offset, told in ((3, "low_watermark: 3"), (8, "error: "), (-1, "low_watermark: 7")):
+    for offset, expected in ((3, "low_watermark: 3"), (8, "error: "), (-1, "low_watermark: 7")):
         file.write_text(json.dumps({"partitions": [{"topic": topic, "partition": 0, "offset": offset}], "version": 1}))
         mine, other = (output(run("delete-records", target, "--offset-json-file", str(file))) for run in (ours, theirs))
-        # What goes wrong Kafka's tool logs as well, and names by its class.
+        # Kafka's tool also logs an error, and prints the name of its exception class.
         other = [line for line in other if " ERROR " not in line]
         assert mine[:2] == other[:2]
-        assert mine[2].startswith(f"partition: {topic}-0 {told}")
+        assert mine[2].startswith(f"partition: {topic}-0 {expected}")
         assert other[2].replace("org.apache.kafka.common.errors.OffsetOutOfRangeException: ", "") == mine[2]
 
 
 @pytest.mark.parametrize("codec", CODECS)
-def test_what_our_producer_writes_kafkas_consumer_reads(target: Target, make_topic: MakeTopic, codec: str) -> None:
+def test_kafkas_console_consumer_reads_what_our_producer_wrote(target: Target, make_topic: MakeTopic, codec: str) -> None:
     topic = make_topic()
     reader = ("--reader-property", "parse.key=true", "--reader-property", "key.separator=:")
     texts = "".join(f"k{number}:하나 {number}\n" for number in range(50))
@@ -137,7 +137,7 @@ def test_what_our_producer_writes_kafkas_consumer_reads(target: Target, make_top
 
 
 @pytest.mark.parametrize("codec", CODECS)
-def test_what_kafkas_producer_writes_our_consumer_reads(target: Target, make_topic: MakeTopic, codec: str) -> None:
+def test_our_console_consumer_reads_what_kafkas_producer_wrote(target: Target, make_topic: MakeTopic, codec: str) -> None:
     topic = make_topic()
     texts = "".join(f"two {number} 둘\n" for number in range(50))
     output(theirs("console-producer", target, "--topic", topic, "--compression-codec", codec, stdin=texts))
@@ -146,16 +146,16 @@ def test_what_kafkas_producer_writes_our_consumer_reads(target: Target, make_top
     assert lines(done.stderr) == ["Processed a total of 50 messages"]
 
 
-def test_keys_headers_nulls_and_every_column(target: Target, make_topic: MakeTopic) -> None:
+def test_console_tools_handle_keys_headers_and_nulls_like_kafkas(target: Target, make_topic: MakeTopic) -> None:
     """The same lines through both producers become the same records: keys choose the same partitions."""
     properties = ("parse.key=true", "parse.headers=true", "key.separator=|", "null.marker=NULL", "headers.separator=;")
-    reader = [argument for one in properties for argument in ("--reader-property", one)]
+    reader = [argument for setting in properties for argument in ("--reader-property", setting)]
     text = "".join(f"h:{number};i:NULL\tkey-{number}|value {number}\n" for number in range(30)) + "NULL\tNULL|\na:b\tk|NULL\n"
     shown = []
     for produce in (ours, theirs):
         topic = make_topic(3)
         output(produce("console-producer", target, "--topic", topic, *reader, stdin=text))
-        # Without a key the partition is any; that one record is left out of the comparison of topics.
+        # A record without a key goes to any partition, so it is left out when the topics are compared.
         consume = ("--topic", topic, "--from-beginning", "--max-messages", "32", *EVERY_COLUMN)
         found = both("console-consumer", target, *consume)
         keyed = [re.sub(r"CreateTime:\d+|Offset:\d+", "", line) for line in found if "NO_HEADERS" not in line]
@@ -164,7 +164,7 @@ def test_keys_headers_nulls_and_every_column(target: Target, make_topic: MakeTop
     assert shown[0] == shown[1]
 
 
-def test_one_partition_from_an_offset(target: Target, make_topic: MakeTopic) -> None:
+def test_console_consumer_reads_one_partition_from_an_offset(target: Target, make_topic: MakeTopic) -> None:
     topic = make_topic(2)
     texts = "".join(f"same:{number}\n" for number in range(10))
     reader = ("--reader-property", "parse.key=true", "--reader-property", "key.separator=:")
@@ -175,13 +175,13 @@ def test_one_partition_from_an_offset(target: Target, make_topic: MakeTopic) -> 
     found = both("console-consumer", target, *consume, "--offset", "4", "--max-messages", "6", *EVERY_COLUMN)
     assert [line.split()[-1] for line in found] == ["4", "5", "6", "7", "8", "9"]
     assert both("console-consumer", target, *consume, "--offset", "earliest", "--max-messages", "2") == ["0", "1"]
-    # Without records both end well and print none; Kafka's puts its complaint on standard output.
+    # Without records both exit with 0 and print no record. Kafka's tool prints its timeout error on standard output.
     assert output(ours("console-consumer", target, *consume, "--timeout-ms", "1000")) == []
     assert not any(line.isdigit() for line in output(theirs("console-consumer", target, *consume, "--timeout-ms", "1000")))
 
 
-def test_both_consumers_in_one_group(target: Target, make_topic: MakeTopic) -> None:
-    """Where one stopped, the other goes on: what a consumer commits at its end is what it printed."""
+def test_our_console_consumer_and_kafkas_continue_from_each_others_commits(target: Target, make_topic: MakeTopic) -> None:
+    """On exit, a console consumer commits exactly the records that it printed."""
     topic, group = make_topic(), target.fresh("cli-shared")
     send(target, topic, [b"%d" % number for number in range(12)])
     consume = ("--topic", topic, "--from-beginning", "--group", group, "--max-messages", "4")
@@ -192,7 +192,7 @@ def test_both_consumers_in_one_group(target: Target, make_topic: MakeTopic) -> N
     assert row[3:6] == ["12", "12", "0"]
 
 
-def test_consumer_groups_of_members(target: Target, make_topic: MakeTopic) -> None:
+def test_consumer_groups_tool_describes_an_active_group_like_kafkas(target: Target, make_topic: MakeTopic) -> None:
     topic, group = make_topic(3), target.fresh("cli-members")
     send(target, topic, [b"x"] * 9)
     static = {"client.id": "static-one", "group.instance.id": "instance-1"}
@@ -218,7 +218,7 @@ def test_consumer_groups_of_members(target: Target, make_topic: MakeTopic) -> No
 
 
 @pytest.mark.soak
-def test_both_consumers_with_the_consumer_protocol(target: Target, make_topic: MakeTopic) -> None:
+def test_console_consumers_and_group_tools_support_the_consumer_protocol(target: Target, make_topic: MakeTopic) -> None:
     topic, name = make_topic(), target.fresh("cli-protocol")
     send(target, topic, [b"%d" % number for number in range(6)])
     consume = ("--topic", topic, "--from-beginning", "--group", name, "--max-messages", "2")
@@ -231,7 +231,7 @@ def test_both_consumers_with_the_consumer_protocol(target: Target, make_topic: M
     assert "successful" in output(ours("consumer-groups", target, "--delete", "--group", name))[0]
 
 
-def test_a_group_in_the_middle_of_its_upgrade(target: Target, group: Group) -> None:
+def test_group_tools_describe_a_group_with_members_of_both_protocols(target: Target, group: Group) -> None:
     classic, modern = group.classic(), group.modern("one")
     classic.lead()
     assert classic.commit(group.topic, 0) == "NONE"
@@ -251,7 +251,7 @@ def test_a_group_in_the_middle_of_its_upgrade(target: Target, group: Group) -> N
     assert both("consumer-groups", target, "--validate-regex", "a.*") == ["The regular expression `a.*` is valid."]
 
 
-def test_consumer_groups_reset(target: Target, make_topic: MakeTopic, tmp_path: Path) -> None:
+def test_consumer_groups_tool_resets_offsets_like_kafkas(target: Target, make_topic: MakeTopic, tmp_path: Path) -> None:
     topic, group = make_topic(2), target.fresh("cli-reset")
     send(target, topic, [b"x"] * 20)
     reset = ("--reset-offsets", "--group", group)
@@ -283,7 +283,7 @@ def test_consumer_groups_reset(target: Target, make_topic: MakeTopic, tmp_path: 
     assert len(both("consumer-groups", target, "--describe", "--group", group, "--members")) == 1
 
 
-def test_consumer_groups_delete(target: Target, make_topic: MakeTopic) -> None:
+def test_consumer_groups_tool_deletes_groups_and_offsets_like_kafkas(target: Target, make_topic: MakeTopic) -> None:
     topic = make_topic(2)
     first, second = target.fresh("cli-delete"), target.fresh("cli-delete")
     for group in (first, second):
@@ -300,8 +300,8 @@ def test_consumer_groups_delete(target: Target, make_topic: MakeTopic) -> None:
     assert f"group '{first}' does not exist" in absent.stderr
 
 
-def test_what_stands_in_the_way_of_coming_back(target: Target) -> None:
-    """Nothing when the brokers are ours; of Apache Kafka as it is formatted, its newer features."""
+def test_migrate_check_back_lists_the_features_that_block_a_migration(target: Target) -> None:
+    """tinykraft has no such feature. A freshly formatted Apache Kafka has `streams.version`."""
     output(ours("migrate", target, "check"))
     back = ours("migrate", target, "check", "--back")
     mending = re.findall(r"--feature (\S+)=0", back.stdout)

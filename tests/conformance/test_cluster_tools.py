@@ -1,6 +1,6 @@
-"""Kafka's own command line tools against three brokers, ours and Apache Kafka's; our tools print the same where we have them.
+"""Runs Kafka's command line tools against clusters of three tinykraft or Apache Kafka brokers, and compares our tools' output.
 
-A broker is killed, looked at, forgotten and let in again; the metadata shell opens what our snapshot holds.
+The tests also kill, unregister and restart a broker, and open tinykraft's metadata snapshot with Kafka's metadata shell.
 """
 
 import json
@@ -27,9 +27,9 @@ SETTINGS = {
     "offsets.topic.num.partitions": "5",
     "default.replication.factor": "3",
     "min.insync.replicas": "2",
-    # A leader is given back when a test asks for it.
+    # Preferred leaders are elected only when a test asks for it.
     "auto.leader.rebalance.enable": "false",
-    # Kafka notices a dead broker by its silence alone.
+    # Kafka detects a dead broker only by its session timeout.
     "broker.session.timeout.ms": "3000",
     "broker.heartbeat.interval.ms": "500",
 }
@@ -38,7 +38,7 @@ TOPIC = "led"
 
 
 class Members(Protocol):
-    """What both clusters can do."""
+    """The interface that the two kinds of cluster share."""
 
     @property
     def bootstrap_servers(self) -> str: ...
@@ -97,11 +97,11 @@ def three(request: pytest.FixtureRequest) -> Three:
 
 
 def asked(name: str, *arguments: str) -> list[str]:
-    """What Kafka's tool says, its options in any order."""
+    """Run one of Kafka's tools and return its output lines."""
     return output(tool(name, *arguments))
 
 
-def test_topics(three: Three) -> None:
+def test_topics_tool_describes_replicated_partitions(three: Three) -> None:
     topic, *partitions = three.describe()
     assert topic.split() == [
         "Topic:",
@@ -121,7 +121,7 @@ def test_topics(three: Three) -> None:
         assert three.describe(report) == []
 
 
-def test_the_quorum_by_brokers_and_by_controllers(three: Three) -> None:
+def test_quorum_is_described_through_brokers_and_through_controllers(three: Three) -> None:
     voters = [
         f'{{"id": {node_id}, "endpoints": ["CONTROLLER://{address}"]}}'
         for node_id, address in zip(IDS, three.members.bootstrap_controllers.split(","), strict=True)
@@ -143,15 +143,14 @@ def test_the_quorum_by_brokers_and_by_controllers(three: Three) -> None:
 QUORUM_MASK = re.compile(r"(HighWatermark|MaxFollowerLag|MaxFollowerLagTimeMs): -?\d+|\b\d+ -?\d+ (\d{13} \d{13})")
 
 
-def test_our_tool_tells_of_the_quorum_as_kafkas_does(three: Three) -> None:
-    """Offsets and times go on between two commands."""
+def test_our_metadata_quorum_tool_matches_kafkas(three: Three) -> None:
+    """Offsets and times are masked, because they advance between two commands."""
     for report in ("--status", "--replication"):
         mine, other = (output(run("metadata-quorum", three, "describe", report)) for run in (ours, theirs))
         assert [QUORUM_MASK.sub("_", line) for line in mine] == [QUORUM_MASK.sub("_", line) for line in other]
 
 
-def test_features(three: Three) -> None:
-    """Those that are built are finalised at the level that Kafka finalises."""
+def test_implemented_features_are_finalised_at_kafkas_levels(three: Three) -> None:
     for where in (("--bootstrap-server", three.bootstrap_servers), three.by_controllers):
         rows = [line.split() for line in asked("features", *where, "describe")]
         finalised = {row[1]: row[row.index("FinalizedVersionLevel:") + 1] for row in rows}
@@ -160,32 +159,36 @@ def test_features(three: Three) -> None:
         assert finalised["kraft.version"] == "0"
 
 
-def test_the_cluster_and_its_endpoints(three: Three) -> None:
+def test_cluster_tool_lists_the_id_and_endpoints(three: Three) -> None:
     (cluster_id,) = asked("cluster", "cluster-id", "--bootstrap-server", three.bootstrap_servers)
     assert asked("cluster", "cluster-id", *three.by_controllers) == [cluster_id]
     brokers = asked("cluster", "list-endpoints", "--bootstrap-server", three.bootstrap_servers)
     addresses = [address.split(":") for address in three.bootstrap_servers.split(",")]
-    assert brokers[1:] == [f"{one} {host} {port} null unfenced broker" for one, (host, port) in zip(IDS, addresses, strict=True)]
+    assert brokers[1:] == [
+        f"{node_id} {host} {port} null unfenced broker" for node_id, (host, port) in zip(IDS, addresses, strict=True)
+    ]
     controllers = asked("cluster", "list-endpoints", *three.by_controllers)
     addresses = [address.split(":") for address in three.members.bootstrap_controllers.split(",")]
-    assert controllers[1:] == [f"{one} {host} {port} null controller" for one, (host, port) in zip(IDS, addresses, strict=True)]
+    assert controllers[1:] == [
+        f"{node_id} {host} {port} null controller" for node_id, (host, port) in zip(IDS, addresses, strict=True)
+    ]
 
 
-def test_log_dirs(three: Three) -> None:
+def test_log_dirs_tool_lists_every_replica(three: Three) -> None:
     def found() -> dict[int, list[str]]:
         described = json.loads(output(theirs("log-dirs", three, "--describe", "--topic-list", TOPIC))[-1])
         return {
-            one["broker"]: sorted(part["partition"] for log in one["logDirs"] for part in log["partitions"])
-            for one in described["brokers"]
+            broker["broker"]: sorted(part["partition"] for log in broker["logDirs"] for part in log["partitions"])
+            for broker in described["brokers"]
         }
 
     # Followers make their replicas when they hear of the topic.
-    eventually(lambda: found() == {one: [f"{TOPIC}-{index}" for index in range(3)] for one in IDS})
+    eventually(lambda: found() == {node_id: [f"{TOPIC}-{index}" for index in range(3)] for node_id in IDS})
     (only,) = json.loads(output(theirs("log-dirs", three, "--describe", "--broker-list", "2"))[-1])["brokers"]
     assert (only["broker"], [log["error"] for log in only["logDirs"]]) == (2, [None])
 
 
-def test_settings_of_topics(three: Three) -> None:
+def test_configs_tool_changes_topic_settings(three: Three) -> None:
     entity = ("--entity-type", "topics", "--entity-name", TOPIC)
     output(theirs("configs", three, "--alter", *entity, "--add-config", "retention.ms=4567"))
     asked("configs", *three.by_controllers, "--alter", *entity, "--add-config", "segment.ms=5678")
@@ -195,26 +198,26 @@ def test_settings_of_topics(three: Three) -> None:
     eventually(lambda: output(theirs("configs", three, "--describe", *entity)) == [f"Dynamic configs for topic {TOPIC} are:"])
 
 
-def test_settings_of_brokers(three: Three) -> None:
-    one, every = ("--entity-type", "brokers", "--entity-name", "2"), ("--entity-type", "brokers", "--entity-default")
+def test_configs_tool_changes_broker_settings(three: Three) -> None:
+    single, every = ("--entity-type", "brokers", "--entity-name", "2"), ("--entity-type", "brokers", "--entity-default")
     minimum = "min.insync.replicas=2 sensitive=false synonyms={DYNAMIC_DEFAULT_BROKER_CONFIG:min.insync.replicas=2}"
     title = "Default configs for brokers in the cluster are:"
     assert output(theirs("configs", three, "--describe", *every)) == [title, minimum]
-    every_one = " ".join(output(theirs("configs", three, "--describe", "--all", *one)))
+    every_one = " ".join(output(theirs("configs", three, "--describe", "--all", *single)))
     assert "STATIC_BROKER_CONFIG:default.replication.factor=3" in every_one
     asked("configs", *three.by_controllers, "--alter", *every, "--add-config", "log.retention.ms=6000")
-    output(theirs("configs", three, "--alter", *one, "--add-config", "log.retention.ms=5000"))
+    output(theirs("configs", three, "--alter", *single, "--add-config", "log.retention.ms=5000"))
     both_set = "DYNAMIC_BROKER_CONFIG:log.retention.ms=5000, DYNAMIC_DEFAULT_BROKER_CONFIG:log.retention.ms=6000"
-    eventually(lambda: both_set in " ".join(output(theirs("configs", three, "--describe", *one))))
-    output(theirs("configs", three, "--alter", *one, "--delete-config", "log.retention.ms"))
+    eventually(lambda: both_set in " ".join(output(theirs("configs", three, "--describe", *single))))
+    output(theirs("configs", three, "--alter", *single, "--delete-config", "log.retention.ms"))
     output(theirs("configs", three, "--alter", *every, "--delete-config", "log.retention.ms"))
-    for what, key in ((one, "min.insync.replicas=1"), (one, "node.id=7")):
+    for what, key in ((single, "min.insync.replicas=1"), (single, "node.id=7")):
         refused = theirs("configs", three, "--alter", *what, "--add-config", key)
         assert refused.returncode == 1
         assert "Broker-level min.insync.replicas cannot be altered" in refused.stderr or "[node.id]" in refused.stderr
 
 
-def test_a_broker_dies_is_forgotten_and_comes_back(three: Three) -> None:
+def test_killed_broker_is_unregistered_rejoins_and_leads_again(three: Three) -> None:
     three.members.kill(3)
     eventually(lambda: "3" not in three.leaders())
     partitions = three.describe("--under-replicated-partitions")
@@ -242,7 +245,7 @@ def test_a_broker_dies_is_forgotten_and_comes_back(three: Three) -> None:
 
 
 def test_the_metadata_shell_opens_our_snapshot(tmp_path: Path) -> None:
-    """A snapshot after every few records; what it shows is what the cluster agreed on."""
+    """The broker takes a snapshot every few records, and the shell must show the cluster's metadata in it."""
     often = {"metadata.log.max.record.bytes.between.snapshots": "1"}
     with Cluster(1, SETTINGS | {"default.replication.factor": "1", "min.insync.replicas": "1"} | often, tmp_path) as cluster:
         target = Target("ours", cluster.bootstrap_servers)
@@ -250,7 +253,7 @@ def test_the_metadata_shell_opens_our_snapshot(tmp_path: Path) -> None:
         directory = tmp_path / "1" / "data" / "__cluster_metadata-0"
 
         def look(*command: str) -> list[str]:
-            """The newest snapshot; beside the directory, which its broker has locked for itself."""
+            """Run the shell on a copy of the newest snapshot, because the broker has locked its own directory."""
             return shell(Path(copy(max(directory.glob("*.checkpoint")), tmp_path)), *command)
 
         # The shell waits for its reader, not for the thread that loads what was read, and so may show an empty cluster.

@@ -1,4 +1,4 @@
-"""`tinykraft_cluster` sees the same of transactions on our broker and on Apache Kafka."""
+"""Checks that the `tinykraft_cluster` monitoring library reports transactions alike for tinykraft and Apache Kafka."""
 
 import asyncio
 import time
@@ -37,8 +37,8 @@ def excerpt(target: Target, topic: str, offset: int | None = None, count: int = 
 
 def told(found: Excerpt) -> list[str]:
     return [
-        ("commit" if one.committed else "abort") if isinstance(one, Marker) else found.outcomes.get(one.offset, "plain")
-        for one in found.records
+        ("commit" if record.committed else "abort") if isinstance(record, Marker) else found.outcomes.get(record.offset, "plain")
+        for record in found.records
     ]
 
 
@@ -49,15 +49,19 @@ def test_an_open_transaction_holds_the_last_stable_offset(target: Target, make_t
     writer.write(topic, b"b", b"c").write(topic, b"d", partition=1)
 
     def offsets(found: Cluster) -> list[tuple[int | None, int | None]]:
-        return [(one.last_stable, one.log_end) for one in found.partitions.values() if one.topic == topic]
+        return [(partition.last_stable, partition.log_end) for partition in found.partitions.values() if partition.topic == topic]
 
     async def scenario() -> None:
         async with Watch(target.bootstrap_servers, TIMEOUT_SECONDS) as watch:
             found = await until(watch, lambda found: found.transactions_complete)
-            one = found.transactions[writer.transactional_id]
-            assert (one.state, one.coordinator, one.timeout_ms) == ("Ongoing", found.alive[0], TRANSACTION_TIMEOUT_MS)
-            assert one.partitions == ((topic, 0), (topic, 1))
-            assert one.began_ms == pytest.approx(began_ms, abs=TIMEOUT_SECONDS * 1000)
+            transaction = found.transactions[writer.transactional_id]
+            assert (transaction.state, transaction.coordinator, transaction.timeout_ms) == (
+                "Ongoing",
+                found.alive[0],
+                TRANSACTION_TIMEOUT_MS,
+            )
+            assert transaction.partitions == ((topic, 0), (topic, 1))
+            assert transaction.began_ms == pytest.approx(began_ms, abs=TIMEOUT_SECONDS * 1000)
             assert offsets(found) == [(2, 4), (0, 1), (0, 0)]
             writer.abort()
             await until(watch, lambda found: offsets(found) == [(5, 5), (2, 2), (0, 0)])
@@ -84,8 +88,8 @@ def test_each_record_has_the_outcome_of_its_transaction(
     assert (found.last_stable, found.log_end) == (6, 13)
     assert found.producers[0] == found.producers[6] != found.producers[1]
     # Also when the marker is not in the excerpt.
-    assert [told(excerpt(target, topic, offset + 1, 1)) for offset in range(13)] == [[one] for one in told(found)]
-    assert [one.offset for one in excerpt(target, topic, with_transactions=False).records] == [0, 1, 4, 6, 7, 9, 11, 12]
+    assert [told(excerpt(target, topic, offset + 1, 1)) for offset in range(13)] == [[outcome] for outcome in told(found)]
+    assert [record.offset for record in excerpt(target, topic, with_transactions=False).records] == [0, 1, 4, 6, 7, 9, 11, 12]
 
     monkeypatch.setattr(records, "FETCH_BYTES", 1)
     monkeypatch.setattr(records, "READ_BYTES_MAX", 1)
@@ -106,8 +110,8 @@ def test_markers_and_aborted_records_are_no_lag(target: Target, make_topic: Call
 
     async def becomes(watch: Watch, log_end: int, lag: int) -> Position:
         def holds(found: Cluster) -> bool:
-            one = position(found)
-            return (one.log_end, one.lag) == (log_end, lag) and one.seconds_behind is not None
+            current = position(found)
+            return (current.log_end, current.lag) == (log_end, lag) and current.seconds_behind is not None
 
         return position(await until(watch, holds))
 

@@ -1,4 +1,4 @@
-"""`tinykraft_cluster` sees what Kafka's own tools print, on our broker and on Apache Kafka."""
+"""Checks that the `tinykraft_cluster` monitoring library reports the values that Kafka's tools print, against both brokers."""
 
 import asyncio
 import re
@@ -19,24 +19,34 @@ def looked(target: Target) -> Cluster:
     return asyncio.run(take_snapshot(target.bootstrap_servers, TIMEOUT_SECONDS))
 
 
-def partition_line(one: Partition) -> str:
-    """As `kafka-topics.sh --describe` prints it."""
-    replicas, isr, elr = (",".join(map(str, ids)) for ids in (one.replicas, one.isr, one.elr))
-    line = f"Topic: {one.topic} Partition: {one.index} Leader: {one.leader} Replicas: {replicas} Isr: {isr} Elr: {elr}"
+def partition_line(state: Partition) -> str:
+    """Format a partition as `kafka-topics.sh --describe` does."""
+    replicas, isr, elr = (",".join(map(str, ids)) for ids in (state.replicas, state.isr, state.elr))
+    line = f"Topic: {state.topic} Partition: {state.index} Leader: {state.leader} Replicas: {replicas} Isr: {isr} Elr: {elr}"
     return f"{line.strip()} LastKnownElr:"
 
 
-def position_line(one: Position, client_id: str) -> str:
-    """As `kafka-consumer-groups.sh --describe` prints it."""
-    values = (one.group, one.topic, one.partition, one.committed, one.log_end, one.lag, one.member, one.host, client_id)
+def position_line(position: Position, client_id: str) -> str:
+    """Format a group's position as `kafka-consumer-groups.sh --describe` does."""
+    values = (
+        position.group,
+        position.topic,
+        position.partition,
+        position.committed,
+        position.log_end,
+        position.lag,
+        position.member,
+        position.host,
+        client_id,
+    )
     return " ".join("-" if value is None else str(value) for value in values)
 
 
-def test_partitions_and_quorum(target: Target, make_topic: Callable[..., str]) -> None:
+def test_partitions_and_quorum_match_kafkas_tools(target: Target, make_topic: Callable[..., str]) -> None:
     topic = make_topic(3)
     found = looked(target)
     described = [line for line in output(theirs("topics", target, "--describe", "--topic", topic)) if "Partition: " in line]
-    assert [partition_line(one) for one in found.partitions.values() if one.topic == topic] == described
+    assert [partition_line(state) for state in found.partitions.values() if state.topic == topic] == described
     (status,) = [
         line for line in output(theirs("metadata-quorum", target, "describe", "--status")) if line.startswith("LeaderEpoch")
     ]
@@ -45,7 +55,7 @@ def test_partitions_and_quorum(target: Target, make_topic: Callable[..., str]) -
     assert found.alive == (found.controller,)
 
 
-def test_groups(target: Target, make_topic: Callable[..., str]) -> None:
+def test_group_positions_and_lag_match_kafkas_tool(target: Target, make_topic: Callable[..., str]) -> None:
     topic, group = make_topic(2), target.fresh("seen")
     # One key, so one partition; the other one stays empty.
     send(target, topic, [b"x"] * 5)
@@ -56,8 +66,8 @@ def test_groups(target: Target, make_topic: Callable[..., str]) -> None:
     eventually(lambda: looked(target).groups[group].state == "Stable")
     found = looked(target).groups[group]
     described = [line for line in output(theirs("consumer-groups", target, "--describe", "--group", group)) if topic in line]
-    assert sorted(position_line(one, "reader") for one in found.positions) == sorted(described)
-    (behind,) = [one for one in found.positions if one.lag]
+    assert sorted(position_line(position, "reader") for position in found.positions) == sorted(described)
+    (behind,) = [position for position in found.positions if position.lag]
     assert behind.lag == 3
     assert behind.seconds_behind is not None
     assert 0 <= behind.seconds_behind < TIMEOUT_SECONDS

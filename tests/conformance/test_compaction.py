@@ -1,4 +1,4 @@
-"""A compacted topic, as both brokers leave it: what clients read, and what dump-log says of the files.
+"""Conformance test of log compaction on tinykraft and Apache Kafka: what clients read, and whether the files pass dump-log.
 
 librdkafka's own test 0077_compaction passes against our broker as well.
 """
@@ -47,12 +47,12 @@ def running(name: str, home: Path) -> Iterator[tuple[str, Path]]:
 
 
 def value_of(number: int, key: int) -> bytes:
-    """It cannot be compressed, so that every topic fills its segments."""
+    """Return an incompressible value, so that segments fill up with every codec."""
     return random.Random(number * KEYS + key).randbytes(4000)
 
 
 def write(address: str, codec: str, rounds: range) -> None:
-    """Each round has all keys in one batch, behind a key of its own that stays; every fifth deletes the even ones."""
+    """Write one batch per round, with a unique key followed by all shared keys. Every fifth round deletes the even keys."""
     producer = Producer({"bootstrap.servers": address, "compression.type": codec, "linger.ms": 100, "enable.idempotence": True})
     for number in rounds:
         producer.produce(codec, b"stays", b"round %d" % number)
@@ -90,7 +90,7 @@ def last_values(found: Found) -> dict[bytes, bytes]:
 
 
 @pytest.mark.parametrize("name", soak_after(1, ["ours", "apache-kafka"]))
-def test_the_newest_value_of_each_key_stays(name: str, tmp_path: Path) -> None:
+def test_compaction_keeps_the_newest_value_of_each_key(name: str, tmp_path: Path) -> None:
     with running(name, tmp_path) as (address, data):
         admin = AdminClient({"bootstrap.servers": address})
         for future in admin.create_topics([NewTopic(codec, 1, 1, config=TOPIC_CONFIG) for codec in CODECS]).values():

@@ -1,7 +1,7 @@
-"""The brokers' environment in docker-compose.yml, given to Apache Kafka: the same file runs it by another image.
+"""Starts Apache Kafka with the broker settings of docker-compose.yml, to show that the file also works with Kafka's image.
 
-Its image makes `KAFKA_LOG_RETENTION_MS` into `log.retention.ms`, as `tinykraft.config.sources` does. Addresses and directories
-are the peer's own; that containers reach each other by theirs is seen in tests/compose.
+That image turns `KAFKA_LOG_RETENTION_MS` into `log.retention.ms`, as `tinykraft.config.sources` does. Addresses and directories
+are replaced here; tests/compose covers them.
 """
 
 from collections.abc import Iterator
@@ -19,7 +19,7 @@ from .test_confluent_kafka import eventually
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(300)]
 ROOT = Path(__file__).resolve().parents[2]
 BROKERS = ("broker-1", "broker-2", "broker-3")
-# What says where something is.
+# Settings that hold addresses or directories.
 PLACES = {"node.id", "listeners", "advertised.listeners", "controller.quorum.voters", "log.dirs"}
 HEAP = "384m"
 WAIT_SECONDS = 30
@@ -61,5 +61,5 @@ def test_topics_have_three_replicas_two_of_them_in_sync(admin: AdminClient) -> N
     admin.create_topics([NewTopic("t", 3)])["t"].result(WAIT_SECONDS)
     eventually(lambda: "t" in admin.list_topics(timeout=WAIT_SECONDS).topics)
     partitions = admin.list_topics("t", timeout=WAIT_SECONDS).topics["t"].partitions.values()
-    assert [sorted(one.replicas) for one in partitions] == [[1, 2, 3]] * 3
+    assert [sorted(partition.replicas) for partition in partitions] == [[1, 2, 3]] * 3
     assert described(admin, ConfigResource.Type.TOPIC, "t")["min.insync.replicas"] == "2"

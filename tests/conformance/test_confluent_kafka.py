@@ -82,7 +82,7 @@ def describe_error(admin: AdminClient, topic: str) -> int | None:
 
 @pytest.mark.parametrize("codec", ["none", "gzip", "snappy", "lz4", "zstd"])
 @pytest.mark.quick
-def test_every_codec_comes_back_as_it_was_sent(target: Target, make_topic: MakeTopic, codec: str) -> None:
+def test_records_round_trip_with_every_compression_codec(target: Target, make_topic: MakeTopic, codec: str) -> None:
     topic = make_topic()
     values = [f"값 {number} ".encode() * 20 for number in range(300)]
     send(target, topic, values, **{"compression.type": codec, "linger.ms": 20})
@@ -95,7 +95,7 @@ def test_every_codec_comes_back_as_it_was_sent(target: Target, make_topic: MakeT
 
 @pytest.mark.parametrize("acks", ["0", "1", "all"])
 @pytest.mark.quick
-def test_every_acks(target: Target, make_topic: MakeTopic, acks: str) -> None:
+def test_records_are_delivered_with_every_acks_setting(target: Target, make_topic: MakeTopic, acks: str) -> None:
     topic = make_topic()
     send(target, topic, [b"%d" % number for number in range(100)], acks=acks)
     assert len(receive(target, topic, 100)) == 100
@@ -119,13 +119,13 @@ def test_a_message_over_the_limit_is_refused(target: Target, make_topic: MakeTop
     assert errors[0].code() == KafkaError.MSG_SIZE_TOO_LARGE
 
 
-def test_a_topic_is_made_when_it_is_first_written(target: Target) -> None:
+def test_topic_is_created_automatically_on_first_write(target: Target) -> None:
     topic = target.fresh("automatic")
     send(target, topic, [b"first"])
     assert [message.value() for message in receive(target, topic, 1)] == [b"first"]
 
 
-def test_offsets_for_times_and_watermarks(target: Target, make_topic: MakeTopic) -> None:
+def test_offsets_are_found_by_timestamp_and_watermark(target: Target, make_topic: MakeTopic) -> None:
     topic = make_topic()
     producer = Producer({"bootstrap.servers": target.bootstrap_servers})
     base = int(time.time() * 1000) - 100_000
@@ -141,7 +141,7 @@ def test_offsets_for_times_and_watermarks(target: Target, make_topic: MakeTopic)
     consumer.close()
 
 
-def test_log_append_time_is_the_brokers(target: Target, make_topic: MakeTopic) -> None:
+def test_log_append_time_replaces_the_producers_timestamp(target: Target, make_topic: MakeTopic) -> None:
     topic = make_topic(message_timestamp_type="LogAppendTime")
     producer = Producer({"bootstrap.servers": target.bootstrap_servers})
     producer.produce(topic, b"x", timestamp=1000)
@@ -152,7 +152,7 @@ def test_log_append_time_is_the_brokers(target: Target, make_topic: MakeTopic) -
 
 
 class Member:
-    """A consumer in a group that keeps what it was given."""
+    """A group consumer that records its assignments and the values that it reads."""
 
     def __init__(self, target: Target, group: str, topic: str, **config: object) -> None:
         settings: dict[str, object] = {
@@ -202,7 +202,7 @@ def test_a_group_shares_the_partitions_and_rebalances(target: Target, make_topic
     first.consumer.close()
 
 
-def test_a_group_goes_on_where_it_committed(target: Target, make_topic: MakeTopic) -> None:
+def test_group_resumes_from_its_committed_offset(target: Target, make_topic: MakeTopic) -> None:
     topic, group = make_topic(), target.fresh("group")
     send(target, topic, [b"%d" % number for number in range(10)])
     first = Member(target, group, topic)
@@ -219,20 +219,20 @@ def test_a_group_goes_on_where_it_committed(target: Target, make_topic: MakeTopi
 
 def test_a_static_member_comes_back_without_a_rebalance(target: Target, make_topic: MakeTopic) -> None:
     topic, group = make_topic(2), target.fresh("group")
-    one = Member(target, group, topic, **{"group.instance.id": "one"})
+    first = Member(target, group, topic, **{"group.instance.id": "one"})
     two = Member(target, group, topic, **{"group.instance.id": "two"})
-    poll_until([one, two], lambda: len(one.assignment()) == len(two.assignment()) == 1)
-    rebalances, held = one.rebalances, two.assignment()
+    poll_until([first, two], lambda: len(first.assignment()) == len(two.assignment()) == 1)
+    rebalances, held = first.rebalances, two.assignment()
     two.consumer.close()  # a static member does not leave
     again = Member(target, group, topic, **{"group.instance.id": "two"})
-    poll_until([one, again], lambda: len(again.assignment()) == 1)
+    poll_until([first, again], lambda: len(again.assignment()) == 1)
     assert again.assignment() == held
-    assert one.rebalances == rebalances
-    one.consumer.close()
+    assert first.rebalances == rebalances
+    first.consumer.close()
     again.consumer.close()
 
 
-def test_the_second_of_one_instance_id_fences_the_first(target: Target, make_topic: MakeTopic) -> None:
+def test_second_member_with_the_same_instance_id_fences_the_first(target: Target, make_topic: MakeTopic) -> None:
     topic, group = make_topic(), target.fresh("group")
     old = Member(target, group, topic, **{"group.instance.id": "same"})
     poll_until([old], lambda: len(old.assignment()) == 1)
@@ -343,7 +343,7 @@ class TestAdmin:
                 refused.result(TIMEOUT_SECONDS)
             assert caught.value.args[0].code() == code
 
-    def test_the_cluster_and_its_offsets(self, target: Target, make_topic: MakeTopic) -> None:
+    def test_admin_client_describes_the_cluster_and_lists_offsets(self, target: Target, make_topic: MakeTopic) -> None:
         admin = AdminClient({"bootstrap.servers": target.bootstrap_servers})
         cluster = admin.describe_cluster().result(TIMEOUT_SECONDS)
         assert len(cluster.nodes) == 1

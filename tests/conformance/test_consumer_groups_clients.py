@@ -18,7 +18,7 @@ PARTITIONS = 6
 MODERN = {"group.protocol": "consumer"}
 EAGER = {"heartbeat.interval.ms": 100, "partition.assignment.strategy": "range"}
 CLASSIC = {"eager": EAGER, "cooperative": EAGER | {"partition.assignment.strategy": "cooperative-sticky"}}
-# What librdkafka reports and gets over by itself: a JoinGroup that an upgrade has ended, and a topic that was deleted.
+# Errors from which librdkafka recovers by itself: a JoinGroup that an upgrade interrupted, and a deleted topic.
 PASSING = (
     *(KafkaError.REBALANCE_IN_PROGRESS, KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError.UNKNOWN_TOPIC_ID),
     *(KafkaError._UNKNOWN_PARTITION, KafkaError._UNKNOWN_TOPIC),
@@ -45,13 +45,13 @@ class Readers:
 
     def start(self, name: str, settings: dict[str, Any], subscription: str | None = None) -> Consumer:
         def assigned(consumer: Consumer, partitions: list[TopicPartition]) -> None:
-            for one in partitions:
-                if (owner := self.owners.setdefault((one.topic, one.partition), name)) != name:
-                    self.faults.append(f"{name} got partition {one.partition}, which {owner} has")
+            for partition in partitions:
+                if (owner := self.owners.setdefault((partition.topic, partition.partition), name)) != name:
+                    self.faults.append(f"{name} got partition {partition.partition}, which {owner} has")
 
         def revoked(consumer: Consumer, partitions: list[TopicPartition]) -> None:
             self.revoked[name] += len(partitions)
-            keys = [(one.topic, one.partition) for one in partitions]
+            keys = [(partition.topic, partition.partition) for partition in partitions]
             offsets = [TopicPartition(*key, self._uncommitted.pop(key)) for key in keys if key in self._uncommitted]
             try:
                 if offsets:
@@ -90,7 +90,7 @@ class Readers:
         assert self.faults == []
 
     def settle(self, partitions: int = PARTITIONS) -> None:
-        """Until the partitions are shared evenly, and all is read, also what is sent meanwhile."""
+        """Send more records, and poll until the partitions are shared evenly and everything has been read."""
         self.send()
         even = dict.fromkeys(self.consumers, partitions // len(self.consumers))
         self.poll_until(lambda: Counter(self.owners.values()) == even and len(set(self.read)) == self.sent, f"{even}")
@@ -107,7 +107,7 @@ def readers(target: Target, make_topic: Callable[..., str]) -> Iterator[Readers]
         made.stop(name)
 
 
-def test_only_what_moves_is_given_up(readers: Readers) -> None:
+def test_only_partitions_that_move_are_revoked(readers: Readers) -> None:
     for name in "abc":
         readers.start(name, MODERN)
         readers.settle()
@@ -132,7 +132,7 @@ def test_a_static_member_comes_back_to_its_partitions(readers: Readers) -> None:
     assert (readers.owners, readers.revoked["other"]) == (before, revoked)
 
 
-def test_a_pattern_follows_topics_that_come_and_go(readers: Readers) -> None:
+def test_pattern_subscription_follows_created_and_deleted_topics(readers: Readers) -> None:
     late = f"{readers.topic}.late"
     readers.start("a", MODERN, f"^{readers.topic}(\\..*)?")
     readers.settle()
@@ -143,7 +143,7 @@ def test_a_pattern_follows_topics_that_come_and_go(readers: Readers) -> None:
     assert readers.revoked == {"a": 1}
 
 
-def test_offsets_in_a_transaction_count_only_from_a_member(readers: Readers) -> None:
+def test_transactional_offset_commit_is_accepted_only_from_a_member(readers: Readers) -> None:
     consumer = readers.start("a", MODERN)
     readers.settle()
     producer = Producer(readers.servers | {"transactional.id": readers.group})
@@ -168,7 +168,7 @@ def test_offsets_in_a_transaction_count_only_from_a_member(readers: Readers) -> 
     [("ours", "eager"), ("ours", "cooperative"), pytest.param("apache_kafka", "eager", marks=pytest.mark.soak)],
     indirect=["target"],
 )
-def test_a_rolling_conversion_there_and_back(readers: Readers, classic: str) -> None:
+def test_rolling_conversion_to_the_consumer_protocol_and_back_loses_nothing(readers: Readers, classic: str) -> None:
     """No record is lost, and no partition has two owners."""
     for name in "abc":
         readers.start(name, CLASSIC[classic])
@@ -198,7 +198,7 @@ JAVA = {
 @pytest.mark.usefixtures("kafka_jars")
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("scenario", JAVA)
-def test_java(target: Target, scenario: str) -> None:
+def test_java_consumer_scenario_prints_the_expected_results(target: Target, scenario: str) -> None:
     arguments = (scenario, target.bootstrap_servers, target.fresh("java"))
     done = run_program("ConsumerGroups", *arguments, classes=[compiled(SOURCE)], timeout_seconds=240)
     assert done.returncode == 0, done.stdout + done.stderr

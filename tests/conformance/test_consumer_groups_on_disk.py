@@ -1,4 +1,4 @@
-"""What a group leaves on disk while it is upgraded and downgraded, as Kafka's dump-log prints it: the same for both brokers."""
+"""Checks with Kafka's dump-log that both brokers write the same records when a group is upgraded (KIP-848) and downgraded."""
 
 import json
 import re
@@ -49,12 +49,12 @@ def data(request: pytest.FixtureRequest, kafka_jars: str, tmp_path_factory: pyte
         yield broker.data if is_ours else broker.data_directory()
 
 
-def test_it_is_clean(data: Path) -> None:
+def test_data_directory_passes_dump_log(data: Path) -> None:
     assert dump_log_problems(data) == []
 
 
-def test_the_records_of_both_conversions(data: Path) -> None:
-    """Each by its type; that of a tombstone is negative."""
+def test_upgrade_and_downgrade_write_the_expected_records(data: Path) -> None:
+    """Records are compared by their type number, which is negated for a tombstone."""
     found = RECORD.findall(dumped(data, "__consumer_offsets-0/*.log", "--offsets-decoder"))
     records = [(json.loads(key), json.loads(value)["data"] if value.startswith("{") else None) for key, value in found]
     records = [(int(key["type"]) * (1 if value else -1), value) for key, value in records if "probe" not in str(key)]

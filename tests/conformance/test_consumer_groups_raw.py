@@ -1,4 +1,4 @@
-"""The consumer protocol (KIP-848) word by word, against our broker and against Apache Kafka: epochs, refusals, commits."""
+"""Conformance tests of the consumer group protocol (KIP-848) with raw requests, against tinykraft and Apache Kafka."""
 
 from collections.abc import Callable
 from typing import Any
@@ -97,7 +97,7 @@ def test_in_version_0_the_coordinator_makes_the_member_id(group: Group) -> None:
     assert error(member.confirm(version=0)) == "NONE"
 
 
-def test_wrong_epochs_are_fenced_but_for_that_of_a_lost_response(group: Group) -> None:
+def test_wrong_member_epoch_is_fenced_unless_a_response_was_lost(group: Group) -> None:
     first, _ = pair(group)
     epoch, (topic_id,) = first.generation, first.by_topic
     everything = [TopicPartitions(topic_id=topic_id, partitions=sorted(ALL))]
@@ -112,7 +112,7 @@ def test_wrong_epochs_are_fenced_but_for_that_of_a_lost_response(group: Group) -
     assert (first.join().member_epoch, first.assigned) == (epoch, kept)
 
 
-def test_a_member_that_does_not_give_up_in_time_is_removed(group: Group) -> None:
+def test_member_that_does_not_revoke_in_time_is_removed(group: Group) -> None:
     first, second = group.modern(), group.modern()
     first.join(rebalance_timeout_ms=100)
     second.join()
@@ -152,25 +152,25 @@ def test_a_commit_is_stale_only_for_partitions_that_have_moved(group: Group) -> 
     assert (fetch(first.member_id, epoch - 1), fetch("nobody", epoch)) == ("STALE_MEMBER_EPOCH", "UNKNOWN_MEMBER_ID")
 
 
-def test_describing(group: Group) -> None:
+def test_describe_reports_members_assignments_and_unknown_groups(group: Group) -> None:
     first, second = group.modern("one"), group.modern()
     first.join(rack_id="rack", server_assignor="range")
     second.join()
     found = group.describe()
     assert (found.group_state, found.group_epoch, found.assignment_epoch, found.assignor_name) == ("Reconciling", 3, 3, "range")
-    (one,) = [member for member in found.members if member.member_id == first.member_id]
-    assert (one.instance_id, one.rack_id, one.member_epoch, one.member_type) == ("one", "rack", 2, 1)
-    assert (one.client_id, one.client_host, one.subscribed_topic_names) == ("raw", "/127.0.0.1", [group.topic])
-    assert not one.subscribed_topic_regex
-    (has,), (will_have,) = one.assignment.topic_partitions, one.target_assignment.topic_partitions
+    (described,) = [member for member in found.members if member.member_id == first.member_id]
+    assert (described.instance_id, described.rack_id, described.member_epoch, described.member_type) == ("one", "rack", 2, 1)
+    assert (described.client_id, described.client_host, described.subscribed_topic_names) == ("raw", "/127.0.0.1", [group.topic])
+    assert not described.subscribed_topic_regex
+    (has,), (will_have,) = described.assignment.topic_partitions, described.target_assignment.topic_partitions
     assert (has.topic_name, set(has.partitions), set(will_have.partitions)) == (group.topic, ALL, {0, 1})
     others = group.raw.ask(ConsumerGroupDescribeRequest(group_ids=["", "absent"]), 1).groups
-    assert {one.group_id: error(one) for one in others} == {"": "INVALID_GROUP_ID", "absent": "GROUP_ID_NOT_FOUND"}
+    assert {other.group_id: error(other) for other in others} == {"": "INVALID_GROUP_ID", "absent": "GROUP_ID_NOT_FOUND"}
     old, new = (group.raw.ask(DescribeGroupsRequest(groups=[group.id]), version).groups[0] for version in (5, 6))
     assert (error(old), old.group_state, error(new)) == ("NONE", "Dead", "GROUP_ID_NOT_FOUND")
 
 
-def test_deleting_waits_for_the_members_to_leave(group: Group) -> None:
+def test_group_and_offsets_cannot_be_deleted_while_it_has_members(group: Group) -> None:
     member = group.modern()
     member.join()
     assert member.commit(group.topic, 1) == "NONE"
@@ -192,7 +192,7 @@ def test_a_pattern_matches_whole_names_and_adds_to_the_named_topics(group: Group
     member.join(subscribed_topic_regex=f"{matched}|topic|(x+x+)+y")
     wait_until(lambda: member.confirm() and len(member.by_topic) == 2, "the pattern to be resolved")
     (described,) = group.describe().members
-    assert {one.topic_name for one in described.assignment.topic_partitions} == {group.topic, matched}
+    assert {topic.topic_name for topic in described.assignment.topic_partitions} == {group.topic, matched}
     assert described.subscribed_topic_names == [group.topic]
     assert error(member.confirm(subscribed_topic_regex="(")) == "INVALID_REGULAR_EXPRESSION"
     member.confirm(subscribed_topic_regex="")

@@ -1,4 +1,4 @@
-"""A running group changes its type, word by word, against our broker and against Apache Kafka."""
+"""Conformance tests, with raw requests, of converting a running group between the classic and the consumer protocol (KIP-848)."""
 
 import pytest
 from tinykraft_wire.protocol.messages.describe_groups import DescribeGroupsRequest
@@ -28,7 +28,7 @@ def test_a_new_member_upgrades_the_group_and_waits_for_the_classic_one(group: Gr
     classic.lead()
     assert classic.commit(group.topic, 5) == "NONE"
     assert (modern.join().member_epoch, modern.assigned, group.listed()) == (2, set(), ("consumer", "Reconciling"))
-    members = {one.member_id: (one.member_type, one.member_epoch) for one in group.describe().members}
+    members = {member.member_id: (member.member_type, member.member_epoch) for member in group.describe().members}
     assert members == {classic.member_id: (0, 1), modern.member_id: (1, 2)}
     assert (classic.heartbeat(), error(classic.sync())) == (REBALANCE, REBALANCE)
     assert classic.commit(group.topic, 6, version=8) == "NONE"
@@ -41,7 +41,7 @@ def test_a_new_member_upgrades_the_group_and_waits_for_the_classic_one(group: Gr
     assert (classic.generation, classic.heartbeat(), group.listed()) == (2, "NONE", ("consumer", "Stable"))
 
 
-def test_a_classic_member_joins_and_is_called_when_its_partitions_are_free(group: Group) -> None:
+def test_classic_member_is_asked_to_rejoin_when_its_partitions_are_free(group: Group) -> None:
     modern, classic = group.modern(), group.classic()
     modern.join()
     assert (classic.rejoin(), classic.heartbeat()) == (set(), "NONE")
@@ -55,7 +55,7 @@ def test_a_classic_member_joins_and_is_called_when_its_partitions_are_free(group
     assert (modern.assigned, group.listed()) == (ALL, ("consumer", "Stable"))
 
 
-def test_refusals_of_classic_requests_in_a_consumer_group(group: Group) -> None:
+def test_invalid_classic_requests_to_a_consumer_group_are_rejected(group: Group) -> None:
     classic, modern = mixed(group)
     assert classic.heartbeat(generation_id=9) == error(classic.sync(generation_id=9)) == "ILLEGAL_GENERATION"
     assert classic.commit(group.topic, 1, generation_id_or_member_epoch=9) == "ILLEGAL_GENERATION"
@@ -77,10 +77,10 @@ def test_a_classic_member_that_does_not_sync_is_removed(group: Group) -> None:
     modern.join()
     classic.join(rebalance_timeout_ms=100)
     wait_until(lambda: classic.heartbeat() == "UNKNOWN_MEMBER_ID", "the member that never synced to be removed")
-    assert [one.member_id for one in group.describe().members] == [modern.member_id]
+    assert [member.member_id for member in group.describe().members] == [modern.member_id]
 
 
-def test_the_last_new_member_leaves_and_the_group_is_classic_again(group: Group) -> None:
+def test_group_is_downgraded_when_its_last_consumer_protocol_member_leaves(group: Group) -> None:
     classic, modern = mixed(group)
     modern.beat(member_epoch=-1)
     assert (group.listed(), error(group.describe())) == (("classic", "PreparingRebalance"), "GROUP_ID_NOT_FOUND")
@@ -116,7 +116,7 @@ def test_members_that_wait_in_a_join_are_told_to_join_again(group: Group) -> Non
     [("connect", b""), ("consumer", b"\0"), ("consumer", b"\0\0" + b"\0\0\0\0" + b"\0\0\0\1x")],
     ids=["no consumers", "malformed", "user data"],
 )
-def test_a_group_that_would_lose_something_is_not_upgraded(group: Group, protocol_type: str, assignment: bytes) -> None:
+def test_group_with_a_custom_protocol_or_assignment_is_not_upgraded(group: Group, protocol_type: str, assignment: bytes) -> None:
     classic = group.classic()
     classic.join(protocol_type=protocol_type)
     classic.sync({classic: assignment}, protocol_type=protocol_type)

@@ -1,4 +1,4 @@
-"""The judge of data directories: it finds every kind of planted damage, and nothing in what Apache Kafka and ours write."""
+"""Tests of the data directory validator in dump_log.py: it reports planted damage, and passes both brokers' files."""
 
 import shutil
 import struct
@@ -74,18 +74,18 @@ def expected_counts() -> dict[tuple[str, int], int]:
     return {("alpha", 0): RECORDS, **{(f"codec-{codec}", 0): 1 for codec in CODECS}}
 
 
-def test_what_apache_kafka_wrote_is_clean(written: Path) -> None:
+def test_directory_written_by_apache_kafka_has_no_problems(written: Path) -> None:
     assert len(list((written / PARTITION).glob("*.log"))) > 2
     assert dump_log_problems(written) == []
 
 
-def test_what_our_broker_wrote_is_clean(ours: Path) -> None:
+def test_directory_written_by_our_broker_has_no_problems(ours: Path) -> None:
     assert len(list((ours / PARTITION).glob("*.log"))) > 2
     assert dump_log_problems(ours) == []
 
 
-def test_what_our_broker_wrote_before_it_was_killed_is_clean(kafka_jars: str, tmp_path: Path) -> None:
-    """At once, not after a restart has mended it: everything acknowledged is there, and every index is right."""
+def test_directory_of_our_killed_broker_has_no_problems(kafka_jars: str, tmp_path: Path) -> None:
+    """The files are checked before any restart could repair them."""
     broker = BrokerProcess(overrides=OVERRIDES, directory=tmp_path).start()
     fill(broker.bootstrap_servers)
     broker.kill()
@@ -106,7 +106,7 @@ def first(directory: Path, pattern: str, number: int = 0) -> Path:
 
 
 def patch(path: Path, position: int, data: bytes) -> None:
-    """Write over some bytes; a negative position counts from the end."""
+    """Overwrite bytes of a file. A negative position counts from the end."""
     content = bytearray(path.read_bytes())
     start = position if position >= 0 else len(content) + position
     assert 0 <= start <= len(content) - len(data)
@@ -151,7 +151,7 @@ def double_a_segment(directory: Path) -> None:
 
 
 def lie_about_the_count(directory: Path) -> None:
-    """A batch with one record less than it declares and a right checksum."""
+    """Make a batch declare one record more than it has, with a valid checksum."""
     from tinykraft_wire.record.batch import checksum, pack_header, read_header
 
     log = first(directory, "*.log", -1)
@@ -181,7 +181,7 @@ def point_the_index_beyond_the_log(directory: Path) -> None:
 
 
 def empty_an_index_entry(directory: Path) -> None:
-    """The tool stops there and says nothing."""
+    """Zero an index entry, at which Kafka's tool stops silently."""
     patch(first(directory, "*.index"), 8, bytes(8))
 
 
@@ -235,7 +235,7 @@ def lose_the_epochs(directory: Path) -> None:
 
 
 def break_a_metadata_record(directory: Path) -> None:
-    """The number of a record that does not exist, with a right checksum."""
+    """Give a metadata record an unknown type, with a valid checksum."""
     from tinykraft_wire.record.batch import check_crc, checksum, iter_batches, pack_header
 
     log = directory / "__cluster_metadata-0" / "00000000000000000000.log"
@@ -282,18 +282,18 @@ DAMAGES: list[tuple[Damage, str]] = [
 ]
 
 
-@pytest.mark.parametrize(("damage", "said"), DAMAGES, ids=lambda value: getattr(value, "__name__", ""))
-def test_planted_damage_is_found(written: Path, tmp_path: Path, damage: Damage, said: str) -> None:
+@pytest.mark.parametrize(("damage", "expected"), DAMAGES, ids=lambda value: getattr(value, "__name__", ""))
+def test_planted_damage_is_found(written: Path, tmp_path: Path, damage: Damage, expected: str) -> None:
     copy = tmp_path / "data"
     for name in (PARTITION, "__cluster_metadata-0"):
         shutil.copytree(written / name, copy / name)
     damage(copy)
     problems = dump_log_problems(copy)
-    assert any(said in problem for problem in problems), problems
+    assert any(expected in problem for problem in problems), problems
 
 
 def test_damage_in_one_file_hides_nothing_in_others(written: Path, tmp_path: Path) -> None:
-    """A file that ends the tool does not end the judgement."""
+    """The remaining files are still checked after one has crashed the tool."""
     copy = tmp_path / "data"
     for name in (PARTITION, "__cluster_metadata-0"):
         shutil.copytree(written / name, copy / name)
@@ -302,5 +302,5 @@ def test_damage_in_one_file_hides_nothing_in_others(written: Path, tmp_path: Pat
     break_index_offset(copy)
     break_the_producer_snapshot(copy)
     problems = "\n".join(dump_log_problems(copy))
-    for said in ("dump-log ended with", "isvalid: false", "napshot"):
-        assert said in problems
+    for expected in ("dump-log ended with", "isvalid: false", "napshot"):
+        assert expected in problems

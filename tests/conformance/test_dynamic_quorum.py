@@ -64,7 +64,7 @@ class Node:
 
 
 def check_refusals(node: Node) -> None:
-    """`node` is node 1, and the only voter."""
+    """Assert that invalid voter changes are rejected. `node` is node 1 and the only voter."""
     listeners = [Listener(name="CONTROLLER", host="127.0.0.1", port=node.controller_port)]
     usual = {"cluster_id": None, "voter_id": 1, "voter_directory_id": OTHER_DIRECTORY}
     refusals = [
@@ -77,8 +77,8 @@ def check_refusals(node: Node) -> None:
     ]
     with Raw(Target(node.kind, node.controller)) as raw:
         assert [raw.ask(request).error_code for request, _ in refusals] == [code for _, code in refusals]
-        told = raw.ask(ApiVersionsRequest(client_software_name="test", client_software_version="1"))
-        assert {one.name: one.max_version_level for one in told.finalized_features}["kraft.version"] == 1
+        versions = raw.ask(ApiVersionsRequest(client_software_name="test", client_software_version="1"))
+        assert {feature.name: feature.max_version_level for feature in versions.finalized_features}["kraft.version"] == 1
         ballot = vote.PartitionData(replica_epoch=1, replica_id=9, voter_directory_id=OTHER_DIRECTORY, pre_vote=True)
         response = raw.ask(
             vote.VoteRequest(voter_id=1, topics=[vote.TopicData(topic_name="__cluster_metadata", partitions=[ballot])])

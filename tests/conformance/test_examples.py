@@ -53,7 +53,7 @@ def go_module(tmp_path: Path) -> Path:
     return copy("go", tmp_path)
 
 
-def test_junit(tmp_path: Path) -> None:
+def test_junit_example_passes(tmp_path: Path) -> None:
     require("javac", "--version", (17, 0))
     if shutil.which("mvn") is None:
         pytest.skip("Maven is not installed (Debian: maven)")
@@ -62,7 +62,7 @@ def test_junit(tmp_path: Path) -> None:
 
 
 @pytest.mark.soak
-def test_go(go_module: Path) -> None:
+def test_go_example_passes(go_module: Path) -> None:
     assert re.findall(r"--- PASS: (\S+)", run(go_module, "go", "test", "-v", "-count=1")) == [
         "TestLostAcknowledgement",
         "TestLostAcknowledgement/idempotent",
@@ -72,7 +72,7 @@ def test_go(go_module: Path) -> None:
 
 
 @pytest.mark.soak
-def test_node(tmp_path: Path) -> None:
+def test_node_example_passes(tmp_path: Path) -> None:
     require("node", "--version", (20, 19))
     require("npm", "--version", (7, 0))
     package = copy("node", tmp_path)

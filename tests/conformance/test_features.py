@@ -1,4 +1,4 @@
-"""kafka-features.sh and `tinykraft features` say the same, to our broker and to Apache Kafka, while the levels change."""
+"""Compares `tinykraft features` with kafka-features.sh while feature levels change, against tinykraft and Apache Kafka."""
 
 import re
 import shutil
@@ -29,7 +29,7 @@ def own(request: pytest.FixtureRequest, kafka_jars: str) -> Iterator[Target]:
 
 
 def said(target: Target, arguments: str, status: int = 0) -> list[str]:
-    """By both tools, but for the epoch."""
+    """Run both tools, assert that their output is equal except for the epoch, and return it."""
     found = []
     for run in (theirs, ours):
         done = run("features", target, *arguments.split())
@@ -44,7 +44,7 @@ def wait_for(target: Target, feature: str, level: int | str) -> None:
     wait_until(lambda: any(map(row.match, lines(ours("features", target, "describe").stdout))), f"{feature} {level}")
 
 
-def test_levels_go_down_and_up(own: Target) -> None:
+def test_feature_levels_can_be_downgraded_and_upgraded(own: Target) -> None:
     row = "Feature: transaction.version SupportedMinVersion: 0 SupportedMaxVersion: 2 FinalizedVersionLevel: 2 Epoch:"
     assert row in said(own, "describe")
     assert said(own, "downgrade --feature transaction.version=1") == ["transaction.version was downgraded to 1."]
@@ -74,13 +74,13 @@ def test_levels_go_down_and_up(own: Target) -> None:
         ("downgrade --feature metadata.version=29 --unsafe", "Unsafe metadata downgrade is not supported in this version."),
     ],
 )
-def test_refusals(own: Target, arguments: str, reason: str) -> None:
+def test_invalid_feature_update_is_rejected_with_kafkas_reason(own: Target, arguments: str, reason: str) -> None:
     (line,) = said(own, arguments, 1)
     assert FAILED in line
     assert line.endswith(reason)
 
 
-def test_releases_and_dependencies(own: Target) -> None:
+def test_version_mapping_and_feature_dependencies_match_kafkas_tool(own: Target) -> None:
     for release in ("3.3-IV3", "3.7", "3.9.1", "4.0-IV0", "4.0-IV2", "4.1", "4.2-IV0", "4.3"):
         assert said(own, f"version-mapping --release-version {release}")[0].endswith(f" ({release})")
     assert said(own, "version-mapping")[0] == "metadata.version=30 (4.3-IV0)"

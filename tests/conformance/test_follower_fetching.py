@@ -31,7 +31,7 @@ def servers(request: pytest.FixtureRequest) -> Iterator[str]:
         yield cluster.bootstrap_servers
 
 
-def test_a_consumer_reads_in_its_rack_while_that_has_a_replica(servers: str) -> None:
+def test_consumer_fetches_from_its_rack_while_the_rack_has_a_replica(servers: str) -> None:
     client = {"bootstrap.servers": servers, "log_level": 0}
     admin, producer = AdminClient(client), Producer(client | {"enable.idempotence": True})
     admin.create_topics([NewTopic("t", 1, replica_assignment=[[1, 2]])])["t"].result(TIMEOUT_SECONDS)

@@ -1,4 +1,4 @@
-"""Groups of aiokafka, which speaks the encodings of old (JoinGroup 5, OffsetFetch 3), against both brokers."""
+"""Conformance tests of consumer groups with aiokafka, which uses old API versions, against tinykraft and Apache Kafka."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -43,7 +43,7 @@ async def eventually(holds: Callable[[], bool]) -> None:
 
 
 class Rebalances(ConsumerRebalanceListener):
-    """How often a member was asked to give up, and what it was given."""
+    """A listener that records revocations and assignments."""
 
     def __init__(self) -> None:
         self.revoked = 0
@@ -53,11 +53,11 @@ class Rebalances(ConsumerRebalanceListener):
         self.revoked += 1
 
     def on_partitions_assigned(self, assigned: list[TopicPartition]) -> None:
-        self.assigned.append({one.partition for one in assigned})
+        self.assigned.append({partition.partition for partition in assigned})
 
 
-@pytest.mark.parametrize("assignor", [RangePartitionAssignor, RoundRobinPartitionAssignor], ids=lambda one: one.name)
-def test_members_come_and_go(target: Target, make_topic: MakeTopic, assignor: type) -> None:
+@pytest.mark.parametrize("assignor", [RangePartitionAssignor, RoundRobinPartitionAssignor], ids=lambda assignor: assignor.name)
+def test_partitions_are_rebalanced_when_members_join_and_leave(target: Target, make_topic: MakeTopic, assignor: type) -> None:
     topic, group = make_topic(4), target.fresh("group")
 
     async def scenario() -> None:
@@ -74,7 +74,7 @@ def test_members_come_and_go(target: Target, make_topic: MakeTopic, assignor: ty
     run(scenario)
 
 
-def test_a_static_member_comes_again_in_its_place(target: Target, make_topic: MakeTopic) -> None:
+def test_static_member_rejoins_without_a_rebalance(target: Target, make_topic: MakeTopic) -> None:
     topic, group = make_topic(2), target.fresh("group")
 
     async def scenario() -> None:
@@ -87,7 +87,7 @@ def test_a_static_member_comes_again_in_its_place(target: Target, make_topic: Ma
             await second.start()
             await eventually(lambda: len(first.assignment()) == len(second.assignment()) == 1)
             # The listener hears of it a moment later.
-            await eventually(lambda: heard.assigned[-1:] == [{one.partition for one in first.assignment()}])
+            await eventually(lambda: heard.assigned[-1:] == [{partition.partition for partition in first.assignment()}])
             held, given = second.assignment(), len(heard.assigned)
             await second.stop()
             again = await stack.enter_async_context(consumer(target, group, topic, group_instance_id="two"))
@@ -98,7 +98,7 @@ def test_a_static_member_comes_again_in_its_place(target: Target, make_topic: Ma
     run(scenario)
 
 
-def test_commits_and_positions(target: Target, make_topic: MakeTopic) -> None:
+def test_commit_seek_and_offset_reset_set_the_position(target: Target, make_topic: MakeTopic) -> None:
     topic, group = make_topic(), target.fresh("group")
     partition = TopicPartition(topic, 0)
 
@@ -121,10 +121,10 @@ def test_commits_and_positions(target: Target, make_topic: MakeTopic) -> None:
             assert await member.position(partition) == 10
             await member.seek_to_committed(partition)
             assert await member.position(partition) == 3
-            # An offset that is not there: where the group's reset says.
+            # An offset that is out of range is reset according to `auto_offset_reset`.
             member.seek(partition, 1000)
             assert (await member.getone()).value == b"0"
-            # Times: the first record that is not older.
+            # A lookup by timestamp finds the first record that is not older.
             times = await member.offsets_for_times({partition: 0})
             assert times[partition].offset == 0
         async with consumer(target, group, topic) as member:
@@ -133,7 +133,7 @@ def test_commits_and_positions(target: Target, make_topic: MakeTopic) -> None:
     run(scenario)
 
 
-def test_administration_of_groups(target: Target, make_topic: MakeTopic) -> None:
+def test_admin_client_describes_groups_and_lists_their_offsets(target: Target, make_topic: MakeTopic) -> None:
     topic, group = make_topic(), target.fresh("group")
 
     async def scenario() -> None:

@@ -1,4 +1,4 @@
-"""Groups of confluent-kafka (librdkafka): rebalances step by step, members that die, offsets in every way they are kept."""
+"""Conformance tests of rebalances, dead members and commits with confluent-kafka, against tinykraft and Apache Kafka."""
 
 import json
 import subprocess
@@ -19,7 +19,7 @@ MakeTopic = Callable[..., str]
 
 
 class Member:
-    """A consumer that notes what it is given and what is taken from it."""
+    """A consumer that records which partitions are assigned, revoked and lost."""
 
     def __init__(self, target: Target, group: str, topics: list[str], **config: object) -> None:
         settings: dict[str, object] = {
@@ -40,13 +40,13 @@ class Member:
         self.consumer.subscribe(topics, on_assign=self._on_assign, on_revoke=self._on_revoke, on_lost=self._on_lost)
 
     def _on_assign(self, consumer: Consumer, partitions: list[TopicPartition]) -> None:
-        self.given.append({one.partition for one in partitions})
+        self.given.append({partition.partition for partition in partitions})
 
     def _on_revoke(self, consumer: Consumer, partitions: list[TopicPartition]) -> None:
-        self.taken.append({one.partition for one in partitions})
+        self.taken.append({partition.partition for partition in partitions})
 
     def _on_lost(self, consumer: Consumer, partitions: list[TopicPartition]) -> None:
-        self.lost.append({one.partition for one in partitions})
+        self.lost.append({partition.partition for partition in partitions})
 
     def poll(self) -> None:
         message = self.consumer.poll(0.05)
@@ -59,7 +59,7 @@ class Member:
             self.errors.append(error)
 
     def assignment(self) -> set[int]:
-        return {one.partition for one in self.consumer.assignment()}
+        return {partition.partition for partition in self.consumer.assignment()}
 
 
 def poll_until(members: list[Member], done: Callable[[], bool]) -> None:
@@ -86,8 +86,8 @@ def joined(target: Target, group: str, topic: str, **config: object) -> Iterator
         member.consumer.close()
 
 
-def test_cooperative_members_keep_what_they_have(target: Target, make_topic: MakeTopic) -> None:
-    """Only what moves is taken away: the first member never stops reading the rest (KIP-429)."""
+def test_cooperative_rebalance_revokes_only_the_partitions_that_move(target: Target, make_topic: MakeTopic) -> None:
+    """The first member never stops reading its other partitions (KIP-429)."""
     topic, group = make_topic(4), target.fresh("group")
     config = {"partition.assignment.strategy": "cooperative-sticky"}
     with ExitStack() as stack:
@@ -104,7 +104,7 @@ def test_cooperative_members_keep_what_they_have(target: Target, make_topic: Mak
         assert first.lost == second.lost == []
 
 
-def test_eager_members_give_up_everything(target: Target, make_topic: MakeTopic) -> None:
+def test_eager_rebalance_revokes_all_partitions(target: Target, make_topic: MakeTopic) -> None:
     topic, group = make_topic(4), target.fresh("group")
     config = {"partition.assignment.strategy": "range"}
     with ExitStack() as stack:
@@ -113,7 +113,7 @@ def test_eager_members_give_up_everything(target: Target, make_topic: MakeTopic)
         second = stack.enter_context(joined(target, group, topic, **config))
         poll_until([first, second], lambda: len(first.assignment()) == len(second.assignment()) == 2)
         assert {0, 1, 2, 3} in first.taken
-        # range gives each a run of neighbours.
+        # The range assignor gives each member consecutive partitions.
         assert {frozenset(first.assignment()), frozenset(second.assignment())} == {frozenset({0, 1}), frozenset({2, 3})}
 
 
@@ -188,7 +188,7 @@ def test_the_partitions_of_a_killed_member_move(target: Target, make_topic: Make
         assert time.monotonic() - killed > SHORT_SESSION_MS / 1000 - 1
 
 
-def test_a_killed_static_member_is_back_before_anybody_noticed(target: Target, make_topic: MakeTopic) -> None:
+def test_killed_static_member_rejoins_without_a_rebalance(target: Target, make_topic: MakeTopic) -> None:
     topic, group = make_topic(2), target.fresh("group")
     with joined(target, group, topic, **{"group.instance.id": "alive"}) as alive:
         with in_a_process(target, group, topic, **{"group.instance.id": "dying"}) as dying:
@@ -201,7 +201,7 @@ def test_a_killed_static_member_is_back_before_anybody_noticed(target: Target, m
             assert len(alive.given) == given
 
 
-def test_a_member_that_does_not_poll_is_out_and_comes_back(target: Target, make_topic: MakeTopic) -> None:
+def test_member_that_exceeds_max_poll_interval_is_removed_and_rejoins(target: Target, make_topic: MakeTopic) -> None:
     topic, group = make_topic(2), target.fresh("group")
     with (
         joined(target, group, topic, **dict.fromkeys(("session.timeout.ms", "max.poll.interval.ms"), SHORT_SESSION_MS)) as slow,
@@ -214,7 +214,7 @@ def test_a_member_that_does_not_poll_is_out_and_comes_back(target: Target, make_
         poll_until([slow, quick], lambda: len(slow.assignment()) == len(quick.assignment()) == 1)
 
 
-def test_a_new_partition_is_given_to_somebody(target: Target, make_topic: MakeTopic) -> None:
+def test_added_partition_is_assigned(target: Target, make_topic: MakeTopic) -> None:
     from confluent_kafka.admin import NewPartitions
 
     topic, group = make_topic(1), target.fresh("group")
@@ -233,11 +233,11 @@ def test_a_pattern_finds_topics_made_later(target: Target, make_topic: MakeTopic
     member = Member(target, group, [f"^{prefix}-.*"])
     for name in (f"{prefix}-a", f"{prefix}-b"):
         admin.create_topics([NewTopic(name, 1, 1)])[name].result(TIMEOUT_SECONDS)
-        poll_until([member], lambda name=name: name in {one.topic for one in member.consumer.assignment()})
+        poll_until([member], lambda name=name: name in {partition.topic for partition in member.consumer.assignment()})
     member.consumer.close()
 
 
-def test_commits_in_every_way(target: Target, make_topic: MakeTopic) -> None:
+def test_synchronous_and_asynchronous_commits_store_offsets_and_metadata(target: Target, make_topic: MakeTopic) -> None:
     topic, group = make_topic(), target.fresh("group")
     send(target, topic, 10)
     committed: list[tuple[KafkaError | None, list[TopicPartition]]] = []
@@ -265,7 +265,7 @@ def test_commits_in_every_way(target: Target, make_topic: MakeTopic) -> None:
         assert kept().offset == 10
 
 
-def test_automatic_commits(target: Target, make_topic: MakeTopic) -> None:
+def test_auto_commit_stores_the_position(target: Target, make_topic: MakeTopic) -> None:
     topic, group = make_topic(), target.fresh("group")
     send(target, topic, 10)
     with joined(target, group, topic, **{"enable.auto.commit": True, "auto.commit.interval.ms": 100}) as member:
@@ -276,7 +276,9 @@ def test_automatic_commits(target: Target, make_topic: MakeTopic) -> None:
 
 
 @pytest.mark.parametrize(("reset", "first"), [("earliest", b"0"), ("latest", b"late")])
-def test_where_a_group_without_offsets_begins(target: Target, make_topic: MakeTopic, reset: str, first: bytes) -> None:
+def test_group_without_offsets_starts_at_auto_offset_reset(
+    target: Target, make_topic: MakeTopic, reset: str, first: bytes
+) -> None:
     topic, group = make_topic(), target.fresh("group")
     send(target, topic, 3)
     with joined(target, group, topic, **{"auto.offset.reset": reset}) as member:
@@ -291,7 +293,7 @@ def test_where_a_group_without_offsets_begins(target: Target, make_topic: MakeTo
         assert member.values[0] == first
 
 
-def test_an_offset_that_is_gone_is_reset_or_said(target: Target, make_topic: MakeTopic) -> None:
+def test_out_of_range_offset_is_reset_or_reported(target: Target, make_topic: MakeTopic) -> None:
     topic, group = make_topic(), target.fresh("group")
     send(target, topic, 3)
     with joined(target, group, topic) as member:
@@ -307,7 +309,7 @@ def test_an_offset_that_is_gone_is_reset_or_said(target: Target, make_topic: Mak
         assert member.errors[0].code() == KafkaError._AUTO_OFFSET_RESET
 
 
-def test_pausing_and_resuming(target: Target, make_topic: MakeTopic) -> None:
+def test_paused_partition_delivers_nothing_until_it_is_resumed(target: Target, make_topic: MakeTopic) -> None:
     topic, group = make_topic(), target.fresh("group")
     send(target, topic, 3)
     with joined(target, group, topic) as member:

@@ -1,4 +1,4 @@
-"""Groups of kafka-python, whose members live in threads and speak the newest encodings, against both brokers."""
+"""Conformance tests of consumer groups with kafka-python (newest API versions), against tinykraft and Apache Kafka."""
 
 import threading
 import time
@@ -22,7 +22,7 @@ MakeTopic = Callable[..., str]
 
 @pytest.fixture(autouse=True)
 def _its_own_warnings() -> Iterator[None]:
-    """Warnings of the client's own code are not ours to mend."""
+    """Ignore warnings from kafka-python's own code."""
     with warnings.catch_warnings():
         warnings.simplefilter("ignore")
         yield
@@ -55,7 +55,7 @@ class Member:
                 # Not shorter: a poll that ends in the midst of a rebalance leaves this client without heartbeats.
                 for batch in self.consumer.poll(timeout_ms=1000).values():
                     self.values += [record.value for record in batch]
-                self.assignment = {(one.topic, one.partition) for one in self.consumer.assignment()}
+                self.assignment = {(partition.topic, partition.partition) for partition in self.consumer.assignment()}
         except Exception as error:  # noqa: BLE001 - shown by the thread that waits
             self.error = error
 
@@ -91,29 +91,29 @@ def send(target: Target, topic: str, count: int) -> None:
 
 
 @pytest.mark.parametrize(
-    "assignor", [RangePartitionAssignor, RoundRobinPartitionAssignor, StickyPartitionAssignor], ids=lambda one: one.name
+    "assignor", [RangePartitionAssignor, RoundRobinPartitionAssignor, StickyPartitionAssignor], ids=lambda assignor: assignor.name
 )
-def test_members_come_and_go(target: Target, make_topic: MakeTopic, assignor: type) -> None:
-    one, two, group = make_topic(3), make_topic(3), target.fresh("group")
-    everything = {(topic, index) for topic in (one, two) for index in range(3)}
+def test_partitions_are_rebalanced_when_members_join_and_leave(target: Target, make_topic: MakeTopic, assignor: type) -> None:
+    orders, two, group = make_topic(3), make_topic(3), target.fresh("group")
+    everything = {(topic, index) for topic in (orders, two) for index in range(3)}
     config = {"partition_assignment_strategy": [assignor]}
-    with joined(target, group, one, two, **config) as first:
+    with joined(target, group, orders, two, **config) as first:
         eventually(lambda: first.assignment == everything)
-        with joined(target, group, one, two, **config) as second:
-            # range shares each topic by itself, so that one has more; the others share all partitions alike.
+        with joined(target, group, orders, two, **config) as second:
+            # The range assignor splits each topic separately, so one member gets more. The others balance over all partitions.
             sizes = [2, 4] if assignor is RangePartitionAssignor else [3, 3]
             eventually(lambda: sorted((len(first.assignment), len(second.assignment))) == sizes)
             eventually(lambda: first.assignment | second.assignment == everything)
         eventually(lambda: first.assignment == everything)
 
 
-def test_members_with_other_topics_share_a_group(target: Target, make_topic: MakeTopic) -> None:
-    one, two, group = make_topic(2), make_topic(2), target.fresh("group")
-    with joined(target, group, one) as first, joined(target, group, two) as second:
-        eventually(lambda: first.assignment == {(one, 0), (one, 1)} and second.assignment == {(two, 0), (two, 1)})
+def test_members_with_different_subscriptions_share_a_group(target: Target, make_topic: MakeTopic) -> None:
+    orders, two, group = make_topic(2), make_topic(2), target.fresh("group")
+    with joined(target, group, orders) as first, joined(target, group, two) as second:
+        eventually(lambda: first.assignment == {(orders, 0), (orders, 1)} and second.assignment == {(two, 0), (two, 1)})
 
 
-def test_a_static_member_comes_again_in_its_place(target: Target, make_topic: MakeTopic) -> None:
+def test_static_member_rejoins_without_a_rebalance(target: Target, make_topic: MakeTopic) -> None:
     topic, group = make_topic(2), target.fresh("group")
     with joined(target, group, topic, group_instance_id="one") as first:
         second = Member(target, group, [topic], group_instance_id="two")
@@ -127,7 +127,7 @@ def test_a_static_member_comes_again_in_its_place(target: Target, make_topic: Ma
             assert first.assignment == {(topic, 0), (topic, 1)} - held
 
 
-def test_commits_and_positions(target: Target, make_topic: MakeTopic) -> None:
+def test_commit_and_seek_set_the_position(target: Target, make_topic: MakeTopic) -> None:
     topic, group = make_topic(), target.fresh("group")
     send(target, topic, 10)
     partition = TopicPartition(topic, 0)
@@ -158,13 +158,13 @@ def test_commits_and_positions(target: Target, make_topic: MakeTopic) -> None:
     consumer.close()
 
 
-def test_administration_of_groups(target: Target, make_topic: MakeTopic) -> None:
+def test_admin_client_lists_describes_and_deletes_groups(target: Target, make_topic: MakeTopic) -> None:
     topic, group = make_topic(), target.fresh("group")
     admin = KafkaAdminClient(bootstrap_servers=target.bootstrap_servers)
     partition = TopicPartition(topic, 0)
     with joined(target, group, topic, client_id="its-client") as member:
         eventually(lambda: member.assignment == {(topic, 0)})
-        listed = {one["group_id"]: one for one in admin.list_groups()}
+        listed = {listing["group_id"]: listing for listing in admin.list_groups()}
         assert listed[group]["protocol_type"] == "consumer"
         described = admin.describe_groups([group])[group]
         assert (described["group_state"], described["protocol_type"], described["protocol_data"]) == (
@@ -177,7 +177,7 @@ def test_administration_of_groups(target: Target, make_topic: MakeTopic) -> None
         assert admin.delete_groups([group])[group] == "NonEmptyGroupError"
     admin.alter_group_offsets(group, {partition: OffsetAndMetadata(5, "", -1)})
     offsets = admin.list_group_offsets([group])[group]
-    assert {one: kept.offset for one, kept in offsets.items()} == {partition: 5}
+    assert {key: kept.offset for key, kept in offsets.items()} == {partition: 5}
     assert admin.delete_groups([group])[group] == "OK"
     assert admin.delete_groups([group])[group] == "GroupIdNotFoundError"
     admin.close()

@@ -1,4 +1,4 @@
-"""The group protocol word by word, against our broker and against Apache Kafka: every refusal has its code."""
+"""Conformance tests of the classic group protocol with raw requests, against tinykraft and Apache Kafka."""
 
 import time
 from collections.abc import Callable, Iterator
@@ -34,7 +34,7 @@ SUBSCRIPTION = b"\0\0\0\0\0\1\0\1t\xff\xff\xff\xff"
 
 
 class Member:
-    """One member on a connection of its own, which a waiting join may hold up."""
+    """A group member with its own connection, because a pending JoinGroup blocks the connection."""
 
     def __init__(self, target: Target, group: str, *, instance: str | None = None, protocols: str = "range") -> None:
         self.raw = Raw(target)
@@ -54,7 +54,7 @@ class Member:
         return JoinGroupRequest(**{**values, **options})
 
     def ask_to_join(self, **options: Any) -> None:
-        """Both steps; the answer to the second is left to `joined`."""
+        """Get a member id if needed, then send JoinGroup. `joined` reads the response."""
         if not self.member_id and self.instance is None:
             first = self.raw.ask(self.request(**options))
             assert first.error_code == ErrorCode.MEMBER_ID_REQUIRED, first
@@ -121,7 +121,7 @@ def is_loaded(raw: Raw, group: str) -> bool:
     if raw.ask(FindCoordinatorRequest(coordinator_keys=[group])).coordinators[0].error_code:
         return False
     everywhere = DescribeGroupsRequest(groups=[f"somewhere-{number}" for number in range(50)])
-    return {one.error_code for one in raw.ask(everywhere, 5).groups} == {ErrorCode.NONE}
+    return {described.error_code for described in raw.ask(everywhere, 5).groups} == {ErrorCode.NONE}
 
 
 @pytest.fixture
@@ -140,12 +140,12 @@ def member(target: Target) -> Iterator[NewMember]:
         return made[-1]
 
     yield make
-    for one in made:
-        one.raw.__exit__(None, None, None)
+    for created in made:
+        created.raw.__exit__(None, None, None)
 
 
 def rebalances(member: Member) -> None:
-    """Wait until the member hears of it: what another connection asked for may come later than what this one asks."""
+    """Send heartbeats until one reports the rebalance, which a request on another connection may not have started yet."""
     deadline = time.monotonic() + TIMEOUT_SECONDS
     while (answer := member.heartbeat()) != "REBALANCE_IN_PROGRESS":
         assert answer == "NONE"
@@ -154,7 +154,7 @@ def rebalances(member: Member) -> None:
 
 
 def stable(*members: Member) -> None:
-    """Let them join, the first as the leader, and give each its number."""
+    """Bring the group to the Stable state. The first member leads, and each member's assignment is its index."""
     first, *others = members
     first.join()
     if others:
@@ -163,9 +163,9 @@ def stable(*members: Member) -> None:
             other.ask_to_join()
         rebalances(first)
         first.ask_to_join()
-        for one in members:
-            assert one.joined().error_code == 0
-    shares = {one: b"%d" % number for number, one in enumerate(members)}
+        for joining in members:
+            assert joining.joined().error_code == 0
+    shares = {joining: b"%d" % number for number, joining in enumerate(members)}
     for other in others:
         other.ask_to_sync()
     assert first.sync(shares).assignment == b"0"
@@ -173,82 +173,82 @@ def stable(*members: Member) -> None:
         assert other.raw.receive().assignment == b"%d" % number
 
 
-def test_a_generation(member: NewMember) -> None:
-    one, two = member(), member()
-    alone = one.join()
+def test_members_join_sync_and_leave_through_successive_generations(member: NewMember) -> None:
+    alice, two = member(), member()
+    alone = alice.join()
     assert (alone.generation_id, alone.protocol_type, alone.protocol_name) == (1, "consumer", "range")
-    assert alone.leader == alone.member_id == one.member_id
-    assert [(found.member_id, found.metadata) for found in alone.members] == [(one.member_id, SUBSCRIPTION)]
-    synced = one.sync({one: b"alone"})
+    assert alone.leader == alone.member_id == alice.member_id
+    assert [(found.member_id, found.metadata) for found in alone.members] == [(alice.member_id, SUBSCRIPTION)]
+    synced = alice.sync({alice: b"alone"})
     assert (synced.assignment, synced.protocol_type, synced.protocol_name) == (b"alone", "consumer", "range")
     two.ask_to_join()
     assert not two.raw.is_answered(0.3)
-    assert one.heartbeat() == "REBALANCE_IN_PROGRESS"
-    one.ask_to_join()
-    leader, follower = one.joined(), two.joined()
+    assert alice.heartbeat() == "REBALANCE_IN_PROGRESS"
+    alice.ask_to_join()
+    leader, follower = alice.joined(), two.joined()
     assert (leader.generation_id, follower.generation_id) == (2, 2)
-    assert {found.member_id for found in leader.members} == {one.member_id, two.member_id}
-    assert (follower.members, follower.leader) == ([], one.member_id)
+    assert {found.member_id for found in leader.members} == {alice.member_id, two.member_id}
+    assert (follower.members, follower.leader) == ([], alice.member_id)
     two.ask_to_sync()
     assert not two.raw.is_answered(0.3)
-    assert one.sync({one: b"first"}).assignment == b"first"
+    assert alice.sync({alice: b"first"}).assignment == b"first"
     assert two.raw.receive().assignment == b""
-    assert (one.heartbeat(), two.heartbeat()) == ("NONE", "NONE")
-    # Asked again, the follower is told the same; the leader begins a rebalance.
+    assert (alice.heartbeat(), two.heartbeat()) == ("NONE", "NONE")
+    # A repeated join of a follower gets the same response, whereas that of the leader starts a rebalance.
     assert two.join().generation_id == 2
     assert two.sync().assignment == b""
-    one.ask_to_join()
+    alice.ask_to_join()
     rebalances(two)
     assert two.leave() == "NONE"
-    assert [found.member_id for found in one.joined().members] == [one.member_id]
+    assert [found.member_id for found in alice.joined().members] == [alice.member_id]
 
 
-def test_strangers_and_old_generations(member: NewMember, make_topic: MakeTopic) -> None:
+def test_unknown_members_and_stale_generations_are_rejected(member: NewMember, make_topic: MakeTopic) -> None:
     topic = make_topic()
-    one = member()
-    stable(one)
-    assert one.heartbeat(generation_id=5) == "ILLEGAL_GENERATION"
-    assert one.heartbeat(member_id="stranger") == "UNKNOWN_MEMBER_ID"
-    assert one.heartbeat(group_id="no-such-group") == "UNKNOWN_MEMBER_ID"
-    assert one.heartbeat(group_id="") == "INVALID_GROUP_ID"
-    assert one.heartbeat(group_instance_id="i") == "UNKNOWN_MEMBER_ID"
-    assert one.sync(generation_id=0).error_code == ErrorCode.ILLEGAL_GENERATION
-    assert one.sync(member_id="stranger").error_code == ErrorCode.UNKNOWN_MEMBER_ID
-    assert one.sync(protocol_name="other").error_code == ErrorCode.INCONSISTENT_GROUP_PROTOCOL
-    assert one.sync(protocol_type="other").error_code == ErrorCode.INCONSISTENT_GROUP_PROTOCOL
-    assert one.commit(topic, 1) == "NONE"
-    assert one.commit(topic, 1, generation_id_or_member_epoch=9) == "ILLEGAL_GENERATION"
-    assert one.commit(topic, 1, generation_id_or_member_epoch=-1) == "ILLEGAL_GENERATION"
-    assert one.commit(topic, 1, member_id="stranger") == "UNKNOWN_MEMBER_ID"
-    assert one.commit(topic, 1, member_id="", generation_id_or_member_epoch=-1) == "UNKNOWN_MEMBER_ID"
-    assert one.commit(topic, 1, group_id="no-such-group") == "GROUP_ID_NOT_FOUND"
-    assert one.commit(topic, 1, group_id="no-such-group", version=8) == "ILLEGAL_GENERATION"
-    assert one.commit("no-such-topic", 1) == "UNKNOWN_TOPIC_OR_PARTITION"
+    alice = member()
+    stable(alice)
+    assert alice.heartbeat(generation_id=5) == "ILLEGAL_GENERATION"
+    assert alice.heartbeat(member_id="stranger") == "UNKNOWN_MEMBER_ID"
+    assert alice.heartbeat(group_id="no-such-group") == "UNKNOWN_MEMBER_ID"
+    assert alice.heartbeat(group_id="") == "INVALID_GROUP_ID"
+    assert alice.heartbeat(group_instance_id="i") == "UNKNOWN_MEMBER_ID"
+    assert alice.sync(generation_id=0).error_code == ErrorCode.ILLEGAL_GENERATION
+    assert alice.sync(member_id="stranger").error_code == ErrorCode.UNKNOWN_MEMBER_ID
+    assert alice.sync(protocol_name="other").error_code == ErrorCode.INCONSISTENT_GROUP_PROTOCOL
+    assert alice.sync(protocol_type="other").error_code == ErrorCode.INCONSISTENT_GROUP_PROTOCOL
+    assert alice.commit(topic, 1) == "NONE"
+    assert alice.commit(topic, 1, generation_id_or_member_epoch=9) == "ILLEGAL_GENERATION"
+    assert alice.commit(topic, 1, generation_id_or_member_epoch=-1) == "ILLEGAL_GENERATION"
+    assert alice.commit(topic, 1, member_id="stranger") == "UNKNOWN_MEMBER_ID"
+    assert alice.commit(topic, 1, member_id="", generation_id_or_member_epoch=-1) == "UNKNOWN_MEMBER_ID"
+    assert alice.commit(topic, 1, group_id="no-such-group") == "GROUP_ID_NOT_FOUND"
+    assert alice.commit(topic, 1, group_id="no-such-group", version=8) == "ILLEGAL_GENERATION"
+    assert alice.commit("no-such-topic", 1) == "UNKNOWN_TOPIC_OR_PARTITION"
 
 
-def test_commits_while_others_sync(member: NewMember, make_topic: MakeTopic) -> None:
+def test_commit_is_rejected_until_the_group_has_synced(member: NewMember, make_topic: MakeTopic) -> None:
     topic = make_topic()
-    one = member()
-    one.join()
-    assert one.commit(topic, 1) == "REBALANCE_IN_PROGRESS"
+    alice = member()
+    alice.join()
+    assert alice.commit(topic, 1) == "REBALANCE_IN_PROGRESS"
     # The same metadata again: the same generation.
-    assert one.join().generation_id == one.generation
-    one.sync({one: b""})
-    assert one.commit(topic, 1) == "NONE"
+    assert alice.join().generation_id == alice.generation
+    alice.sync({alice: b""})
+    assert alice.commit(topic, 1) == "NONE"
 
 
-def test_notes_may_have_4096_characters(member: NewMember, make_topic: MakeTopic) -> None:
-    topic, one = make_topic(), member()
-    stable(one)
-    assert one.commit(topic, 1, metadata="글" * 4096) == "NONE"
-    assert one.commit(topic, 1, metadata="x" * 4097) == "OFFSET_METADATA_TOO_LARGE"
-    assert one.commit(topic, 1, metadata="😀" * 2049) == "OFFSET_METADATA_TOO_LARGE"
-    assert one.commit(topic, 1, metadata="😀" * 2048) == "NONE"
+def test_offset_metadata_is_limited_to_4096_utf16_units(member: NewMember, make_topic: MakeTopic) -> None:
+    topic, alice = make_topic(), member()
+    stable(alice)
+    assert alice.commit(topic, 1, metadata="글" * 4096) == "NONE"
+    assert alice.commit(topic, 1, metadata="x" * 4097) == "OFFSET_METADATA_TOO_LARGE"
+    assert alice.commit(topic, 1, metadata="😀" * 2049) == "OFFSET_METADATA_TOO_LARGE"
+    assert alice.commit(topic, 1, metadata="😀" * 2048) == "NONE"
 
 
-def test_who_may_join(member: NewMember) -> None:
-    one, two = member(), member()
-    stable(one)
+def test_invalid_join_requests_are_rejected(member: NewMember) -> None:
+    alice, two = member(), member()
+    stable(alice)
     for options, code in [
         ({"protocol_type": "connect"}, ErrorCode.INCONSISTENT_GROUP_PROTOCOL),
         ({"protocols": []}, ErrorCode.INCONSISTENT_GROUP_PROTOCOL),
@@ -264,16 +264,16 @@ def test_who_may_join(member: NewMember) -> None:
         assert ErrorCode(response.error_code) is code, options
 
 
-def test_a_static_member_comes_again_and_fences_the_one_before(member: NewMember, make_topic: MakeTopic) -> None:
+def test_rejoining_static_member_fences_its_predecessor(member: NewMember, make_topic: MakeTopic) -> None:
     topic = make_topic()
-    one, two = member(instance="one"), member(instance="two")
-    stable(one, two)
+    alice, two = member(instance="one"), member(instance="two")
+    stable(alice, two)
     again = member(instance="two")
     back = again.join()
-    assert (back.generation_id, back.leader, back.members, back.skip_assignment) == (2, one.member_id, [], False)
+    assert (back.generation_id, back.leader, back.members, back.skip_assignment) == (2, alice.member_id, [], False)
     assert again.member_id != two.member_id
     assert again.sync().assignment == b"1"
-    assert one.heartbeat() == again.heartbeat() == "NONE"
+    assert alice.heartbeat() == again.heartbeat() == "NONE"
     assert two.heartbeat() == "FENCED_INSTANCE_ID"
     assert two.commit(topic, 1) == "FENCED_INSTANCE_ID"
     assert two.leave() == "FENCED_INSTANCE_ID"
@@ -282,38 +282,38 @@ def test_a_static_member_comes_again_and_fences_the_one_before(member: NewMember
     # The leader that comes again may skip the assignment; an old client is not told that it leads.
     leader = member(instance="one")
     old = leader.raw.ask(leader.request(), 8)
-    assert (old.generation_id, old.leader, old.members) == (2, one.member_id, [])
+    assert (old.generation_id, old.leader, old.members) == (2, alice.member_id, [])
     new = leader.join()
     assert (new.generation_id, new.leader, new.skip_assignment) == (2, new.member_id, True)
     assert {found.group_instance_id for found in new.members} == {"one", "two"}
     assert leader.sync().assignment == b"0"
 
 
-def test_a_waiting_static_member_is_fenced_where_it_waits(member: NewMember) -> None:
-    one, two = member(instance="one"), member(instance="two")
-    stable(one)
+def test_pending_join_of_a_replaced_static_member_is_fenced(member: NewMember) -> None:
+    alice, two = member(instance="one"), member(instance="two")
+    stable(alice)
     two.ask_to_join()
     assert not two.raw.is_answered(0.3)
     other = member(instance="two")
     other.ask_to_join()
     assert two.joined().error_code == ErrorCode.FENCED_INSTANCE_ID
-    one.ask_to_join()
-    assert one.joined().generation_id == other.joined().generation_id == 2
+    alice.ask_to_join()
+    assert alice.joined().generation_id == other.joined().generation_id == 2
 
 
-def test_the_protocol_with_the_most_votes(member: NewMember) -> None:
-    one, two, three = (member(protocols=names) for names in ("a,b", "c,b,a", "b,a"))
-    one.join()
-    assert one.sync({one: b""}, protocol_name="a").error_code == 0
+def test_protocol_with_the_most_votes_is_chosen(member: NewMember) -> None:
+    alice, two, three = (member(protocols=names) for names in ("a,b", "c,b,a", "b,a"))
+    alice.join()
+    assert alice.sync({alice: b""}, protocol_name="a").error_code == 0
     two.ask_to_join()
     three.ask_to_join()
-    one.ask_to_join()
-    assert {found.joined().protocol_name for found in (one, two, three)} == {"b"}
+    alice.ask_to_join()
+    assert {found.joined().protocol_name for found in (alice, two, three)} == {"b"}
 
 
-def test_leaving(member: NewMember, target: Target) -> None:
-    one, two = member(instance="one"), member()
-    stable(one, two)
+def test_leave_group_returns_an_error_code_for_each_member(member: NewMember, target: Target) -> None:
+    alice, two = member(instance="one"), member()
+    stable(alice, two)
     identities = [
         MemberIdentity(member_id="stranger"),
         MemberIdentity(member_id="", group_instance_id="nobody"),
@@ -321,7 +321,7 @@ def test_leaving(member: NewMember, target: Target) -> None:
         MemberIdentity(member_id=two.member_id),
     ]
     with Raw(target) as admin:
-        response = admin.ask(LeaveGroupRequest(group_id=one.group, members=identities))
+        response = admin.ask(LeaveGroupRequest(group_id=alice.group, members=identities))
         assert response.error_code == 0
         assert [ErrorCode(found.error_code).name for found in response.members] == [
             "UNKNOWN_MEMBER_ID",
@@ -329,55 +329,55 @@ def test_leaving(member: NewMember, target: Target) -> None:
             "NONE",
             "NONE",
         ]
-        gone = admin.ask(LeaveGroupRequest(group_id=one.group, members=identities[3:]))
+        gone = admin.ask(LeaveGroupRequest(group_id=alice.group, members=identities[3:]))
         assert gone.members[0].error_code == ErrorCode.UNKNOWN_MEMBER_ID
         for version in (0, 1, 2):
             old = admin.ask(LeaveGroupRequest(group_id="no-such-group", member_id="m"), version)
             assert old.error_code == ErrorCode.UNKNOWN_MEMBER_ID
         assert admin.ask(LeaveGroupRequest(group_id="", members=[])).error_code == ErrorCode.INVALID_GROUP_ID
-        (described,) = admin.ask(DescribeGroupsRequest(groups=[one.group])).groups
+        (described,) = admin.ask(DescribeGroupsRequest(groups=[alice.group])).groups
         assert (described.group_state, described.members) == ("Empty", [])
 
 
-def test_an_id_that_was_given_out_can_be_given_back(member: NewMember, target: Target) -> None:
-    one = member()
-    first = one.raw.ask(one.request())
-    one.member_id = first.member_id
-    assert one.leave() == "NONE"
-    assert one.leave() == "UNKNOWN_MEMBER_ID"
-    assert one.raw.ask(one.request()).error_code == ErrorCode.UNKNOWN_MEMBER_ID
+def test_pending_member_can_leave_before_it_has_joined(member: NewMember, target: Target) -> None:
+    alice = member()
+    first = alice.raw.ask(alice.request())
+    alice.member_id = first.member_id
+    assert alice.leave() == "NONE"
+    assert alice.leave() == "UNKNOWN_MEMBER_ID"
+    assert alice.raw.ask(alice.request()).error_code == ErrorCode.UNKNOWN_MEMBER_ID
 
 
-def test_a_silent_member_is_out_after_its_session(member: NewMember) -> None:
-    one, two = member(), member()
-    stable(one, two)
+def test_silent_member_is_removed_after_its_session_timeout(member: NewMember) -> None:
+    alice, two = member(), member()
+    stable(alice, two)
     deadline = time.monotonic() + TIMEOUT_SECONDS
-    while one.heartbeat() == "NONE":
+    while alice.heartbeat() == "NONE":
         assert time.monotonic() < deadline
         time.sleep(0.2)
-    assert one.heartbeat() == "REBALANCE_IN_PROGRESS"
+    assert alice.heartbeat() == "REBALANCE_IN_PROGRESS"
     assert two.heartbeat() == "UNKNOWN_MEMBER_ID"
-    assert [found.member_id for found in one.join().members] == [one.member_id]
+    assert [found.member_id for found in alice.join().members] == [alice.member_id]
 
 
-def test_who_does_not_come_again_is_out_after_the_rebalance_time_out(member: NewMember) -> None:
-    one, two = member(), member()
-    stable(one, two)
+def test_member_that_does_not_rejoin_is_removed_after_the_rebalance_timeout(member: NewMember) -> None:
+    alice, two = member(), member()
+    stable(alice, two)
     # The largest time-out of the members counts; both have the same now.
     two.ask_to_join(rebalance_timeout_ms=3000)
     assert two.joined().generation_id == two.generation
-    one.ask_to_join(rebalance_timeout_ms=3000)
+    alice.ask_to_join(rebalance_timeout_ms=3000)
     # Nobody's metadata changed, so only the leader is known to have the shorter one; the other's 20 s hold.
-    assert not one.raw.is_answered(4)
+    assert not alice.raw.is_answered(4)
     two.ask_to_join(rebalance_timeout_ms=3000)
-    assert one.joined().generation_id == two.joined().generation_id == 3
-    assert one.sync({one: b"", two: b""}).error_code == 0
-    one.ask_to_join(rebalance_timeout_ms=3000)
-    assert [found.member_id for found in one.joined().members] == [one.member_id]
+    assert alice.joined().generation_id == two.joined().generation_id == 3
+    assert alice.sync({alice: b"", two: b""}).error_code == 0
+    alice.ask_to_join(rebalance_timeout_ms=3000)
+    assert [found.member_id for found in alice.joined().members] == [alice.member_id]
     assert two.heartbeat() == "UNKNOWN_MEMBER_ID"
 
 
-def test_offsets_of_groups_that_nobody_is_in(target: Target, member: NewMember, make_topic: MakeTopic) -> None:
+def test_group_without_members_stores_offsets(target: Target, member: NewMember, make_topic: MakeTopic) -> None:
     topic = make_topic()
     simple = member()
     assert simple.commit(topic, 7, metadata="note") == "NONE"
@@ -387,20 +387,20 @@ def test_offsets_of_groups_that_nobody_is_in(target: Target, member: NewMember, 
         (found,) = known.topics
         assert (found.name, found.partitions[0].committed_offset, found.partitions[0].metadata) == (topic, 7, "note")
         assert (unknown.error_code, unknown.topics) == (0, [])
-        listed = {one.group_id: one for one in admin.ask(ListGroupsRequest(types_filter=["Classic"])).groups}[simple.group]
+        listed = {group.group_id: group for group in admin.ask(ListGroupsRequest(types_filter=["Classic"])).groups}[simple.group]
         assert (listed.protocol_type, listed.group_state, listed.group_type) == ("", "Empty", "classic")
         (described,) = admin.ask(DescribeGroupsRequest(groups=[simple.group])).groups
         assert (described.group_state, described.protocol_type, described.protocol_data) == ("Empty", "", "")
 
 
-def test_deleting_offsets_and_groups(target: Target, member: NewMember) -> None:
-    one = member()
+def test_offsets_and_groups_are_deleted_only_when_unused(target: Target, member: NewMember) -> None:
+    alice = member()
     topics = {name: make(target, name) for name in ("t", "u")}
-    stable(one)
+    stable(alice)
     for topic in topics.values():
-        assert one.commit(topic, 3) == "NONE"
+        assert alice.commit(topic, 3) == "NONE"
 
-    def delete_offset(topic: str, group: str = one.group, index: int = 0) -> Any:
+    def delete_offset(topic: str, group: str = alice.group, index: int = 0) -> Any:
         item = OffsetDeleteRequestPartition(partition_index=index)
         request = OffsetDeleteRequest(group_id=group, topics=[OffsetDeleteRequestTopic(name=topic, partitions=[item])])
         return admin.ask(request)
@@ -414,16 +414,16 @@ def test_deleting_offsets_and_groups(target: Target, member: NewMember) -> None:
         assert delete_offset("never-made", "no-such-group").error_code == ErrorCode.GROUP_ID_NOT_FOUND
         assert delete_offset("u", "no-such-group").error_code == ErrorCode.GROUP_ID_NOT_FOUND
         assert delete_offset("u", "").error_code == ErrorCode.INVALID_GROUP_ID
-        names = [one.group, "no-such-group"]
+        names = [alice.group, "no-such-group"]
         results = admin.ask(DeleteGroupsRequest(groups_names=names)).results
         codes = {found.group_id: ErrorCode(found.error_code).name for found in results}
-        assert codes == {one.group: "NON_EMPTY_GROUP", "no-such-group": "GROUP_ID_NOT_FOUND"}
-        assert one.leave() == "NONE"
-        assert admin.ask(DeleteGroupsRequest(groups_names=[one.group])).results[0].error_code == 0
-        (described,) = admin.ask(DescribeGroupsRequest(groups=[one.group])).groups
+        assert codes == {alice.group: "NON_EMPTY_GROUP", "no-such-group": "GROUP_ID_NOT_FOUND"}
+        assert alice.leave() == "NONE"
+        assert admin.ask(DeleteGroupsRequest(groups_names=[alice.group])).results[0].error_code == 0
+        (described,) = admin.ask(DescribeGroupsRequest(groups=[alice.group])).groups
         assert (described.group_state, described.error_code) == ("Dead", ErrorCode.GROUP_ID_NOT_FOUND)
-        assert described.error_message == f"Group {one.group} not found."
-        (older,) = admin.ask(DescribeGroupsRequest(groups=[one.group]), 5).groups
+        assert described.error_message == f"Group {alice.group} not found."
+        (older,) = admin.ask(DescribeGroupsRequest(groups=[alice.group]), 5).groups
         assert (older.group_state, older.error_code) == ("Dead", 0)
 
 
@@ -437,20 +437,20 @@ def make(target: Target, name: str) -> str:
     return name
 
 
-def test_what_is_shown_of_a_group(target: Target, member: NewMember) -> None:
-    one = member(instance="one")
-    stable(one)
+def test_describe_groups_shows_member_metadata_only_in_a_stable_group(target: Target, member: NewMember) -> None:
+    alice = member(instance="one")
+    stable(alice)
     with Raw(target) as admin:
-        request = DescribeGroupsRequest(groups=[one.group], include_authorized_operations=True)
+        request = DescribeGroupsRequest(groups=[alice.group], include_authorized_operations=True)
         (group,) = admin.ask(request).groups
         assert (group.group_state, group.protocol_type, group.protocol_data) == ("Stable", "consumer", "range")
         # READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS.
         assert group.authorized_operations == 3400
         (found,) = group.members
-        assert (found.member_id, found.group_instance_id) == (one.member_id, "one")
+        assert (found.member_id, found.group_instance_id) == (alice.member_id, "one")
         assert (found.client_id, found.client_host) == ("raw", "/127.0.0.1")
         assert (found.member_metadata, found.member_assignment) == (SUBSCRIPTION, b"0")
-        one.raw.ask(one.request(protocols=[JoinGroupRequestProtocol(name="range", metadata=b"\0\0\0\0\0\0\0\0\0\0")]))
-        (group,) = admin.ask(DescribeGroupsRequest(groups=[one.group])).groups
+        alice.raw.ask(alice.request(protocols=[JoinGroupRequestProtocol(name="range", metadata=b"\0\0\0\0\0\0\0\0\0\0")]))
+        (group,) = admin.ask(DescribeGroupsRequest(groups=[alice.group])).groups
         assert (group.group_state, group.protocol_data) == ("CompletingRebalance", "")
         assert [found.member_metadata for found in group.members] == [b""]

@@ -1,4 +1,4 @@
-"""Groups over the death of the broker: members, generations and offsets are there again. Ours alone: Kafka is not killed here."""
+"""Checks that group members, generations and offsets survive a killed and restarted broker. Runs against tinykraft only."""
 
 import time
 from collections.abc import Callable, Iterator
@@ -33,7 +33,7 @@ def consumer(broker: BrokerProcess, given: list[set[int]], **config: object) -> 
         "reconnect.backoff.max.ms": 200,
     }
     made = Consumer({**settings, **config})
-    made.subscribe(["t"], on_assign=lambda _, partitions: given.append({one.partition for one in partitions}))
+    made.subscribe(["t"], on_assign=lambda _, partitions: given.append({partition.partition for partition in partitions}))
     return made
 
 
@@ -41,16 +41,16 @@ def poll_until(consumers: list[Consumer], done: Callable[[], bool]) -> None:
     deadline = time.monotonic() + TIMEOUT_SECONDS
     while not done():
         assert time.monotonic() < deadline
-        for one in consumers:
-            one.poll(0.05)
+        for client in consumers:
+            client.poll(0.05)
 
 
-def test_a_stable_group_goes_on_without_a_rebalance(broker: BrokerProcess) -> None:
+def test_stable_group_survives_a_broker_restart_without_a_rebalance(broker: BrokerProcess) -> None:
     given: tuple[list[set[int]], list[set[int]]] = ([], [])
-    members = [consumer(broker, one) for one in given]
-    poll_until(members, lambda: [len(one.assignment()) for one in members] == [1, 1])
+    members = [consumer(broker, assignments) for assignments in given]
+    poll_until(members, lambda: [len(member.assignment()) for member in members] == [1, 1])
     members[0].commit(offsets=[TopicPartition("t", 0, 7, "note")], asynchronous=False)
-    before = [len(one) for one in given]
+    before = [len(assignments) for assignments in given]
     broker.kill()
     broker.start()
     producer = Producer({"bootstrap.servers": broker.bootstrap_servers})
@@ -60,25 +60,25 @@ def test_a_stable_group_goes_on_without_a_rebalance(broker: BrokerProcess) -> No
     values: list[bytes | None] = []
 
     def read() -> bool:
-        for one in members:
-            message = one.poll(0.05)
+        for member in members:
+            message = member.poll(0.05)
             if message is not None and message.error() is None:
                 values.append(message.value())
         return len(values) == 2
 
     poll_until([], read)
-    assert [len(one) for one in given] == before
+    assert [len(assignments) for assignments in given] == before
     kept = members[0].committed([TopicPartition("t", 0)], timeout=TIMEOUT_SECONDS)[0]
     assert (kept.offset, kept.metadata) == (7, "note")
     admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers})
     described = admin.describe_consumer_groups(["g"])["g"].result(TIMEOUT_SECONDS)
     assert (described.state.name, len(described.members)) == ("STABLE", 2)
-    for one in members:
-        one.close()
+    for member in members:
+        member.close()
 
 
 @pytest.mark.parametrize("ending", ["kill", "stop"])
-def test_offsets_and_static_members_outlive_broker_and_member(broker: BrokerProcess, ending: str) -> None:
+def test_offsets_and_static_members_survive_a_restart_of_broker_and_member(broker: BrokerProcess, ending: str) -> None:
     given: list[set[int]] = []
     member = consumer(broker, given, **{"group.instance.id": "one"})
     poll_until([member], lambda: len(member.assignment()) == 2)
@@ -89,15 +89,15 @@ def test_offsets_and_static_members_outlive_broker_and_member(broker: BrokerProc
     admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers})
     described = admin.describe_consumer_groups(["g"])["g"].result(TIMEOUT_SECONDS)
     # A static member does not leave, and its session began anew with the load.
-    assert [one.group_instance_id for one in described.members] == ["one"]
+    assert [group_member.group_instance_id for group_member in described.members] == ["one"]
     again = consumer(broker, given, **{"group.instance.id": "one"})
     poll_until([again], lambda: len(again.assignment()) == 2)
     committed = again.committed([TopicPartition("t", 0), TopicPartition("t", 1)], timeout=TIMEOUT_SECONDS)
-    assert [one.offset for one in committed] == [3, 4]
+    assert [partition.offset for partition in committed] == [3, 4]
     again.close()
 
 
-def test_what_was_deleted_stays_so(broker: BrokerProcess) -> None:
+def test_deleted_group_stays_deleted_after_a_restart(broker: BrokerProcess) -> None:
     settings = {"bootstrap.servers": broker.bootstrap_servers, "group.id": "simple", "enable.auto.commit": False}
     simple = Consumer(settings)
     simple.commit(offsets=[TopicPartition("t", 0, 5)], asynchronous=False)

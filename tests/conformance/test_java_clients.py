@@ -1,6 +1,6 @@
-"""The Java 4.3.1 clients, unmodified, against our broker and against Apache Kafka: the scenarios of java/Scenarios.java.
+"""Runs the scenarios of java/Scenarios.java with the unmodified Java 4.3.1 clients, against tinykraft and Apache Kafka.
 
-The findings are compared with what is written here, and so for both brokers with each other.
+Each scenario prints its results, which must equal the lines listed here.
 """
 
 from pathlib import Path
@@ -40,7 +40,7 @@ ADMIN = [
 @pytest.mark.parametrize(
     ("scenario", "expected"), [("codecs", CODECS), ("groups", GROUPS), ("static-members", STATIC), ("admin", ADMIN)]
 )
-def test_scenario(target: Target, scenario: str, expected: list[str]) -> None:
+def test_java_scenario_prints_the_expected_results(target: Target, scenario: str, expected: list[str]) -> None:
     arguments = (scenario, target.bootstrap_servers, target.fresh("java"))
     done = run_program("Scenarios", *arguments, classes=[compiled(SOURCE)], timeout_seconds=TIMEOUT_SECONDS)
     assert done.returncode == 0, done.stdout + done.stderr

@@ -1,7 +1,6 @@
-"""Kafka's own command line tools, unmodified, against our broker and against Apache Kafka.
+"""Runs Kafka's own command line tools, unmodified, against tinykraft and Apache Kafka, and checks what they print.
 
-What a tool prints is compared with what it must print; where the output is the same for both brokers to the letter, the last
-test of this file says so, with ids and ports masked.
+The last test lists the commands whose output is identical for both brokers once ids and ports are masked.
 """
 
 import re
@@ -19,7 +18,7 @@ MakeTopic = Callable[..., str]
 
 
 def run(name: str, target: Target, *arguments: str, stdin: str = "") -> str:
-    """A tool's standard output; the test fails with everything it said when it did."""
+    """Run a tool and return its standard output. If the tool fails, the test fails with all of its output."""
     done = run_raw(name, target, *arguments, stdin=stdin)
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout
@@ -33,7 +32,7 @@ def table(text: str) -> list[list[str]]:
     return [line.split() for line in text.splitlines() if line.strip()]
 
 
-def test_topics(target: Target) -> None:
+def test_topics_tool_creates_alters_and_deletes_a_topic(target: Target) -> None:
     name = target.fresh("tool-topic")
     assert f"Created topic {name}." in run(
         "topics", target, "--create", "--topic", name, "--partitions", "3", "--config", "retention.ms=86400000"
@@ -54,13 +53,13 @@ def test_topics(target: Target) -> None:
     assert "does not exist as expected" in absent.stdout + absent.stderr
 
 
-def test_topics_describe_under_replicated_and_unavailable(target: Target, make_topic: MakeTopic) -> None:
+def test_topics_tool_reports_no_under_replicated_or_unavailable_partitions(target: Target, make_topic: MakeTopic) -> None:
     make_topic()
     assert run("topics", target, "--describe", "--under-replicated-partitions").strip() == ""
     assert run("topics", target, "--describe", "--unavailable-partitions").strip() == ""
 
 
-def test_console_producer_and_consumer(target: Target, make_topic: MakeTopic) -> None:
+def test_console_consumer_reads_what_the_console_producer_wrote(target: Target, make_topic: MakeTopic) -> None:
     topic = make_topic()
     lines = "a:하나\nb:two\nc:셋\n"
     reader = ("--reader-property", "parse.key=true", "--reader-property", "key.separator=:")
@@ -70,7 +69,7 @@ def test_console_producer_and_consumer(target: Target, make_topic: MakeTopic) ->
     assert consumed.splitlines() == ["Offset:0\ta\t하나", "Offset:1\tb\ttwo", "Offset:2\tc\t셋"]
 
 
-def test_console_consumer_in_a_group_leaves_its_offsets(target: Target, make_topic: MakeTopic) -> None:
+def test_console_consumer_in_a_group_commits_its_offsets(target: Target, make_topic: MakeTopic) -> None:
     topic, group = make_topic(2), target.fresh("console-group")
     send(target, topic, [b"%d" % number for number in range(20)])
     run("console-consumer", target, "--topic", topic, "--from-beginning", "--group", group, "--max-messages", "20")
@@ -81,7 +80,7 @@ def test_console_consumer_in_a_group_leaves_its_offsets(target: Target, make_top
     assert "has no active members" in run_raw("consumer-groups", target, "--describe", "--group", group).stderr
 
 
-def test_consumer_groups_describe_members_and_state(target: Target, make_topic: MakeTopic) -> None:
+def test_consumer_groups_tool_describes_members_and_state(target: Target, make_topic: MakeTopic) -> None:
     topic, group = make_topic(2), target.fresh("described")
     member = Member(target, group, topic, **{"client.id": "seen"})
     poll_until([member], lambda: member.assignment() == {0, 1})
@@ -96,7 +95,7 @@ def test_consumer_groups_describe_members_and_state(target: Target, make_topic: 
     member.consumer.close()
 
 
-def test_consumer_groups_reset_and_delete(target: Target, make_topic: MakeTopic) -> None:
+def test_consumer_groups_tool_resets_offsets_and_deletes_a_group(target: Target, make_topic: MakeTopic) -> None:
     topic, group = make_topic(), target.fresh("reset")
     send(target, topic, [b"x"] * 10)
     to = ("--reset-offsets", "--group", group, "--topic", topic)
@@ -113,7 +112,7 @@ def test_consumer_groups_reset_and_delete(target: Target, make_topic: MakeTopic)
     assert group not in run("consumer-groups", target, "--list").split()
 
 
-def test_groups(target: Target, make_topic: MakeTopic) -> None:
+def test_groups_tool_lists_a_classic_group(target: Target, make_topic: MakeTopic) -> None:
     topic, group = make_topic(), target.fresh("listed")
     member = Member(target, group, topic)
     poll_until([member], lambda: member.assignment() == {0})
@@ -121,7 +120,7 @@ def test_groups(target: Target, make_topic: MakeTopic) -> None:
     member.consumer.close()
 
 
-def test_get_offsets(target: Target, make_topic: MakeTopic) -> None:
+def test_get_offsets_tool_prints_latest_earliest_and_max_timestamp_offsets(target: Target, make_topic: MakeTopic) -> None:
     topic = make_topic()
     send(target, topic, [b"x"] * 6)
     for time, expected in (("-1", 6), ("-2", 0), ("-3", 5)):
@@ -132,7 +131,7 @@ def test_get_offsets(target: Target, make_topic: MakeTopic) -> None:
         assert int(offset) == expected or (time == "-3" and 0 <= int(offset) <= 5)
 
 
-def test_configs_of_topics(target: Target, make_topic: MakeTopic) -> None:
+def test_configs_tool_alters_and_describes_topic_settings(target: Target, make_topic: MakeTopic) -> None:
     entity = ("--entity-type", "topics", "--entity-name", make_topic())
     assert "Completed updating config" in run("configs", target, "--alter", *entity, "--add-config", "retention.ms=1234567")
     eventually(lambda: "retention.ms=1234567" in run("configs", target, "--describe", *entity))
@@ -146,21 +145,21 @@ def test_configs_of_topics(target: Target, make_topic: MakeTopic) -> None:
     assert "InvalidConfigurationException" in bad.stdout + bad.stderr
 
 
-def test_configs_of_brokers(target: Target) -> None:
-    one = ("--entity-type", "brokers", "--entity-name", "1")
-    assert "log.retention.ms" in run("configs", target, "--describe", "--all", *one)
+def test_configs_tool_alters_and_describes_broker_settings(target: Target) -> None:
+    single = ("--entity-type", "brokers", "--entity-name", "1")
+    assert "log.retention.ms" in run("configs", target, "--describe", "--all", *single)
     default = ("--entity-type", "brokers", "--entity-default")
     assert "Completed updating" in run("configs", target, "--alter", *default, "--add-config", "log.retention.ms=7654321")
     eventually(lambda: "log.retention.ms=7654321" in run("configs", target, "--describe", *default))
     run("configs", target, "--alter", *default, "--delete-config", "log.retention.ms")
-    run("configs", target, "--alter", *one, "--add-config", "log.cleaner.backoff.ms=14000")
-    eventually(lambda: "DYNAMIC_BROKER_CONFIG:log.cleaner.backoff.ms=14000" in run("configs", target, "--describe", *one))
-    run("configs", target, "--alter", *one, "--delete-config", "log.cleaner.backoff.ms")
-    refused = run_raw("configs", target, "--alter", *one, "--add-config", "log.dirs=/elsewhere")
+    run("configs", target, "--alter", *single, "--add-config", "log.cleaner.backoff.ms=14000")
+    eventually(lambda: "DYNAMIC_BROKER_CONFIG:log.cleaner.backoff.ms=14000" in run("configs", target, "--describe", *single))
+    run("configs", target, "--alter", *single, "--delete-config", "log.cleaner.backoff.ms")
+    refused = run_raw("configs", target, "--alter", *single, "--add-config", "log.dirs=/elsewhere")
     assert refused.returncode != 0 or "Exception" in refused.stdout + refused.stderr
 
 
-def test_log_dirs(target: Target, make_topic: MakeTopic) -> None:
+def test_log_dirs_tool_reports_partition_sizes(target: Target, make_topic: MakeTopic) -> None:
     topic = make_topic(2)
     send(target, topic, [b"x" * 1000] * 3)
     described = run("log-dirs", target, "--describe", "--topic-list", topic)
@@ -169,14 +168,14 @@ def test_log_dirs(target: Target, make_topic: MakeTopic) -> None:
     assert max(int(size) for size in re.findall(r'"size":(\d+)', described)) > 1000
 
 
-def test_broker_api_versions(target: Target) -> None:
+def test_broker_api_versions_tool_prints_the_version_ranges(target: Target) -> None:
     shown = run("broker-api-versions", target)
     assert re.search(r"Produce\(0\): 0 to 13 \[usable: 13\]", shown)
     assert re.search(r"Fetch\(1\): 4 to 18 \[usable: 18\]", shown)
     assert re.search(r"DescribeLogDirs\(35\): 1 to 5", shown)
 
 
-def test_metadata_quorum(target: Target) -> None:
+def test_metadata_quorum_tool_names_the_leader_and_voters(target: Target) -> None:
     status = run("metadata-quorum", target, "describe", "--status")
     assert re.search(r"LeaderId:\s+1\b", status)
     assert re.search(r"CurrentVoters:\s+\[.*\"id\": 1", status)
@@ -203,7 +202,9 @@ MASKS = (
     ],
     ids=["topics", "get-offsets", "consumer-groups", "configs", "configs-all"],
 )
-def test_both_brokers_print_the_same(ours: Target, apache_kafka: Target, name: str, arguments: tuple[str, ...]) -> None:
+def test_tool_output_is_identical_for_both_brokers(
+    ours: Target, apache_kafka: Target, name: str, arguments: tuple[str, ...]
+) -> None:
     outputs = []
     for target in (ours, apache_kafka):
         prepare_same(target)

@@ -18,14 +18,14 @@ MakeTopic = Callable[..., str]
 
 @pytest.fixture(autouse=True)
 def _its_own_warnings() -> Iterator[None]:
-    """Warnings of the client's own code are not ours to mend."""
+    """Ignore warnings from kafka-python's own code."""
     with warnings.catch_warnings():
         warnings.simplefilter("ignore")
         yield
 
 
 @pytest.mark.parametrize("codec", [None, "gzip", "snappy", "lz4", "zstd"])
-def test_produce_and_consume(target: Target, make_topic: MakeTopic, codec: str | None) -> None:
+def test_produced_records_are_consumed_in_order(target: Target, make_topic: MakeTopic, codec: str | None) -> None:
     topic = make_topic()
     producer = KafkaProducer(bootstrap_servers=target.bootstrap_servers, compression_type=codec, acks="all")
     values = [f"값 {number} ".encode() * 10 for number in range(200)]
@@ -49,14 +49,14 @@ def read(consumer: KafkaConsumer, count: int) -> list[object]:
     return records
 
 
-def test_it_takes_the_broker_for_what_it_is(target: Target) -> None:
-    """kafka-python infers the broker's release from the table of versions."""
+def test_client_detects_the_broker_as_kafka_4_3(target: Target) -> None:
+    """kafka-python infers the broker's release from the advertised API versions."""
     consumer = KafkaConsumer(bootstrap_servers=target.bootstrap_servers)
     assert consumer.config["api_version"] == (4, 3)
     consumer.close()
 
 
-def test_a_group_commits_and_goes_on(target: Target, make_topic: MakeTopic) -> None:
+def test_group_resumes_from_its_committed_offset(target: Target, make_topic: MakeTopic) -> None:
     topic, group = make_topic(), target.fresh("group")
     producer = KafkaProducer(bootstrap_servers=target.bootstrap_servers)
     for number in range(10):
@@ -99,13 +99,13 @@ def test_records_are_deleted(target: Target, make_topic: MakeTopic) -> None:
     consumer.close()
 
 
-def test_admin(target: Target) -> None:
+def test_admin_client_creates_and_describes_a_topic(target: Target) -> None:
     name = target.fresh("python-admin")
     admin = KafkaAdminClient(bootstrap_servers=target.bootstrap_servers)
     admin.create_topics([NewTopic(name=name, num_partitions=2, replication_factor=1)])
     with pytest.raises(TopicAlreadyExistsError):
         admin.create_topics([NewTopic(name=name, num_partitions=2, replication_factor=1)])
-    # Apache Kafka answers when it is agreed on, and brokers hear of that later.
+    # Apache Kafka answers before its brokers know the topic.
     wait_until(lambda: name in admin.list_topics(), "the topic is listed")
     described = admin.describe_topics([name])
     assert len(described[0]["partitions"]) == 2

@@ -1,4 +1,4 @@
-"""Real clients that ask for what our broker lacks stop with an error, and its log says why. Apache Kafka has these features."""
+"""Checks that real clients get an error, and that tinykraft logs the reason, when they use a feature that is switched off."""
 
 import asyncio
 from collections.abc import Iterator
@@ -24,7 +24,7 @@ def logged(broker: BrokerProcess, words: str) -> int:
     return broker.log_path.read_text().count(words)
 
 
-def test_the_consumer_protocol_where_it_is_switched_off(broker: BrokerProcess) -> None:
+def test_consumer_protocol_fails_when_it_is_switched_off(broker: BrokerProcess) -> None:
     consumer = Consumer({"bootstrap.servers": broker.bootstrap_servers, "group.id": "g", "group.protocol": "consumer"})
     try:
         consumer.subscribe(["t"])
@@ -36,7 +36,7 @@ def test_the_consumer_protocol_where_it_is_switched_off(broker: BrokerProcess) -
     assert logged(broker, "group.coordinator.rebalance.protocols does not name consumer") == 1
 
 
-def test_share_groups_where_they_are_switched_off(broker: BrokerProcess) -> None:
+def test_share_consumer_fails_when_share_groups_are_switched_off(broker: BrokerProcess) -> None:
     assert main(["features", "--bootstrap-server", broker.bootstrap_servers, "disable", "--feature", "share.version"]) == 0
     consumer = ShareConsumer({"bootstrap.servers": broker.bootstrap_servers, "group.id": "s"})
     try:
@@ -48,8 +48,8 @@ def test_share_groups_where_they_are_switched_off(broker: BrokerProcess) -> None
     assert logged(broker, "share groups") == 1
 
 
-def test_sasl_with_librdkafka(broker: BrokerProcess) -> None:
-    """It reports every failed login, and tries again."""
+def test_librdkafka_login_fails_on_a_listener_without_sasl(broker: BrokerProcess) -> None:
+    """librdkafka reports every failed login and retries, but the broker logs the reason only once."""
     errors: list[KafkaError] = []
     login = {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN", "sasl.username": "u", "sasl.password": "p"}
     producer = Producer({"bootstrap.servers": broker.bootstrap_servers, "client.id": "eager", "error_cb": errors.append, **login})
@@ -62,7 +62,7 @@ def test_sasl_with_librdkafka(broker: BrokerProcess) -> None:
     assert logged(broker, "client 'eager' at 127.0.0.1: the client logs in, and this listener has no SASL") == 1
 
 
-def test_sasl_with_aiokafka(broker: BrokerProcess) -> None:
+def test_aiokafka_login_fails_on_a_listener_without_sasl(broker: BrokerProcess) -> None:
     async def start() -> None:
         login = {"security_protocol": "SASL_PLAINTEXT", "sasl_plain_username": "u", "sasl_plain_password": "p"}
         producer = AIOKafkaProducer(bootstrap_servers=broker.bootstrap_servers, client_id="aio", **login)

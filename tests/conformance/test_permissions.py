@@ -1,8 +1,8 @@
-"""Every API of the table, in every version and on both listeners, from a user without rights: both brokers answer alike.
+"""Authorization test: sends every API in every version, on both listeners, as a user without ACLs, and compares with Kafka.
 
-Users with some rights show the checks behind the first one. `testdata/permissions-*.txt` hold what Apache Kafka answers, and
-both brokers are compared with that. After a change of the requests or of the table, write them again:
-`KAFKA_ANSWERS=write pytest --tier soak tests/conformance/test_permissions.py -k apache_kafka`.
+Users with a few ACLs reach the checks behind the first one. `testdata/permissions-*.txt` hold Apache Kafka's responses, and both
+brokers are compared with them. After changing the requests or the API table, record them again: `KAFKA_ANSWERS=write pytest
+--tier soak tests/conformance/test_permissions.py -k apache_kafka`.
 """
 
 import difflib
@@ -58,16 +58,16 @@ SENT = {
 SENT["member"] |= {"SHARE_GROUP_HEARTBEAT", "SHARE_FETCH", "SHARE_ACKNOWLEDGE", "DESCRIBE_SHARE_GROUP_OFFSETS"}
 # Its controllers advertise these APIs, and answer everybody with UNKNOWN_SERVER_ERROR.
 BROKEN_IN_KAFKA = {(ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS, "controller"), (ApiKey.DESCRIBE_DELEGATION_TOKEN, "controller")}
-# Wording, addresses and features: no permission decides on them.
+# Fields that do not depend on permissions: messages, addresses and features.
 NOT_COMPARED = {"error_message", "brokers", "cluster_id", "api_keys", "supported_features", "finalized_features", "mechanisms"}
 NOT_COMPARED |= {"finalized_features_epoch", "port", "zk_migration_ready", "subscription_id"}
-# Whoever may see the state of the broker sees times, sizes and ids that differ. Of their answers only these count.
+# Responses about the broker's state contain times, sizes and ids that vary, so only these fields are compared.
 VERDICTS = ("error_code", "name", "topic", "group_id", "transactional_id", "authorized_operations", "principal")
 
 
 @pytest.fixture(scope="module", params=soak_after(1, ["ours", "apache_kafka"]))
 def broker(request: pytest.FixtureRequest) -> Iterator[tuple[Guarded, uuid.UUID]]:
-    """With a topic, an offset and a transactional id that nobody may learn of."""
+    """Yield a broker with a topic, a committed offset and a transactional id, which unauthorized users must not discover."""
     if request.param == "apache_kafka":
         request.getfixturevalue("kafka_jars")
     with guarded(request.param) as running:
@@ -83,35 +83,39 @@ def broker(request: pytest.FixtureRequest) -> Iterator[tuple[Guarded, uuid.UUID]
 
             def is_committed() -> bool:
                 ask(find)
-                return any(one.partitions[0].error_code == 0 for one in ask(commit).topics)
+                return any(topic.partitions[0].error_code == 0 for topic in ask(commit).topics)
 
             wait_until(is_committed, "the offset to be committed")
         yield running, topic_id
 
 
 def shown(value: Any, *, only_verdicts: bool) -> str:
-    """A response without its defaults and without order."""
+    """Format a response for comparison, without default values and with sorted lists."""
     if isinstance(value, list):
-        return f"[{', '.join(sorted(shown(one, only_verdicts=only_verdicts) for one in value))}]"
+        return f"[{', '.join(sorted(shown(element, only_verdicts=only_verdicts) for element in value))}]"
     if isinstance(value, uuid.UUID):
         return "unknown" if value == NO_TOPIC_ID else "known"
     if not isinstance(value, Struct):
         return str(value)
     parts = []
     for field in value.FIELDS:
-        one = getattr(value, field.name)
-        is_nested = isinstance(one, list) and one and isinstance(one[0], Struct)
-        if field.name in NOT_COMPARED or one in (field.default_value(), [], b"") or (one is None and field.name != "name"):
+        field_value = getattr(value, field.name)
+        is_nested = isinstance(field_value, list) and field_value and isinstance(field_value[0], Struct)
+        if (
+            field.name in NOT_COMPARED
+            or field_value in (field.default_value(), [], b"")
+            or (field_value is None and field.name != "name")
+        ):
             continue
         if field.name.endswith("error_code"):
-            parts.append(f"{ErrorCode(one).name}")
+            parts.append(f"{ErrorCode(field_value).name}")
         elif is_nested or not only_verdicts or field.name.endswith(VERDICTS):
-            parts.append(f"{field.name}={shown(one, only_verdicts=only_verdicts)}")
+            parts.append(f"{field.name}={shown(field_value, only_verdicts=only_verdicts)}")
     return f"({' '.join(parts)})"
 
 
 def answers(running: Guarded, topic_id: uuid.UUID, user: str, api: Api, listener: str) -> Iterator[str]:
-    """A line for each request and each run of versions that are answered alike."""
+    """Return one line for each request and each range of versions that get the same response."""
     found: dict[int, list[tuple[int, str]]] = {}
     # After a login, SaslHandshake begins another one; so it is sent where nobody logs in, and ANONYMOUS has no rights either.
     with Raw(Target(running.name, running.anonymous)) if api.key is ApiKey.SASL_HANDSHAKE else running.raw(user, listener) as raw:
@@ -125,12 +129,12 @@ def answers(running: Guarded, topic_id: uuid.UUID, user: str, api: Api, listener
             yield f"{api.title} #{number} to the {listener}, v{versions[0]}-{versions[-1]}: {text}"
 
 
-def test_every_row_of_the_table_has_a_request() -> None:
+def test_every_api_in_the_table_has_a_sample_request() -> None:
     assert set(requests(NO_TOPIC_ID, 0)) == {api.key for api in TABLE}, "add it to every_api.py, and write the answers again"
 
 
 @pytest.mark.parametrize("user", SENT)
-def test_the_answers_are_kafkas(broker: tuple[Guarded, uuid.UUID], user: str) -> None:
+def test_responses_equal_kafkas_recorded_responses(broker: tuple[Guarded, uuid.UUID], user: str) -> None:
     running, topic_id = broker
     rows = sorted((api for api in TABLE if api.key.name in SENT[user]), key=lambda api: api.title)
     asked = [(api, listener) for api in rows for listener in sorted(api.listeners) if (api.key, listener) not in BROKEN_IN_KAFKA]

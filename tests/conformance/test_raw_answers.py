@@ -1,4 +1,7 @@
-"""Answers word by word, against our broker and against Apache Kafka: codes and fields that real clients hide or never ask for."""
+"""Conformance tests of Produce, Fetch, ListOffsets and Metadata with raw requests, against tinykraft and Apache Kafka.
+
+They check the error codes and fields that real clients hide or never ask for.
+"""
 
 import time
 import uuid
@@ -39,11 +42,11 @@ def raw(target: Target) -> Iterator[Raw]:
 
 @pytest.fixture
 def led_topic(raw: Raw, make_topic: MakeTopic) -> MakeTopic:
-    """Makes topics; Kafka's broker leads their partitions a moment after they are made."""
+    """Return a topic factory that also waits until the broker leads the new partitions."""
 
     def make(partitions: int = 1, **config: str) -> str:
         topic = make_topic(partitions, **config)
-        eventually(lambda: all(one[0] == "NONE" for one in list_offsets(raw, topic, *[-1] * partitions)))
+        eventually(lambda: all(result[0] == "NONE" for result in list_offsets(raw, topic, *[-1] * partitions)))
         return topic
 
     return make
@@ -62,7 +65,7 @@ def batch(*values: bytes, timestamp: int | None = None, **options: Any) -> bytes
 
 
 def produce_request(topic: str, *records: bytes | None, acks: int = -1, index: int = 0) -> ProduceRequest:
-    data = [PartitionProduceData(index=index + number, records=one) for number, one in enumerate(records)]
+    data = [PartitionProduceData(index=index + number, records=data) for number, data in enumerate(records)]
     return ProduceRequest(acks=acks, timeout_ms=10_000, topic_data=[TopicProduceData(name=topic, partition_data=data)])
 
 
@@ -76,9 +79,9 @@ def code(answer: Any) -> str:
 
 
 class TestProduce:
-    """What is refused, and how."""
+    """Produce: which batches are rejected, and with which error."""
 
-    def test_batches_that_cannot_be(self, raw: Raw, led_topic: MakeTopic) -> None:
+    def test_invalid_batches_are_rejected(self, raw: Raw, led_topic: MakeTopic) -> None:
         topic = led_topic()
         good = batch(b"v")
         damaged = good[:-1] + bytes([good[-1] ^ 1])
@@ -96,7 +99,7 @@ class TestProduce:
         # Without a transactional id nobody may write for a transaction.
         assert code(produce(raw, topic, transactional)) == "TRANSACTIONAL_ID_AUTHORIZATION_FAILED"
 
-    def test_topics_by_id(self, raw: Raw, led_topic: MakeTopic) -> None:
+    def test_topic_can_be_addressed_by_id(self, raw: Raw, led_topic: MakeTopic) -> None:
         topic = led_topic()
         known = raw.ask(MetadataRequest(topics=[MetadataRequestTopic(name=topic)])).topics[0].topic_id
         unknown = uuid.UUID(int=0x1234567890)
@@ -108,14 +111,14 @@ class TestProduce:
             codes[answer.topic_id] = code(answer.partition_responses[0])
         assert codes == {known: "NONE", unknown: "UNKNOWN_TOPIC_ID"}
 
-    def test_nothing_is_said_to_acks_0_and_an_error_ends_the_connection(self, raw: Raw, led_topic: MakeTopic) -> None:
+    def test_acks_0_gets_no_response_and_an_error_closes_the_connection(self, raw: Raw, led_topic: MakeTopic) -> None:
         topic = led_topic()
         raw.send(produce_request(topic, batch(b"v"), acks=0), 9)
         assert not raw.is_answered(0.5)
         raw.send(produce_request("no-such-topic", batch(b"v"), acks=0), 9)
         assert raw.is_closed()
 
-    def test_an_idempotent_producer(self, raw: Raw, led_topic: MakeTopic) -> None:
+    def test_idempotent_producer_is_deduplicated_and_checked_for_sequence_and_epoch(self, raw: Raw, led_topic: MakeTopic) -> None:
         topic = led_topic()
         while code(given := raw.ask(InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=1000))) != "NONE":
             # Kafka's broker asks for its first block of ids only now.
@@ -142,19 +145,21 @@ class TestProduce:
         producer = describe_producers.ActiveProducer(
             producer_id=7, producer_epoch=3, last_sequence=1, last_timestamp=now, coordinator_epoch=-1
         )
-        assert [[(code(one), one.active_producers) for one in answer.partitions] for answer in response.topics] == [
+        assert [
+            [(code(partition), partition.active_producers) for partition in answer.partitions] for answer in response.topics
+        ] == [
             [("NONE", [producer]), ("NONE", []), ("UNKNOWN_TOPIC_OR_PARTITION", [])],
             [("UNKNOWN_TOPIC_OR_PARTITION", [])],
             [("INVALID_TOPIC_EXCEPTION", [])],
         ]
 
-    def test_records_that_are_refused_are_named(self, raw: Raw, led_topic: MakeTopic) -> None:
+    def test_rejected_record_is_identified_by_its_index(self, raw: Raw, led_topic: MakeTopic) -> None:
         topic = led_topic(message_timestamp_after_max_ms="1000")
         now = int(time.time() * 1000)
         records = build_batch([Record(0, now, b"k", b"good"), Record(0, now + 3_600_000, b"k", b"from the future")])
         answer = produce(raw, topic, records)
         assert code(answer) == "INVALID_TIMESTAMP"
-        assert [one.batch_index for one in answer.record_errors] == [1]
+        assert [error.batch_index for error in answer.record_errors] == [1]
         assert "is out of range" in answer.record_errors[0].batch_index_error_message
 
 
@@ -178,21 +183,21 @@ def parts(response: Any) -> dict[tuple[str, int], Any]:
 class TestFetch:
     """Errors, waiting, sessions."""
 
-    def test_offsets_outside_the_log(self, raw: Raw, led_topic: MakeTopic) -> None:
+    def test_offset_outside_the_log_is_out_of_range(self, raw: Raw, led_topic: MakeTopic) -> None:
         topic = led_topic()
         produce(raw, topic, batch(b"a", b"b"))
         for offset, expected in [(-1, "OFFSET_OUT_OF_RANGE"), (3, "OFFSET_OUT_OF_RANGE"), (2, "NONE"), (1, "NONE")]:
             data = parts(fetch(raw, wanted(topic, offset)))[topic, 0]
             assert (code(data), data.high_watermark) == (expected, 2 if expected == "NONE" else -1)
 
-    def test_read_committed_is_told_that_nothing_was_aborted(self, raw: Raw, led_topic: MakeTopic) -> None:
+    def test_read_committed_gets_an_empty_list_of_aborted_transactions(self, raw: Raw, led_topic: MakeTopic) -> None:
         topic = led_topic()
         produce(raw, topic, batch(b"a"))
         for level, aborted in [(0, None), (1, [])]:
             data = parts(fetch(raw, wanted(topic, 0), isolation_level=level))[topic, 0]
             assert (data.last_stable_offset, data.aborted_transactions) == (1, aborted)
 
-    def test_a_topic_that_is_missing_hurries_nobody(self, raw: Raw, led_topic: MakeTopic) -> None:
+    def test_missing_topic_ends_the_wait_only_when_no_other_topic_is_fetched(self, raw: Raw, led_topic: MakeTopic) -> None:
         topic = led_topic()
         began = time.monotonic()
         found = parts(fetch(raw, wanted(topic, 0), wanted("no-such-topic", 0), max_wait_ms=700))
@@ -202,7 +207,7 @@ class TestFetch:
         fetch(raw, wanted("no-such-topic", 0), max_wait_ms=20_000)
         assert time.monotonic() - began < 10
 
-    def test_more_than_max_bytes_is_not_waited_for(self, raw: Raw, led_topic: MakeTopic) -> None:
+    def test_fetch_returns_at_once_when_max_bytes_is_reached(self, raw: Raw, led_topic: MakeTopic) -> None:
         topic = led_topic()
         produce(raw, topic, batch(b"x" * 1000))
         began = time.monotonic()
@@ -210,7 +215,7 @@ class TestFetch:
         assert time.monotonic() - began < 10
         assert len(bytes(found[topic, 0].records)) > 1000
 
-    def test_a_session(self, raw: Raw, led_topic: MakeTopic) -> None:
+    def test_incremental_session_returns_only_changed_partitions(self, raw: Raw, led_topic: MakeTopic) -> None:
         topic = led_topic(2)
         opened = fetch(raw, wanted(topic, 0, 0), session_epoch=0)
         session = opened.session_id
@@ -244,22 +249,24 @@ class TestFetch:
 def list_offsets(raw: Raw, topic: str, *timestamps: int, version: int = 11) -> list[tuple[str, int, int, int]]:
     partitions = [ListOffsetsPartition(partition_index=index, timestamp=timestamp) for index, timestamp in enumerate(timestamps)]
     response = raw.ask(ListOffsetsRequest(topics=[ListOffsetsTopic(name=topic, partitions=partitions)]), version)
-    answers = sorted(response.topics[0].partitions, key=lambda one: int(one.partition_index))
-    return [(code(one), one.timestamp, one.offset, one.leader_epoch) for one in answers]
+    answers = sorted(response.topics[0].partitions, key=lambda answer: int(answer.partition_index))
+    return [(code(answer), answer.timestamp, answer.offset, answer.leader_epoch) for answer in answers]
 
 
 class TestOffsets:
     """ListOffsets and OffsetForLeaderEpoch."""
 
     @pytest.mark.parametrize("codec", [NONE, ZSTD])
-    def test_a_header_without_a_max_timestamp(self, raw: Raw, led_topic: MakeTopic, codec: int) -> None:
+    def test_timestamps_are_found_in_a_batch_whose_header_has_no_max_timestamp(
+        self, raw: Raw, led_topic: MakeTopic, codec: int
+    ) -> None:
         topic = led_topic(retention_ms="-1")
         right = build_batch([Record(0, timestamp, b"k", b"v") for timestamp in (1000, 5000, 3000)], codec=codec)
         _, parts = stamp(right, read_header(right), timestamp_type=TimestampType.CREATE_TIME, max_timestamp=-1)
         assert code(produce(raw, topic, b"".join(parts))) == "NONE"
         assert [list_offsets(raw, topic, timestamp)[0][:3] for timestamp in (1001, -3)] == [("NONE", 5000, 1)] * 2
 
-    def test_special_times(self, raw: Raw, led_topic: MakeTopic) -> None:
+    def test_special_timestamps_return_their_offsets(self, raw: Raw, led_topic: MakeTopic) -> None:
         topic = led_topic(6)
         produce(raw, topic, batch(b"a", timestamp=1000))
         produce(raw, topic, batch(b"b", timestamp=5000))
@@ -279,7 +286,7 @@ class TestOffsets:
         assert list_offsets(raw, topic, -3, version=6)[0][0] == "UNSUPPORTED_VERSION"
         assert list_offsets(raw, "no-such-topic", -1)[0][0] == "UNKNOWN_TOPIC_OR_PARTITION"
 
-    def test_an_empty_log(self, raw: Raw, led_topic: MakeTopic) -> None:
+    def test_empty_log_has_start_and_end_but_no_offset_for_a_timestamp(self, raw: Raw, led_topic: MakeTopic) -> None:
         topic = led_topic(4)
         assert list_offsets(raw, topic, -1, -2, -3, 0) == [
             ("NONE", -1, 0, 0),
@@ -288,13 +295,13 @@ class TestOffsets:
             ("NONE", -1, -1, -1),
         ]
 
-    def test_the_same_partition_twice(self, raw: Raw, led_topic: MakeTopic) -> None:
+    def test_duplicate_partition_is_rejected(self, raw: Raw, led_topic: MakeTopic) -> None:
         topic = led_topic()
         partitions = [ListOffsetsPartition(partition_index=0, timestamp=-1)] * 2
         response = raw.ask(ListOffsetsRequest(topics=[ListOffsetsTopic(name=topic, partitions=partitions)]))
-        assert {code(one) for one in response.topics[0].partitions} == {"INVALID_REQUEST"}
+        assert {code(partition) for partition in response.topics[0].partitions} == {"INVALID_REQUEST"}
 
-    def test_where_epochs_end(self, raw: Raw, led_topic: MakeTopic) -> None:
+    def test_end_offset_of_a_leader_epoch_is_returned(self, raw: Raw, led_topic: MakeTopic) -> None:
         topic = led_topic()
         produce(raw, topic, batch(b"a"))
 
@@ -313,9 +320,9 @@ class TestOffsets:
 
 
 class TestMetadata:
-    """What is told of topics and of the cluster."""
+    """Metadata, DescribeCluster and InitProducerId."""
 
-    def test_operations_without_acls(self, raw: Raw, led_topic: MakeTopic) -> None:
+    def test_all_operations_are_authorized_without_an_authorizer(self, raw: Raw, led_topic: MakeTopic) -> None:
         topic = led_topic()
         request = MetadataRequest(
             topics=[MetadataRequestTopic(name=topic)],
@@ -326,17 +333,17 @@ class TestMetadata:
         assert (response.topics[0].topic_authorized_operations, response.cluster_authorized_operations) == (3576, 8096)
         names = [TopicRequest(name=name) for name in (topic, "zzz-no-such-topic")]
         found = raw.ask(DescribeTopicPartitionsRequest(topics=names)).topics
-        assert {one.name: (code(one), one.topic_authorized_operations) for one in found} == {
+        assert {described.name: (code(described), described.topic_authorized_operations) for described in found} == {
             topic: ("NONE", 3576),
             "zzz-no-such-topic": ("UNKNOWN_TOPIC_OR_PARTITION", 3576),
         }
         cluster = raw.ask(DescribeClusterRequest(include_cluster_authorized_operations=True))
         assert cluster.cluster_authorized_operations == 8096
 
-    def test_names_and_ids_that_cannot_be(self, raw: Raw) -> None:
+    def test_invalid_or_unknown_topic_names_and_ids_get_errors(self, raw: Raw) -> None:
         names = [MetadataRequestTopic(name=name) for name in ("bad name", "no-such-topic")]
         response = raw.ask(MetadataRequest(topics=names, allow_auto_topic_creation=False))
-        assert {one.name: code(one) for one in response.topics} == {
+        assert {described.name: code(described) for described in response.topics} == {
             "bad name": "INVALID_TOPIC_EXCEPTION",
             "no-such-topic": "UNKNOWN_TOPIC_OR_PARTITION",
         }
@@ -344,8 +351,8 @@ class TestMetadata:
         (answer,) = raw.ask(MetadataRequest(topics=[unknown])).topics
         assert (code(answer), answer.name) == ("UNKNOWN_TOPIC_ID", None)
 
-    def test_the_offsets_topic_is_never_made_with_the_defaults(self, raw: Raw) -> None:
-        """Whoever asks first: the setting of the fixtures is 5 partitions."""
+    def test_offsets_topic_is_auto_created_with_its_own_partition_count(self, raw: Raw) -> None:
+        """The fixtures configure 5 partitions for it, which differs from the default for other topics."""
         deadline = time.monotonic() + 30
         while True:
             (answer,) = raw.ask(MetadataRequest(topics=[MetadataRequestTopic(name="__consumer_offsets")])).topics
@@ -357,10 +364,10 @@ class TestMetadata:
             time.sleep(0.05)
         assert len(answer.partitions) == 5
 
-    def test_the_other_kind_of_endpoint(self, raw: Raw) -> None:
+    def test_describe_cluster_rejects_a_wrong_endpoint_type(self, raw: Raw) -> None:
         assert code(raw.ask(DescribeClusterRequest(endpoint_type=2), 1)) == "MISMATCHED_ENDPOINT_TYPE"
         assert code(raw.ask(DescribeClusterRequest(endpoint_type=9), 1)) == "UNSUPPORTED_ENDPOINT_TYPE"
 
-    def test_half_a_producer_id(self, raw: Raw) -> None:
+    def test_producer_id_without_an_epoch_is_rejected(self, raw: Raw) -> None:
         request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=1000, producer_id=5, producer_epoch=-1)
         assert code(raw.ask(request)) == "INVALID_REQUEST"

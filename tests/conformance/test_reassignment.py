@@ -1,6 +1,7 @@
-"""Replicas move between three brokers in two racks, ours and Apache Kafka's: by raw requests, by Kafka's tool, and by our tools.
+"""Conformance tests of partition reassignment on three brokers in two racks, both tinykraft's and Apache Kafka's.
 
-A move is held open by a throttle of one byte per second, or by a target that is down.
+Replicas are moved by raw requests, by Kafka's tool and by our tools. To keep a move in progress, a test throttles it to one byte
+per second or stops the target broker.
 """
 
 import contextlib
@@ -53,27 +54,27 @@ FAST = "1000000000"
 
 @dataclass
 class Three(Target):
-    """Everything is asked of broker 1, so that one view of the metadata counts."""
+    """A cluster of three brokers. All requests go to broker 1, so that the tests see one consistent view of the metadata."""
 
     members: Members = field(kw_only=True)
     client: Cluster = field(kw_only=True)
     captured: pytest.CaptureFixture[str] = field(init=False)
 
     def run(self, command: str, *arguments: str, status: int = 0) -> str:
-        """What one of our commands prints."""
+        """Run one of our commands, check its exit status, and return its output."""
         self.captured.readouterr()
         ended = main([command, "--bootstrap-server", self.bootstrap_servers, *arguments])
-        said = "".join(self.captured.readouterr())
-        assert ended == status, said
-        return said
+        printed = "".join(self.captured.readouterr())
+        assert ended == status, printed
+        return printed
 
     def create(self, assignment: str, *, filled: bool = False) -> str:
         topic, count = self.fresh("moved"), assignment.count(",") + 1
         self.run("topics", "--create", "--topic", topic, "--replica-assignment", assignment)
         # Kafka's tools ask any broker.
         for address in self.members.bootstrap_servers.split(","):
-            with Cluster(address, "tests") as one:
-                wait_until(lambda: len(partition_states(one, [topic])) == count, "the topic to be known")
+            with Cluster(address, "tests") as client:
+                wait_until(lambda: len(partition_states(client, [topic])) == count, "the topic to be known")
         if filled:
             producer = Producer({"bootstrap.servers": self.bootstrap_servers, "batch.num.messages": 1, "log_level": 0})
             for number in range(RECORDS * count):
@@ -82,7 +83,7 @@ class Three(Target):
         return topic
 
     def replicas(self, topic: str) -> list[list[int]]:
-        return [one.replica_nodes for _, one in sorted(partition_states(self.client, [topic]).items())]
+        return [state.replica_nodes for _, state in sorted(partition_states(self.client, [topic]).items())]
 
     def wait_for(self, topic: str, *replicas: list[int]) -> None:
         wait_until(lambda: self.replicas(topic) == list(replicas), f"the replicas {replicas}")
@@ -104,8 +105,8 @@ class Three(Target):
         wait_until(lambda: not any("rate=" in setting for setting in self.throttles()), "the rates to be gone")
 
     def throttles(self) -> list[str]:
-        said = "".join(self.run("configs", "--describe", "--entity-type", kind) for kind in ("topics", "brokers"))
-        return [line.split()[0] for line in lines(said) if "throttled" in line]
+        printed = "".join(self.run("configs", "--describe", "--entity-type", kind) for kind in ("topics", "brokers"))
+        return [line.split()[0] for line in lines(printed) if "throttled" in line]
 
     @contextlib.contextmanager
     def without_broker_3(self) -> Iterator[None]:
@@ -134,7 +135,7 @@ def running(request: pytest.FixtureRequest) -> Iterator[Three]:
 
 @pytest.fixture
 def three(running: Three, capsys: pytest.CaptureFixture[str]) -> Iterator[Three]:
-    """Without topics, since some commands work on all of them."""
+    """Yield the shared cluster, and delete its topics afterwards, because some commands act on all topics."""
     running.captured = capsys
     yield running
     running.run("topics", "--delete", "--topic", "moved.*", "--if-exists")
@@ -159,10 +160,10 @@ def plan_file(directory: Path, topic: str, replicas: list[int]) -> tuple[str, st
 
 
 @pytest.mark.parametrize("version", [0, 1])
-def test_refusals(three: Three, version: int) -> None:
+def test_invalid_reassignments_are_rejected(three: Three, version: int) -> None:
     topic, manual = three.create("1:2"), "The manual partition assignment includes"
     asked = [("absent", [1], 0), (topic, [1], 7), (topic, [], 0), (topic, [2, 2], 0), (topic, [1, 9], 0)]
-    assert [three.alter(*one, version) for one in asked] == [
+    assert [three.alter(*case, version) for case in asked] == [
         (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "Unable to find a topic named absent."),
         (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"Unable to find partition {topic}:7."),
         (ErrorCode.INVALID_REPLICA_ASSIGNMENT, f"{manual} an empty replica list."),
@@ -182,7 +183,7 @@ def test_the_replication_factor_changes_unless_that_is_forbidden(three: Three) -
         three.wait_for(topic, target)
 
 
-def test_a_new_order_elects_nobody_and_a_dropped_replica_raises_the_leader_epoch(three: Three) -> None:
+def test_reordering_keeps_the_leader_and_dropping_a_replica_raises_the_leader_epoch(three: Three) -> None:
     topic = three.create("1:2:3")
     for target, epoch in (([3, 2, 1], 0), ([2, 1], 1)):
         three.alter(topic, target)
@@ -196,7 +197,7 @@ def test_a_new_order_elects_nobody_and_a_dropped_replica_raises_the_leader_epoch
 def test_new_partitions_are_in_both_racks(three: Three) -> None:
     three.run("topics", "--create", "--topic", "moved", "--partitions", "12", "--replication-factor", "2")
     wait_until(lambda: len(three.replicas("moved")) == 12, "the topic to be known")
-    assert {frozenset(one) for one in three.replicas("moved")} == {frozenset({1, 2}), frozenset({1, 3})}
+    assert {frozenset(replicas) for replicas in three.replicas("moved")} == {frozenset({1, 2}), frozenset({1, 3})}
 
 
 def test_a_cordoned_broker_gets_no_replicas(three: Three) -> None:
@@ -223,7 +224,9 @@ def test_a_cordoned_broker_gets_no_replicas(three: Three) -> None:
 # kafka-reassign-partitions and `tinykraft reassign-partitions`.
 
 
-def test_generate_execute_verify_and_roll_back(three: Three, tool: Callable[..., list[str]], tmp_path: Path) -> None:
+def test_tool_generates_executes_verifies_and_rolls_back_a_plan(
+    three: Three, tool: Callable[..., list[str]], tmp_path: Path
+) -> None:
     topic, path = three.create("1", filled=True), tmp_path / "plan.json"
     path.write_text(json.dumps({"version": 1, "topics": [{"topic": topic}]}))
     form = '{"version":1,"partitions":[{"topic":"%s","partition":0,"replicas":[%d],"log_dirs":["%s"]}]}'
@@ -306,8 +309,8 @@ def test_rebalance_spreads_replicas_and_leaders_over_racks(three: Three, monkeyp
     assert three.replicas(topic) == [[2]] * 6 and three.moves() == []
     assert "100%" in three.run(*command, "2")
     states = partition_states(three.client, [topic]).values()
-    assert Counter(broker for one in states for broker in one.replica_nodes) == {1: 6, 2: 3, 3: 3}
-    assert Counter(one.leader_id for one in states) == {1: 2, 2: 2, 3: 2}
+    assert Counter(broker for state in states for broker in state.replica_nodes) == {1: 6, 2: 3, 3: 3}
+    assert Counter(state.leader_id for state in states) == {1: 2, 2: 2, 3: 2}
     assert three.replicas(other) == [[2], [2]]
     assert three.throttles() == by_hand
     assert "Nothing to move." in three.run(*command, "2")
@@ -327,15 +330,15 @@ def test_an_interrupted_rebalance_continues(three: Three, ending: signal.Signals
             wait_until(three.moves, "the moves to start")
         finally:
             first.send_signal(ending)
-        said = first.communicate(timeout=60)[1]
+        printed = first.communicate(timeout=60)[1]
     assert len(three.moves()) == 2
     wait_until(lambda: len(three.throttles()) == 8, "two lists on the topic and two rates on each broker")
     if ending == signal.SIGINT:
-        assert first.returncode == 130 and "Run the command again" in said
+        assert first.returncode == 130 and "Run the command again" in printed
         assert "2 reassignment(s) are in progress" in three.run("rebalance", "--throttle", FAST)
         assert three.throttles() == [f"{throttles.RATES[0]}=7"]
     else:
-        # The moves end with no command watching, and the next one is not told of a throttle.
+        # The moves finish while no command is running, and the next command is started without a throttle.
         throttles.alter_brokers(three.client, [1, 2, 3], dict.fromkeys(throttles.RATES, FAST))
         wait_until(lambda: sorted(three.replicas(topic)) == [[1], [2], [3]], "the moves to end")
         assert "Removed the throttle." in three.run("rebalance")
@@ -350,9 +353,9 @@ def test_decommission_empties_a_running_broker(three: Three) -> None:
     assert f"{wide}-0 needs 3 replica(s), but only 2 broker(s)" in three.run("decommission", "3", status=1)
     assert three.replicas(topic) == [[3, 1], [2, 3], [1, 2]]
     three.run("rebalance", "--topic", wide, "--replication-factor", "2")
-    said = three.run("decommission", "3")
-    assert "Broker 3 is empty and still running" in said and "also a voter" in said
-    assert {broker for one in three.replicas(topic) + three.replicas(wide) for broker in one} == {1, 2}
+    printed = three.run("decommission", "3")
+    assert "Broker 3 is empty and still running" in printed and "also a voter" in printed
+    assert {broker for replicas in three.replicas(topic) + three.replicas(wide) for broker in replicas} == {1, 2}
 
 
 def test_a_dead_broker_stalls_a_move_until_it_is_decommissioned(three: Three) -> None:

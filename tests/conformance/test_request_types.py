@@ -1,4 +1,4 @@
-"""Both brokers advertise the same requests, and answer alike for features that are switched off and with one log directory.
+"""Checks that tinykraft and Apache Kafka advertise the same APIs, and answer alike for disabled features and log directories.
 
 `test_permissions` sends the same requests over SASL.
 """
@@ -31,13 +31,14 @@ from .raw import Raw
 
 @dataclass
 class Listeners:
-    """The listeners of one node. That with TLS asks for a certificate, and also accepts clients without one."""
+    """The listeners of one node. The TLS listener requests a client certificate, but does not require one."""
 
     addresses: dict[str, str]
     authority: CertificateAuthority
 
     def connect(self, way: str = "broker") -> Raw:
-        """`way` is broker or controller, which are plain, or tls or certificate."""
+        """Connect in one of four ways: "broker" or "controller" (plaintext), "tls", or "certificate" (TLS with a client
+        certificate)."""
         tls = ssl.create_default_context(cafile=self.authority.path) if way in ("tls", "certificate") else None
         if way == "certificate":
             tls.load_cert_chain(self.authority.issue("alice").path)
@@ -72,10 +73,12 @@ def test_every_request_type_is_served() -> None:
 
 
 @pytest.mark.parametrize("listener", ["broker", "controller"])
-def test_the_advertised_keys_and_versions(node: Listeners, listener: str) -> None:
+def test_advertised_apis_and_versions_match_the_table(node: Listeners, listener: str) -> None:
     rows = [api for api in served_on(listener) if api.key not in UNADVERTISED]
     with node.connect(listener) as raw:
-        advertised = {one.api_key: (one.min_version, one.max_version) for one in raw.ask(ApiVersionsRequest(), 0).api_keys}
+        advertised = {
+            entry.api_key: (entry.min_version, entry.max_version) for entry in raw.ask(ApiVersionsRequest(), 0).api_keys
+        }
     assert advertised == {api.key: (ADVERTISED_FIRST.get(api.key, api.first), api.last) for api in rows}
 
 
@@ -88,7 +91,7 @@ def test_the_advertised_keys_and_versions(node: Listeners, listener: str) -> Non
         ("certificate", ErrorCode.DELEGATION_TOKEN_AUTH_DISABLED, 0),
     ],
 )
-def test_delegation_tokens(node: Listeners, way: str, code: ErrorCode, timestamp: int) -> None:
+def test_delegation_token_requests_are_rejected(node: Listeners, way: str, code: ErrorCode, timestamp: int) -> None:
     with node.connect(way) as raw:
         for key in (ApiKey.CREATE_DELEGATION_TOKEN, ApiKey.RENEW_DELEGATION_TOKEN, ApiKey.EXPIRE_DELEGATION_TOKEN):
             api = BY_KEY[key]
@@ -100,13 +103,13 @@ def test_delegation_tokens(node: Listeners, way: str, code: ErrorCode, timestamp
             assert raw.ask(BY_KEY[ApiKey.DESCRIBE_DELEGATION_TOKEN].request()).error_code == code
 
 
-def test_describing_streams_groups(node: Listeners) -> None:
+def test_describing_streams_groups_is_unsupported(node: Listeners) -> None:
     with node.connect() as raw:
         groups = raw.ask(StreamsGroupDescribeRequest(group_ids=["a", "b"])).groups
     assert groups == [DescribedGroup(group_id=name, error_code=ErrorCode.UNSUPPORTED_VERSION) for name in "ab"]
 
 
-def test_moving_replicas_with_one_log_directory(node: Listeners) -> None:
+def test_alter_replica_log_dirs_answers_as_with_a_single_directory(node: Listeners) -> None:
     with node.connect() as raw:
 
         def move(path: str, topic: str = "t", index: int = 0) -> str:
@@ -114,7 +117,7 @@ def test_moving_replicas_with_one_log_directory(node: Listeners) -> None:
             return ErrorCode(raw.ask(built(AlterReplicaLogDirsRequest, values, 2)).results[0].partitions[0].error_code).name
 
         raw.ask(CreateTopicsRequest(topics=[CreatableTopic(name="t", num_partitions=1, replication_factor=1)], timeout_ms=30_000))
-        (own,) = (one.log_dir for one in raw.ask(DescribeLogDirsRequest(topics=None)).results)
+        (own,) = (result.log_dir for result in raw.ask(DescribeLogDirsRequest(topics=None)).results)
         wait_until(lambda: move(own) == "NONE", "the replica to exist")
         assert move("/other") == move("relative") == move(f"{own}/") == move("/other", "unknown") == "LOG_DIR_NOT_FOUND"
         assert move(own, "unknown") == move(own, index=1) == "UNKNOWN_TOPIC_OR_PARTITION"

@@ -23,8 +23,8 @@ def nodes(request: pytest.FixtureRequest) -> Iterator[Nodes]:
 
 
 def test_clients_see_only_the_broker(nodes: Nodes) -> None:
-    told = AdminClient(nodes.client().confluent_kafka).list_topics(timeout=TIMEOUT_S)
-    assert (list(told.brokers), told.controller_id) == ([1], 1)
+    metadata = AdminClient(nodes.client().confluent_kafka).list_topics(timeout=TIMEOUT_S)
+    assert (list(metadata.brokers), metadata.controller_id) == ([1], 1)
 
 
 def test_the_controller_applies_the_acls_of_the_client(nodes: Nodes) -> None:
@@ -43,7 +43,9 @@ def test_the_controller_applies_the_acls_of_the_client(nodes: Nodes) -> None:
         ("configs --describe --all --entity-type brokers --entity-name 2", "process.roles=controller"),
     ],
 )
-def test_tools_ask_the_controller(nodes: Nodes, command: str, expected: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_tools_work_with_bootstrap_controller(
+    nodes: Nodes, command: str, expected: str, capsys: pytest.CaptureFixture[str]
+) -> None:
     address = nodes.bootstrap_controllers if isinstance(nodes, Cluster) else f"127.0.0.1:{nodes.controller_ports[0]}"
     assert (
         main([*command.split(), f"--bootstrap-controller={address}", f"--command-config={nodes.client().properties_file}"]) == 0

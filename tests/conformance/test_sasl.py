@@ -1,4 +1,4 @@
-"""SASL on our broker and on Apache Kafka: real clients with every mechanism, and the answers to what they would not send."""
+"""Conformance tests of SASL on tinykraft and Apache Kafka: real clients with every mechanism, then malformed logins."""
 
 import asyncio
 import base64
@@ -79,7 +79,7 @@ class Secured:
     def properties(
         self, mechanism: str, listener: str = "LOGIN", password: str = PASSWORD, user: str = "alice"
     ) -> dict[str, str]:
-        """In Java's spelling."""
+        """Return client properties with the Java client's names."""
         module = PLAIN_MODULE if mechanism == "PLAIN" else SCRAM_MODULE
         login = {"sasl.mechanism": mechanism, "sasl.jaas.config": f'{module} required username="{user}" password="{password}";'}
         trust = {"security.protocol": "SASL_SSL", "ssl.truststore.type": "PEM", "ssl.truststore.location": self.ca}
@@ -99,8 +99,8 @@ class Secured:
     def alter(self, **changes: Any) -> dict[str, tuple[int, str | None]]:
         with self.raw("OPEN") as raw:
             return {
-                one.user: (one.error_code, one.error_message)
-                for one in raw.ask(AlterUserScramCredentialsRequest(**changes)).results
+                result.user: (result.error_code, result.error_message)
+                for result in raw.ask(AlterUserScramCredentialsRequest(**changes)).results
             }
 
 
@@ -192,12 +192,12 @@ def round_trip(settings: dict[str, Any], topic: str) -> None:
 @pytest.mark.parametrize(
     ("mechanism", "listener"), [("PLAIN", "SECURE"), ("SCRAM-SHA-256", "LOGIN"), ("SCRAM-SHA-512", "SECURE")]
 )
-def test_librdkafka_with_the_properties_of_java(secured: Secured, mechanism: str, listener: str) -> None:
+def test_librdkafka_logs_in_with_converted_java_properties(secured: Secured, mechanism: str, listener: str) -> None:
     settings = for_librdkafka(secured.properties(mechanism, listener))
     round_trip(settings | {"bootstrap.servers": secured.address(listener)}, f"librdkafka-{mechanism}")
 
 
-def test_librdkafka_with_a_token(secured: Secured) -> None:
+def test_librdkafka_logs_in_with_an_oauth_token(secured: Secured) -> None:
     settings = {
         "security.protocol": "SASL_PLAINTEXT",
         "sasl.mechanism": "OAUTHBEARER",
@@ -206,18 +206,18 @@ def test_librdkafka_with_a_token(secured: Secured) -> None:
     round_trip(settings | {"oauth_cb": lambda _: (secured.provider.token(), time.time() + 3600)}, "librdkafka-token")
 
 
-def test_librdkafka_hears_of_a_wrong_password(secured: Secured) -> None:
+def test_librdkafka_reports_a_wrong_password(secured: Secured) -> None:
     errors: list[KafkaError] = []
     settings = for_librdkafka(secured.properties("PLAIN", password="wrong"))
     producer = Producer(settings | {"bootstrap.servers": secured.address("LOGIN"), "error_cb": errors.append, "log_level": 0})
     wait_until(
-        lambda: producer.poll(0.05) >= 0 and any(one.code() == KafkaError._AUTHENTICATION for one in errors), "the refusal"
+        lambda: producer.poll(0.05) >= 0 and any(error.code() == KafkaError._AUTHENTICATION for error in errors), "the refusal"
     )
-    assert any("Authentication failed: Invalid username or password" in one.str() for one in errors)
+    assert any("Authentication failed: Invalid username or password" in error.str() for error in errors)
 
 
 @pytest.mark.parametrize("mechanism", BY_PASSWORD)
-def test_kafka_python_and_aiokafka(secured: Secured, mechanism: str) -> None:
+def test_kafka_python_and_aiokafka_log_in(secured: Secured, mechanism: str) -> None:
     settings: dict[str, Any] = {
         "bootstrap_servers": secured.address("LOGIN"),
         "security_protocol": "SASL_PLAINTEXT",
@@ -251,13 +251,13 @@ def test_kafka_configs_makes_a_user_over_sasl_ssl(secured: Secured, tmp_path: Pa
 
 @pytest.mark.soak
 @pytest.mark.usefixtures("kafka_jars")
-def test_both_commands_describe_in_the_same_words(secured: Secured, capsys: pytest.CaptureFixture[str]) -> None:
+def test_our_configs_tool_describes_a_user_like_kafkas(secured: Secured, capsys: pytest.CaptureFixture[str]) -> None:
     common = ("--bootstrap-server", secured.address("OPEN"), "--user", "alice")
     assert cli.main(["configs", *common, "--alter", "--add-config", "producer_byte_rate=104857600"]) == 0
     wait_until(lambda: cli.main(["configs", *common, "--describe"]) == 0 and "1.048576E8" in capsys.readouterr().out, "the quota")
     assert cli.main(["configs", *common, "--describe"]) == 0
-    theirs = tool("configs", *common, "--describe").stdout
-    assert sorted(capsys.readouterr().out.replace(",", "").split()) == sorted(theirs.replace(",", "").split())
+    kafkas_output = tool("configs", *common, "--describe").stdout
+    assert sorted(capsys.readouterr().out.replace(",", "").split()) == sorted(kafkas_output.replace(",", "").split())
 
 
 @pytest.mark.soak
@@ -281,7 +281,7 @@ def test_java_and_librdkafka_renew_their_sessions(secured: Secured, tmp_path: Pa
 
 
 @pytest.mark.parametrize(
-    ("mechanism", "user", "told"),
+    ("mechanism", "user", "error_message"),
     [
         ("PLAIN", "alice", "Authentication failed: Invalid username or password"),
         ("PLAIN", "nobody", "Authentication failed: Invalid username or password"),
@@ -289,10 +289,12 @@ def test_java_and_librdkafka_renew_their_sessions(secured: Secured, tmp_path: Pa
         ("SCRAM-SHA-512", "nobody", f"{INVALID} SCRAM-SHA-512"),
     ],
 )
-def test_a_wrong_password_and_an_unknown_user_sound_alike(secured: Secured, mechanism: str, user: str, told: str) -> None:
+def test_wrong_password_and_unknown_user_get_the_same_message(
+    secured: Secured, mechanism: str, user: str, error_message: str
+) -> None:
     with pytest.raises(LoginFailed) as raised:
         secured.connect(secured.properties(mechanism, "SECURE", "wrong", user), "SECURE")
-    assert str(raised.value) == told
+    assert str(raised.value) == error_message
 
 
 @pytest.mark.parametrize(
@@ -330,7 +332,7 @@ def test_a_session_that_has_ended_is_renewed_or_closed(secured: Secured) -> None
 
 
 def scram_outcome(raw: Raw, first: str, final: str) -> tuple[str, str] | None:
-    """Log in with the right password. Return which message was refused and in which words, or None."""
+    """Log in with the right password. Return the SCRAM message that was rejected and the error text, or None on success."""
     challenge = log_in(raw, first.encode(), "SCRAM-SHA-256")
     if challenge.error_code:
         return "first", challenge.error_message
@@ -382,14 +384,14 @@ BAD_TOKEN, BAD_SCOPE = '{"status":"invalid_token"}', '{"status":"insufficient_sc
 
 
 def bearer(claims: dict[str, Any], alg: str = "none", end: str = ".") -> bytes:
-    """The message with a token of alice. Numbers count seconds from now, and `...` leaves a claim out."""
+    """Build an OAUTHBEARER message with a token for alice. Numeric claims are seconds from now, and `...` omits a claim."""
     claims = {"sub": "alice", "name": "alice", "scp": ["a", "b"], "exp": 3600} | claims
     claims = {name: value + time.time() if type(value) is int else value for name, value in claims.items() if value is not ...}
     parts = (base64.urlsafe_b64encode(json.dumps(part).encode()).decode().rstrip("=") for part in ({"alg": alg}, claims))
     return f"n,,\x01auth=Bearer {'.'.join(parts)}{end}\x01\x01".encode()
 
 
-def test_librdkafka_and_our_client_with_unsigned_tokens(secured: Secured) -> None:
+def test_librdkafka_and_our_client_log_in_with_unsigned_tokens(secured: Secured) -> None:
     settings = for_librdkafka(UNSIGNED_CLIENT)
     round_trip(settings | {"bootstrap.servers": secured.address("SCOPED")}, "librdkafka-unsigned")
     for properties in (UNSIGNED_CLIENT, settings):
@@ -397,7 +399,7 @@ def test_librdkafka_and_our_client_with_unsigned_tokens(secured: Secured) -> Non
 
 
 @pytest.mark.usefixtures("kafka_jars")
-def test_java_with_an_unsigned_token(secured: Secured, tmp_path: Path) -> None:
+def test_java_client_logs_in_with_an_unsigned_token(secured: Secured, tmp_path: Path) -> None:
     file = tmp_path / "client.properties"
     file.write_text(render_properties(UNSIGNED_CLIENT))
     common = ("--bootstrap-server", secured.address("SCOPED"), "--command-config", str(file))
@@ -421,7 +423,7 @@ def test_java_with_an_unsigned_token(secured: Secured, tmp_path: Path) -> None:
     ],
     ids=str,
 )
-def test_the_claims_of_an_unsigned_token(secured: Secured, listener: str, claims: dict[str, Any], error: str) -> None:
+def test_claims_of_an_unsigned_token_are_validated(secured: Secured, listener: str, claims: dict[str, Any], error: str) -> None:
     with secured.raw(listener) as raw:
         response = log_in(raw, bearer(claims), "OAUTHBEARER")
         assert (response.error_code, bytes(response.auth_bytes).decode()) == (ErrorCode.NONE, error)
@@ -430,22 +432,22 @@ def test_the_claims_of_an_unsigned_token(secured: Secured, listener: str, claims
 
 
 @pytest.mark.parametrize(("alg", "end"), [("RS256", "."), ("none", ".c2ln"), ("none", "")])
-def test_an_unsigned_token_has_an_empty_signature(secured: Secured, alg: str, end: str) -> None:
+def test_token_that_is_not_in_the_unsigned_format_is_rejected(secured: Secured, alg: str, end: str) -> None:
     with secured.raw("UNSIGNED") as raw:
         assert log_in(raw, bearer({}, alg, end), "OAUTHBEARER").auth_bytes == BAD_TOKEN.encode()
 
 
-def test_an_unsigned_token_ends_its_session_and_has_only_ascii_extensions(secured: Secured) -> None:
+def test_unsigned_token_limits_the_session_lifetime_and_allows_only_ascii_extensions(secured: Secured) -> None:
     with secured.raw("UNSIGNED") as raw, secured.raw("UNSIGNED") as other:
         assert 3_000_000 < log_in(raw, bearer({}, end=".\x01x=e"), "OAUTHBEARER").session_lifetime_ms <= 3_600_001
         assert log_in(other, bearer({}, end=".\x01x=é"), "OAUTHBEARER").error_message == f"{INVALID} OAUTHBEARER"
 
 
-# What clients would not send.
+# Requests that real clients would not send.
 
 
 @pytest.mark.parametrize(
-    ("token", "told"),
+    ("token", "error_message"),
     [
         (b"", "Invalid SASL/PLAIN response: expected 3 tokens, got 1"),
         (b"a\0b\0c\0d\0e\0f", "Invalid SASL/PLAIN response: expected 3 tokens, got 4"),
@@ -454,14 +456,14 @@ def test_an_unsigned_token_ends_its_session_and_has_only_ascii_extensions(secure
         (b"bob" + ALICE, OTHER_IDENTITY),
     ],
 )
-def test_a_malformed_token_ends_the_connection(secured: Secured, token: bytes, told: str) -> None:
+def test_a_malformed_token_ends_the_connection(secured: Secured, token: bytes, error_message: str) -> None:
     with secured.raw() as raw:
         response = log_in(raw, token)
-        assert (response.error_code, response.error_message) == (ErrorCode.SASL_AUTHENTICATION_FAILED, told)
+        assert (response.error_code, response.error_message) == (ErrorCode.SASL_AUTHENTICATION_FAILED, error_message)
         assert raw.is_closed()
 
 
-def test_another_mechanism_is_answered_with_those_there_are(secured: Secured) -> None:
+def test_unsupported_mechanism_is_answered_with_the_enabled_ones(secured: Secured) -> None:
     with secured.raw("BRIEF") as raw:
         response = raw.ask(SaslHandshakeRequest(mechanism="GSSAPI"))
         assert (response.error_code, sorted(response.mechanisms)) == (ErrorCode.UNSUPPORTED_SASL_MECHANISM, BY_PASSWORD)
@@ -471,16 +473,16 @@ def test_another_mechanism_is_answered_with_those_there_are(secured: Secured) ->
 @pytest.mark.parametrize(
     "request_",
     [MetadataRequest(), SaslAuthenticateRequest(auth_bytes=ALICE), ApiVersionsRequest()],
-    ids=lambda one: type(one).__name__,
+    ids=lambda request: type(request).__name__,
 )
-def test_only_a_handshake_may_follow_the_versions(secured: Secured, request_: Any) -> None:
+def test_only_a_handshake_may_follow_api_versions_before_login(secured: Secured, request_: Any) -> None:
     with secured.raw() as raw:
         assert raw.ask(ApiVersionsRequest(), 0).error_code == ErrorCode.NONE
         raw.send(request_, 1)
         assert raw.is_closed()
 
 
-def test_a_session_without_an_end_has_no_second_login(secured: Secured) -> None:
+def test_session_without_a_lifetime_cannot_reauthenticate(secured: Secured) -> None:
     with secured.raw() as raw:
         assert log_in(raw, ALICE).session_lifetime_ms == 0
         assert raw.ask(SaslHandshakeRequest(mechanism="PLAIN")).error_code == ErrorCode.ILLEGAL_SASL_STATE
@@ -507,7 +509,7 @@ def test_a_large_frame_before_the_login_ends_the_connection(secured: Secured) ->
         assert client.recv(1) == b""
 
 
-def test_each_users_change_succeeds_or_fails_alone(secured: Secured) -> None:
+def test_scram_credential_changes_succeed_or_fail_per_user(secured: Secured) -> None:
     def change(name: str, mechanism: int = 1, iterations: int = 4096) -> ScramCredentialUpsertion:
         return ScramCredentialUpsertion(
             name=name, mechanism=mechanism, iterations=iterations, salt=b"s", salted_password=b"p" * 32
@@ -528,8 +530,11 @@ def test_each_users_change_succeeds_or_fails_alone(secured: Secured) -> None:
     }
     with secured.raw("OPEN") as raw:
         users = [UserName(name=name) for name in ("alice", "twice", "good", "good")]
-        results = {one.user: one for one in raw.ask(DescribeUserScramCredentialsRequest(users=users)).results}
-    assert sorted((one.mechanism, one.iterations) for one in results["alice"].credential_infos) == [(1, 4096), (2, 4096)]
+        results = {result.user: result for result in raw.ask(DescribeUserScramCredentialsRequest(users=users)).results}
+    assert sorted((credential.mechanism, credential.iterations) for credential in results["alice"].credential_infos) == [
+        (1, 4096),
+        (2, 4096),
+    ]
     assert (results["twice"].error_code, results["good"].error_code) == (
         ErrorCode.RESOURCE_NOT_FOUND,
         ErrorCode.DUPLICATE_RESOURCE,
@@ -547,7 +552,7 @@ def test_a_deleted_user_cannot_log_in(secured: Secured) -> None:
 @pytest.mark.soak
 @pytest.mark.usefixtures("kafka_jars")
 @pytest.mark.parametrize("formatter", ["ours", "apache_kafka"])
-def test_users_move_to_apache_kafka_and_back(formatter: str, tmp_path: Path) -> None:
+def test_scram_users_survive_a_migration_to_apache_kafka_and_back(formatter: str, tmp_path: Path) -> None:
     """Each broker begins a cluster with the other's `bootstrap.checkpoint`, and then reads the other's records."""
     port, controller_port = free_ports(2)
     overrides = {
@@ -563,7 +568,7 @@ def test_users_move_to_apache_kafka_and_back(formatter: str, tmp_path: Path) -> 
         "sasl.mechanism.inter.broker.protocol": "SCRAM-SHA-512",
         "listener.name.login.scram-sha-512.sasl.jaas.config": f'{SCRAM_MODULE} required username="u0" password="p0";',
     }
-    ours, theirs, file = BrokerProcess(overrides, tmp_path, port=port), KafkaNode(tmp_path), tmp_path / "server.properties"
+    ours, kafka_node, file = BrokerProcess(overrides, tmp_path, port=port), KafkaNode(tmp_path), tmp_path / "server.properties"
     file.write_text(render_properties(ours.settings))
     arguments = ["format", "-t", CLUSTER_ID, "-c", str(file), "--add-scram", "SCRAM-SHA-512=[name=u0,password=p0]"]
     if formatter == "ours":
@@ -580,7 +585,7 @@ def test_users_move_to_apache_kafka_and_back(formatter: str, tmp_path: Path) -> 
             return connection.usable
         return False
 
-    for number, broker in enumerate((theirs, ours, theirs) if formatter == "ours" else (ours, theirs, ours), 1):
+    for number, broker in enumerate((kafka_node, ours, kafka_node) if formatter == "ours" else (ours, kafka_node, ours), 1):
         broker.start()
         try:
             wait_until(partial(logs_in, number - 1), "the last user to log in", 120)

@@ -1,4 +1,4 @@
-"""What a client sees of compression.type and of the resources that have settings."""
+"""Conformance tests of a topic's `compression.type` and of ListConfigResources, against tinykraft and Apache Kafka."""
 
 from collections.abc import Callable
 
@@ -26,7 +26,7 @@ def test_batches_get_the_codec_of_their_topic(target: Target, make_topic: Callab
     assert producer.flush(30) == 0
     consumer = Consumer(address | {"group.id": target.fresh("group"), "enable.auto.commit": False, "fetch.wait.max.ms": 20})
     consumer.assign([TopicPartition(topic, 0, 0)])
-    read = [(one.timestamp()[1], one.value()) for one in consumer.consume(len(VALUES), 30)]
+    read = [(message.timestamp()[1], message.value()) for message in consumer.consume(len(VALUES), 30)]
     consumer.close()
     assert read == list(enumerate(VALUES, 1))
     wanted = FetchTopic(topic=topic, partitions=[FetchPartition(partition=0, fetch_offset=0, partition_max_bytes=2**20)])
@@ -39,4 +39,4 @@ def test_resources_are_listed(target: Target, make_topic: Callable[..., str]) ->
     topic = make_topic()
     with Raw(target) as raw:
         listed = raw.ask(ListConfigResourcesRequest(resource_types=[TOPIC, BROKER])).config_resources
-    assert {(TOPIC, topic), (BROKER, "1")} <= {(one.resource_type, one.resource_name) for one in listed}
+    assert {(TOPIC, topic), (BROKER, "1")} <= {(resource.resource_type, resource.resource_name) for resource in listed}

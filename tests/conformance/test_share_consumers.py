@@ -1,4 +1,4 @@
-"""The share consumers of librdkafka and Java, and Kafka's console tool, unmodified; and what survives killed brokers of ours."""
+"""Conformance tests with the share consumers of librdkafka, Java and Kafka's console tool, and a broker failover test."""
 
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager
@@ -33,12 +33,12 @@ def consumer(bootstrap_servers: str, group: str, topic: str, mode: str = "explic
 
 def poll(member: ShareConsumer) -> list[Message]:
     messages: list[Message] = []
-    wait_until(lambda: messages.extend(one for one in member.poll(0.1) if one.error() is None) or messages, "records")
+    wait_until(lambda: messages.extend(message for message in member.poll(0.1) if message.error() is None) or messages, "records")
     return messages
 
 
 def deliveries(messages: list[Message]) -> list[tuple[int | None, int | None]]:
-    return [(one.offset(), one.delivery_count()) for one in messages]
+    return [(message.offset(), message.delivery_count()) for message in messages]
 
 
 def commit(member: ShareConsumer) -> None:
@@ -60,13 +60,15 @@ def test_librdkafka_accepts_releases_and_rejects(make_queue: MakeQueue) -> None:
         assert deliveries(poll(member)) == [(1, 3)]
 
 
-def test_several_of_librdkafka_share_one_partition(make_queue: MakeQueue) -> None:
+def test_several_librdkafka_consumers_share_one_partition(make_queue: MakeQueue) -> None:
     queue = make_queue().produce(*[5] * 4)
     with ExitStack() as stack:
         members = [
             stack.enter_context(consumer(queue.target.bootstrap_servers, queue.group, queue.topic, "implicit")) for _ in range(4)
         ]
-        assert sorted(one for member in members for one in deliveries(poll(member))) == [(offset, 1) for offset in range(20)]
+        assert sorted(delivery for member in members for delivery in deliveries(poll(member))) == [
+            (offset, 1) for offset in range(20)
+        ]
         for member in members:
             commit(member)
 
@@ -79,7 +81,9 @@ def test_several_of_librdkafka_share_one_partition(make_queue: MakeQueue) -> Non
         ("explicit", ["[0#1, 1#1, 2#1, 3#1]", COMMITTED, "lock 30000", "[2#1]", COMMITTED, "[3#2, 4#1, 5#1]", COMMITTED]),
     ],
 )
-def test_java(make_queue: MakeQueue, scenario: str, expected: list[str]) -> None:
+def test_java_share_consumer_scenario_prints_the_expected_results(
+    make_queue: MakeQueue, scenario: str, expected: list[str]
+) -> None:
     queue = make_queue().produce(3, 3)
     arguments = (scenario, queue.target.bootstrap_servers, queue.group, queue.topic)
     done = run_program("ShareConsumers", *arguments, classes=[compiled(SOURCE)], timeout_seconds=240)
@@ -87,7 +91,7 @@ def test_java(make_queue: MakeQueue, scenario: str, expected: list[str]) -> None
 
 
 @pytest.mark.usefixtures("kafka_jars")
-def test_the_console_share_consumer(make_queue: MakeQueue) -> None:
+def test_console_share_consumer_prints_offsets_and_delivery_counts(make_queue: MakeQueue) -> None:
     queue = make_queue().produce(2)
     named = ("--bootstrap-server", queue.target.bootstrap_servers, "--group", queue.group, "--topic", queue.topic)
     shown = ("--formatter-property", "print.offset=true", "--formatter-property", "print.delivery=true")
@@ -95,7 +99,7 @@ def test_the_console_share_consumer(make_queue: MakeQueue) -> None:
     assert done.stdout.splitlines() == ["Offset:0\tDelivery:1\tv", "Offset:1\tDelivery:1\tv"], done.stderr
 
 
-# Ours alone: Kafka is not killed here.
+# This test runs against tinykraft only.
 
 
 @pytest.fixture

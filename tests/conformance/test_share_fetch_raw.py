@@ -1,4 +1,7 @@
-"""ShareFetch and ShareAcknowledge, request by request: what is acquired, what is refused, and with which error."""
+"""Conformance tests of ShareFetch and ShareAcknowledge (KIP-932) with raw requests, against tinykraft and Apache Kafka.
+
+Acquired records are written as (first offset, last offset, delivery count).
+"""
 
 import time
 from collections.abc import Callable
@@ -19,7 +22,7 @@ EXACT = {"share_acquire_mode": ShareAcquireMode.RECORD_LIMIT}
 ONLY_RENEWS = {"is_renew_ack": True, "max_wait_ms": 0, "min_bytes": 0, "max_bytes": 0, "max_records": 0}
 
 
-def test_what_is_acquired(make_queue: MakeQueue) -> None:
+def test_fetch_acquires_records_within_its_limits(make_queue: MakeQueue) -> None:
     member = make_queue().produce(*[4] * 10).join()
     assert member.take(max_records=18, batch_size=7) == [(0, 7, 1), (8, 15, 1), (16, 19, 1)]
     response = member.fetch(max_records=5, **EXACT)
@@ -31,7 +34,7 @@ def test_what_is_acquired(make_queue: MakeQueue) -> None:
     assert acquired(member.ask(member.fetch_request(), 1)) == [(28, 39, 1)]
 
 
-def test_only_released_records_come_again(make_queue: MakeQueue) -> None:
+def test_only_released_records_are_delivered_again(make_queue: MakeQueue) -> None:
     member = make_queue().produce(5).join()
     assert member.take() == [(0, 4, 1)]
     assert member.acknowledge((0, 4, ACCEPT, RELEASE, REJECT, RELEASE, GAP)) == "NONE"
@@ -42,7 +45,7 @@ def test_only_released_records_come_again(make_queue: MakeQueue) -> None:
     assert member.finds_nothing()
 
 
-def test_refused_acknowledgements(make_queue: MakeQueue) -> None:
+def test_invalid_acknowledgements_are_rejected(make_queue: MakeQueue) -> None:
     queue = make_queue().produce(5)
     member, other = queue.join(), queue.join()
     assert member.take() == [(0, 4, 1)]
@@ -63,7 +66,7 @@ def test_refused_acknowledgements(make_queue: MakeQueue) -> None:
     assert member.acknowledge() == member.acknowledge((0, 2, ACCEPT), (4, 4, ACCEPT)) == "NONE"
 
 
-def test_sessions(make_queue: MakeQueue) -> None:
+def test_share_session_checks_its_epoch_and_releases_locks_when_closed(make_queue: MakeQueue) -> None:
     member = make_queue().produce(1).join()
 
     def refusal(*acks: tuple[int, ...], epoch: int = 0, **fields: object) -> str:
@@ -85,14 +88,14 @@ def test_sessions(make_queue: MakeQueue) -> None:
     assert member.take() == [(0, 0, 2)]
 
 
-def test_a_partition_that_does_not_exist_or_was_never_fetched(make_queue: MakeQueue) -> None:
+def test_unknown_or_never_fetched_partition_gets_an_error(make_queue: MakeQueue) -> None:
     member = make_queue().join()
     response = member.fetch(topics=[FetchTopic(topic_id=member.queue.topic_id, partitions=[FetchPartition(partition_index=7)])])
     assert partitions(response)[0].error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     assert member.acknowledge((0, 0, ACCEPT)) == "UNKNOWN_TOPIC_OR_PARTITION"
 
 
-def test_a_waiting_fetch_gets_what_a_closed_connection_held(make_queue: MakeQueue) -> None:
+def test_waiting_fetch_gets_the_records_that_a_closed_connection_held(make_queue: MakeQueue) -> None:
     queue = make_queue(record_lock_duration_ms=60_000).produce(3)
     holder, other = queue.join(), queue.join()
     assert holder.take() == [(0, 2, 1)]
@@ -102,7 +105,7 @@ def test_a_waiting_fetch_gets_what_a_closed_connection_held(make_queue: MakeQueu
     assert (acquired(other.receive()) or other.take()) == [(0, 2, 2)]
 
 
-def test_a_lock_ends(make_queue: MakeQueue) -> None:
+def test_record_is_delivered_again_when_its_lock_expires(make_queue: MakeQueue) -> None:
     member = make_queue(record_lock_duration_ms=1000, delivery_count_limit=2).produce(1).join()
     assert member.take() == [(0, 0, 1)]
     assert acquired(member.fetch()) == [(0, 0, 2)]
@@ -125,7 +128,7 @@ def test_a_batch_that_fails_is_halved_until_each_record_has_had_its_last_attempt
     assert member.finds_nothing()
 
 
-def test_one_held_record_stops_the_window(make_queue: MakeQueue) -> None:
+def test_unacknowledged_record_blocks_the_in_flight_window(make_queue: MakeQueue) -> None:
     member = make_queue(partition_max_record_locks=100).produce(60, 60, 60).join()
     assert member.take() == [(0, 119, 1)]
     assert member.acknowledge((1, 119, ACCEPT)) == "NONE"
@@ -133,7 +136,7 @@ def test_one_held_record_stops_the_window(make_queue: MakeQueue) -> None:
     assert member.take((0, 0, ACCEPT)) == [(120, 179, 1)]
 
 
-def test_where_a_group_begins(make_queue: MakeQueue) -> None:
+def test_start_offset_follows_auto_offset_reset_and_deleted_records(make_queue: MakeQueue) -> None:
     now_ms = int(time.time() * 1000)
     queue = make_queue(auto_offset_reset="by_duration:PT1H").produce(2, timestamp=now_ms - 7_200_000).produce(1, timestamp=now_ms)
     assert queue.join().take() == [(2, 2, 1)]

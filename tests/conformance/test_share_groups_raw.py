@@ -1,4 +1,4 @@
-"""The membership of share groups, their offsets and their share coordinator, request by request, on both brokers."""
+"""Conformance tests of share group membership, offsets and the share coordinator, with raw requests against both brokers."""
 
 import uuid
 from collections.abc import Callable, Iterator
@@ -28,7 +28,7 @@ def code(answer: Any) -> str:
 
 
 class Group:
-    """A share group as its members, its administrator and other brokers ask about it."""
+    """Sends the requests that members, administrators and other brokers make about one share group."""
 
     def __init__(self, target: Target, raw: Raw) -> None:
         self.target, self.raw, self.name = target, raw, target.fresh("shared")
@@ -54,11 +54,13 @@ class Group:
         if answer.member_epoch > 0:
             self.epochs[member] = answer.member_epoch
         if answer.assignment is not None:
-            self.assigned[member] = {(one.topic_id, i) for one in answer.assignment.topic_partitions for i in one.partitions}
+            self.assigned[member] = {
+                (topic.topic_id, i) for topic in answer.assignment.topic_partitions for i in topic.partitions
+            }
         return answer
 
     def settle(self, *sizes: int) -> None:
-        """All members beat until they have so many partitions, in some order, and one epoch."""
+        """Send heartbeats until all members have the same epoch, and assignments of these sizes in any order."""
 
         def is_settled() -> bool:
             answers = [self.beat(member) for member in self.epochs]
@@ -73,7 +75,7 @@ class Group:
         return self.beat(member, member_epoch=-1)
 
     def visit(self, topic: str, partitions: int) -> None:
-        """A member gets these partitions initialized, and leaves."""
+        """Initialize the topic's share partitions by letting a member join and leave."""
         self.beat("visitor", [topic])
         self.settle(partitions)
         assert code(self.leave("visitor")) == "NONE"
@@ -84,19 +86,19 @@ class Group:
         return self.ask(ApiKey.SHARE_GROUP_DESCRIBE, group_ids=[self.name]).groups[0]
 
     def offsets(self, topics: list[dict[str, Any]] | None = None) -> dict[tuple[str, int], tuple[str, int, int]]:
-        """The error, the start offset and the lag."""
+        """Return the error, start offset and lag of each partition."""
         (group,) = self.ask(ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS, groups=[{"group_id": self.name, "topics": topics}]).groups
         assert code(group) == "NONE", group
         return {
-            (topic.topic_name, one.partition_index): (code(one), one.start_offset, one.lag)
+            (topic.topic_name, partition.partition_index): (code(partition), partition.start_offset, partition.lag)
             for topic in group.topics
-            for one in topic.partitions
+            for partition in topic.partitions
         }
 
     def alter(self, offsets: dict[str, dict[int, int]]) -> Any:
         topics = [
-            {"topic_name": topic, "partitions": [{"partition_index": index, "start_offset": at} for index, at in those.items()]}
-            for topic, those in offsets.items()
+            {"topic_name": topic, "partitions": [{"partition_index": index, "start_offset": at} for index, at in starts.items()]}
+            for topic, starts in offsets.items()
         ]
         return self.ask(ApiKey.ALTER_SHARE_GROUP_OFFSETS, topics=topics)
 
@@ -109,7 +111,7 @@ class Group:
     # Brokers.
 
     def state(self, key: ApiKey, topic_id: uuid.UUID, partition: int = 0, **values: Any) -> Any:
-        """The answer of the share coordinator, once it serves."""
+        """Send a request to the share coordinator, retrying until it has loaded its state."""
         answers = []
 
         def is_answered() -> bool:
@@ -146,11 +148,13 @@ def test_members_share_partitions_evenly(group: Group, make_topic: MakeTopic) ->
     described = group.describe()
     assert (described.group_state, described.assignor_name) == ("Stable", "simple")
     assert described.assignment_epoch == described.group_epoch
-    member = next(one for one in described.members if one.member_id == "a")
+    member = next(candidate for candidate in described.members if candidate.member_id == "a")
     assert (member.rack_id, member.client_id, member.client_host) == ("r", "raw", "/127.0.0.1")
-    assert member.subscribed_topic_names == [one.topic_name for one in member.assignment.topic_partitions] == [topic]
+    assert member.subscribed_topic_names == [assigned.topic_name for assigned in member.assignment.topic_partitions] == [topic]
     listed = group.ask(ApiKey.LIST_GROUPS, types_filter=["Share"], states_filter=["stable"]).groups
-    assert [(one.protocol_type, one.group_type) for one in listed if one.group_id == group.name] == [("share", "share")]
+    assert [(listing.protocol_type, listing.group_type) for listing in listed if listing.group_id == group.name] == [
+        ("share", "share")
+    ]
 
     for member in "bcd":
         assert group.leave(member).member_epoch == -1
@@ -159,7 +163,7 @@ def test_members_share_partitions_evenly(group: Group, make_topic: MakeTopic) ->
     assert (group.describe().group_state, group.describe().members) == ("Empty", [])
 
 
-def test_heartbeats_that_are_refused(group: Group, make_topic: MakeTopic) -> None:
+def test_invalid_heartbeats_are_rejected(group: Group, make_topic: MakeTopic) -> None:
     topic = make_topic()
     invalid = [
         group.beat("", [topic]),
@@ -185,7 +189,9 @@ def test_heartbeats_that_are_refused(group: Group, make_topic: MakeTopic) -> Non
     assert group.beat("a", [topic], member_epoch=0).member_epoch == epochs[-1]
 
 
-def test_a_topic_is_made_grows_is_deleted_and_is_made_again(group: Group, target: Target, make_topic: MakeTopic) -> None:
+def test_assignment_follows_a_topic_that_is_created_grown_deleted_and_recreated(
+    group: Group, target: Target, make_topic: MakeTopic
+) -> None:
     admin, topic, other = AdminClient({"bootstrap.servers": target.bootstrap_servers}), target.fresh("late"), make_topic()
     group.beat("a", [topic])
     group.settle(0)
@@ -204,7 +210,7 @@ def test_a_topic_is_made_grows_is_deleted_and_is_made_again(group: Group, target
     assert group.assigned["a"] == {(group.topic_id(other), 0)}
 
 
-def test_an_id_belongs_to_one_type(group: Group, target: Target, make_topic: MakeTopic) -> None:
+def test_group_id_cannot_be_used_by_two_group_types(group: Group, target: Target, make_topic: MakeTopic) -> None:
     topic = make_topic()
     group.visit(topic, 1)
     ask, partitions = group.ask, [{"topic_id": group.topic_id(topic), "name": topic, "partitions": [{"partition_index": 0}]}]
@@ -238,7 +244,7 @@ def test_offsets_are_altered_described_and_deleted(group: Group, target: Target,
     group.leave("a")
 
     altered = group.alter({topic: {0: 3, 1: 3}, "absent": {0: 3}})
-    assert {(one.topic_name, p.partition_index): code(p) for one in altered.responses for p in one.partitions} == {
+    assert {(response.topic_name, p.partition_index): code(p) for response in altered.responses for p in response.partitions} == {
         (topic, 0): "NONE",
         (topic, 1): "UNKNOWN_TOPIC_OR_PARTITION",
         ("absent", 0): "UNKNOWN_TOPIC_OR_PARTITION",
@@ -249,7 +255,7 @@ def test_offsets_are_altered_described_and_deleted(group: Group, target: Target,
     nothing = {(name, 0): ("NONE", -1, -1) for name in (topic, other, "absent")}
     assert group.offsets(named) == nothing | {(topic, 0): ("NONE", 4, 4)}
 
-    deleted = {one.topic_name: code(one) for one in group.delete_offsets(topic, other, "absent").responses}
+    deleted = {response.topic_name: code(response) for response in group.delete_offsets(topic, other, "absent").responses}
     assert deleted == {topic: "NONE", other: "UNKNOWN_TOPIC_OR_PARTITION", "absent": "UNKNOWN_TOPIC_OR_PARTITION"}
     assert (group.offsets(), group.offsets(named)) == ({}, nothing)
 
@@ -266,13 +272,13 @@ def test_altering_makes_a_group_and_deleting_removes_its_state(group: Group, mak
     assert code(group.state(ApiKey.READ_SHARE_GROUP_STATE, group.topic_id(topic), 1)) == "INVALID_REQUEST"
 
 
-def test_the_share_coordinator_merges_and_fences(group: Group, make_topic: MakeTopic) -> None:
+def test_share_coordinator_merges_state_batches_and_fences_old_epochs(group: Group, make_topic: MakeTopic) -> None:
     topic_id, state = group.topic_id(make_topic()), group.state
     initialize, read = ApiKey.INITIALIZE_SHARE_GROUP_STATE, ApiKey.READ_SHARE_GROUP_STATE
 
     def summary() -> tuple[int, ...]:
-        one = state(ApiKey.READ_SHARE_GROUP_STATE_SUMMARY, topic_id)
-        return one.error_code, one.state_epoch, one.leader_epoch, one.start_offset, one.delivery_complete_count
+        found = state(ApiKey.READ_SHARE_GROUP_STATE_SUMMARY, topic_id)
+        return found.error_code, found.state_epoch, found.leader_epoch, found.start_offset, found.delivery_complete_count
 
     wait_until(lambda: summary() == (0, 0, 0, -1, -1), "the topic to be known")
     assert group.write(topic_id) == code(state(read, topic_id)) == "INVALID_REQUEST"
@@ -287,7 +293,9 @@ def test_the_share_coordinator_merges_and_fences(group: Group, make_topic: MakeT
     more = ((4, 5, 2, 2), (8, 12, 4, 1), (25, 39, 2, 1), (27, 27, 0, 1))
     assert group.write(topic_id, *more, start_offset=-1, delivery_complete_count=27, **epochs) == "NONE"
     stored = state(read, topic_id, leader_epoch=4)
-    batches = [(one.first_offset, one.last_offset, one.delivery_state, one.delivery_count) for one in stored.state_batches]
+    batches = [
+        (batch.first_offset, batch.last_offset, batch.delivery_state, batch.delivery_count) for batch in stored.state_batches
+    ]
     assert batches == [(2, 3, 0, 1), (4, 5, 2, 2), (6, 7, 0, 1), (8, 12, 4, 1), (20, 39, 2, 1)]
     assert (stored.state_epoch, stored.start_offset, summary()) == (5, 2, (0, 5, 4, 2, 27))
 
@@ -301,7 +309,7 @@ def test_the_share_coordinator_merges_and_fences(group: Group, make_topic: MakeT
     assert group.ask(read, group_id="", topics=[{"topic_id": topic_id, "partitions": [{}]}]).results == []
 
 
-def test_the_key_of_a_share_coordinator(group: Group) -> None:
+def test_find_coordinator_validates_the_share_key(group: Group) -> None:
     known = uuid_to_base64(uuid.uuid4())
 
     def find(key: str) -> str:

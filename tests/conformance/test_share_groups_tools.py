@@ -1,4 +1,4 @@
-"""Share groups in Kafka's tools and in `tinykraft share-groups`, against both brokers; and what they leave on disk."""
+"""Compares `tinykraft share-groups` with Kafka's tool on both brokers, and checks the share group records on disk."""
 
 import shutil
 from collections.abc import Callable, Iterator
@@ -24,7 +24,7 @@ TOOL = "share-groups"
 
 
 def work(target: Target, topic: str, stack: ExitStack) -> tuple[Group, Member]:
-    """Of ten records a member has accepted 0 to 2 and 5, released 3 and 4, and still holds the rest."""
+    """Produce ten records. A member accepts offsets 0 to 2 and 5, releases 3 and 4, and keeps holding the rest."""
     group = Group(target, stack.enter_context(Raw(target)))
     member = Queue(target, group.name, topic, stack).produce(10).join()
     assert member.take() == [(0, 9, 1)]
@@ -35,7 +35,7 @@ def work(target: Target, topic: str, stack: ExitStack) -> tuple[Group, Member]:
 
 
 @pytest.mark.soak
-def test_describing(target: Target, make_topic: MakeTopic) -> None:
+def test_both_tools_list_and_describe_a_share_group_alike(target: Target, make_topic: MakeTopic) -> None:
     topic = make_topic()
     with ExitStack() as stack:
         group, member = work(target, topic, stack)
@@ -59,7 +59,7 @@ def test_describing(target: Target, make_topic: MakeTopic) -> None:
 
 
 @pytest.mark.parametrize("run", soak_after(1, [theirs, ours]))
-def test_resetting_and_deleting(target: Target, make_topic: MakeTopic, run: Callable[..., Done]) -> None:
+def test_both_tools_reset_and_delete_share_group_offsets(target: Target, make_topic: MakeTopic, run: Callable[..., Done]) -> None:
     topic = make_topic()
     with ExitStack() as stack:
         group, member = work(target, topic, stack)
@@ -106,11 +106,11 @@ def data(request: pytest.FixtureRequest, kafka_jars: str, tmp_path_factory: pyte
     shutil.rmtree(home)
 
 
-def test_the_directory_is_clean(data: Path) -> None:
+def test_data_directory_passes_dump_log(data: Path) -> None:
     assert dump_log_problems(data) == []
 
 
-def test_the_records_of_the_state(data: Path) -> None:
+def test_share_state_topic_has_the_expected_records(data: Path) -> None:
     text = dumped(data, "__share_group_state-0/*.log", "--share-group-state-decoder")
     (first_key, snapshot), *updates = records(text)
     assert (first_key["type"], first_key["data"]["groupId"], snapshot["data"]["startOffset"]) == ("0", "shared-1", -1)
@@ -121,7 +121,7 @@ def test_the_records_of_the_state(data: Path) -> None:
     assert text.count("valueSize: -1") == 1
 
 
-def test_the_records_of_the_group(data: Path) -> None:
+def test_offsets_topic_has_the_expected_share_group_records(data: Path) -> None:
     text = dumped(data, "__consumer_offsets-0/*.log", "--offsets-decoder")
     written = [(int(key["type"]), value["data"]) for key, value in records(text)]
     assert {kind for kind, _ in written} == set(range(10, 16))

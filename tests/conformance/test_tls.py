@@ -1,6 +1,6 @@
-"""Real clients over TLS with certificates of their own, against our broker and against Apache Kafka.
+"""Conformance tests of mutual TLS with real clients, against tinykraft and Apache Kafka.
 
-The stores are PEM files, until Java's tool replaces one by PKCS12.
+The key stores are PEM files, until one test replaces the broker's by a PKCS12 file.
 """
 
 import asyncio
@@ -33,7 +33,7 @@ from tinykraft_wire.tls.stores import pem_of
 from waiting import wait_until
 
 WAIT_S = 60
-# From less than a record of TLS to many pieces of a file.
+# Sizes from less than one TLS record to many chunks of a segment file.
 VALUES = [random.Random(size).randbytes(size) for size in (1, 16_384, 70_000, 900_000)]
 
 
@@ -69,7 +69,7 @@ def secured(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
         yield found
 
 
-def test_librdkafka(secured: Secured) -> None:
+def test_librdkafka_produces_and_consumes_over_tls(secured: Secured) -> None:
     settings = {
         "bootstrap.servers": secured.address,
         "security.protocol": "SSL",
@@ -89,7 +89,7 @@ def test_librdkafka(secured: Secured) -> None:
         consumer.close()
 
 
-def test_kafka_python(secured: Secured) -> None:
+def test_kafka_python_produces_and_consumes_over_tls(secured: Secured) -> None:
     settings = {
         "bootstrap_servers": secured.address,
         "security_protocol": "SSL",
@@ -109,7 +109,7 @@ def test_kafka_python(secured: Secured) -> None:
         consumer.close()
 
 
-def test_aiokafka(secured: Secured) -> None:
+def test_aiokafka_produces_and_consumes_over_tls(secured: Secured) -> None:
     context = create_ssl_context(cafile=str(secured.authority.path), certfile=str(secured.client.path))
     settings = {"bootstrap_servers": secured.address, "security_protocol": "SSL", "ssl_context": context}
 
@@ -166,7 +166,7 @@ def test_javas_tools_write_read_and_renew_a_certificate(secured: Secured) -> Non
 
 @pytest.mark.soak
 @pytest.mark.usefixtures("kafka_jars")
-def test_the_command_in_the_error_converts_jks(tmp_path: Path) -> None:
+def test_command_in_the_jks_error_message_converts_the_store(tmp_path: Path) -> None:
     store = tmp_path / "my broker.jks"
     making = ["-genkeypair", "-keyalg", "RSA", "-dname", "CN=broker", "-storetype", "JKS", "-keypass", "s3cret"]
     subprocess.run(["keytool", *making, "-keystore", store, "-storepass", "s3cret"], check=True, capture_output=True)

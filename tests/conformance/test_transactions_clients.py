@@ -44,7 +44,7 @@ def librdkafka_consumer(target: Target, group: str, isolation: str = "read_commi
 
 
 def librdkafka_write(producer: confluent_kafka.Producer, topic: str, value: bytes) -> None:
-    # Else it looks for a new topic once a second.
+    # Otherwise librdkafka looks for a new topic only once a second.
     producer.list_topics(topic, timeout=TIMEOUT_SECONDS)
     producer.begin_transaction()
     producer.produce(topic, value, partition=0)
@@ -59,7 +59,7 @@ def librdkafka_read(target: Target, topic: str, isolation: str, count: int) -> l
     return values
 
 
-def test_librdkafka(target: Target, make_topic: MakeTopic) -> None:
+def test_librdkafka_commits_aborts_and_is_fenced(target: Target, make_topic: MakeTopic) -> None:
     source, topic, name = make_topic(), make_topic(), target.fresh("librdkafka")
     producer, consumer = librdkafka_producer(target, name), librdkafka_consumer(target, name)
     consumer.subscribe([source])
@@ -101,13 +101,13 @@ def test_librdkafka_continues_after_a_refused_record(target: Target, make_topic:
     assert librdkafka_read(target, topic, "read_uncommitted", 2) == [b"dropped", b"kept"]
 
 
-def test_librdkafka_is_told_that_its_time_out_is_too_long(target: Target) -> None:
+def test_librdkafka_fails_when_its_transaction_timeout_is_too_long(target: Target) -> None:
     with pytest.raises(KafkaException) as refusal:
         librdkafka_producer(target, target.fresh("librdkafka"), **{"transaction.timeout.ms": 900_001})
     assert (refusal.value.args[0].code(), refusal.value.args[0].fatal()) == (KafkaError.INVALID_TRANSACTION_TIMEOUT, True)
 
 
-def test_aiokafka(target: Target, make_topic: MakeTopic) -> None:
+def test_aiokafka_commits_aborts_and_is_fenced(target: Target, make_topic: MakeTopic) -> None:
     source, topic, name = aiokafka.TopicPartition(make_topic(), 0), make_topic(), target.fresh("aiokafka")
     servers = {"bootstrap_servers": target.bootstrap_servers}
 
@@ -154,9 +154,9 @@ def kafka_python_write(producer: kafka.KafkaProducer, topic: str, value: bytes) 
     producer.send(topic, value).get(TIMEOUT_SECONDS)
 
 
-def test_kafka_python(target: Target, make_topic: MakeTopic) -> None:
+def test_kafka_python_commits_aborts_and_is_fenced(target: Target, make_topic: MakeTopic) -> None:
     source, topic, name = kafka.TopicPartition(make_topic(), 0), make_topic(), target.fresh("kafka-python")
-    # Warnings of the client's own code are not ours to mend.
+    # Ignore warnings from kafka-python's own code.
     with warnings.catch_warnings(action="ignore"):
         producer = kafka_python_producer(target, name)
         for offset, (value, commit) in enumerate(PLAN, 1):
@@ -179,7 +179,7 @@ def test_kafka_python(target: Target, make_topic: MakeTopic) -> None:
             consumer.close()
 
 
-def test_java(kafka_jars: str, target: Target, make_topic: MakeTopic) -> None:
+def test_java_client_commits_aborts_and_is_fenced(kafka_jars: str, target: Target, make_topic: MakeTopic) -> None:
     arguments = (target.bootstrap_servers, make_topic(), make_topic(), target.fresh("java"))
     done = run_program("Transactions", *arguments, classes=[compiled(SOURCE)], timeout_seconds=3 * TIMEOUT_SECONDS)
     assert done.returncode == 0, done.stdout + done.stderr

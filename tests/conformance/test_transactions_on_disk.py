@@ -1,4 +1,4 @@
-"""What transactions leave on disk, as Kafka's dump-log prints it: the same words for our directory and for Apache Kafka's."""
+"""Checks with Kafka's dump-log that tinykraft and Apache Kafka write the same files and records for transactions."""
 
 import json
 import re
@@ -68,11 +68,11 @@ def records(text: str) -> list[tuple[Any, Any]]:
     return [(json.loads(key), json.loads(value)) for key, value in re.findall(r" key: (\{.*\}) payload: (\{.*\})$", text, re.M)]
 
 
-def test_it_is_clean(data: Path) -> None:
+def test_data_directory_passes_dump_log(data: Path) -> None:
     assert dump_log_problems(data) == []
 
 
-def test_markers(data: Path) -> None:
+def test_log_has_commit_and_abort_markers(data: Path) -> None:
     text = dumped(data, "out-*/*.log")
     assert re.findall(r"^\| offset: (\d+) .* endTxnMarker: (\w+) coordinatorEpoch: (\d+)$", text, re.M) == [
         ("4", "COMMIT", "0"),
@@ -84,14 +84,14 @@ def test_markers(data: Path) -> None:
     assert batches == [("1", "1"), ("0", "0"), ("1", "2"), ("0", "0")]
 
 
-def test_the_index_of_aborted_transactions(data: Path) -> None:
+def test_transaction_index_lists_the_aborted_transactions(data: Path) -> None:
     assert dumped(data, "out-*/*.txnindex").splitlines()[1:] == [
         "version: 0 producerId: 1 firstOffset: 8 lastOffset: 10 lastStableOffset: 6",
         "version: 0 producerId: 0 firstOffset: 6 lastOffset: 11 lastStableOffset: 12",
     ]
 
 
-def test_the_producer_snapshot(data: Path) -> None:
+def test_producer_snapshot_records_the_open_transaction(data: Path) -> None:
     pattern = r"^producerId: (\d+) producerEpoch: (\d+) coordinatorEpoch: (\d+) currentTxnFirstOffset: (\S+)"
     assert sorted(re.findall(pattern, dumped(data, "out-*/*.snapshot"), re.M)) == [
         ("0", "0", "0", "OptionalLong[12]"),
@@ -99,7 +99,7 @@ def test_the_producer_snapshot(data: Path) -> None:
     ]
 
 
-def test_the_transaction_log(data: Path) -> None:
+def test_transaction_log_records_each_state_change(data: Path) -> None:
     found = records(dumped(data, "__transaction_state-0/*.log", "--transaction-log-decoder"))
     assert {(key["type"], value["version"]) for key, value in found} == {("0", "1")}
 
@@ -108,12 +108,12 @@ def test_the_transaction_log(data: Path) -> None:
         values = [value["data"] for key, value in found if key["data"] == {"transactionalId": transactional_id}]
         return [
             (
-                one["transactionStatus"],
-                one["producerEpoch"],
-                len(one["transactionPartitions"] or ()),
-                one.get("clientTransactionVersion", 0),
+                state["transactionStatus"],
+                state["producerEpoch"],
+                len(state["transactionPartitions"] or ()),
+                state.get("clientTransactionVersion", 0),
             )
-            for one in values
+            for state in values
         ]
 
     empty, ongoing, prepare_commit, prepare_abort, complete_commit, complete_abort = range(6)
@@ -130,7 +130,7 @@ def test_the_transaction_log(data: Path) -> None:
     ]
 
 
-def test_offsets_in_transactions(data: Path) -> None:
+def test_transactional_offsets_are_written_with_their_markers(data: Path) -> None:
     text = dumped(data, "__consumer_offsets-0/*.log", "--offsets-decoder")
     offsets = [(key["data"]["group"], value["data"]["offset"]) for key, value in records(text) if key["type"] == "1"]
     assert offsets == [(GROUP, 5)] * 4

@@ -1,4 +1,7 @@
-"""Transactions word by word, against our broker and against Apache Kafka: both protocols, old versions, every refusal."""
+"""Conformance tests of transactions with raw requests, against tinykraft and Apache Kafka.
+
+They cover the old protocol (`OLD`), version 2 of KIP-890 (`NEW`), old API versions, and every error code.
+"""
 
 import time
 from collections.abc import Callable, Iterator
@@ -75,7 +78,7 @@ def raw(target: Target) -> Iterator[Raw]:
 
 @pytest.fixture
 def topic(raw: Raw, target: Target) -> str:
-    """Of two partitions, which the broker leads."""
+    """Create a topic with two partitions, and wait until the broker leads them."""
     name = target.fresh("topic")
     request = CreateTopicsRequest(topics=[CreatableTopic(name=name, num_partitions=2, replication_factor=1)], timeout_ms=30_000)
     assert code(raw.ask(request).topics[0]) == "NONE"
@@ -111,19 +114,21 @@ class TestCoordinator:
     """FindCoordinator, and the coordinator's topic."""
 
     @pytest.mark.parametrize("version", [1, 3, 4, 6])
-    def test_it_is_found(self, raw: Raw, target: Target, version: int) -> None:
+    def test_coordinator_is_found(self, raw: Raw, target: Target, version: int) -> None:
         if version < 4:
             found = raw.ask(FindCoordinatorRequest(key="id", key_type=TRANSACTION_KEY), version)
         else:
             (found,) = raw.ask(FindCoordinatorRequest(coordinator_keys=["id"], key_type=TRANSACTION_KEY), version).coordinators
         assert (code(found), found.node_id, f"{found.host}:{found.port}") == ("NONE", 1, target.bootstrap_servers)
 
-    def test_its_topic_is_internal_and_compacted(self, raw: Raw) -> None:
-        (told,) = raw.ask(MetadataRequest(topics=[MetadataRequestTopic(name=STATE_TOPIC)])).topics
-        assert (code(told), told.is_internal, len(told.partitions)) == ("NONE", True, 5)
+    def test_state_topic_is_internal_and_compacted(self, raw: Raw) -> None:
+        (metadata,) = raw.ask(MetadataRequest(topics=[MetadataRequestTopic(name=STATE_TOPIC)])).topics
+        assert (code(metadata), metadata.is_internal, len(metadata.partitions)) == ("NONE", True, 5)
         names = ["cleanup.policy", "compression.type", "min.insync.replicas", "unclean.leader.election.enable"]
         resource = DescribeConfigsResource(resource_type=2, resource_name=STATE_TOPIC, configuration_keys=names)
-        configs = {one.name: one.value for one in raw.ask(DescribeConfigsRequest(resources=[resource])).results[0].configs}
+        configs = {
+            config.name: config.value for config in raw.ask(DescribeConfigsRequest(resources=[resource])).results[0].configs
+        }
         assert [configs[name] for name in names] == ["compact", "uncompressed", "1", "false"]
         outside = Transactor(raw, "")
         refusal = outside.produce(STATE_TOPIC, b"v", transactional=False, transactional_id=None, base_sequence=-1)
@@ -140,7 +145,7 @@ class TestInitProducerId:
         assert (first.epoch, second.epoch, second.producer_id) == (0, 1, first.producer_id)
         assert start().producer_id != first.producer_id
 
-    def test_what_is_refused(self, raw: Raw, target: Target) -> None:
+    def test_invalid_requests_are_rejected(self, raw: Raw, target: Target) -> None:
         producer = Transactor(raw, target.fresh("txn"))
         assert producer.init(transactional_id="") == "INVALID_REQUEST"
         for timeout_ms in (-1, 0, 900_001):
@@ -165,12 +170,12 @@ class TestInitProducerId:
         start(after=first)
         assert first.init(producer_id=first.producer_id, producer_epoch=first.epoch) == "PRODUCER_FENCED"
 
-    def test_an_id_that_the_coordinator_has_forgotten_begins_again(self, start: Start) -> None:
+    def test_unknown_transactional_id_gets_a_new_producer_id(self, start: Start) -> None:
         producer = start(producer_id=1 << 40, producer_epoch=7)
         assert (producer.producer_id != 1 << 40, producer.epoch) == (True, 0)
 
     @both_protocols
-    def test_a_successor_aborts_what_is_open(self, raw: Raw, start: Start, topic: str, protocol: Protocol) -> None:
+    def test_successor_aborts_the_open_transaction(self, raw: Raw, start: Start, topic: str, protocol: Protocol) -> None:
         first = start(protocol)
         first.write(topic, b"a")
         second = start(protocol, after=first)
@@ -183,7 +188,9 @@ class TestInitProducerId:
         assert whole_log(raw, topic) == ["a", "ABORT 1", "c", f"COMMIT {second.epoch}"]
 
     @both_protocols
-    def test_a_producer_gives_up_its_own_transaction(self, raw: Raw, start: Start, topic: str, protocol: Protocol) -> None:
+    def test_init_by_the_same_producer_aborts_its_open_transaction(
+        self, raw: Raw, start: Start, topic: str, protocol: Protocol
+    ) -> None:
         producer = start(protocol)
         producer.write(topic, b"a")
         assert (producer.init(producer_id=producer.producer_id, producer_epoch=0), producer.epoch) == ("NONE", 1)
@@ -198,9 +205,9 @@ class TestAddPartitions:
         producer = start()
         assert producer.add((topic, 0), version=version) == ["NONE"]
         assert producer.add((topic, 0), (topic, 1), version=version) == ["NONE", "NONE"]
-        assert [(one.topic, sorted(one.partitions)) for one in producer.described().topics] == [(topic, [0, 1])]
+        assert [(added.topic, sorted(added.partitions)) for added in producer.described().topics] == [(topic, [0, 1])]
 
-    def test_all_or_none(self, start: Start, topic: str) -> None:
+    def test_no_partition_is_added_if_one_is_invalid(self, start: Start, topic: str) -> None:
         producer = start()
         assert producer.add((topic, 0), (topic, 2), (topic, -1), ("never-made", 0), (STATE_TOPIC, 0)) == [
             "OPERATION_NOT_ATTEMPTED",
@@ -213,7 +220,9 @@ class TestAddPartitions:
         ("version", "fenced"),
         [(0, "INVALID_PRODUCER_EPOCH"), (1, "INVALID_PRODUCER_EPOCH"), (2, "PRODUCER_FENCED"), (3, "PRODUCER_FENCED")],
     )
-    def test_who_is_refused(self, start: Start, topic: str, group: str, version: int, fenced: str) -> None:
+    def test_wrong_producer_id_or_epoch_is_rejected(
+        self, start: Start, topic: str, group: str, version: int, fenced: str
+    ) -> None:
         producer = start(after=start())
         wrong: list[tuple[dict[str, Any], str]] = [
             ({"producer_epoch": 0}, fenced),
@@ -229,22 +238,24 @@ class TestAddPartitions:
         assert producer.described().transaction_state == "Empty"
 
     @pytest.mark.parametrize("version", [4, 5])
-    def test_brokers_ask_for_many_transactions(self, raw: Raw, start: Start, topic: str, version: int) -> None:
+    def test_broker_request_verifies_or_adds_for_several_transactions(
+        self, raw: Raw, start: Start, topic: str, version: int
+    ) -> None:
         checked, added, stale = start(), start(), start()
         checked.add((topic, 0))
         start(after=stale)
         transactions = [
             AddPartitionsToTxnTransaction(
-                transactional_id=one.transactional_id,
-                producer_id=one.producer_id,
-                producer_epoch=one.epoch,
-                verify_only=one is not added,
+                transactional_id=producer.transactional_id,
+                producer_id=producer.producer_id,
+                producer_epoch=producer.epoch,
+                verify_only=producer is not added,
                 topics=by_topic((topic, 0), (topic, 1)),
             )
-            for one in (checked, added, stale)
+            for producer in (checked, added, stale)
         ]
         response = raw.ask(AddPartitionsToTxnRequest(transactions=transactions), version)
-        found = {one.transactional_id: errors_by_partition(one.topic_results) for one in response.results_by_transaction}
+        found = {result.transactional_id: errors_by_partition(result.topic_results) for result in response.results_by_transaction}
         assert (code(response), found) == (
             "NONE",
             {
@@ -253,7 +264,7 @@ class TestAddPartitions:
                 stale.transactional_id: {(topic, 0): "PRODUCER_FENCED", (topic, 1): "PRODUCER_FENCED"},
             },
         )
-        assert [sorted(one.described().topics[0].partitions) for one in (checked, added)] == [[0], [0, 1]]
+        assert [sorted(producer.described().topics[0].partitions) for producer in (checked, added)] == [[0], [0, 1]]
 
 
 class TestProduce:
@@ -262,7 +273,9 @@ class TestProduce:
     @pytest.mark.parametrize(
         ("version", "expected"), [(3, "INVALID_TXN_STATE"), (10, "INVALID_TXN_STATE"), (11, "TRANSACTION_ABORTABLE")]
     )
-    def test_a_partition_that_was_not_added(self, raw: Raw, start: Start, topic: str, version: int, expected: str) -> None:
+    def test_write_to_a_partition_that_was_not_added_is_rejected(
+        self, raw: Raw, start: Start, topic: str, version: int, expected: str
+    ) -> None:
         producer = start()
         assert producer.produce(topic, b"before", version=version) == expected
         producer.write(topic, b"a")
@@ -271,17 +284,19 @@ class TestProduce:
         assert producer.produce(topic, b"after", version=version) == expected
         assert (whole_log(raw, topic), whole_log(raw, topic, 1)) == (["a", "COMMIT 0"], [])
 
-    def test_version_2_adds_it(self, raw: Raw, start: Start, topic: str) -> None:
+    def test_version_2_adds_the_partition_on_the_first_write(self, raw: Raw, start: Start, topic: str) -> None:
         producer = start(NEW)
         assert producer.produce(topic, b"a", index=1) == "NONE"
-        assert [(one.topic, one.partitions) for one in producer.described().topics] == [(topic, [1])]
+        assert [(added.topic, added.partitions) for added in producer.described().topics] == [(topic, [1])]
         late = copy(producer)
         assert producer.commit() == "NONE"
         assert late.produce(topic, b"late", index=1, base_sequence=1) == late.produce(topic, b"late") == "INVALID_PRODUCER_EPOCH"
         assert (whole_log(raw, topic), whole_log(raw, topic, 1)) == ([], ["a", "COMMIT 1"])
 
     @both_protocols
-    def test_who_is_refused(self, raw: Raw, start: Start, topic: str, protocol: Protocol) -> None:
+    def test_wrong_producer_id_epoch_or_transactional_id_is_rejected(
+        self, raw: Raw, start: Start, topic: str, protocol: Protocol
+    ) -> None:
         producer = start(protocol)
         assert producer.produce(topic, b"v", producer_epoch=1) == "INVALID_PRODUCER_EPOCH"
         assert producer.produce(topic, b"v", producer_id=producer.producer_id + 1) == "INVALID_PRODUCER_ID_MAPPING"
@@ -292,7 +307,9 @@ class TestProduce:
         assert (whole_log(raw, topic), producer.described().transaction_state) == ([], "Empty")
 
     @both_protocols
-    def test_inside_a_transaction(self, raw: Raw, start: Start, topic: str, protocol: Protocol) -> None:
+    def test_open_transaction_accepts_a_retry_but_no_gap_plain_or_control_batch(
+        self, raw: Raw, start: Start, topic: str, protocol: Protocol
+    ) -> None:
         producer = start(protocol)
         producer.write(topic, b"a", b"b")
         assert producer.produce(topic, b"a", b"b", base_sequence=0) == "NONE"
@@ -329,7 +346,9 @@ class TestEndTxn:
 
     @pytest.mark.parametrize("version", range(5))
     @pytest.mark.parametrize("commit", [True, False])
-    def test_the_old_protocol(self, raw: Raw, start: Start, topic: str, version: int, commit: bool) -> None:
+    def test_old_protocol_accepts_a_retry_but_not_the_opposite_outcome(
+        self, raw: Raw, start: Start, topic: str, version: int, commit: bool
+    ) -> None:
         producer = start()
         assert producer.commit(version=version) == producer.abort(version=version) == "INVALID_TXN_STATE"
         producer.write(topic, b"a")
@@ -340,7 +359,7 @@ class TestEndTxn:
         assert (whole_log(raw, topic), whole_log(raw, topic, 1)) == (["a", marker], [marker])
 
     @pytest.mark.parametrize("commit", [True, False])
-    def test_version_2(self, raw: Raw, start: Start, topic: str, commit: bool) -> None:
+    def test_version_2_raises_the_epoch_and_accepts_a_retry(self, raw: Raw, start: Start, topic: str, commit: bool) -> None:
         producer = start(NEW)
         assert producer.commit() == "INVALID_TXN_STATE"
         producer.write(topic, b"a")
@@ -367,7 +386,7 @@ class TestEndTxn:
         assert producer.commit(producer_epoch=0) == producer.abort(producer_epoch=0) == "PRODUCER_FENCED"
         assert producer.described().transaction_state == "Ongoing"
 
-    def test_the_bytes_of_a_marker(self, raw: Raw, start: Start, topic: str) -> None:
+    def test_marker_has_kafkas_binary_format(self, raw: Raw, start: Start, topic: str) -> None:
         producer = start()
         producer.write(topic, b"a")
         producer.commit()
@@ -377,7 +396,7 @@ class TestEndTxn:
         (record,) = iter_records(batch, header)
         assert (record.key, record.value) == (b"\0\0\0\1", bytes(6))
 
-    def test_a_deleted_topic_holds_nothing_up(self, raw: Raw, start: Start, topic: str) -> None:
+    def test_transaction_commits_after_its_topic_was_deleted(self, raw: Raw, start: Start, topic: str) -> None:
         producer = start()
         producer.write(topic, b"a")
         assert code(raw.ask(DeleteTopicsRequest(topic_names=[topic], timeout_ms=30_000), 5).responses[0]) == "NONE"
@@ -399,7 +418,7 @@ class TestEndTxn:
         assert (producer.init(producer_id=producer.producer_id, producer_epoch=0), producer.epoch) == ("NONE", 1)
 
     @pytest.mark.soak
-    def test_the_last_epoch_changes_the_producer_id(self, raw: Raw, start: Start, topic: str) -> None:
+    def test_exhausted_epoch_gives_a_new_producer_id(self, raw: Raw, start: Start, topic: str) -> None:
         producer = start(NEW)
         while producer.epoch < 32766:
             assert producer.init() == "NONE"
@@ -435,7 +454,7 @@ class TestReading:
         data = fetch(raw, topic, version=version)
         assert (len(shown(data)), data.last_stable_offset, aborted(data)) == (6, 6, [(first.producer_id, 1)])
 
-    def test_the_aborted_transactions_of_what_is_fetched(self, raw: Raw, start: Start, topic: str) -> None:
+    def test_fetch_lists_the_aborted_transactions_that_overlap_it(self, raw: Raw, start: Start, topic: str) -> None:
         long, short = start(), start()
         long.write(topic, b"0")
         for _ in range(2):
@@ -479,7 +498,7 @@ class TestReading:
         data = response.responses[0].partitions[0]
         assert (data.last_stable_offset, aborted(data)) == (2, [(producer.producer_id, 0)])
 
-    def test_list_offsets(self, raw: Raw, start: Start, topic: str) -> None:
+    def test_list_offsets_respects_the_isolation_level(self, raw: Raw, start: Start, topic: str) -> None:
         producer = start()
         write_plain(raw, topic, b"before")
         time.sleep(0.01)
@@ -497,10 +516,10 @@ class TestReading:
 
 
 def committed(raw: Raw, group: str, topic: str, *, stable: bool = True) -> list[tuple[str, int]]:
-    """Error and offset of both partitions."""
+    """Return the error and committed offset of both partitions."""
     topics = [OffsetFetchRequestTopic(name=topic, partition_indexes=[0, 1])]
     response = raw.ask(OffsetFetchRequest(group_id=group, topics=topics, require_stable=stable), 7)
-    return [(code(one), one.committed_offset) for one in response.topics[0].partitions]
+    return [(code(partition), partition.committed_offset) for partition in response.topics[0].partitions]
 
 
 def commit_outside(raw: Raw, group: str, topic: str, offset: int) -> None:
@@ -512,25 +531,27 @@ class TestOffsets:
     """Offsets in transactions (KIP-447)."""
 
     @pytest.mark.parametrize("version", range(6))
-    def test_they_count_from_the_commit_on(self, raw: Raw, start: Start, topic: str, group: str, version: int) -> None:
+    def test_offsets_take_effect_only_on_commit(self, raw: Raw, start: Start, topic: str, group: str, version: int) -> None:
         producer = start(NEW if version == NEW.offsets else OLD)
         for offset, commit, before, after in [(5, False, -1, -1), (6, True, -1, 6), (7, False, 6, 6)]:
             assert producer.send_offset(group, topic, offset, version=version) == "NONE"
-            assert [one.topic for one in producer.described().topics] == ["__consumer_offsets"]
+            assert [added.topic for added in producer.described().topics] == ["__consumer_offsets"]
             assert committed(raw, group, topic) == [("UNSTABLE_OFFSET_COMMIT", -1), ("NONE", -1)]
             assert committed(raw, group, topic, stable=False) == [("NONE", before), ("NONE", -1)]
             assert producer.end(commit=commit) == "NONE"
             assert committed(raw, group, topic) == [("NONE", after), ("NONE", -1)]
 
-    def test_all_offsets_of_a_group(self, raw: Raw, start: Start, topic: str, group: str) -> None:
+    def test_fetching_all_offsets_of_a_group_handles_pending_ones(self, raw: Raw, start: Start, topic: str, group: str) -> None:
         producer = start()
         commit_outside(raw, group, topic, 1)
         assert producer.send_offset(group, topic, 5) == producer.send_offset(group, topic, 5, index=1) == "NONE"
         for stable, expected in [(True, (0, "UNSTABLE_OFFSET_COMMIT", -1)), (False, (0, "NONE", 1))]:
             (found,) = raw.ask(OffsetFetchRequest(group_id=group, topics=None, require_stable=stable), 7).topics
-            assert [(one.partition_index, code(one), one.committed_offset) for one in found.partitions] == [expected]
+            assert [
+                (partition.partition_index, code(partition), partition.committed_offset) for partition in found.partitions
+            ] == [expected]
 
-    def test_the_later_record_wins(self, raw: Raw, start: Start, topic: str, group: str) -> None:
+    def test_offset_written_later_wins_whatever_the_commit_order(self, raw: Raw, start: Start, topic: str, group: str) -> None:
         first, second = start(), start(NEW)
         first.send_offset(group, topic, 5)
         commit_outside(raw, group, topic, 3)
@@ -546,14 +567,16 @@ class TestOffsets:
     @pytest.mark.parametrize(
         ("version", "expected"), [(0, "INVALID_TXN_STATE"), (3, "INVALID_TXN_STATE"), (4, "TRANSACTION_ABORTABLE")]
     )
-    def test_a_group_that_was_not_added(
+    def test_offset_for_a_group_that_was_not_added_is_rejected(
         self, raw: Raw, start: Start, topic: str, group: str, version: int, expected: str
     ) -> None:
         assert start().commit_offset(group, topic, 5, version=version) == expected
         assert committed(raw, group, topic)[0] == ("NONE", -1)
 
     @both_protocols
-    def test_what_is_refused(self, raw: Raw, start: Start, topic: str, group: str, protocol: Protocol) -> None:
+    def test_invalid_offset_commits_are_rejected(
+        self, raw: Raw, start: Start, topic: str, group: str, protocol: Protocol
+    ) -> None:
         producer = start(protocol)
         assert producer.commit_offset(group, topic, 5, producer_epoch=1) == "INVALID_PRODUCER_EPOCH"
         assert producer.commit_offset(group, topic, 5, producer_id=producer.producer_id + 1) == "INVALID_PRODUCER_ID_MAPPING"
@@ -565,7 +588,7 @@ class TestOffsets:
         assert committed(raw, group, topic)[0] == ("NONE", -1)
 
     @both_protocols
-    def test_a_successor_drops_them(self, raw: Raw, start: Start, topic: str, group: str, protocol: Protocol) -> None:
+    def test_successor_drops_pending_offsets(self, raw: Raw, start: Start, topic: str, group: str, protocol: Protocol) -> None:
         producer = start(protocol)
         producer.send_offset(group, topic, 5)
         start(after=producer)
@@ -573,7 +596,9 @@ class TestOffsets:
         assert committed(raw, group, topic)[0] == ("NONE", -1)
 
     @both_protocols
-    def test_members_are_checked(self, target: Target, start: Start, topic: str, group: str, protocol: Protocol) -> None:
+    def test_member_id_generation_and_instance_id_are_checked(
+        self, target: Target, start: Start, topic: str, group: str, protocol: Protocol
+    ) -> None:
         producer, member = start(protocol), Member(target, group, instance="one")
         with member.raw:
             member.join(session_timeout_ms=TIMEOUT_MS)
@@ -608,7 +633,7 @@ class TestOffsets:
 
 
 class TestAdministration:
-    """Describing, listing, and markers by hand (KIP-664)."""
+    """Describing and listing transactions, and markers written by an administrator (KIP-664)."""
 
     def test_a_transaction_is_described(self, raw: Raw, start: Start, topic: str) -> None:
         producer = start()
@@ -623,7 +648,7 @@ class TestAdministration:
         producer.commit()
         assert (producer.described().transaction_start_time_ms, producer.described().topics) == (began, [])
         states = raw.ask(DescribeTransactionsRequest(transactional_ids=["never-begun", ""]), 0).transaction_states
-        assert [(one.transactional_id, code(one)) for one in states] == [
+        assert [(state.transactional_id, code(state)) for state in states] == [
             ("never-begun", "TRANSACTIONAL_ID_NOT_FOUND"),
             ("", "INVALID_REQUEST"),
         ]
@@ -637,12 +662,12 @@ class TestAdministration:
         def listed(version: int, **filters: Any) -> set[tuple[str, str]]:
             response = raw.ask(ListTransactionsRequest(producer_id_filters=ids, **filters), version)
             assert code(response) == "NONE"
-            return {(one.transactional_id, one.transaction_state) for one in response.transaction_states}
+            return {(state.transactional_id, state.transaction_state) for state in response.transaction_states}
 
         assert listed(0) == listed(2, transactional_id_pattern="") == {empty, ongoing}
         assert listed(0, state_filters=["Ongoing", "Dead"]) == {ongoing}
         assert listed(0, state_filters=["ongoing"]) == set()
-        # One that never began counts as begun in 1970.
+        # A transaction that never began counts as begun in 1970.
         assert listed(1, duration_filter=3_600_000) == {empty}
         assert listed(2, transactional_id_pattern=r"t.n-\d+") == {empty, ongoing}
         assert listed(2, transactional_id_pattern=f"x|{busy.transactional_id}") == {ongoing}
@@ -652,12 +677,12 @@ class TestAdministration:
             assert code(raw.ask(ListTransactionsRequest(transactional_id_pattern=pattern), 2)) == "INVALID_REGULAR_EXPRESSION"
 
     @both_protocols
-    def test_its_producer_is_described(self, raw: Raw, start: Start, topic: str, protocol: Protocol) -> None:
+    def test_describe_producers_shows_the_open_transaction(self, raw: Raw, start: Start, topic: str, protocol: Protocol) -> None:
         producer = start(protocol)
 
         def state() -> tuple[int, ...]:
-            (one,) = active_producers(raw, topic)
-            return one.producer_epoch, one.last_sequence, one.coordinator_epoch, one.current_txn_start_offset
+            (active,) = active_producers(raw, topic)
+            return active.producer_epoch, active.last_sequence, active.coordinator_epoch, active.current_txn_start_offset
 
         write_plain(raw, topic, b"before")
         producer.write(topic, b"a", b"b")
@@ -665,7 +690,7 @@ class TestAdministration:
         producer.commit()
         assert state() == ((1, -1, 0, -1) if protocol is NEW else (0, 1, 0, -1))
 
-    def test_a_marker_by_hand(self, raw: Raw, start: Start, topic: str) -> None:
+    def test_administrator_aborts_a_transaction_with_a_marker(self, raw: Raw, start: Start, topic: str) -> None:
         producer = start(after=start())
         producer.write(topic, b"a")
         own: dict[str, Any] = {"producer_id": producer.producer_id, "transaction_result": False}

@@ -1,4 +1,4 @@
-"""Programs in a warm JVM (peers/java.py) print and return what they do in a JVM of their own, whatever ran before them."""
+"""Tests of the reused JVM in peers/java.py: a program's output and exit status equal those in a new JVM, whatever ran before."""
 
 import os
 import re
@@ -21,7 +21,7 @@ Done = subprocess.CompletedProcess[str]
 
 
 def alone(main: str, *arguments: str, stdin: str = "") -> Done:
-    """In a JVM of its own."""
+    """Run a program in a new JVM."""
     command = java([*PROGRAM_FLAGS, main, *arguments], classpath=[compiled(SOURCE), *jars()])
     return subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=False)
 
@@ -49,7 +49,7 @@ def seen(done: Done) -> tuple[int, str, str]:
         ("closes-its-output", 7),
     ],
 )
-def test_a_program_runs_as_if_alone(habit: str, status: int) -> None:
+def test_program_behaves_as_in_a_new_jvm(habit: str, status: int) -> None:
     expected = seen(alone("Habits", habit, stdin=INPUT))
     assert expected[0] == status
     assert expected[1] + expected[2]
@@ -66,19 +66,19 @@ def test_a_program_runs_as_if_alone(habit: str, status: int) -> None:
     ],
     ids=["topics", "consumer-groups", "configs", "console-producer"],
 )
-def test_a_tool_runs_as_if_alone(ours: Target, name: str, arguments: tuple[str, ...]) -> None:
+def test_tool_behaves_as_in_a_new_jvm(ours: Target, name: str, arguments: tuple[str, ...]) -> None:
     arguments = ("--bootstrap-server", ours.bootstrap_servers, *arguments)
     assert seen(tool(name, *arguments)) == seen(alone(TOOLS[name], *arguments))
 
 
-def test_a_program_that_hangs_ends_with_its_time_and_the_next_one_runs(tmp_path: Path) -> None:
+def test_hanging_program_times_out_and_the_next_one_runs(tmp_path: Path) -> None:
     with pytest.raises(subprocess.TimeoutExpired):
         run_program("Habits", "hangs", str(tmp_path / "held"), classes=[compiled(SOURCE)], timeout_seconds=1)
     assert warm("reads").stdout == "읽음 하나\n읽음 two\n"
 
 
-def test_the_jvm_ends_with_the_tests_however_they_end(tmp_path: Path) -> None:
-    """Killed in the middle of a program that holds a pipe open."""
+def test_jvm_exits_when_the_test_process_is_killed(tmp_path: Path) -> None:
+    """The test process is killed while a program holds a pipe open, so end-of-file on the pipe shows that the JVM has exited."""
     held = tmp_path / "held"
     os.mkfifo(held)
     arguments = f"'Habits', 'hangs', {str(held)!r}, classes=[{str(compiled(SOURCE))!r}], timeout_seconds={TIMEOUT_SECONDS}"

@@ -1,7 +1,7 @@
-"""A transactional producer that sends what a test wants, and a reader that shows a log with its markers.
+"""A scripted transactional producer for raw conformance tests, and helpers that read a log together with its markers.
 
-Owns: the requests of a transaction in the versions of either protocol, and their answers as names of errors. It retries only what
-depends on timing: a coordinator that loads, and a transaction whose markers are on their way.
+Requests use the versions of either transaction protocol, and results are returned as names of error codes. Only errors that
+depend on timing are retried: a coordinator that is loading, and a transaction whose markers are still being written.
 """
 
 import time
@@ -60,7 +60,7 @@ def code(answer: Any) -> str:
 
 
 def settled(ask: Callable[[], Any], name: Callable[[Any], str] = code) -> Any:
-    """The first answer that does not say "not yet"."""
+    """Repeat a request until its error is not a temporary one, and return that response."""
     answers = []
 
     def is_settled() -> bool:
@@ -72,7 +72,7 @@ def settled(ask: Callable[[], Any], name: Callable[[Any], str] = code) -> Any:
 
 
 def wait_for_coordinator(raw: Raw) -> None:
-    """Until the broker has loaded every partition of `__transaction_state`."""
+    """Wait until the broker has loaded every partition of `__transaction_state`."""
     settled(lambda: raw.ask(FindCoordinatorRequest(key_type=TRANSACTION_KEY, coordinator_keys=["any"])).coordinators[0])
     everywhere = DescribeTransactionsRequest(transactional_ids=[f"somewhere-{number}" for number in range(200)])
     wait_until(lambda: not NOT_YET & set(map(code, raw.ask(everywhere, 0).transaction_states)), "the coordinator has loaded")
@@ -100,7 +100,7 @@ class Transactor:
             self.sequences.clear()
 
     def init(self, version: int = 5, **options: Any) -> str:
-        """As a producer that starts; with `producer_id` and `producer_epoch`, as one that continues."""
+        """Send InitProducerId as a new producer, or as an existing one if `producer_id` and `producer_epoch` are given."""
         values: dict[str, Any] = {"transactional_id": self.transactional_id, "transaction_timeout_ms": TIMEOUT_MS} | options
         answer = settled(lambda: self.raw.ask(InitProducerIdRequest(**values), version))
         if code(answer) == "NONE":
@@ -108,7 +108,7 @@ class Transactor:
         return code(answer)
 
     def add(self, *partitions: tuple[str, int], version: int = 3, **options: Any) -> list[str]:
-        """The error of each partition."""
+        """Send AddPartitionsToTxn and return the error of each partition."""
         fields = {f"v3_and_below_{name}": value for name, value in self._own(options).items()}
         request = AddPartitionsToTxnRequest(v3_and_below_topics=by_topic(*partitions), **fields)
 
@@ -119,7 +119,7 @@ class Transactor:
         return list(settled(ask, lambda errors: str(errors[0])))
 
     def produce(self, topic: str, *values: bytes, index: int = 0, version: int | None = None, **options: Any) -> str:
-        """Without AddPartitionsToTxn. `options` are those of the batch, or the request's `transactional_id`."""
+        """Send Produce without AddPartitionsToTxn. `options` are fields of the batch, or the request's `transactional_id`."""
         fields = self._own({"base_sequence": self.sequences[topic, index], "transactional": True} | options)
         transactional_id = fields.pop("transactional_id")
         records = build_batch([Record(0, int(time.time() * 1000), b"k", value) for value in values], **fields)
@@ -131,7 +131,7 @@ class Transactor:
         return code(answer)
 
     def write(self, topic: str, *values: bytes, index: int = 0) -> None:
-        """As a client of its protocol does."""
+        """Write records as a real client does, first adding the partition if the protocol requires it."""
         if not self.protocol.is_version_2:
             added = self.add((topic, index))
             assert added == ["NONE"], added
@@ -152,7 +152,7 @@ class Transactor:
         version: int | None = None,
         **options: Any,
     ) -> str:
-        """Without AddOffsetsToTxn."""
+        """Send TxnOffsetCommit without AddOffsetsToTxn."""
         item = TxnOffsetCommitRequestPartition(partition_index=index, committed_offset=offset, committed_metadata=metadata)
         topics = [TxnOffsetCommitRequestTopic(name=topic, partitions=[item])]
         request = TxnOffsetCommitRequest(group_id=group, topics=topics, **self._own(options))
@@ -160,14 +160,14 @@ class Transactor:
         return code(settled(lambda: self.raw.ask(request, chosen).topics[0].partitions[0]))
 
     def send_offset(self, group: str, topic: str, offset: int, **options: Any) -> str:
-        """As a client of its protocol does."""
+        """Commit an offset as a real client does, first adding the group if the protocol requires it."""
         if not self.protocol.is_version_2:
             added = self.add_offsets(group)
             assert added == "NONE", added
         return self.commit_offset(group, topic, offset, **options)
 
     def end(self, *, commit: bool, version: int | None = None, **options: Any) -> str:
-        """When it succeeds, it also waits for the markers."""
+        """Send EndTxn and, if it succeeds, wait until the markers are written."""
         chosen = self.protocol.end if version is None else version
         answer = settled(lambda: self.raw.ask(EndTxnRequest(committed=commit, **self._own(options)), chosen))
         if code(answer) == "NONE":
@@ -195,20 +195,22 @@ class Transactor:
 
 def by_topic(*partitions: tuple[str, int]) -> list[AddPartitionsToTxnTopic]:
     names = dict.fromkeys(topic for topic, _ in partitions)
-    return [AddPartitionsToTxnTopic(name=name, partitions=[index for one, index in partitions if one == name]) for name in names]
+    return [
+        AddPartitionsToTxnTopic(name=name, partitions=[index for topic, index in partitions if topic == name]) for name in names
+    ]
 
 
 def errors_by_partition(topics: Any) -> dict[tuple[str, int], str]:
-    """Of an answer to AddPartitionsToTxn."""
+    """Return the error of each partition in an AddPartitionsToTxn response."""
     return {
-        (topic.name, one.partition_index): ErrorCode(one.partition_error_code).name
+        (topic.name, result.partition_index): ErrorCode(result.partition_error_code).name
         for topic in topics
-        for one in topic.results_by_partition
+        for result in topic.results_by_partition
     }
 
 
 def write_marker(raw: Raw, topic: str, *, index: int = 0, version: int = 1, **fields: Any) -> str:
-    """As a coordinator, or as the tool that aborts a hanging transaction."""
+    """Send WriteTxnMarkers, as a coordinator or the tool that aborts a hanging transaction does."""
     topics = [write_txn_markers.WritableTxnMarkerTopic(name=topic, partition_indexes=[index])]
     request = write_txn_markers.WriteTxnMarkersRequest(markers=[write_txn_markers.WritableTxnMarker(topics=topics, **fields)])
     return code(raw.ask(request, version).markers[0].topics[0].partitions[0])
@@ -242,7 +244,7 @@ def whole_log(raw: Raw, topic: str, index: int = 0) -> list[str]:
 
 def aborted(data: Any) -> list[tuple[int, int]]:
     """Producer id and first offset of the aborted transactions that come with a fetched partition."""
-    return [(one.producer_id, one.first_offset) for one in data.aborted_transactions]
+    return [(transaction.producer_id, transaction.first_offset) for transaction in data.aborted_transactions]
 
 
 def list_offset(raw: Raw, topic: str, isolation_level: int, timestamp: int = LATEST, *, index: int = 0, version: int = 9) -> Any:

@@ -1,4 +1,4 @@
-"""An administrator who asks one broker for everything: whichever kind it is, and whichever kind its controller is."""
+"""Runs a series of admin requests through one broker, to check that they work in a cluster of tinykraft and Kafka nodes."""
 
 from typing import Any
 
@@ -17,7 +17,7 @@ TOPIC_RESOURCE, SET, PREFERRED = 2, 0, 0
 
 
 def refusals(address: str, name: str) -> list[str]:
-    """What goes wrong while the broker at `address` makes, changes, looks at and deletes the topic `name`."""
+    """Create, alter, describe and delete the topic `name` through the broker at `address`, and return the errors."""
     with Connections(address, "administrator") as connections:
         broker = connections.any()
         topic = creation.CreatableTopic(name=name, num_partitions=1, replication_factor=3)
@@ -43,6 +43,10 @@ def refusals(address: str, name: str) -> list[str]:
             deletion.DeleteTopicsResponse,
         )
     answers: list[Any] = [*created.topics, *grown.results, *changed.responses, moving, elected, *deleted.responses]
-    # Who asks a node that leads no quorum is told here.
+    # A node that does not lead the quorum reports that in these responses.
     answers += [seen, *(partition for topic in seen.topics for partition in topic.partitions)]
-    return [f"{type(one).__name__}: {ErrorCode(one.error_code).name}" for one in answers if one.error_code != ErrorCode.NONE]
+    return [
+        f"{type(answer).__name__}: {ErrorCode(answer.error_code).name}"
+        for answer in answers
+        if answer.error_code != ErrorCode.NONE
+    ]

@@ -1,4 +1,4 @@
-"""A capture of the loopback interface, of some TCP ports of 127.0.0.1 alone. Needs Linux and root.
+"""Captures the packets of given TCP ports on the loopback interface. Needs Linux and root.
 
 The kernel drops all other packets: the filter is in place before the socket receives anything.
 """
@@ -21,11 +21,11 @@ PROTOCOL, SOURCE, DESTINATION, SOURCE_PORT, DESTINATION_PORT = 9, 12, 16, 0, 2
 
 @contextmanager
 def captured(ports: Collection[int]) -> Iterator[bytearray]:
-    """Gives bytes, which have all packets when the block has ended. PermissionError without the privileges."""
+    """Yield a buffer that holds all packets once the block has ended. Raises PermissionError without the privileges."""
     packets = bytearray()
     with socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM, 0) as tap:
         instructions = _only(ports)
-        program = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *one) for one in instructions))
+        program = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *instruction) for instruction in instructions))
         tap.setsockopt(socket.SOL_SOCKET, SO_ATTACH_FILTER, struct.pack("HP", len(instructions), ctypes.addressof(program)))
         tap.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, BUFFER_BYTES)
         tap.bind(("lo", ETH_P_IP))
@@ -38,7 +38,7 @@ def captured(ports: Collection[int]) -> Iterator[bytearray]:
 
 
 def _only(ports: Collection[int]) -> list[tuple[int, int, int, int]]:
-    """Each instruction: its code, how many to skip if true, how many if false, and its operand."""
+    """Build the BPF filter. Each instruction is (code, jump if true, jump if false, operand)."""
     drop, keep = (RETURN, 0, 0, 0), (RETURN, 0, 0, PACKET_BYTES)
     program = [(LOAD_BYTE, 0, 0, PROTOCOL), (JUMP_IF_EQUAL, 1, 0, socket.IPPROTO_TCP), drop]
     for address in (SOURCE, DESTINATION):

@@ -1,6 +1,6 @@
-"""What must hold of a cluster when the faults are over: the ledger against the records, the group, and the three directories.
+"""Final checks of a chaos test: compares the ledger of acknowledged records with the log, the group's offsets and the replicas.
 
-Owns: the checks and their words; each gives a list of what is wrong. Leaves out: the load (`chaos_load`).
+Each check returns a list of problems. The load and its ledger are in `chaos_load`.
 """
 
 import itertools
@@ -24,13 +24,10 @@ Logs = dict[str, dict[int, bytes]]
 def everything(
     bootstrap_servers: str, topic: str = TOPIC, read: Callable[[Message], tuple[int, int]] = read_value
 ) -> list[dict[int, int]]:
-    """Offset -> number of every record of each partition, as a reader finds them who begins at 0.
-
-    `read` gives the partition and the number of a record.
-    """
+    """Return offset -> record number for each partition of the topic. `read` parses a record's partition and number."""
     consumer = Consumer({"bootstrap.servers": bootstrap_servers, "group.id": "reader", "enable.auto.commit": False})
     partitions = [TopicPartition(topic, index, 0) for index in range(PARTITIONS)]
-    ends = [consumer.get_watermark_offsets(one, 30)[1] for one in partitions]
+    ends = [consumer.get_watermark_offsets(partition, 30)[1] for partition in partitions]
     consumer.assign(partitions)
     found: list[dict[int, int]] = [{} for _ in range(PARTITIONS)]
     deadline = time.monotonic() + READ_TIMEOUT_SECONDS
@@ -45,7 +42,7 @@ def everything(
 
 
 def record_problems(load: Load, found: Sequence[dict[int, int]]) -> list[str]:
-    """Every acknowledged record is there exactly once, in order, at the offset that was told."""
+    """Check that every acknowledged record is stored exactly once, in order, at its acknowledged offset."""
     problems = []
     for partition, at in enumerate(found):
         if sorted(at) != list(range(len(at))):
@@ -60,7 +57,9 @@ def record_problems(load: Load, found: Sequence[dict[int, int]]) -> list[str]:
         bad = [later for earlier, later in itertools.pairwise(numbers) if later < earlier]
         if bad:
             problems.append(f"partition {partition}: out of order at {bad[:SHOWN]}")
-        elsewhere = [one for one, offset in load.acknowledged[partition].items() if offset >= 0 and at.get(offset) != one]
+        elsewhere = [
+            number for number, offset in load.acknowledged[partition].items() if offset >= 0 and at.get(offset) != number
+        ]
         if elsewhere:
             problems.append(f"partition {partition}: {len(elsewhere)} are not at the offset acknowledged: {elsewhere[:SHOWN]}")
         if load.read[partition] != at:
@@ -73,22 +72,22 @@ def lags(bootstrap_servers: str) -> list[int]:
     consumer = Consumer({"bootstrap.servers": bootstrap_servers, "group.id": GROUP})
     try:
         committed = consumer.committed([TopicPartition(TOPIC, index) for index in range(PARTITIONS)], 30)
-        return [consumer.get_watermark_offsets(one, 30)[1] - max(one.offset, 0) for one in committed]
+        return [consumer.get_watermark_offsets(partition, 30)[1] - max(partition.offset, 0) for partition in committed]
     finally:
         consumer.close()
 
 
 def settle(cluster: Cluster, load: Load) -> list[dict[int, int]]:
-    """Everything is acknowledged, read, committed and in sync; the records."""
+    """Stop producing, wait until everything is acknowledged, replicated and committed, and return the records."""
     load.stop_producing()
     cluster.wait_until_in_sync()
     found: list[dict[int, int]] = everything(cluster.bootstrap_servers)
-    wait_until(lambda: load.committed == [len(one) for one in found], "the group has committed the ends")
+    wait_until(lambda: load.committed == [len(records) for records in found], "the group has committed the ends")
     load.stop_reading()
     assert load.failed == []
     assert record_problems(load, found) == []
     assert lags(cluster.bootstrap_servers) == [0] * PARTITIONS
-    # A follower hears of the last high watermark with its next fetch, and notes it with its next checkpoint.
+    # A follower learns the last high watermark with its next fetch, and saves it with its next checkpoint.
     wait_until(lambda: high_watermark_problems(cluster, found) == [], "every replica has noted the ends as its high watermarks")
     return found
 
@@ -117,10 +116,10 @@ def high_watermarks(data: Path) -> dict[str, int]:
 
 
 def high_watermark_problems(cluster: Cluster, found: Sequence[dict[int, int]]) -> list[str]:
-    """All records are below the high watermark that each replica has noted."""
-    marks = [high_watermarks(cluster.brokers[one].data) for one in cluster.broker_ids]
+    """Check that each replica's checkpointed high watermark covers all records."""
+    marks = [high_watermarks(cluster.brokers[node_id].data) for node_id in cluster.broker_ids]
     ends = {f"{TOPIC}-{index}": len(records) for index, records in enumerate(found)}
-    noted = {name: [one[name] for one in marks if name in one] for name in ends}
+    noted = {name: [checkpoint[name] for checkpoint in marks if name in checkpoint] for name in ends}
     return [
         f"{name}: high watermarks {noted[name]}, records {end}" for name, end in ends.items() if noted[name] != [end] * REPLICAS
     ]
@@ -128,19 +127,19 @@ def high_watermark_problems(cluster: Cluster, found: Sequence[dict[int, int]]) -
 
 def directory_problems(cluster: Cluster) -> list[str]:
     """Below the smallest high watermark the three logs of each partition are the same bytes."""
-    marks = {one: high_watermarks(cluster.brokers[one].data) for one in cluster.broker_ids}
+    marks = {node_id: high_watermarks(cluster.brokers[node_id].data) for node_id in cluster.broker_ids}
     problems = []
     for name in sorted(set().union(*marks.values())):
-        holders = [one for one in marks if name in marks[one]]
+        holders = [node_id for node_id in marks if name in marks[node_id]]
         if len(holders) != REPLICAS:
             problems.append(f"{name}: the directories of the brokers {holders} hold it")
             continue
-        mark = min(marks[one][name] for one in holders)
-        logs = {one: batches(cluster.brokers[one].data / name) for one in holders}
-        below = {one: {offset: data for offset, data in log.items() if offset < mark} for one, log in logs.items()}
+        mark = min(marks[node_id][name] for node_id in holders)
+        logs = {node_id: batches(cluster.brokers[node_id].data / name) for node_id in holders}
+        below = {node_id: {offset: data for offset, data in log.items() if offset < mark} for node_id, log in logs.items()}
         first = below[holders[0]]
-        for one in holders[1:]:
-            if below[one] != first:
-                differ = sorted(at for at in below[one].keys() | first.keys() if below[one].get(at) != first.get(at))
-                problems.append(f"{name}: brokers {holders[0]} and {one} differ below {mark} at {differ[:SHOWN]}")
+        for node_id in holders[1:]:
+            if below[node_id] != first:
+                differ = sorted(at for at in below[node_id].keys() | first.keys() if below[node_id].get(at) != first.get(at))
+                problems.append(f"{name}: brokers {holders[0]} and {node_id} differ below {mark} at {differ[:SHOWN]}")
     return problems

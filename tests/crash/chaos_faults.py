@@ -1,8 +1,8 @@
-"""Faults of a cluster of real processes. Each is made, seen to have happened, and mended again.
+"""Fault injection for a cluster of real broker processes: kills, pauses, network partitions and full disks.
 
-Owns: the kinds of faults, and the evidence of each: the process is gone or stopped; its leaders, its place in the ISR or the
-controller are taken away as another broker tells it; nothing is acknowledged any more. A fault that was not seen is an
-AssertionError: it would prove nothing.
+Each fault is injected, confirmed and then repaired. The confirmation is that the process is gone or stopped, that another broker
+reports the victim out of the ISR or no longer leading, or that nothing is acknowledged any more. A fault without an observed
+effect raises AssertionError, because it would prove nothing.
 """
 
 import random
@@ -38,7 +38,7 @@ DECISIONS_PER_BLOCK = 50
 
 
 class Faults:
-    """`make` one of `KINDS`; what was made is counted in `made`. The choices are those of `rng`."""
+    """Injects faults of the given `KINDS`, with random choices from `rng`, and counts them in `made`."""
 
     KINDS = (
         "kill the leader",
@@ -54,7 +54,7 @@ class Faults:
         "fill a leader",
         "fill the controller",
     )
-    # In longer sequences only: each is a variation of those, or two of them at once.
+    # Used only in longer sequences. Each is a variation of a basic kind, or two of them at once.
     MORE_KINDS = (
         "cut one way",
         "kill during a cut",
@@ -73,14 +73,14 @@ class Faults:
         self.history: list[str] = []
 
     def plan(self, count: int) -> list[str]:
-        """Every kind once in some order, and then all kinds over and over, until there are enough."""
+        """Return `count` faults: every basic kind once, in random order, and then all kinds repeatedly."""
         planned = self._rng.sample(self.KINDS, len(self.KINDS))
         while len(planned) < count:
             planned += self._rng.sample(self.KINDS + self.MORE_KINDS, len(self.KINDS + self.MORE_KINDS))
         return planned[:count]
 
     def make(self, kind: str) -> str:
-        """What was done and what was seen of it."""
+        """Inject and repair one fault, and return a description of what was observed."""
         seen = getattr(self, "_" + kind.replace(" ", "_"))()
         self.made[kind] += 1
         self.history.append(f"{time.strftime('%H:%M:%S')} {kind}: {seen}")
@@ -117,7 +117,7 @@ class Faults:
         return seen
 
     def _kill_only(self, *victims: int) -> str:
-        pids = [self._cluster.brokers[one].pid for one in victims]
+        pids = [self._cluster.brokers[node_id].pid for node_id in victims]
         self._cluster.kill(*victims)
         for pid in pids:
             assert not Path(f"/proc/{pid}").exists(), f"process {pid} is still there"
@@ -148,7 +148,7 @@ class Faults:
 
     def _cut_off(self) -> str:
         victim = self._some_leader()
-        self._cluster.partition([victim], [one for one in self._cluster.ids if one != victim])
+        self._cluster.partition([victim], [node_id for node_id in self._cluster.ids if node_id != victim])
         try:
             self._wait_until_fenced(victim)
         finally:
@@ -156,9 +156,9 @@ class Faults:
         return f"{_names([victim])} was cut off and lost its leaders"
 
     def _cut_one_way(self) -> str:
-        """What the victim sends on its own connections is lost: it cannot fetch, nor tell the controller that it lives."""
+        """Drop the traffic on the victim's outgoing connections, so that it can neither fetch nor send heartbeats."""
         controller = self._cluster.controller_id()
-        victim = self._rng.choice([one for one in self._cluster.ids if one != controller])
+        victim = self._rng.choice([node_id for node_id in self._cluster.ids if node_id != controller])
         for other in self._cluster.ids:
             if other != victim:
                 self._cluster.cut(victim, other)
@@ -169,9 +169,9 @@ class Faults:
         return f"{_names([victim])} could ask nobody and lost its leaders"
 
     def _kill_during_a_cut(self) -> str:
-        """With one cut off and one killed there is no majority; both come back."""
+        """Isolate one node and kill another, which leaves no majority, and then bring both back."""
         cut, killed, _ = self._rng.sample(self._cluster.ids, 3)
-        self._cluster.partition([cut], [one for one in self._cluster.ids if one != cut])
+        self._cluster.partition([cut], [node_id for node_id in self._cluster.ids if node_id != cut])
         try:
             time.sleep(self._rng.random())
             seen = self._kill_only(killed)
@@ -194,7 +194,7 @@ class Faults:
         return f"{_names([paused])} stood still, {seen}"
 
     def _kill_after_a_start(self) -> str:
-        """One is killed, and as soon as it serves again the leader that took over is killed."""
+        """Kill a leader, and as soon as it serves again, kill the leader that took over."""
         partition = self._rng.randrange(PARTITIONS)
         first = self._cluster.leader_of(TOPIC, partition)
         seen = self._kill(first, wait_for_fence=True)
@@ -202,30 +202,30 @@ class Faults:
         return f"{seen}; {self._kill(second)}"
 
     def _restart_one_by_one(self) -> str:
-        for one in self._rng.sample(self._cluster.ids, len(self._cluster.ids)):
-            pid = self._cluster.brokers[one].pid
-            self._cluster.stop(one)
+        for node_id in self._rng.sample(self._cluster.ids, len(self._cluster.ids)):
+            pid = self._cluster.brokers[node_id].pid
+            self._cluster.stop(node_id)
             assert not Path(f"/proc/{pid}").exists()
-            self._wait_until_fenced(one)
-            self._cluster.start(one)
+            self._wait_until_fenced(node_id)
+            self._cluster.start(node_id)
         return "each was gone and led nothing meanwhile"
 
     # Filling disks.
 
     @contextmanager
     def _full(self, *victims: int) -> Iterator[None]:
-        for one in victims:
-            self._cluster.fill_disk(one)
+        for node_id in victims:
+            self._cluster.fill_disk(node_id)
         try:
             yield
         finally:
-            for one in victims:
-                self._cluster.free_disk(one)
+            for node_id in victims:
+                self._cluster.free_disk(node_id)
 
     def _fill_a_follower(self) -> str:
         partition = self._rng.randrange(PARTITIONS)
         leader = self._cluster.leader_of(TOPIC, partition)
-        victim = self._rng.choice([one for one in self._cluster.ids if one != leader])
+        victim = self._rng.choice([node_id for node_id in self._cluster.ids if node_id != leader])
         with self._full(victim):
             self._wait_until(lambda: victim not in self._cluster.isr_of(TOPIC, partition), f"{victim} is out of the ISR")
         return f"{_names([victim])} had no room and left the ISR of partition {partition}"
@@ -241,7 +241,7 @@ class Faults:
         return f"{_names([victim])} had no room and handed partition {partition} over"
 
     def _fill_the_controller(self) -> str:
-        """The controller goes on deciding, with the space of its reserve."""
+        """Fill the active controller's disk. It must keep working, using its reserved space."""
         victim = self._cluster.controller_id()
         with self._full(victim):
             self._wait_until(lambda: victim not in self._cluster.isr_of(TOPIC, 0), f"{victim} is out of the ISR")
@@ -250,7 +250,7 @@ class Faults:
         return f"{_names([victim])} had no room, and {DECISIONS_PER_BLOCK} more decisions were made"
 
     def _decide_something(self) -> bool:
-        """Change a setting of the topic that harms nobody; False when that is not possible now."""
+        """Change a harmless topic setting, to see whether the controller works. Returns False if it does not."""
         change = AlterableConfig(name="file.delete.delay.ms", config_operation=0, value=str(self._rng.randrange(10**5, 10**6)))
         resource = AlterConfigsResource(resource_type=TOPIC_RESOURCE, resource_name=TOPIC, configs=[change])
         try:
@@ -259,10 +259,10 @@ class Faults:
                 response = connections.any().ask(request, IncrementalAlterConfigsResponse)
         except (Failure, KafkaError, OSError):
             return False
-        return all(one.error_code == ErrorCode.NONE for one in response.responses)
+        return all(result.error_code == ErrorCode.NONE for result in response.responses)
 
     def _fill_two(self) -> str:
-        """No majority can write, so nothing is acknowledged anywhere."""
+        """Fill two disks, so that no majority can write and nothing is acknowledged."""
         victims = self._rng.sample(self._cluster.ids, 2)
         with self._full(*victims):
             self._wait_until_still(*range(PARTITIONS))
@@ -270,7 +270,7 @@ class Faults:
         return f"{_names(victims)} had no room and nothing was acknowledged"
 
     def _kill_the_full_one(self) -> str:
-        """It is started while there is no room: it serves at once, or as soon as there is some."""
+        """Kill and restart a broker while its disk is full. It must serve at once, or as soon as there is space."""
         victim = self._some_leader()
         with self._full(victim), ThreadPoolExecutor(1) as pool:
             time.sleep(self._rng.random())
@@ -291,10 +291,10 @@ class Faults:
         return f"{_names([full])} had no room, {seen}"
 
     def _wait_until_still(self, *partitions: int) -> None:
-        """Nothing more is acknowledged in these partitions for a whole second."""
+        """Wait until nothing has been acknowledged in these partitions for a second."""
 
         def count() -> int:
-            return sum(len(self._load.acknowledged[one]) for one in partitions)
+            return sum(len(self._load.acknowledged[partition]) for partition in partitions)
 
         before, since = count(), time.monotonic()
         deadline = since + FENCED_TIMEOUT_SECONDS
@@ -304,19 +304,19 @@ class Faults:
             if count() != before:
                 before, since = count(), time.monotonic()
 
-    # Looking.
+    # Observing the cluster.
 
     def _some_leader(self) -> int:
         return self._cluster.leader_of(TOPIC, self._rng.randrange(PARTITIONS))
 
     def _wait_until_fenced(self, victim: int) -> None:
-        """Another broker says that `victim` leads nothing and is out of every ISR."""
+        """Wait until another broker reports that `victim` leads nothing and is in no ISR."""
 
         def look() -> bool:
             for other in self._cluster.ids:
-                told = None if other == victim else self.view(other)
-                if told is not None:
-                    states = [state for topic in told.topics for state in topic.partitions]
+                metadata = None if other == victim else self.view(other)
+                if metadata is not None:
+                    states = [state for topic in metadata.topics for state in topic.partitions]
                     if states and all(state.leader_id not in (-1, victim) and victim not in state.isr_nodes for state in states):
                         return True
             return False
@@ -324,8 +324,8 @@ class Faults:
         self._wait_until(look, f"broker {victim} is out of all ISRs")
 
     @staticmethod
-    def _wait_until(look: Callable[[], object], what: str) -> None:
-        wait_until(look, what, FENCED_TIMEOUT_SECONDS)
+    def _wait_until(condition: Callable[[], object], what: str) -> None:
+        wait_until(condition, what, FENCED_TIMEOUT_SECONDS)
 
     def view(self, node_id: int) -> MetadataResponse | None:
         """The metadata as this broker has it; None when it does not answer."""
@@ -337,23 +337,25 @@ class Faults:
             return None
 
     def diagnosis(self) -> str:
-        """What every broker says of itself and of the partitions: for the message of a failure."""
+        """Describe each broker's view of the cluster, for a failure message."""
         lines = [*self.history]
-        for one in self._cluster.ids:
-            told = self.view(one)
-            if told is None:
-                lines.append(f"broker {one} does not answer; running: {self._cluster.brokers[one].running}")
+        for node_id in self._cluster.ids:
+            metadata = self.view(node_id)
+            if metadata is None:
+                lines.append(f"broker {node_id} does not answer; running: {self._cluster.brokers[node_id].running}")
                 continue
-            lines.append(f"broker {one}: controller {told.controller_id}, brokers {[each.node_id for each in told.brokers]}")
-            for topic in told.topics:
+            lines.append(
+                f"broker {node_id}: controller {metadata.controller_id}, brokers {[each.node_id for each in metadata.brokers]}"
+            )
+            for topic in metadata.topics:
                 for state in topic.partitions:
                     where = f"{topic.name}-{state.partition_index}"
                     lines.append(f"  {where}: leader {state.leader_id} epoch {state.leader_epoch} ISR {state.isr_nodes}")
-        for one in self._cluster.ids:
-            lines.append(f"--- the log of broker {one}, {self._cluster.brokers[one].log_path}")
-            lines.append(self._cluster.brokers[one].log_tail())
+        for node_id in self._cluster.ids:
+            lines.append(f"--- the log of broker {node_id}, {self._cluster.brokers[node_id].log_path}")
+            lines.append(self._cluster.brokers[node_id].log_tail())
         return "\n".join(lines)
 
 
 def _names(ids: tuple[int, ...] | list[int]) -> str:
-    return "broker " + ", ".join(str(one) for one in ids)
+    return "broker " + ", ".join(str(node_id) for node_id in ids)

@@ -1,8 +1,7 @@
-"""Load for a cluster that is being broken: a numbering producer per partition, a group that reads, and a ledger of both.
+"""Client load for chaos tests: a producer of numbered records for each partition, a consumer group, and a ledger of both.
 
-Owns: what was sent, acknowledged, read and committed, and what is wrong as soon as it is seen (`failed`). Clients are
-unmodified ones of confluent-kafka, and of kafka-python for one partition. Leaves out: the faults (`chaos_faults`), what must
-hold at the end (`chaos_check`).
+The ledger records what was sent, acknowledged, read and committed; violations go into `failed` at once. The clients are
+confluent-kafka, and kafka-python for one partition. Faults are in `chaos_faults`, and the final checks in `chaos_check`.
 """
 
 import logging
@@ -29,7 +28,7 @@ DENSE_SECONDS, SPARSE_SECONDS = 0.01, 0.05
 # Longer than any one fault lasts: a record that is not acknowledged in this time is a failure.
 DELIVERY_TIMEOUT_SECONDS = 120
 END_TIMEOUT_SECONDS = 150.0
-# Lost connections are no news here.
+# Lost connections are expected here, so they are not logged.
 QUIET = {"log_level": 2, "reconnect.backoff.ms": 50, "reconnect.backoff.max.ms": 500}
 
 
@@ -97,10 +96,10 @@ class Load:
 
     @property
     def acknowledged_count(self) -> int:
-        return sum(len(one) for one in self.acknowledged)
+        return sum(len(offsets) for offsets in self.acknowledged)
 
     def stop_producing(self) -> None:
-        """Everything sent is acknowledged, or told of in `failed`."""
+        """Stop the producers and wait until every record is acknowledged or reported in `failed`."""
         self._producing_ends.set()
         for thread in self._producing:
             thread.join(END_TIMEOUT_SECONDS)
@@ -113,7 +112,7 @@ class Load:
             assert not thread.is_alive(), "the group does not end"
 
     def end(self) -> None:
-        """Nothing more is sent or read, whatever is still under way."""
+        """Stop producing and reading at once, without waiting for records in flight."""
         self._producing_ends.set()
         self._reading_ends.set()
 
@@ -186,7 +185,7 @@ class Load:
                 number = self.sent[partition]
                 future = producer.send(TOPIC, value_of(partition, number), partition=partition)
                 self.sent[partition] += 1
-                future.add_callback(lambda told, number=number: self._acknowledged(partition, number, int(told.offset)))
+                future.add_callback(lambda metadata, number=number: self._acknowledged(partition, number, int(metadata.offset)))
                 future.add_errback(
                     lambda error, number=number: self.failed.append(f"record {number} for partition {partition}: {error!r}")
                 )
@@ -204,14 +203,14 @@ class Load:
         starts: dict[int, int] = {}
 
         def assigned(_: Consumer, partitions: list[TopicPartition]) -> None:
-            starts.update({one.partition: self.committed[one.partition] for one in partitions})
+            starts.update({partition.partition: self.committed[partition.partition] for partition in partitions})
 
         settings: dict[str, Any] = {
             "bootstrap.servers": self._bootstrap,
             "group.id": GROUP,
             "auto.offset.reset": "earliest",
-            # librdkafka keeps what it is told to commit while the coordinator moves, and sends it later in whatever order:
-            # a position that goes back is then what the client asked for. One commit at a time says what was promised.
+            # librdkafka queues commits while the coordinator moves, and later sends them in any order, so the committed offset
+            # could go back through no fault of the broker. Committing one at a time avoids that.
             "enable.auto.commit": False,
             "session.timeout.ms": 6000,
             "partition.assignment.strategy": "cooperative-sticky",
@@ -233,16 +232,16 @@ class Load:
             self.failed.append(f"closing a consumer: {error}")
 
     def _commit(self, consumer: Consumer) -> bool:
-        """Commit what was read; False when it is to be tried again. Without an answer, or with an error, nothing was promised."""
+        """Commit what was read. Returns False if it must be retried. Only a successful commit enters the ledger."""
         try:
             answered = consumer.commit(asynchronous=False) or []
         except KafkaException as error:
             # After a rebalance there may be nothing left to commit: whoever has the partitions now reads it again.
             return bool(error.args[0].code() == KafkaError._NO_OFFSET)
-        for one in answered:
-            if one.error is None and one.offset >= 0:
-                self.committed[one.partition] = max(self.committed[one.partition], one.offset)
-        return all(one.error is None for one in answered)
+        for partition in answered:
+            if partition.error is None and partition.offset >= 0:
+                self.committed[partition.partition] = max(self.committed[partition.partition], partition.offset)
+        return all(partition.error is None for partition in answered)
 
     def _got(self, message: Message, starts: dict[int, int]) -> None:
         partition, number = read_value(message)

@@ -1,4 +1,4 @@
-"""What the crash tests share: the jars of Apache Kafka, whose dump-log judges the directories."""
+"""Shared set-up of the crash tests: Apache Kafka's jars, whose dump-log tool validates data directories, and a warning filter."""
 
 import gc
 

@@ -1,7 +1,6 @@
-"""A cluster whose nodes are ours or Apache Kafka's, one after the other, on the same directories, ports and settings.
+"""Switches the nodes of a running cluster between tinykraft and Apache Kafka, on the same directories, ports and settings.
 
-Owns: changing the kind of a node, and a Java client that writes meanwhile. Leaves out: the other clients (`chaos_load`), and what
-must hold at the end (`chaos_check`).
+It also has a Java producer that writes meanwhile. The other clients are in `chaos_load`, and the final checks in `chaos_check`.
 """
 
 import json
@@ -36,16 +35,16 @@ END_SECONDS = 120.0
 
 
 class EitherKind:
-    """The nodes of a running cluster. Leaving ends those of Apache Kafka."""
+    """The nodes of a running cluster, each either tinykraft or Apache Kafka. Leaving the context stops the Kafka nodes."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
         self.kinds = dict.fromkeys(cluster.ids, OURS)
-        self._kafka = {one: KafkaNode(cluster.directory / str(one), heap=HEAP) for one in cluster.ids}
+        self._kafka = {node_id: KafkaNode(cluster.directory / str(node_id), heap=HEAP) for node_id in cluster.ids}
 
     def __enter__(self) -> "EitherKind":
-        for one, node in self._kafka.items():
-            settings = self._cluster.brokers[one].settings
+        for node_id, node in self._kafka.items():
+            settings = self._cluster.brokers[node_id].settings
             text = "".join(f"{name}={value}\n" for name, value in settings.items())
             (node.directory / "server.properties").write_text(text)
         return self
@@ -55,7 +54,7 @@ class EitherKind:
             node.kill()
 
     def change(self, node_id: int, kind: str, *, kill: bool = False) -> None:
-        """End a node, in order or by kill -9, and start it as one of `kind`; returns when it and all replicas are in sync."""
+        """Stop or kill a node, restart it as `kind`, and wait until it and all replicas are in sync."""
         assert self.runs(node_id), f"node {node_id}, {self.kinds[node_id]}, has ended by itself: {self.log_tail(node_id)}"
         self._end(node_id, kill=kill)
         self.kinds[node_id] = kind
@@ -81,7 +80,7 @@ class EitherKind:
     def in_order(self) -> Iterator[int]:
         """Every node once; the active controller is the last, so that it moves once."""
         controller = self._cluster.controller_id()
-        yield from (one for one in self._cluster.ids if one != controller)
+        yield from (node_id for node_id in self._cluster.ids if node_id != controller)
         yield controller
 
     def runs(self, node_id: int) -> bool:
@@ -101,18 +100,18 @@ class EitherKind:
                 quorum, _ = quorum_of(connections, controllers=False)
         except (Failure, KafkaError):
             return False
-        return any(one.replica_id == voter_id and one.last_caught_up_timestamp > since_ms for one in quorum.current_voters)
+        return any(voter.replica_id == voter_id and voter.last_caught_up_timestamp > since_ms for voter in quorum.current_voters)
 
     def _is_in_sync(self, node_id: int) -> bool:
-        """As the node itself says: the others may not have noticed yet that it was gone."""
+        """Ask the node itself, because the others may not have noticed yet that it was down."""
         admin = self._cluster.brokers[node_id].client()
         try:
             with Connections(admin.bootstrap_servers, "migration", 2, security=admin.for_tinykraft) as connections:
-                told = connections.metadata(None)
+                metadata = connections.metadata(None)
         except (Failure, OSError):
             return False
-        states = [state for topic in told.topics for state in topic.partitions]
-        known = node_id in {broker.node_id for broker in told.brokers}
+        states = [state for topic in metadata.topics for state in topic.partitions]
+        known = node_id in {broker.node_id for broker in metadata.brokers}
         return known and all(state.leader_id >= 0 and len(state.isr_nodes) == len(state.replica_nodes) for state in states)
 
 
@@ -132,7 +131,7 @@ class JavaProducer:
             self._process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
 
     def stop(self) -> None:
-        """It sends nothing more, and has told what became of all it sent."""
+        """Stop the producer, and wait until it has reported the outcome of every record."""
         self._process.send_signal(signal.SIGTERM)
         self._process.wait(END_SECONDS)
 

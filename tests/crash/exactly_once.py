@@ -1,4 +1,4 @@
-"""An exactly-once application on a real cluster: its input, its workers, and the reader that judges its output.
+"""An exactly-once application on a real cluster: its input feeder, its worker processes, and a reader that verifies its output.
 
 The n-th record of a key has the value n. So a worker that copies and a worker that counts have the same output, in each of two
 topics: 1, 2, 3, … for every key. Anything else is a loss, a duplicate or an aborted record. The workers are in `workers/`.
@@ -30,7 +30,10 @@ OPEN = ("Ongoing", "PrepareCommit", "PrepareAbort")
 
 def aborted_transactions(data: Path) -> dict[str, bytes]:
     """The entries of `.txnindex` in each partition of the output."""
-    return {one.name: b"".join(path.read_bytes() for path in sorted(one.glob("*.txnindex"))) for one in data.glob("out-*")}
+    return {
+        directory.name: b"".join(path.read_bytes() for path in sorted(directory.glob("*.txnindex")))
+        for directory in data.glob("out-*")
+    }
 
 
 def python_worker(name: str) -> list[str]:
@@ -84,7 +87,7 @@ class Reader:
         self._reached: dict[tuple[str, int], int] = {}
 
     def read(self) -> int:
-        """How many records it has read in all."""
+        """Poll once, and return the total number of records read."""
         for message in self._consumer.consume(10_000, 0.02):
             topic, error = message.topic(), message.error()
             if error is None:
@@ -97,10 +100,11 @@ class Reader:
         return sum(counts.total() for counts in self.last.values())
 
     def read_to_the_high_watermarks(self, bootstrap_servers: str) -> None:
-        """A transaction that hangs in a partition would keep it from there."""
+        """Read to the end of the log, which is impossible if a transaction hangs in a partition."""
         uncommitted = Consumer({**self._settings, "bootstrap.servers": bootstrap_servers, "isolation.level": "read_uncommitted"})
         ends = {
-            (one.topic, one.partition): uncommitted.get_watermark_offsets(one, TIMEOUT_SECONDS)[1] for one in self._partitions
+            (partition.topic, partition.partition): uncommitted.get_watermark_offsets(partition, TIMEOUT_SECONDS)[1]
+            for partition in self._partitions
         }
         uncommitted.close()
         wait_until(lambda: self.read() and self._reached == ends, f"the reader is at {ends}")
@@ -109,7 +113,7 @@ class Reader:
         """The sum of the workers' offsets. A new client asks, because an idle one does not notice that the coordinator moved."""
         with closing(Consumer({**self._settings, "bootstrap.servers": bootstrap_servers})) as consumer:
             offsets = consumer.committed([TopicPartition(INPUT, index) for index in range(PARTITIONS)], TIMEOUT_SECONDS)
-        return sum(one.offset for one in offsets)
+        return sum(partition.offset for partition in offsets)
 
     def close(self) -> None:
         self._consumer.close()
@@ -164,7 +168,7 @@ def coordinators_of(cluster: Cluster, states: Sequence[str]) -> list[int] | None
 
 
 class Application:
-    """All three together."""
+    """The feeder, the workers and the reader together."""
 
     def __init__(self, cluster: Cluster, command: Sequence[str], directory: Path, per_second: int = RECORDS_PER_SECOND) -> None:
         self._cluster = cluster
@@ -181,13 +185,13 @@ class Application:
         wait_until(step, what)
 
     def catch_up(self) -> None:
-        """Until the output has, for every key, a record that was not sent yet at the call."""
+        """Wait until the output has, for every key, a record that was sent after this call began."""
         sent = self.feeder.sent.total() // KEYS + 1
         keys = [b"key-%d" % number for number in range(KEYS)]
         self.run_until(lambda: all(last[key] > sent for last in self.reader.last.values() for key in keys), f"count {sent + 1}")
 
     def freeze_in_a_transaction(self) -> int:
-        """Stop the workers (SIGSTOP) at a moment when a transaction is open; its coordinator."""
+        """Stop the workers (SIGSTOP) while a transaction is open, and return the id of its coordinator."""
         found: list[int] = []
 
         def is_caught() -> bool:
@@ -201,7 +205,7 @@ class Application:
         return found[0]
 
     def finish(self) -> None:
-        """The whole input is in the output and in the offsets, nothing follows it, and no transaction stays open."""
+        """Stop the input, and check that all of it is in the output and the offsets, with no extra record or open transaction."""
         self.feeder.finish()
         sent = self.feeder.sent
         self.run_until(lambda: all(last == sent for last in self.reader.last.values()), f"all {sent.total()} records are there")

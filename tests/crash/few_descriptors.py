@@ -1,6 +1,6 @@
-"""Brokers in an environment with few descriptors: what `test_few_descriptors` runs under `ulimit -n`.
+"""The program that `test_few_descriptors` runs under `ulimit -n`: it starts brokers with many partitions and uses them.
 
-Arguments: how many brokers, how many partitions. Exit status 0 when all of it works.
+Its arguments are the numbers of brokers and of partitions. It exits with 0 if everything works.
 """
 
 import sys

@@ -1,4 +1,4 @@
-"""The only member of a consumer group or of a share group, which notes if it gets a record again that it has finished."""
+"""Threads that read as the only member of a consumer group or a share group, and report redelivery of a finished record."""
 
 import threading
 from collections import Counter
@@ -7,7 +7,7 @@ from confluent_kafka import AcknowledgeType, Consumer, KafkaException, ShareCons
 
 
 class Reader(threading.Thread):
-    """A member that reads until it is left. `done` has what the cluster has confirmed as committed or acknowledged."""
+    """Reads until its context ends. `done` has the records that the cluster has confirmed as committed or acknowledged."""
 
     def __init__(self, servers: str, group: str, topic: str) -> None:
         super().__init__(name=group)

@@ -1,4 +1,4 @@
-"""Every kind of client at once, for a cluster whose nodes come and go, and what must hold for each of them.
+"""Runs every kind of client at once against a cluster whose nodes are being replaced, and checks each client's guarantees.
 
 Idempotent producers and a classic group (`chaos_load`), a consumer group and a share group (`group_readers`), an exactly-once
 application (`exactly_once`), and a transaction that stays open during each change (`stepwise`).
@@ -91,11 +91,11 @@ class MixedLoad:
         self.progress()
 
     def check_spanning_transactions(self) -> None:
-        """New clients see the records and offsets of those that were committed, and of no others."""
+        """Check that new clients see the records and offsets of the committed transactions only."""
         servers = self._cluster.bootstrap_servers
-        expected = [[one for one, offset in self._offsets.items() if offset]] * stepwise.PARTITIONS
+        expected = [[name for name, offset in self._offsets.items() if offset]] * stepwise.PARTITIONS
         wait_until(lambda: stepwise.visible(servers, SPANNING) == expected, f"only {expected[0]} are visible")
-        assert {one: stepwise.committed_offset(servers, one, SPANNING) for one in self._offsets} == self._offsets
+        assert {name: stepwise.committed_offset(servers, name, SPANNING) for name in self._offsets} == self._offsets
 
     def finish(self) -> None:
         """Stop writing. Every acknowledged record is there once, and every group has got all of them."""

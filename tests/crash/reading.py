@@ -1,7 +1,7 @@
-"""A writer whose record n is at offset n, and readers that check each byte of it.
+"""A writer and readers for fault tests. Record n is stored at offset n and derived from n, so readers can verify every byte.
 
-Some begin at offset 0 again and again, others stop reading in the middle of a response. Leaves out: the faults, and what must
-hold at the end (`test_readers_under_faults`).
+Some readers restart from offset 0 repeatedly, and others pause in the middle of a response. The faults and final checks are in
+`test_readers_under_faults`.
 """
 
 import random
@@ -71,7 +71,7 @@ class Writer(threading.Thread):
         self.acknowledged += 1
 
     def finish(self) -> int:
-        """How many records there are."""
+        """Stop writing and return the number of records."""
         self.stopped.set()
         self.join(END_TIMEOUT_SECONDS)
         assert not self.is_alive(), "the writer does not end"
@@ -79,7 +79,7 @@ class Writer(threading.Thread):
 
 
 class Reader(threading.Thread):
-    """`next_offset`: all records before it were read, and are right."""
+    """Base class of the readers. All records before `next_offset` have been read and verified."""
 
     def __init__(self) -> None:
         super().__init__(daemon=True)
@@ -144,7 +144,7 @@ class FromTheStart(Reader):
 
 
 class Stopping(Reader):
-    """Asks for much at once, reads some of it, stops for a while, and reads on. After a lost connection it asks again."""
+    """Requests a large response and pauses in the middle of reading it. After a lost connection it repeats the request."""
 
     def __init__(self, cluster: Cluster, rng: random.Random) -> None:
         super().__init__()
@@ -162,7 +162,7 @@ class Stopping(Reader):
             time.sleep(0.1)
 
     def _fetch(self, connection: socket.socket) -> None:
-        """One response. ConnectionError when there is another leader."""
+        """Fetch and verify one response. Raises ConnectionError if the leader has changed."""
         partition = FetchPartition(partition=0, fetch_offset=self.next_offset, partition_max_bytes=ASKED_BYTES)
         request = FetchRequest(max_bytes=ASKED_BYTES, max_wait_ms=500, topics=[FetchTopic(topic=TOPIC, partitions=[partition])])
         header = encode_request_header(RequestHeader(FetchRequest.API_KEY, FETCH_VERSION, 1, "stopping"), flexible=True)

@@ -1,4 +1,4 @@
-"""Transactions that stay open for as long as a test likes: producers of both protocols, and what readers see meanwhile.
+"""Transactional producers that a test drives step by step, so that a transaction can stay open across a cluster change.
 
 librdkafka speaks the older protocol; Java speaks version 2 (KIP-890) where `transaction.version` is 2.
 """
@@ -106,7 +106,7 @@ def visible(bootstrap_servers: str, topic: str, isolation: str = "read_committed
 
 
 def committed_offset(bootstrap_servers: str, group: str, topic: str, isolation: str = "read_committed") -> int | None:
-    """Of partition 0. With `read_committed` it waits while a transaction has an offset pending (KIP-447)."""
+    """Return the committed offset of partition 0. `read_committed` waits while a transaction has one pending (KIP-447)."""
     with closing(_consumer(bootstrap_servers, group, isolation)) as consumer:
         (found,) = consumer.committed([TopicPartition(topic, 0)], STEP_SECONDS)
     assert found.error is None, f"the offset of {group}: {found.error}"

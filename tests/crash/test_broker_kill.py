@@ -1,8 +1,8 @@
-"""A broker that is killed under load, several times, at random moments, and started again on its directory.
+"""Crash test: a single broker is killed under load several times, at random moments, and restarted on its directory.
 
-Every acknowledged record is at its offset with its content, for acks=all and acks=1; the idempotent producer's records are
-there once each and in order; committed offsets survive; and Kafka's own dump-log finds nothing in any file. BOARD_SEED
-repeats a run's moments.
+Afterwards every acknowledged record must be at its offset, for acks=all and acks=1. The idempotent producer's records must be
+stored once and in order, committed offsets must survive, and all files must pass Kafka's dump-log. Set BOARD_SEED to repeat the
+timing of a run.
 """
 
 import os
@@ -22,7 +22,7 @@ from waiting import TIMEOUT_SECONDS, wait_until
 
 SEED = int(os.environ.get("BOARD_SEED", "0")) or 20260911
 KILLS = 5
-# Of the whole test. A busy machine takes 20 s for each start of the broker.
+# Timeout of the whole test. A busy machine takes 20 s for each start of the broker.
 TEST_SECONDS = 600
 # Small segments and frequent checkpoints, so that a kill meets rolls, fsyncs and recovery points.
 OVERRIDES = {
@@ -131,7 +131,7 @@ def everything(bootstrap_servers: str) -> dict[Place, bytes]:
     """All records of all topics, as a reader finds them who begins at 0."""
     consumer = Consumer({"bootstrap.servers": bootstrap_servers, "group.id": "reader", "enable.auto.commit": False})
     partitions = [TopicPartition(topic, index, 0) for topic, (count, _) in PRODUCERS.items() for index in range(count)]
-    ends = {(one.topic, one.partition): consumer.get_watermark_offsets(one, 30)[1] for one in partitions}
+    ends = {(partition.topic, partition.partition): consumer.get_watermark_offsets(partition, 30)[1] for partition in partitions}
     consumer.assign(partitions)
     found: dict[Place, bytes] = {}
     deadline = time.monotonic() + TIMEOUT_SECONDS
@@ -147,7 +147,7 @@ def everything(bootstrap_servers: str) -> dict[Place, bytes]:
 
 
 def committed_offset(bootstrap_servers: str) -> int:
-    """0 when the group has none: librdkafka says so with a negative number."""
+    """Return the group's committed offset, or 0 if it has none."""
     consumer = Consumer({"bootstrap.servers": bootstrap_servers, "group.id": GROUP})
     (found,) = consumer.committed([TopicPartition("idempotent", 0)], 60)
     consumer.close()
@@ -155,7 +155,7 @@ def committed_offset(bootstrap_servers: str) -> int:
 
 
 def check(load: Load, found: dict[Place, bytes]) -> None:
-    """The ledger against what is there."""
+    """Compare the ledger with the records that were found."""
     missing = {place: value for place, value in load.acknowledged.items() if found.get(place) != value}
     assert missing == {}, f"seed {SEED}: {len(missing)} acknowledged records are not what they were"
     in_order = [found["idempotent", 0, offset] for offset in range(sum(place[0] == "idempotent" for place in found))]
@@ -194,7 +194,7 @@ def test_nothing_acknowledged_is_lost(kafka_jars: str, broker: BrokerProcess) ->
     load.stop()
     assert load.failed == []
     assert committed_offset(broker.bootstrap_servers) == load.committed == load.sent["idempotent"]
-    # Killed once more, without load: what is found is what was there, and the stop after it is clean.
+    # Kill the broker once more, without load. The records must be unchanged, and the following stop must be clean.
     broker.kill()
     broker.start()
     found = everything(broker.bootstrap_servers)

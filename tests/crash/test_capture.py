@@ -1,4 +1,4 @@
-"""What a capture of a cluster's ports shows, from its first election on: with TLS, no record and no password."""
+"""Captures a cluster's network traffic from its first election on, and checks that TLS hides records and passwords."""
 
 from contextlib import ExitStack, closing
 

@@ -1,4 +1,4 @@
-"""The checks of the chaos test find what they are there for: each kind of damage, done by hand to a right ledger."""
+"""Tests of the checks in `chaos_check`: each kind of damage, planted in a correct ledger or directory, must be reported."""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -22,8 +22,8 @@ def load() -> Load:
     return made
 
 
-def test_a_right_ledger_has_no_problems(load: Load) -> None:
-    assert record_problems(load, [dict(one) for one in load.read]) == []
+def test_correct_ledger_has_no_problems(load: Load) -> None:
+    assert record_problems(load, [dict(records) for records in load.read]) == []
 
 
 @pytest.mark.parametrize(
@@ -37,8 +37,8 @@ def test_a_right_ledger_has_no_problems(load: Load) -> None:
         (lambda at: at.update({5: 5}), "the group read 5 of 6"),
     ],
 )
-def test_damage_is_found(load: Load, damage: Callable[[dict[int, int]], object], word: str) -> None:
-    found = [dict(one) for one in load.read]
+def test_damaged_records_are_reported(load: Load, damage: Callable[[dict[int, int]], object], word: str) -> None:
+    found = [dict(records) for records in load.read]
     damage(found[1])
     problems = record_problems(load, found)
     assert any(word in problem and problem.startswith("partition 1") for problem in problems), problems
@@ -48,11 +48,11 @@ def test_damage_is_found(load: Load, damage: Callable[[dict[int, int]], object],
 def cluster(tmp_path: Path) -> Cluster:
     """Never started; each directory holds the same records of every partition, and says that all are committed."""
     made = Cluster(3, directory=tmp_path)
-    for one in made.ids:
+    for node_id in made.ids:
         marks = [f"{TOPIC} {index} {RECORDS}" for index in range(PARTITIONS)]
         for index in range(PARTITIONS):
-            write_log(made, one, index, [b"%d" % number for number in range(RECORDS)])
-        (made.brokers[one].data / "replication-offset-checkpoint").write_text("\n".join(["0", str(len(marks)), *marks, ""]))
+            write_log(made, node_id, index, [b"%d" % number for number in range(RECORDS)])
+        (made.brokers[node_id].data / "replication-offset-checkpoint").write_text("\n".join(["0", str(len(marks)), *marks, ""]))
     return made
 
 
@@ -68,7 +68,7 @@ def test_equal_directories_have_no_problems(cluster: Cluster) -> None:
     assert directory_problems(cluster) == []
 
 
-def test_other_bytes_are_found(cluster: Cluster) -> None:
+def test_replicas_with_different_bytes_are_reported(cluster: Cluster) -> None:
     write_log(cluster, 3, 2, [b"0", b"1", b"other", b"3", b"4"])
     assert directory_problems(cluster) == [f"{TOPIC}-2: brokers 1 and 3 differ below 5 at [2]"]
 
@@ -85,7 +85,7 @@ def test_a_missing_replica_is_found(cluster: Cluster, load: Load) -> None:
     assert high_watermark_problems(cluster, load.read) == [f"{TOPIC}-1: high watermarks [5, 5], records 5"]
 
 
-def test_a_replica_that_has_not_heard_of_the_end_is_found(cluster: Cluster, load: Load) -> None:
+def test_replica_with_a_stale_high_watermark_is_reported(cluster: Cluster, load: Load) -> None:
     assert high_watermark_problems(cluster, load.read) == []
     noted = cluster.brokers[2].data / "replication-offset-checkpoint"
     noted.write_text(noted.read_text().replace(f"{TOPIC} 1 {RECORDS}", f"{TOPIC} 1 {RECORDS - 1}"))

@@ -1,4 +1,4 @@
-"""Three brokers that are killed, paused, cut off, out of room and restarted under load, and nothing acknowledged is lost.
+"""Chaos test: three brokers are killed, paused, partitioned, given full disks and restarted under load, and must lose nothing.
 
 A fault counts only when it was seen, and when at least 100 records were acknowledged since the one before. At the end every
 acknowledged record is there once and in order, the group is at the end, all replicas are in sync, the three directories agree,
@@ -30,7 +30,7 @@ OVERRIDES = {
     "offsets.topic.num.partitions": "1",
     "log.flush.offset.checkpoint.interval.ms": "500",
     "replica.high.watermark.checkpoint.interval.ms": "500",
-    # A follower that stays behind is out of the ISR before the session of one that stands still is over.
+    # A lagging follower leaves the ISR before the session of a paused broker expires.
     "replica.lag.time.max.ms": "5000",
 }
 
@@ -40,7 +40,7 @@ def say(text: str) -> None:
 
 
 def break_it(load: Load, faults: Faults, rng: random.Random, count: int) -> None:
-    """All planned faults, with the progress of the clients between them."""
+    """Inject the planned faults, waiting for the clients to make progress between them."""
     for number, kind in enumerate(faults.plan(count), 1):
         before = load.acknowledged_count
         what = f"{ACKNOWLEDGED_BETWEEN} acknowledgements before fault {number}"
@@ -77,4 +77,4 @@ def test_nothing_acknowledged_is_lost_in_a_cluster(kafka_jars: str, tmp_path: Pa
         say(f"{dict(faults.made)}: {load.acknowledged_count} acknowledged, {sum(load.sent)} sent")
     assert high_watermark_problems(cluster, found) == []
     assert directory_problems(cluster) == []
-    assert dump_log_problems(*(cluster.brokers[one].data for one in cluster.ids)) == []
+    assert dump_log_problems(*(cluster.brokers[node_id].data for node_id in cluster.ids)) == []

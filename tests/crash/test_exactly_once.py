@@ -79,9 +79,9 @@ def stop_the_coordinator_in_order(cluster: Cluster, application: Application, co
 
 
 def make_zombies(cluster: Cluster, application: Application, coordinator: int) -> None:
-    """Each worker in turn stands still until it has lost its partitions and its transaction, and then continues."""
+    """Pause each worker in turn until it has lost its partitions and its transaction, and then resume it."""
     for zombie in range(WORKERS):
-        application.workers.signal(signal.SIGCONT, [one for one in range(WORKERS) if one != zombie])
+        application.workers.signal(signal.SIGCONT, [worker for worker in range(WORKERS) if worker != zombie])
         end = time.monotonic() + ZOMBIE_SECONDS
         application.run_until(lambda end=end: time.monotonic() > end, "the zombie's time is over")
         application.workers.signal(signal.SIGCONT)
@@ -91,7 +91,7 @@ def make_zombies(cluster: Cluster, application: Application, coordinator: int) -
 
 
 def _kill_broker(cluster: Cluster, application: Application, node_id: int) -> None:
-    """The application must get on without it."""
+    """Kill a broker and wait until the application catches up without it."""
     cluster.kill(node_id)
     application.workers.signal(signal.SIGCONT)
     application.catch_up()
@@ -110,7 +110,7 @@ ALL_FAULTS = (
 
 
 def survive(command: Sequence[str], faults: Sequence[Fault], directory: Path) -> Cluster:
-    """The cluster, stopped."""
+    """Run the application through these faults, verify its output, and return the stopped cluster."""
     with Cluster(3, OVERRIDES, directory) as cluster:
         admin = AdminClient({"bootstrap.servers": cluster.bootstrap_servers, **QUIET})
         for future in admin.create_topics([NewTopic(name, PARTITIONS, 3) for name in (INPUT, *OUTPUTS)]).values():
@@ -131,7 +131,7 @@ def survive(command: Sequence[str], faults: Sequence[Fault], directory: Path) ->
         cluster.wait_until_in_sync()
     # Kafka Streams deletes what it has read of a repartition topic, and each replica removes those segments in its own time.
     assert [problem for problem in directory_problems(cluster) if "-repartition-" not in problem] == []
-    indexes = [aborted_transactions(cluster.brokers[one].data) for one in cluster.ids]
+    indexes = [aborted_transactions(cluster.brokers[node_id].data) for node_id in cluster.ids]
     assert indexes == [indexes[0]] * len(indexes)
     return cluster
 
@@ -166,9 +166,9 @@ def test_a_copy_is_exact_after_its_workers_and_its_coordinator_were_killed(tmp_p
 @pytest.mark.soak
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize("application", COMMANDS)
-def test_it_is_exact_after_every_fault(kafka_jars: str, tmp_path: Path, application: str) -> None:
+def test_output_is_exactly_once_after_every_kind_of_fault(kafka_jars: str, tmp_path: Path, application: str) -> None:
     cluster = survive(COMMANDS[application](tmp_path), ALL_FAULTS, tmp_path)
-    directories = [cluster.brokers[one].data for one in cluster.ids]
+    directories = [cluster.brokers[node_id].data for node_id in cluster.ids]
     assert any(aborted_transactions(directories[0]).values())
     compacted = {path.name.rpartition("-")[0] for path in directories[0].iterdir()} - {INPUT, *OUTPUTS}
     assert dump_log_problems(*directories, compacted=compacted) == []

@@ -1,6 +1,6 @@
-"""The usual limit of open files, and more partitions than that: brokers live on through flushes, loads and restarts.
+"""Checks that brokers work, through flushes and restarts, with more partitions than the usual limit of open files.
 
-`ulimit -n` sets the soft and the hard limit, so that no broker can help itself by raising it.
+`ulimit -n` sets both the soft and the hard limit, so a broker cannot raise it.
 """
 
 import subprocess
@@ -18,7 +18,7 @@ TIMEOUT_S = 280
 
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("brokers", soak_after(1, [1, 3]))
-def test_more_partitions_than_descriptors(brokers: int) -> None:
+def test_brokers_work_with_more_partitions_than_file_descriptors(brokers: int) -> None:
     script = f'ulimit -n {LIMIT} && exec "$@"'
     command = ["sh", "-c", script, "sh", sys.executable, "-m", "crash.few_descriptors", str(brokers), str(PARTITIONS)]
     done = subprocess.run(command, cwd=TESTS, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)

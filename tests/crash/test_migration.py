@@ -1,6 +1,6 @@
-"""Three brokers of ours become Apache Kafka one by one, on their own directories, and come back; clients notice nothing.
+"""Migration test: three tinykraft brokers are replaced one by one by Apache Kafka on the same directories, and back, under load.
 
-BOARD_MIGRATIONS=200 changes random nodes into random kinds instead, half of them by kill -9; BOARD_SEED repeats a sequence.
+With BOARD_MIGRATIONS=200, random nodes change to random kinds instead, half of them by kill -9. BOARD_SEED repeats a sequence.
 """
 
 import os
@@ -22,9 +22,9 @@ from tinykraft.testing.cluster import Cluster
 from waiting import wait_until
 
 SEED = int(os.environ.get("BOARD_SEED", "0")) or 20261219
-# 0 is there and back, in order.
+# 0 means one ordered migration to Apache Kafka and back.
 MIGRATIONS = [int(os.environ.get("BOARD_MIGRATIONS", "0")), 12]
-# What Apache Kafka wants to be told, and a group that Kafka's coordinator does not keep waiting.
+# Settings that Apache Kafka requires, and no initial rebalance delay.
 SETTINGS = {
     "process.roles": "broker,controller",
     "controller.listener.names": "CONTROLLER",
@@ -51,7 +51,7 @@ def nodes(kafka_jars: str, tmp_path: Path) -> Iterator[tuple[Cluster, EitherKind
 
 
 def administer_kafka(bootstrap_servers: str) -> None:
-    """What this broker has not: it has to live with it, and to keep it."""
+    """Change settings through Apache Kafka, which tinykraft must accept and preserve when it takes over again."""
     for entity, name, change in (
         ("clients", "reports", "consumer_byte_rate=1048576"),
         ("users", "minji", "SCRAM-SHA-256=[password=secret]"),
@@ -69,7 +69,7 @@ def there_and_back(nodes: EitherKind) -> Iterator[tuple[int, str, bool]]:
 
 
 def at_random(nodes: EitherKind, rng: random.Random, migrations: int) -> Iterator[tuple[int, str, bool]]:
-    """In the end all are ours."""
+    """Yield random migrations as (node id, kind, kill), and finally those that return all nodes to tinykraft."""
     for _ in range(migrations):
         yield rng.choice(list(nodes.kinds)), rng.choice((OURS, KAFKA)), rng.random() < 0.5
     yield from ((node_id, OURS, False) for node_id, kind in nodes.kinds.items() if kind is KAFKA)
@@ -77,7 +77,9 @@ def at_random(nodes: EitherKind, rng: random.Random, migrations: int) -> Iterato
 
 @pytest.mark.timeout(900 + 60 * max(MIGRATIONS))
 @pytest.mark.parametrize("migrations", soak_after(1, MIGRATIONS))
-def test_there_and_back_under_load(nodes: tuple[Cluster, EitherKind], tmp_path: Path, migrations: int) -> None:
+def test_migration_to_apache_kafka_and_back_under_load_loses_nothing(
+    nodes: tuple[Cluster, EitherKind], tmp_path: Path, migrations: int
+) -> None:
     cluster, either = nodes
     say(f"BOARD_SEED={SEED} BOARD_MIGRATIONS={migrations}")
     per_second = 200 if migrations else 20  # Kafka's dump-log reads every record of every replica
@@ -93,27 +95,29 @@ def test_there_and_back_under_load(nodes: tuple[Cluster, EitherKind], tmp_path: 
             either.change(node_id, kind, kill=kill)
             say(f"node {node_id} is {kind} now ({'killed' if kill else 'stopped'} before; {time.monotonic() - began:.1f} s)")
             assert load.failed == []
-            for one in cluster.ids:
-                assert refusals(cluster.brokers[one].bootstrap_servers, f"made-by-{one}") == [], f"asked of node {one}"
+            for asked_id in cluster.ids:
+                assert refusals(cluster.brokers[asked_id].bootstrap_servers, f"made-by-{asked_id}") == [], (
+                    f"asked of node {asked_id}"
+                )
             if set(either.kinds.values()) == {KAFKA}:
                 administer_kafka(cluster.bootstrap_servers)
         java.stop()
         settle(cluster, load)
         assert java.problems() == []
     except (AssertionError, TimeoutError, RuntimeError):
-        say("\n".join(f"--- node {one}, {kind}\n{either.log_tail(one)}" for one, kind in either.kinds.items()))
+        say("\n".join(f"--- node {node_id}, {kind}\n{either.log_tail(node_id)}" for node_id, kind in either.kinds.items()))
         raise
     finally:
         load.end()
         java.kill()
-        say(f"{load.acknowledged_count} acknowledged, longest silences {[round(one, 1) for one in load.silences]} s")
-    for one in cluster.ids:
-        cluster.stop(one)
+        say(f"{load.acknowledged_count} acknowledged, longest silences {[round(seconds, 1) for seconds in load.silences]} s")
+    for stopped_id in cluster.ids:
+        cluster.stop(stopped_id)
     assert directory_problems(cluster) == []
-    assert dump_log_problems(*(cluster.brokers[one].data for one in cluster.ids)) == []
+    assert dump_log_problems(*(cluster.brokers[node_id].data for node_id in cluster.ids)) == []
 
 
-def test_a_new_leader_of_the_quorum_does_not_take_back_what_is_committed(nodes: tuple[Cluster, EitherKind]) -> None:
+def test_new_quorum_leader_does_not_lower_the_high_watermark(nodes: tuple[Cluster, EitherKind]) -> None:
     """Apache Kafka ends its process when it is told a lower high watermark. A leader that has just started knows none."""
     cluster, either = nodes
     either.change(3, KAFKA)

@@ -37,17 +37,19 @@ def nodes(kafka_jars: str, tmp_path: Path) -> Iterator[tuple[Cluster, EitherKind
         try:
             yield cluster, either
         finally:
-            print("\n".join(f"--- node {one}, {kind}\n{either.log_tail(one)}" for one, kind in either.kinds.items()))
+            print("\n".join(f"--- node {node_id}, {kind}\n{either.log_tail(node_id)}" for node_id, kind in either.kinds.items()))
 
 
 def readers_of(cluster: Cluster) -> list[Reader]:
-    """Ids that differ by one in their last character have neighbouring coordinators."""
+    """Make readers whose group ids differ by one in the last character, so that they have neighbouring coordinators."""
     servers = cluster.bootstrap_servers
     return [kind(servers, f"{kind.__name__}-{number}", TOPIC) for kind in (Member, Sharer) for number in range(PARTITIONS)]
 
 
 @pytest.mark.parametrize("kill", [False, True], ids=["stopped", "killed"])
-def test_both_kinds_of_groups_go_on_where_they_were(nodes: tuple[Cluster, EitherKind], kill: bool) -> None:
+def test_consumer_and_share_groups_keep_their_progress_through_the_migration(
+    nodes: tuple[Cluster, EitherKind], kill: bool
+) -> None:
     cluster, either = nodes
     producer, sent = Producer({"bootstrap.servers": cluster.bootstrap_servers, "log_level": 3}), set()
 
@@ -80,6 +82,6 @@ def test_both_kinds_of_groups_go_on_where_they_were(nodes: tuple[Cluster, Either
         successors = [stack.enter_context(reader) for reader in readers_of(cluster)]
         write_and_wait(successors)
     assert [len(reader.done) for reader in successors] == [PER_STEP] * len(successors)
-    for one in cluster.ids:
-        cluster.stop(one)
-    assert dump_log_problems(*(cluster.brokers[one].data for one in cluster.ids)) == []
+    for stopped_id in cluster.ids:
+        cluster.stop(stopped_id)
+    assert dump_log_problems(*(cluster.brokers[node_id].data for node_id in cluster.ids)) == []

@@ -1,4 +1,4 @@
-"""Clusters with separate controllers or a dynamic quorum become Apache Kafka and come back, as `tinykraft migrate check` says."""
+"""Migrates clusters with separate controllers or a dynamic quorum to Apache Kafka and back, guided by `migrate check`."""
 
 import contextlib
 import io
@@ -21,28 +21,28 @@ SETTINGS = {"offsets.topic.num.partitions": "1"}
 
 def still_to_move(cluster: Cluster, kind: str) -> list[int]:
     """Wait until the check finds nothing to fix in the cluster or in any node's file, and return its order."""
-    options = [f"--config={cluster.directory / str(one) / 'server.properties'}" for one in cluster.brokers]
-    said = io.StringIO()
+    options = [f"--config={cluster.directory / str(node_id) / 'server.properties'}" for node_id in cluster.brokers]
+    printed = io.StringIO()
 
     def passes() -> bool:
-        said.seek(said.truncate(0))
-        with contextlib.redirect_stdout(said):
+        printed.seek(printed.truncate(0))
+        with contextlib.redirect_stdout(printed):
             return run(cluster, "migrate", "check", *options, *(["--back"] if kind is OURS else [])) == 0
 
     try:
         wait_until(passes, "the check passes")
     finally:
-        print(said.getvalue(), flush=True)
-    order = re.search(r"^order: ([\d, ]+)", said.getvalue(), re.MULTILINE)
-    return [int(one) for one in order[1].split(",")] if order else []
+        print(printed.getvalue(), flush=True)
+    order = re.search(r"^order: ([\d, ]+)", printed.getvalue(), re.MULTILINE)
+    return [int(node_id) for node_id in order[1].split(",")] if order else []
 
 
 def move_all(cluster: Cluster, either: EitherKind, kind: str) -> None:
     while order := still_to_move(cluster, kind):
-        assert set(order) == {one for one, now in either.kinds.items() if now is not kind}
+        assert set(order) == {node_id for node_id, now in either.kinds.items() if now is not kind}
         either.change(order[0], kind)
-        for one in cluster.broker_ids:
-            assert refusals(cluster.brokers[one].bootstrap_servers, f"made-by-{one}") == [], f"asked of node {one}"
+        for node_id in cluster.broker_ids:
+            assert refusals(cluster.brokers[node_id].bootstrap_servers, f"made-by-{node_id}") == [], f"asked of node {node_id}"
     assert set(either.kinds.values()) == {kind}
 
 
@@ -51,7 +51,9 @@ def move_all(cluster: Cluster, either: EitherKind, kind: str) -> None:
     [(1, False), (0, True), (3, True)],
     ids=["separate-static", "combined-dynamic", "separate-dynamic"],
 )
-def test_the_check_leads_there_and_back(kafka_jars: str, tmp_path: Path, controllers: int, dynamic: bool) -> None:
+def test_following_migrate_check_migrates_to_apache_kafka_and_back(
+    kafka_jars: str, tmp_path: Path, controllers: int, dynamic: bool
+) -> None:
     with (
         Cluster(3, SETTINGS, tmp_path, controllers=controllers, dynamic_quorum=dynamic) as cluster,
         EitherKind(cluster) as either,
@@ -69,7 +71,7 @@ def test_the_check_leads_there_and_back(kafka_jars: str, tmp_path: Path, control
             move_all(cluster, either, OURS)
             settle(cluster, load)
         except (AssertionError, TimeoutError, RuntimeError):
-            print("\n".join(f"--- node {one}, {kind}\n{either.log_tail(one)}" for one, kind in either.kinds.items()))
+            print("\n".join(f"--- node {node_id}, {kind}\n{either.log_tail(node_id)}" for node_id, kind in either.kinds.items()))
             raise
         finally:
             load.end()

@@ -19,7 +19,7 @@ USERS = {"shop": "write, read topic order*; read group billing", "guest": "write
 
 
 def administer_kafka(cluster: Cluster) -> None:
-    """With Kafka's own tools, and the properties file of the kit."""
+    """Administer the cluster with Kafka's own tools, using the test cluster's client properties file."""
     access = ("--bootstrap-server", cluster.bootstrap_servers, "--command-config", str(cluster.client().properties_file))
     for name, *arguments in (
         ("configs", "--alter", "--user", "late", "--add-config", "SCRAM-SHA-512=[password=from-kafka]"),
@@ -32,7 +32,7 @@ def administer_kafka(cluster: Cluster) -> None:
 
 @pytest.mark.soak
 @pytest.mark.timeout(1200)
-def test_there_and_back_with_users_acls_and_quotas(kafka_jars: str, tmp_path: Path) -> None:
+def test_users_acls_and_quotas_survive_a_migration_and_its_reversal(kafka_jars: str, tmp_path: Path) -> None:
     security, values = Security(users=USERS), []
     with Cluster(3, SETTINGS, tmp_path, security=security) as cluster, EitherKind(cluster) as either:
         replace_topic(cluster.bootstrap_servers, TOPIC, PARTITIONS, {}, cluster.client().for_tinykraft)
@@ -65,7 +65,7 @@ def read(cluster: Cluster, partition: int) -> list[bytes | None]:
         consumer.assign([TopicPartition(TOPIC, partition, 0)])
 
         def has_the_last() -> bool:
-            found.update((one.value(), None) for one in consumer.consume(10, 0.1) if not one.error())
+            found.update((message.value(), None) for message in consumer.consume(10, 0.1) if not message.error())
             return b"last" in found
 
         wait_until(has_the_last, "the last record is read")

@@ -31,7 +31,7 @@ SHORT, LONG = "short", "long"
 
 @dataclass
 class Transactions:
-    """Producers that write to one topic together, and what has to be true of it."""
+    """Producers that write to one topic together, and the checks of that topic's content."""
 
     servers: str
     topic: str
@@ -72,7 +72,7 @@ class Transactions:
 
     def check(self) -> None:
         assert visible(self.servers, self.topic) == self._values(self.committed)
-        assert visible(self.servers, self.topic, "read_uncommitted") == self._values([one for one, _ in self.sent])
+        assert visible(self.servers, self.topic, "read_uncommitted") == self._values([value for value, _ in self.sent])
 
     def _check_offsets(self, isolation: str) -> None:
         found = {name: committed_offset(self.servers, name, self.topic, isolation) for name in self.producers}
@@ -91,7 +91,7 @@ def nodes(kafka_jars: str, tmp_path: Path) -> Iterator[tuple[Cluster, EitherKind
         try:
             yield cluster, either
         finally:
-            print("\n".join(f"--- node {one}, {kind}\n{either.log_tail(one)}" for one, kind in either.kinds.items()))
+            print("\n".join(f"--- node {node_id}, {kind}\n{either.log_tail(node_id)}" for node_id, kind in either.kinds.items()))
 
 
 def spread_leaders(cluster: Cluster) -> bool:
@@ -100,7 +100,7 @@ def spread_leaders(cluster: Cluster) -> bool:
 
 
 @pytest.mark.parametrize("kill", [False, True], ids=["stopped", "killed"])
-def test_transactions_begin_on_one_kind_and_end_on_the_other(nodes: tuple[Cluster, EitherKind], kill: bool) -> None:
+def test_transactions_begun_on_one_broker_implementation_end_on_the_other(nodes: tuple[Cluster, EitherKind], kill: bool) -> None:
     cluster, either = nodes
     servers = cluster.bootstrap_servers
     with java_producers(servers) as java:
@@ -123,6 +123,6 @@ def test_transactions_begin_on_one_kind_and_end_on_the_other(nodes: tuple[Cluste
             wait_until(lambda: run(cluster, "migrate", "check", "--back") == 0, "nothing stands in the way back")
             long.end()
             long.check()
-    for one in cluster.ids:
-        cluster.stop(one)
-    assert dump_log_problems(*(cluster.brokers[one].data for one in cluster.ids)) == []
+    for stopped_id in cluster.ids:
+        cluster.stop(stopped_id)
+    assert dump_log_problems(*(cluster.brokers[node_id].data for node_id in cluster.ids)) == []

@@ -1,6 +1,8 @@
-"""Brokers that do not belong to a cluster, as real processes beside it: what they say, and that nobody else is harmed.
+"""Starts misconfigured brokers ("misfits") beside a real cluster, and checks their error messages and that the cluster is
+unharmed.
 
-Each says the setting that is wrong and what to change. Not here: settings that are wrong by themselves (`broker/tests/config`).
+Each message must name the wrong setting and how to fix it. Settings that are invalid by themselves are tested in
+`broker/tests/config`.
 """
 
 import os
@@ -35,7 +37,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 @dataclass
 class Misfit:
-    """`tinykraft start` with settings that do not fit."""
+    """A `tinykraft start` process whose settings do not fit the cluster."""
 
     process: "subprocess.Popen[bytes]"
     output: Path
@@ -54,13 +56,13 @@ def identity(cluster: Cluster) -> str:
 
 
 def voters(cluster: Cluster) -> list[str]:
-    """Of the settings of all brokers: id@host:port."""
+    """Return the cluster's `controller.quorum.voters` as a list of id@host:port."""
     return cluster.brokers[1].settings["controller.quorum.voters"].split(",")
 
 
 @contextmanager
 def started(directory: Path, settings: Mapping[str, str], cluster_id: str) -> Iterator[Misfit]:
-    """On ports of its own. `{controller}` in a setting is its controller's address."""
+    """Start a misfit on free ports. `{controller}` in a setting is replaced by its controller address."""
     client, controller = (f"{HOST}:{port}" for port in free_ports(2))
     given = {
         "log.dirs": str(directory / "data"),
@@ -80,7 +82,7 @@ def started(directory: Path, settings: Mapping[str, str], cluster_id: str) -> It
 
 
 def assert_unharmed(cluster: Cluster) -> None:
-    """All three are in sync, and everything is acknowledged by all."""
+    """Assert that all three brokers are in sync and acknowledge writes."""
     assert all(broker.running for broker in cluster.brokers.values())
     cluster.wait_until_in_sync()
     failures: list[object] = []
@@ -91,8 +93,8 @@ def assert_unharmed(cluster: Cluster) -> None:
     assert failures == []
 
 
-def test_one_id_twice(cluster: Cluster, tmp_path: Path) -> None:
-    follower = next(one for one in cluster.ids if one != cluster.controller_id())
+def test_broker_with_a_duplicate_node_id_exits(cluster: Cluster, tmp_path: Path) -> None:
+    follower = next(node_id for node_id in cluster.ids if node_id != cluster.controller_id())
     settings = {"node.id": str(follower), "controller.quorum.voters": ",".join(voters(cluster))}
     with started(tmp_path, settings, identity(cluster)) as misfit:
         assert misfit.end() == 1
@@ -100,50 +102,49 @@ def test_one_id_twice(cluster: Cluster, tmp_path: Path) -> None:
     assert_unharmed(cluster)
 
 
-def test_the_id_of_the_active_controller_twice(cluster: Cluster, tmp_path: Path) -> None:
-    """The others name the leader by its id, which is that of the misfit: it cannot even ask to be let in."""
+def test_broker_with_the_active_controllers_id_logs_the_conflict(cluster: Cluster, tmp_path: Path) -> None:
+    """The others name the leader by its id, which is also the misfit's, so the misfit cannot even try to register."""
     leader = cluster.controller_id()
     settings = {"node.id": str(leader), "controller.quorum.voters": ",".join(voters(cluster))}
     with started(tmp_path, settings, identity(cluster)) as misfit:
-        said = (f"follows another node with node.id={leader}", "give this one an id of its own")
-        wait_until(lambda: misfit.says(*said), "it says that another one has its id")
+        messages = (f"follows another node with node.id={leader}", "give this one an id of its own")
+        wait_until(lambda: misfit.says(*messages), "it says that another one has its id")
     assert_unharmed(cluster)
 
 
-def test_voters_that_the_others_do_not_have(cluster: Cluster, tmp_path: Path) -> None:
+def test_node_missing_from_the_other_voter_lists_logs_the_mismatch(cluster: Cluster, tmp_path: Path) -> None:
     settings = {"node.id": "4", "controller.quorum.voters": ",".join([*voters(cluster), "4@{controller}"])}
     with started(tmp_path, settings, identity(cluster)) as misfit:
-        said = ("node 4 is not among the voters 1, 2, 3", "make controller.quorum.voters the same on all nodes")
-        wait_until(lambda: misfit.says(*said), "it says that the others do not know it")
+        messages = ("node 4 is not among the voters 1, 2, 3", "make controller.quorum.voters the same on all nodes")
+        wait_until(lambda: misfit.says(*messages), "it says that the others do not know it")
     assert_unharmed(cluster)
 
 
-def test_voters_with_other_ids(cluster: Cluster, tmp_path: Path) -> None:
-    others = [f"{number}@{one.partition('@')[2]}" for number, one in enumerate(voters(cluster)[:2], 7)]
+def test_voter_addresses_with_wrong_ids_are_logged(cluster: Cluster, tmp_path: Path) -> None:
+    others = [f"{number}@{voter.partition('@')[2]}" for number, voter in enumerate(voters(cluster)[:2], 7)]
     settings = {"node.id": "4", "controller.quorum.voters": ",".join([*others, "4@{controller}"])}
     with started(tmp_path, settings, identity(cluster)) as misfit:
-        said = ("node 7 at", "node 8 at", "it has another node.id; correct the address in controller.quorum.voters")
-        wait_until(lambda: misfit.says(*said), "it says which addresses are wrong")
+        messages = ("node 7 at", "node 8 at", "it has another node.id; correct the address in controller.quorum.voters")
+        wait_until(lambda: misfit.says(*messages), "it says which addresses are wrong")
     assert_unharmed(cluster)
 
 
-def test_a_node_that_is_no_voter(cluster: Cluster, tmp_path: Path) -> None:
+def test_controller_that_is_not_a_voter_exits(cluster: Cluster, tmp_path: Path) -> None:
     with started(tmp_path, {"node.id": "4", "controller.quorum.voters": ",".join(voters(cluster))}, identity(cluster)) as misfit:
         assert misfit.end() == 1
         assert misfit.says("node.id=4 is not among the nodes 1, 2, 3 of controller.quorum.voters")
 
 
-def test_a_directory_of_another_cluster(cluster: Cluster, tmp_path: Path) -> None:
+def test_node_with_another_cluster_id_logs_the_mismatch(cluster: Cluster, tmp_path: Path) -> None:
     other = subprocess.run([BROKER, "random-uuid"], check=True, capture_output=True, text=True).stdout.strip()
     settings = {"node.id": "4", "controller.quorum.voters": ",".join([*voters(cluster), "4@{controller}"])}
     with started(tmp_path, settings, other) as misfit:
-        said = ("it belongs to another cluster; give all nodes the same CLUSTER_ID",)
-        wait_until(lambda: misfit.says(*said), "it says that the others are of another cluster")
+        messages = ("it belongs to another cluster; give all nodes the same CLUSTER_ID",)
+        wait_until(lambda: misfit.says(*messages), "it says that the others are of another cluster")
     assert_unharmed(cluster)
 
 
-def test_a_directory_of_another_node(cluster: Cluster, tmp_path: Path) -> None:
-    """Formatted for one id, started with another."""
+def test_broker_on_the_directory_of_another_node_exits(cluster: Cluster, tmp_path: Path) -> None:
     quorum = ",".join([*voters(cluster)[1:], "4@{controller}", "5@{controller}"])
     with started(tmp_path, {"node.id": "4", "controller.quorum.voters": quorum}, identity(cluster)) as first:
         wait_until(lambda: first.says("formatted the empty directory"), "the directory is formatted")

@@ -1,4 +1,4 @@
-"""Readers that begin at offset 0, and readers that stop reading, while somebody writes and brokers are killed and suspended.
+"""Fault test of large fetches: readers restart from offset 0 or stall, while a writer runs and brokers are killed and paused.
 
 Record n is at offset n, and its bytes follow from n: so every reader checks every byte by itself. At the end each reader has read
 up to the last acknowledged record, and no broker ever needed more memory than `MEMORY_MAX_MB`. BOARD_SEED repeats a sequence of
@@ -20,7 +20,7 @@ from waiting import wait_until
 SEED = int(os.environ.get("BOARD_SEED", "0")) or 20261224
 FAULTS = int(os.environ.get("BOARD_CHAOS_FAULTS", "0")) or 5
 FROM_THE_START, STOPPING = 2, 10
-# What the readers that stop have asked for is more than this.
+# The stalling readers request more than this in total.
 MEMORY_MAX_MB = 130
 # Written before the first fault, and between two.
 RECORDS_BEFORE, RECORDS_BETWEEN = 1500, 50
@@ -28,7 +28,7 @@ OVERRIDES = {"log.segment.bytes": "16777216", "replica.lag.time.max.ms": "5000"}
 
 
 class Memory(threading.Thread):
-    """The most that a broker has had resident, in MB."""
+    """Tracks the peak resident memory of any broker, in MB."""
 
     def __init__(self, cluster: Cluster) -> None:
         super().__init__(daemon=True)
@@ -88,13 +88,15 @@ def test_every_reader_gets_every_byte(faults: int) -> None:
                 wait_until(lambda: writer.acknowledged >= before + RECORDS_BETWEEN, f"records before fault {number}")  # noqa: B023
                 kind = ("kill", "suspend", "restart")[number % 3]
                 break_the_leader(cluster, kind, rng)
-                print(f"{kind}: {writer.acknowledged} acknowledged, {[one.next_offset for one in readers]} read", flush=True)
+                print(
+                    f"{kind}: {writer.acknowledged} acknowledged, {[reader.next_offset for reader in readers]} read", flush=True
+                )
             end = writer.finish()
             assert writer.failures == []
             finish(readers, end)
         finally:
-            for one in (writer, *readers):
-                one.stopped.set()
+            for thread in (writer, *readers):
+                thread.stopped.set()
             memory.end()
         print(f"{end} records, {memory.most:.0f} MB", flush=True)
     assert [reader.failure for reader in readers] == [None] * len(readers)

@@ -82,7 +82,7 @@ def replace(cluster: Cluster, load: MixedLoad, old: int, fault: Fault) -> None:
 
 
 @pytest.mark.parametrize("controllers", [0, 3], ids=["combined", "separate"])
-def test_every_node_is_replaced(tmp_path: Path, controllers: int) -> None:
+def test_replacing_every_node_under_load_loses_nothing(tmp_path: Path, controllers: int) -> None:
     with Cluster(3, SETTINGS, tmp_path, controllers=controllers, dynamic_quorum=True) as cluster, ExitStack() as stack:
         write_the_large_topic(cluster)
         load, first = MixedLoad(cluster, tmp_path, stack), sorted(cluster.brokers)
@@ -97,11 +97,11 @@ def test_every_node_is_replaced(tmp_path: Path, controllers: int) -> None:
         cluster.mend()
         load.check_spanning_transactions()
         with Connections(cluster.bootstrap_servers, "replacement") as connections:
-            voters = [one.replica_id for one in quorum_of(connections, controllers=False)[0].current_voters]
+            voters = [voter.replica_id for voter in quorum_of(connections, controllers=False)[0].current_voters]
             brokers = connections.node_ids()
         assert (len(voters), len(brokers)) == (3, 3)
         assert set(first).isdisjoint([*voters, *brokers])
     assert directory_problems(cluster) == []
-    indexes = [aborted_transactions(cluster.brokers[one].data) for one in brokers]
+    indexes = [aborted_transactions(cluster.brokers[node_id].data) for node_id in brokers]
     assert any(indexes[0].values())
     assert indexes == [indexes[0]] * 3

@@ -1,4 +1,4 @@
-"""Three brokers of an earlier commit are restarted on today's code one by one, under load, and one command raises the level."""
+"""Rolling upgrade test: three brokers of an earlier commit restart on today's code under load, then a feature level is raised."""
 
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -40,7 +40,7 @@ def cluster(earlier: Earlier) -> Iterator[Cluster]:
 
 @pytest.fixture
 def run(cluster: Cluster, capsys: pytest.CaptureFixture[str]) -> Callable[..., str]:
-    """What a command says, after its exit status."""
+    """Return a function that runs a command and returns its exit status and output as one string."""
 
     def run_command(command: str, *arguments: str, node_id: int = 1) -> str:
         capsys.readouterr()
@@ -63,7 +63,9 @@ def transact(cluster: Cluster, value: str, end: str) -> None:
     producers.do("upgraded", end)
 
 
-def test_a_rolling_restart_and_one_command(cluster: Cluster, run: Callable[..., str], earlier: Earlier) -> None:
+def test_rolling_upgrade_keeps_data_and_then_allows_raising_the_transaction_version(
+    cluster: Cluster, run: Callable[..., str], earlier: Earlier
+) -> None:
     for topic, partitions in ((TOPIC, chaos_load.PARTITIONS), (ORDERS, PARTITIONS)):
         assert run("topics", "--create", "--topic", topic, "--partitions", str(partitions)).startswith("0: ")
     assert "restart every node on this release first" in run(*UPGRADE)
@@ -85,10 +87,10 @@ def test_a_rolling_restart_and_one_command(cluster: Cluster, run: Callable[..., 
             "features", "describe"
         )
 
-        # There and back: no transaction has been used yet.
+        # The level can be lowered again, because no transaction has been used yet.
         wait_until(lambda: run(*UPGRADE) == "0: transaction.version was upgraded to 2.", "all controllers have registered")
-        said = run("features", "disable", "--feature", "transaction.version")
-        assert said.startswith("0: transaction.version was disabled. Warning: transaction.version: at level 0,")
+        printed = run("features", "disable", "--feature", "transaction.version")
+        assert printed.startswith("0: transaction.version was disabled. Warning: transaction.version: at level 0,")
         with earlier():
             restart(cluster, first)
         assert f"Broker {first} does not support this feature." in run(*UPGRADE, node_id=others[0])

@@ -1,7 +1,7 @@
-"""Every crash point of the registry: a real process of a running board dies there by kill -9, and nothing is lost or twice.
+"""Kills a process of a running board at each registered crash point, and checks that no event is lost or applied twice.
 
-The board's supervisor starts the process again; `./board verify` then compares projections, origins, log and the promises
-made here. A point that was not hit fails its test.
+The board's supervisor restarts the process. `./board verify` then compares the projections, the services' databases, the log and
+the ledger of acknowledged writes. A test fails if its crash point was not reached.
 """
 
 import json
@@ -24,7 +24,7 @@ from waiting import wait_until
 
 
 class Author:
-    """Writes to a board, and puts down what was promised where `./board verify` finds it."""
+    """Writes to a board, and records acknowledged writes in the ledger that `./board verify` reads."""
 
     def __init__(self, board: EmbeddedBoard, ledger: Ledger) -> None:
         self.board = board
@@ -55,7 +55,7 @@ class Author:
 
 
 class Charge:
-    """Arms one point of the running board."""
+    """Arms one crash point of the running board."""
 
     def __init__(self, directory: Path) -> None:
         self._armed, self._mark = directory / "armed", directory / "mark"
@@ -85,13 +85,13 @@ def board(tmp_path_factory: pytest.TempPathFactory, charge: Charge) -> Iterator[
 
 @pytest.fixture
 def author(board: EmbeddedBoard) -> Iterator[Author]:
-    """A new one on a board of its own (the name of a list of articles)."""
+    """Yield an author who writes to a new message board (a list of articles) that no other test uses."""
     with closing(Ledger(board.layout.ledger_directory / f"crash-{uuid.uuid4()}.jsonl")) as ledger:
         yield Author(board, ledger)
 
 
 def unanswered(board: EmbeddedBoard, service: str, method: str, path: str, body: dict[str, Any] | None = None) -> None:
-    """A request whose process dies over it."""
+    """Send a request during which the service crashes."""
     with pytest.raises(requests.ConnectionError):
         board.call(service, method, path, body)
 
@@ -107,7 +107,7 @@ def comment_unanswered(board: EmbeddedBoard, author: Author) -> None:
 
 
 def send_garbage(board: EmbeddedBoard, author: Author) -> None:
-    """A known type with a bad body, marked with the author's board."""
+    """Produce an event of a known type with an invalid body, marked with the author's board."""
     producer = Producer({"bootstrap.servers": board.bootstrap_servers})
     value = json.dumps({"type": "article.created", "board": author.board_id})
     producer.produce(ARTICLE_TOPIC, key=b"1", value=value, partition=0)
@@ -132,7 +132,7 @@ def post_once(board: EmbeddedBoard, author: Author) -> None:
     author.post()
 
 
-# How each point is reached; what follows the point's name is the way to it, where there are several.
+# How each crash point is triggered. Text after the point's name distinguishes several triggers of one point.
 TRIGGERS: dict[str, Callable[[EmbeddedBoard, Author], None]] = {
     "outbox.before-send": post_once,
     "outbox.after-send-before-mark": post_once,
@@ -152,9 +152,7 @@ def restarts(board: EmbeddedBoard) -> int:
 
 
 @pytest.mark.parametrize("way", TRIGGERS)
-def test_killed_there_nothing_is_lost_and_nothing_is_twice(
-    board: EmbeddedBoard, charge: Charge, author: Author, way: str
-) -> None:
+def test_crash_at_the_point_loses_and_duplicates_nothing(board: EmbeddedBoard, charge: Charge, author: Author, way: str) -> None:
     point = way.partition(" ")[0]
     before = author.some_of_everything()
     restarts_before = restarts(board)
@@ -172,19 +170,19 @@ def test_killed_there_nothing_is_lost_and_nothing_is_twice(
     AFTERWARDS.get(way, lambda *_: None)(board, author)
 
 
-def test_every_point_of_the_registry_has_a_way_to_it() -> None:
+def test_every_registered_crash_point_has_a_trigger() -> None:
     assert {way.partition(" ")[0] for way in TRIGGERS} == set(POINTS)
 
 
 def titles(board: EmbeddedBoard, author: Author) -> list[str]:
-    """Of the author's board as read-view lists it, newest first."""
+    """Return the titles on the author's board as read-view lists them, newest first."""
     answer = board.call("read-view", "GET", "articles", board_id=author.board_id)
     assert answer.headers["X-Source"] == "projection"
     return [item["title"] for item in answer.json()["items"]]
 
 
 def the_event_was_sent_twice(board: EmbeddedBoard, author: Author) -> None:
-    """Whichever a relay had just sent, a new account's for instance; that nobody counts it twice is what `verify` has found."""
+    """Assert that the log has a duplicate event, of any type. `verify` has already shown that it was applied only once."""
     ids = [event["id"] for event in all_events(board) if "id" in event]
     assert len(ids) > len(set(ids))
 
@@ -218,7 +216,7 @@ def the_comment_never_was(board: EmbeddedBoard, author: Author) -> None:
 
 
 def the_letter_is_there(board: EmbeddedBoard, author: Author) -> None:
-    """Twice at most, in the group whose consumer died between; and both say which record it is about."""
+    """Assert that each group has a dead letter that names the record. The group whose consumer crashed may have two."""
     counts = []
     for group in GROUPS:
         letters = [
@@ -264,7 +262,7 @@ def messages(board: EmbeddedBoard, topic: str) -> list[Message]:
     return found
 
 
-# What must be so beyond what `verify` sees.
+# Additional checks for some crash points, beyond those of `verify`.
 AFTERWARDS: dict[str, Callable[[EmbeddedBoard, Author], None]] = {
     "outbox.before-send": no_event_was_sent_twice,
     "outbox.after-send-before-mark": the_event_was_sent_twice,

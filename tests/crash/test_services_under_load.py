@@ -1,4 +1,4 @@
-"""What the board stands on dies while people read and write: nothing is lost, nothing is twice, and it comes back by itself."""
+"""Kills brokers, Valkey and consumers of a board under load. The board must recover by itself, losing and duplicating nothing."""
 
 import os
 import signal
@@ -15,7 +15,7 @@ from redis import Redis
 from running_board import COMMAND_TIMEOUT_SECONDS, EmbeddedBoard, embedded_board
 from waiting import TIMEOUT_SECONDS, wait_until
 
-# The load ends when its test says so, long before that.
+# An upper bound. The test stops the load long before.
 LOAD_SECONDS, RATE = 600, 40
 
 
@@ -31,7 +31,7 @@ def promises(board: EmbeddedBoard) -> int:
 
 @contextmanager
 def load(board: EmbeddedBoard, *, to_the_end: bool = True) -> Iterator[None]:
-    """`./board load` has begun to write when the block begins, and writes more after it before it is ended."""
+    """Run `./board load` around the block. It has started writing before the block, and writes more afterwards."""
     before = promises(board)
     command = board.command("load", "--seconds", str(LOAD_SECONDS), "--rate", str(RATE))
     process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
@@ -41,7 +41,7 @@ def load(board: EmbeddedBoard, *, to_the_end: bool = True) -> Iterator[None]:
         if to_the_end:
             in_the_middle = promises(board)
             wait_until(lambda: promises(board) > in_the_middle + 20, "the load to write again", 120)
-            # Its own verdict counts refusals and delays, which trouble brings; what was promised is held against `verify`.
+            # The load's own verdict is ignored, because faults cause errors and delays. `verify` checks its acknowledged writes.
             process.terminate()
             process.wait(120)
     finally:
@@ -60,22 +60,21 @@ def valkey(board: EmbeddedBoard) -> Redis:
 
 
 @pytest.mark.soak
-def test_the_brokers_are_killed(board: EmbeddedBoard) -> None:
-    """One after the other, each as soon as the one before is back."""
+def test_board_recovers_when_brokers_are_killed_in_turn(board: EmbeddedBoard) -> None:
     with load(board):
         for name in board.broker_names():
             kill_and_wait(board, name)
     all_is_well(board)
 
 
-def test_all_brokers_are_killed_at_once(board: EmbeddedBoard) -> None:
+def test_board_recovers_when_all_brokers_are_killed_at_once(board: EmbeddedBoard) -> None:
     with load(board):
         kill_and_wait(board, *board.broker_names())
     all_is_well(board)
 
 
 def kill_and_wait(board: EmbeddedBoard, *names: str) -> None:
-    """kill -9, and all of them are ready again."""
+    """Kill these processes with SIGKILL, and wait until all of them are ready again."""
     before = {name: board.processes()[name]["restarts"] for name in names}
     for name in names:
         board.kill(name)
@@ -83,15 +82,15 @@ def kill_and_wait(board: EmbeddedBoard, *names: str) -> None:
     wait_until(lambda: all(board.processes()[name]["status"] == "ready" for name in names), "the brokers back")
 
 
-def test_valkey_is_killed(board: EmbeddedBoard) -> None:
+def test_board_recovers_when_valkey_is_killed(board: EmbeddedBoard) -> None:
     with load(board):
         board.kill("valkey")
     all_is_well(board)
     assert board.processes()["valkey"]["restarts"] > 0
 
 
-def test_valkey_is_emptied(board: EmbeddedBoard) -> None:
-    """Once under load, and once more when nothing moves that would show it."""
+def test_projections_are_rebuilt_when_valkey_is_flushed(board: EmbeddedBoard) -> None:
+    """Valkey is flushed once under load, and again on an idle board, where no event would reveal the loss."""
     with load(board), valkey(board) as client:
         client.flushall()
     all_is_well(board)
@@ -103,15 +102,14 @@ def test_valkey_is_emptied(board: EmbeddedBoard) -> None:
     all_is_well(board)
 
 
-def test_the_consumers_are_killed(board: EmbeddedBoard) -> None:
+def test_board_recovers_when_the_consumers_are_killed(board: EmbeddedBoard) -> None:
     with load(board):
         for service in GROUPS:
             board.kill(f"{service} worker")
     all_is_well(board)
 
 
-def test_the_projections_are_rebuilt(board: EmbeddedBoard) -> None:
-    """By `manage.py rebuild`, while the live ones are read and written."""
+def test_projections_can_be_rebuilt_under_load(board: EmbeddedBoard) -> None:
     with load(board):
         for service in [service for service in SERVICES.values() if service.group]:
             done = subprocess.run(
@@ -128,8 +126,7 @@ def test_the_projections_are_rebuilt(board: EmbeddedBoard) -> None:
     all_is_well(board)
 
 
-def test_the_brokers_are_silent_while_people_post(board: EmbeddedBoard) -> None:
-    """The posts are taken, and their events arrive later."""
+def test_posts_are_accepted_while_the_brokers_are_paused_and_appear_later(board: EmbeddedBoard) -> None:
     with board.stopped(*board.broker_names()):
         article_id = board.post("while the broker is silent")["id"]
         board.like(article_id, 1)
@@ -147,8 +144,8 @@ def test_the_brokers_are_silent_while_people_post(board: EmbeddedBoard) -> None:
     all_is_well(board)
 
 
-def test_all_processes_die_at_once(board: EmbeddedBoard) -> None:
-    """kill -9 of the supervisor takes all of them with it; `./board up` finds everything."""
+def test_board_recovers_when_all_processes_are_killed_at_once(board: EmbeddedBoard) -> None:
+    """Killing the supervisor also kills all of its children."""
     with load(board, to_the_end=False):
         os.kill(board.supervisor_pid(), signal.SIGKILL)
     board.up()
@@ -156,7 +153,7 @@ def test_all_processes_die_at_once(board: EmbeddedBoard) -> None:
 
 
 @pytest.mark.soak
-def test_it_is_ended_in_order_and_started_again(board: EmbeddedBoard) -> None:
+def test_board_recovers_from_a_clean_restart_under_load(board: EmbeddedBoard) -> None:
     with load(board, to_the_end=False):
         board.down()
     board.up()

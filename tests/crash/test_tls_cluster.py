@@ -1,4 +1,4 @@
-"""Real brokers with TLS everywhere: a leader is killed under load, and clients stop reading."""
+"""Tests of real brokers with TLS on every listener: a leader is killed under load, and clients stop reading their responses."""
 
 import socket
 from contextlib import ExitStack
@@ -45,7 +45,7 @@ def test_no_record_is_lost_with_a_killed_leader(tmp_path: Path) -> None:
         finally:
             consumer.close()
         # The last broker of a quorum would wait in vain for a controller.
-        cluster.kill(*(one for one in cluster.ids if one != leader))
+        cluster.kill(*(node_id for node_id in cluster.ids if node_id != leader))
 
 
 def resident_mb(pid: int) -> float:
@@ -73,7 +73,7 @@ def test_clients_that_do_not_read_hold_little_memory(tmp_path: Path) -> None:
             client.sendall(len(body).to_bytes(4) + body)
             readers.append(crowd.enter_context(client.makefile("rb")))
         lengths = [int.from_bytes(reader.read(4)) for reader in readers]
-        # The broker takes turns: while the last has read all, the sockets of the others have filled.
+        # The broker serves connections in turn, so by the time the last reader has read everything, the other sockets are full.
         assert len(readers[-1].read(lengths[-1])) == lengths[-1] > ASKED_BYTES / 2
         used = resident_mb(broker.pid) - before
         print(f"{STALLED_READERS} stalled readers: {used:.1f} MB")

@@ -17,11 +17,13 @@ UPGRADE = ("features", "upgrade", "--feature", "kraft.version=1")
 
 
 def is_balanced(cluster: Cluster) -> bool:
-    counts = Counter(one for topic in cluster.metadata().topics for state in topic.partitions for one in state.replica_nodes)
+    counts = Counter(
+        node_id for topic in cluster.metadata().topics for state in topic.partitions for node_id in state.replica_nodes
+    )
     return counts.keys() == cluster.brokers.keys() and max(counts.values()) - min(counts.values()) <= 1
 
 
-def test_it_gets_a_broker_and_a_dynamic_quorum(tmp_path: Path) -> None:
+def test_upgraded_cluster_gains_a_broker_and_a_dynamic_quorum(tmp_path: Path) -> None:
     earlier = unpack(RELEASE, tmp_path)
     with ExitStack() as stack:
         with earlier():

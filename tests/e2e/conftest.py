@@ -1,4 +1,4 @@
-"""The boards that the end-to-end tests run on: on our broker and on Apache Kafka, or the one that the environment names."""
+"""Fixtures of the end-to-end tests: a board on tinykraft, a board on Apache Kafka, or a running one named by the environment."""
 
 from collections.abc import Iterator
 from contextlib import ExitStack

@@ -1,15 +1,15 @@
-"""A suspension from the shell reaches every service that takes tokens."""
+"""End-to-end test that `./board suspend` invalidates a member's token in every service."""
 
 import secrets
 
 from running_board import EmbeddedBoard
 from waiting import wait_until
 
-# A path of each that reads the token.
+# For each service, a path that checks the token.
 PATHS = {"article": "boards", "comment": "decisions", "read-view": "articles", "popular": "comparison"}
 
 
-def test_a_suspension_ends_a_token_everywhere(own_board: EmbeddedBoard) -> None:
+def test_suspension_invalidates_the_token_in_every_service(own_board: EmbeddedBoard) -> None:
     account = {"name": f"spammer-{secrets.token_hex(4)}", "password": "long enough to keep"}
 
     def refusals(token: str) -> set[bool]:

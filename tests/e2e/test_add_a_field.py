@@ -66,7 +66,9 @@ class Copy:
     def changed_files(self) -> list[Path]:
         files = (path for member in MEMBERS for path in (self.root / member).rglob("*") if path.is_file())
         names = (path.relative_to(self.root) for path in files if path.suffix != ".pyc")
-        return [one for one in names if not (ROOT / one).exists() or (ROOT / one).read_bytes() != (self.root / one).read_bytes()]
+        return [
+            name for name in names if not (ROOT / name).exists() or (ROOT / name).read_bytes() != (self.root / name).read_bytes()
+        ]
 
     def failing(self, tests: Iterable[str]) -> set[str]:
         """Run these tests of the checkout on the copy's code. Each package needs a process of its own."""
@@ -96,7 +98,7 @@ def parse_diff(text: str) -> tuple[str, str, str]:
 
 
 @pytest.mark.quick
-def test_every_listing_fits_one_place_and_every_path_exists() -> None:
+def test_every_diff_of_the_guide_matches_one_place_and_every_path_exists() -> None:
     diffs = [parse_diff(text) for step in STEPS for language, text in step.listings if language == "diff"]
     assert (len(STEPS), len(diffs)) == (11, 14)
     assert [(path, before) for path, before, _ in diffs if (ROOT / path).read_text("utf-8").count(before) != 1] == []
@@ -171,7 +173,7 @@ def test_a_test_fails_when_one_step_is_skipped(tmp_path: Path, skipped: Step) ->
 
 
 @pytest.mark.soak
-def test_none_of_those_tests_fails_after_all_steps(tmp_path: Path) -> None:
+def test_no_test_named_by_the_guide_fails_after_all_steps(tmp_path: Path) -> None:
     copy = Copy(tmp_path)
     copy.apply(STEPS)
     assert copy.failing(step.test.partition("::")[0] for step in STEPS) == set()

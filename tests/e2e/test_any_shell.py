@@ -1,4 +1,4 @@
-"""`./board` as a stranger's shell runs it: foreign settings, a proxy, another project's packages, odd paths, tight limits.
+"""Runs `./board` in a hostile shell: unrelated settings, a proxy, another project's packages, odd paths and tight limits.
 
 All of it at once, on a copy of this checkout with an environment that `./board` installs by itself. The copy borrows the
 libraries of the environment that runs the tests, so that only the members are built.
@@ -56,7 +56,7 @@ class StrangersBoard(EmbeddedBoard):
         return [*LIMITS, str(self.root / "board"), *super().command(command, *arguments)[1:]]
 
     def make(self) -> None:
-        """The checkout, an environment without our members, and the other project."""
+        """Create the checkout, a virtual environment without our packages, and the unrelated project."""
         shutil.copytree(ROOT, self.root, ignore=NOT_COPIED)
         subprocess.run([sys.executable, "-m", "venv", "--without-pip", self.root / ".venv"], check=True)
         packages = sysconfig.get_path("purelib", vars={"base": str(self.root / ".venv")})
@@ -86,7 +86,7 @@ def board(tmp_path_factory: pytest.TempPathFactory) -> Iterator[StrangersBoard]:
         board.down()
 
 
-def test_every_command_works_in_a_strangers_shell(board: StrangersBoard) -> None:
+def test_commands_work_in_a_shell_set_up_for_another_project(board: StrangersBoard) -> None:
     board.must("seed", "--small")
     board.must("load", "--seconds", "2", "--rate", "20")
     assert board.must("verify").endswith("no difference\n")
@@ -94,7 +94,7 @@ def test_every_command_works_in_a_strangers_shell(board: StrangersBoard) -> None
     assert board.must("status").endswith("healthy\n")
 
 
-def test_all_that_is_kept_is_in_the_data_directory(board: StrangersBoard) -> None:
+def test_all_state_is_in_the_data_directory(board: StrangersBoard) -> None:
     assert [path.name for path in board.layout.data.parent.iterdir()] == ["data"]
     assert {"article", "comment", "valkey", "broker-1"} <= set(os.listdir(board.layout.data))
     assert (board.layout.data / "article" / "db.sqlite3").is_file()

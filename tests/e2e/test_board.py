@@ -1,6 +1,7 @@
-"""A post travels the whole way: written over HTTP, carried as an event, shown by the projections.
+"""End-to-end tests of a post's path: written over HTTP, published as an event, and shown by the projections.
 
-Whatever is to prove a projection is read with the origins stopped, and has to say `X-Source: projection`.
+To prove that data comes from a projection, a test stops the origins (the article and comment services, which own the data) and
+requires the header `X-Source: projection`.
 """
 
 import json
@@ -21,9 +22,9 @@ from running_board import RunningBoard
 from servicekit.consuming.dead_letters import dead_letter_topic
 from waiting import TIMEOUT_SECONDS, wait_until
 
-# What is about articles, and read by all groups.
+# The topics about articles, which all consumer groups read.
 TOPICS = (ARTICLE_TOPIC, COMMENT_TOPIC)
-# What an article is apart from its counts; the same wherever it is read.
+# The fields of an article other than its counts. They are the same in every service.
 CONTENT = ("id", "board_id", "title", "content", "writer_id", "created_at", "modified_at", "version")
 
 
@@ -33,7 +34,7 @@ def shown(board: RunningBoard, article_id: str, condition: Callable[[dict[str, A
 
     def look() -> bool:
         answer = board.call("read-view", "GET", f"articles/{article_id}")
-        # Without an age no event has been taken yet: what is shown was the origin's.
+        # Without an age, no event has been processed yet, and the data was fetched from the origin.
         age_ms = answer.headers.get("X-Projection-Age-Ms")
         if answer.ok and answer.headers["X-Source"] == "projection" and age_ms is not None and condition(answer.json()):
             assert int(age_ms) >= 0
@@ -73,10 +74,8 @@ def records(board: RunningBoard, topic: str) -> list[tuple[bytes | None, bytes |
 
 
 def published(board: RunningBoard, topic: str, article_id: str, count: int) -> list[dict[str, Any]]:
-    """The events of an article, as soon as `count` of them are in the topic.
-
-    That read-view shows it is no proof of that: what it is asked for before the event came, it has from the origin.
-    """
+    """Wait until the topic has `count` events of the article, and return them. That read-view shows the article is no proof,
+    because it can also fetch it from the origin."""
     found: list[bytes | None] = []
 
     def look() -> bool:
@@ -88,7 +87,7 @@ def published(board: RunningBoard, topic: str, article_id: str, count: int) -> l
 
 
 def send(browser: requests.Session, url: str, **fields: str) -> str:
-    """Fill in the form of a page, and send it; the address that it leads to."""
+    """Fill in and send the form of a page, and return the URL that it redirects to."""
     token = re.search(r'name="csrfmiddlewaretoken" value="(\w+)"', browser.get(url, timeout=30).text)
     assert token is not None, f"there is no form at {url}"
     answer = browser.post(url, {"csrfmiddlewaretoken": token[1], **fields}, timeout=30, allow_redirects=False)
@@ -97,7 +96,7 @@ def send(browser: requests.Session, url: str, **fields: str) -> str:
 
 
 @pytest.mark.quick
-def test_what_somebody_writes_on_the_pages_is_listed_by_its_event(board: RunningBoard) -> None:
+def test_post_written_on_a_page_is_listed_with_its_event(board: RunningBoard) -> None:
     web, title = board.urls["web"], f"페이지에서 쓴 글 {secrets.token_hex(5)}"
     with requests.Session() as browser:
         send(browser, f"{web}/signup", name=f"e2e{secrets.token_hex(5)}", password=secrets.token_urlsafe(12))
@@ -113,7 +112,7 @@ def test_what_somebody_writes_on_the_pages_is_listed_by_its_event(board: Running
     assert re.findall("<dd>(.*?)</dd>", board.page(place)) == [ARTICLE_TOPIC, str(event()["partition"]), str(event()["offset"])]
 
 
-def test_a_post_is_in_the_fast_view_without_its_origin(board: RunningBoard) -> None:
+def test_read_view_shows_a_post_while_its_origin_is_stopped(board: RunningBoard) -> None:
     posted = board.post("왜 아웃박스인가")
     with board.origins_stopped():
         view = shown(board, posted["id"], lambda view: True)
@@ -126,7 +125,7 @@ def test_updates_and_counts_are_shown_by_the_projection(board: RunningBoard) -> 
     updated = board.made("article", "PATCH", f"articles/{article_id}", {"title": "고친 제목"})
     for user in (1, 2, 3):
         board.like(article_id, user)
-    board.like(article_id, 2)  # twice is once
+    board.like(article_id, 2)  # a repeated like counts once
     board.like(article_id, 3, "DELETE")
     comments = [board.comment(article_id) for _ in range(3)]
     board.comment(article_id, parent_id=comments[0]["id"])
@@ -134,7 +133,7 @@ def test_updates_and_counts_are_shown_by_the_projection(board: RunningBoard) -> 
     with board.origins_stopped():
         view = shown(board, article_id, lambda view: (view["version"], view["like_count"], view["comment_count"]) == (2, 2, 3))
     assert {name: updated[name] for name in CONTENT}.items() <= view.items()
-    # The origins say the same.
+    # The origins report the same counts.
     assert board.made("article", "GET", f"articles/{article_id}/likes")["like_count"] == 2
     assert board.made("comment", "GET", f"articles/{article_id}/comment-count")["comment_count"] == 3
 
@@ -151,7 +150,7 @@ def test_a_deleted_article_is_gone_and_stays_gone(board: RunningBoard) -> None:
     assert gone(board, article_id)
 
 
-def test_the_list_of_a_board_is_that_of_the_projection(board: RunningBoard) -> None:
+def test_projection_lists_a_boards_posts_page_by_page(board: RunningBoard) -> None:
     board_id = board.new_board()
     ids = [board.post(f"글 {number}", board_id)["id"] for number in range(5)]
     board.made("article", "DELETE", f"articles/{ids.pop(2)}")
@@ -173,8 +172,7 @@ def test_the_list_of_a_board_is_that_of_the_projection(board: RunningBoard) -> N
         assert second["next_cursor"] is None
 
 
-def test_a_liked_article_is_popular(board: RunningBoard) -> None:
-    """Two that are far above the rest, in the order of their points; an unlike counts, a deletion too."""
+def test_popular_list_ranks_posts_by_likes_and_drops_deleted_ones(board: RunningBoard) -> None:
     articles = [board.post(f"인기글 {number}")["id"] for number in range(3)]
     for article_id, likes in zip(articles, (12, 14, 16), strict=True):
         for user in range(likes):
@@ -212,7 +210,7 @@ def test_the_correlation_id_travels_from_the_request_to_the_event(board: Running
 
 
 @pytest.mark.quick
-def test_every_group_comes_to_the_end_of_its_topics(board: RunningBoard) -> None:
+def test_every_consumer_group_reaches_the_end_of_its_topics(board: RunningBoard) -> None:
     article_id = board.post()["id"]
     board.comment(article_id)
     for topic in TOPICS:
@@ -224,7 +222,7 @@ def test_every_group_comes_to_the_end_of_its_topics(board: RunningBoard) -> None
         (group, topic, number) for group, topics in reads.items() for topic in topics for number in range(PARTITIONS)
     }
     assert all(row.lag == 0 and row.member for row in rows)
-    # Each has gone its own way through every record there is.
+    # Each group has committed every record.
     for topic in TOPICS:
         count = len(records(board, topic))
         committed = {
@@ -243,8 +241,8 @@ def test_events_of_one_article_are_in_one_partition_in_their_order(board: Runnin
         assert [value["aggregateversion"] for value in values] == list(range(1, versions + 1))
 
 
-def test_what_cannot_be_read_is_a_dead_letter_and_the_rest_goes_on(board: RunningBoard) -> None:
-    """A known type with a bad body, as a defective publisher might write it; and a type nobody knows."""
+def test_invalid_event_becomes_a_dead_letter_and_consumers_continue(board: RunningBoard) -> None:
+    """Produces a known event type with an invalid body, and an unknown type. Only the first is a dead letter."""
     article_id = board.post()["id"]
     mark = f"e2e-{uuid.uuid4()}"
     envelope = {"specversion": "1.0", "id": mark, "subject": article_id, "data": {}}
@@ -257,7 +255,9 @@ def test_what_cannot_be_read_is_a_dead_letter_and_the_rest_goes_on(board: Runnin
     shown(board, article_id, lambda view: view["comment_count"] == 1)
     groups_at_the_end(board)
     for group in GROUPS:
-        letters = [one for one in records(board, dead_letter_topic(COMMENT_TOPIC, group)) if mark in (one[1] or b"").decode()]
+        letters = [
+            record for record in records(board, dead_letter_topic(COMMENT_TOPIC, group)) if mark in (record[1] or b"").decode()
+        ]
         assert [json.loads(value or b"{}")["type"] for _, value, _ in letters] == ["comment.created"]
         key, _, headers = letters[0]
         assert (key, headers["dlt.group"], headers["dlt.topic"]) == (article_id.encode(), group.encode(), COMMENT_TOPIC.encode())
@@ -274,7 +274,7 @@ def test_refused_writes_leave_no_event(board: RunningBoard) -> None:
         board.call("comment", "DELETE", "comments/1", headers=headers),
     ]
     assert [answer.status_code for answer in answers] == [400, 404, 404, 404]
-    # Whatever comes later is in the log; these are not.
+    # Once a later write is in the log, an event of the rejected ones would be there too.
     article_id = board.post(headers=headers)["id"]
     board.comment(article_id)
     for topic in TOPICS:

@@ -29,7 +29,7 @@ def see(board: EmbeddedBoard, condition: Callable[[Cluster], bool] = lambda snap
 
 def voters(snapshot: Cluster) -> dict[int, str]:
     assert snapshot.quorum is not None
-    return {one.node_id: one.directory_id for one in snapshot.quorum.voters}
+    return {voter.node_id: voter.directory_id for voter in snapshot.quorum.voters}
 
 
 def post_arrives(board: EmbeddedBoard) -> None:
@@ -37,7 +37,9 @@ def post_arrives(board: EmbeddedBoard) -> None:
 
     def is_listed() -> bool:
         answer = board.call("read-view", "GET", "articles", board_id="1")
-        return answer.headers.get("X-Source") == "projection" and article_id in [one["id"] for one in answer.json()["items"]]
+        return answer.headers.get("X-Source") == "projection" and article_id in [
+            article["id"] for article in answer.json()["items"]
+        ]
 
     wait_until(is_listed, "the post in the projection")
 
@@ -51,17 +53,17 @@ def kill_when(board: EmbeddedBoard, condition: Callable[[Membership], object], *
     assert process.returncode == -signal.SIGKILL
 
 
-def test_a_secured_board_of_one_broker_grows_to_three_and_survives_the_first(tmp_path: Path) -> None:
+def test_secured_board_grows_from_one_broker_to_three_and_survives_losing_the_first(tmp_path: Path) -> None:
     with embedded_board(tmp_path, brokers=1, environment={"BOARD_SECURE": "on"}) as board:
         post_arrives(board)
         assert "kraft.version" not in board.must("brokers", "add", "--empty")
         assert "raising kraft.version to 1" in board.must("brokers", "add")
         grown, layout = see(board), require_running(tmp_path)[0]
         assert layout.has_secured_brokers and len(voters(grown)) == 3
-        assert {len(one.replicas) for one in grown.partitions.values()} == {3}
+        assert {len(partition.replicas) for partition in grown.partitions.values()} == {3}
         admin = AdminClient(kafka_clients.for_producer(layout.bootstrap_servers))
         topics = [ConfigResource(ResourceType.TOPIC, name) for name, index in grown.partitions if index == 0]
-        assert {one.result()["min.insync.replicas"].value for one in admin.describe_configs(topics).values()} == {"2"}
+        assert {future.result()["min.insync.replicas"].value for future in admin.describe_configs(topics).values()} == {"2"}
         drill = drill_lock.take(layout, "leader-dies")
         try:
             drill.journal.hold("broker")
@@ -72,7 +74,7 @@ def test_a_secured_board_of_one_broker_grows_to_three_and_survives_the_first(tmp
 
 
 @pytest.mark.soak
-def test_every_first_broker_is_replaced_by_commands_that_are_killed(tmp_path: Path) -> None:
+def test_all_original_brokers_are_replaced_although_the_commands_are_killed(tmp_path: Path) -> None:
     moments: dict[int, Callable[[Membership], object]] = {
         1: lambda now: now.is_dynamic,
         2: lambda now: now.removing,

@@ -1,4 +1,4 @@
-"""The rows of the console's pages are those that Kafka's own tools print, on our brokers and on Apache Kafka."""
+"""Checks that the tables of the console's pages match the output of Kafka's own tools, on tinykraft and on Apache Kafka."""
 
 import re
 
@@ -25,26 +25,28 @@ def described(board: RunningBoard, name: str, *arguments: str) -> list[list[str]
     return [line.split() for line in done.stdout.splitlines() if "-topic" in line]
 
 
-def test_a_group_is_as_consumer_groups_describes_it(board: RunningBoard) -> None:
+def test_group_page_matches_kafka_consumer_groups(board: RunningBoard) -> None:
     board.comment(board.post()["id"])
 
     def is_the_same() -> bool:
         # GROUP TOPIC PARTITION CURRENT-OFFSET LOG-END-OFFSET LAG CONSUMER-ID HOST CLIENT-ID
-        theirs = [[f"{line[1]}·{line[2]}", *line[3:8]] for line in described(board, "consumer-groups", "--group", "popular")]
+        expected = [[f"{line[1]}·{line[2]}", *line[3:8]] for line in described(board, "consumer-groups", "--group", "popular")]
         shown = [[cell.replace(",", "") for cell in cells[:4] + cells[5:]] for cells in rows(board, "/console/groups/popular")]
-        print(f"the page: {shown}\nthe tool: {theirs}")
-        return sorted(shown) == sorted(theirs) and any(line[1].isdigit() for line in theirs)
+        print(f"the page: {shown}\nthe tool: {expected}")
+        return sorted(shown) == sorted(expected) and any(line[1].isdigit() for line in expected)
 
     wait_until(is_the_same, "the same positions")
 
 
-def test_a_topic_is_as_topics_describes_it(board: RunningBoard) -> None:
+def test_topic_page_matches_kafka_topics(board: RunningBoard) -> None:
     def is_the_same() -> bool:
         lines = [line for line in described(board, "topics", "--topic", "article-topic") if "Partition:" in line]
         values = [dict(zip(line[::2], line[1::2], strict=False)) for line in lines]
-        theirs = [[one["Partition:"], one["Leader:"], one["Replicas:"], sorted(one["Isr:"].split(","))] for one in values]
+        expected = [
+            [fields["Partition:"], fields["Leader:"], fields["Replicas:"], sorted(fields["Isr:"].split(","))] for fields in values
+        ]
         shown = [[*cells[:3], sorted(cells[3].split(","))] for cells in rows(board, "/console/topics/article-topic")]
-        print(f"the page: {shown}\nthe tool: {theirs}")
-        return shown == theirs != []
+        print(f"the page: {shown}\nthe tool: {expected}")
+        return shown == expected != []
 
     wait_until(is_the_same, "the same leaders and replicas")

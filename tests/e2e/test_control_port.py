@@ -1,4 +1,4 @@
-"""Drills as the page starts them, and a whole board again, whatever has died while a drill had broken it."""
+"""Starts drills (failure experiments) through the supervisor's control port, and checks recovery when one is killed."""
 
 import json
 import os
@@ -54,7 +54,7 @@ def broken(board: EmbeddedBoard) -> Iterator["subprocess.Popen[str]"]:
 
 
 def check_whole(board: EmbeddedBoard) -> None:
-    """Every process runs, and a post reaches its readers."""
+    """Assert that every process runs and that a post reaches the projections."""
     board.wait_ready()
     article = board.post()
     wait_until(
@@ -69,7 +69,7 @@ def ask(board: EmbeddedBoard, method: str, order: dict[str, Any] | None = None) 
     return answer.status_code, answer.json()
 
 
-def test_a_drill_from_the_page_measures_and_ends(board: EmbeddedBoard) -> None:
+def test_drill_started_through_the_control_port_finishes_with_its_result(board: EmbeddedBoard) -> None:
     status, begun = ask(board, "POST", {"name": "one-comment", "by": "minji"})
     assert status == 201, begun
     assert ask(board, "POST", {"name": "one-post", "by": "minji"})[0] == 409
@@ -81,7 +81,7 @@ def test_a_drill_from_the_page_measures_and_ends(board: EmbeddedBoard) -> None:
     assert run["outcome"]["facts"]["deleted_posts"] == 1, run
 
 
-def test_a_killed_drill_leaves_a_whole_board(board: EmbeddedBoard) -> None:
+def test_board_is_restored_when_a_drill_is_killed(board: EmbeddedBoard) -> None:
     pids = {name: board.pid(name) for name in board.broker_names()}
     with broken(board) as drill:
         assert board.processes()[HELD]["status"] == "held"
@@ -91,16 +91,20 @@ def test_a_killed_drill_leaves_a_whole_board(board: EmbeddedBoard) -> None:
     assert {name: board.pid(name) for name in board.broker_names()} == pids
 
 
-def test_the_next_start_is_whole_when_the_supervisor_was_killed(board: EmbeddedBoard) -> None:
+def test_board_starts_healthy_after_the_supervisor_was_killed_during_a_drill(board: EmbeddedBoard) -> None:
     with broken(board):
         os.kill(board.supervisor_pid(), signal.SIGKILL)
         board.up()
         check_whole(board)
 
 
-def test_the_end_of_the_board_ends_what_a_drill_has_broken(board: EmbeddedBoard) -> None:
+def test_board_down_ends_a_drill_and_the_processes_that_it_paused(board: EmbeddedBoard) -> None:
     with broken(board) as drill:
-        pids = [one["pid"] for one in json.loads(board.layout.state_file.read_text())["processes"] if one["pid"] is not None]
+        pids = [
+            process["pid"]
+            for process in json.loads(board.layout.state_file.read_text())["processes"]
+            if process["pid"] is not None
+        ]
         board.down()
         assert drill.wait(30) == -signal.SIGTERM
     assert [pid for pid in pids if Path(f"/proc/{pid}").exists()] == []

@@ -1,6 +1,6 @@
-"""`./board drill NAME`: every drill measures the answer that Kafka promises, and leaves the board as it was.
+"""Runs each failure experiment of `./board drill NAME`. It must observe Kafka's guarantee and leave the board as it was.
 
-With one replica three of them must measure that it does not hold.
+With a single replica, three of the drills must observe that the guarantee does not hold.
 """
 
 import asyncio
@@ -53,19 +53,19 @@ def kafka_home(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture(scope="module")
 def board(tmp_path_factory: pytest.TempPathFactory, kafka_home: Path) -> Iterator[EmbeddedBoard]:
-    """Whatever the drills did, the projections are what the origins are."""
+    """Yield a board for the drills, and verify at the end that its projections match the services' databases."""
     with embedded_board(tmp_path_factory.mktemp("drilled"), environment={"KAFKA_HOME": str(kafka_home)}) as board:
         yield board
         assert board.must("verify").endswith("no difference\n")
 
 
 @pytest.mark.parametrize("name", [name for name in DRILLS if name not in MOVES])
-def test_what_is_promised_is_measured(board: EmbeddedBoard, name: str) -> None:
+def test_drill_observes_the_expected_guarantee(board: EmbeddedBoard, name: str) -> None:
     check_drill(board, name)
 
 
 @pytest.mark.parametrize("name", [name for name, drill in DRILLS.items() if drill.single is not None])
-def test_with_one_replica_the_sentence_does_not_hold(board: EmbeddedBoard, name: str) -> None:
+def test_guarantee_does_not_hold_with_one_replica(board: EmbeddedBoard, name: str) -> None:
     run = drill(board, name, "--replicas", "1")
     assert run.outcome is not None
     assert (run.outcome["answer"], run.outcome["holds"]) == (SINGLE[name], False), run
@@ -73,7 +73,7 @@ def test_with_one_replica_the_sentence_does_not_hold(board: EmbeddedBoard, name:
 
 @pytest.mark.timeout(1800)  # three JVMs, on a busy machine
 @pytest.mark.soak
-def test_the_brokers_become_apache_kafka_and_come_back(board: EmbeddedBoard, kafka_home: Path, kafka_jars: str) -> None:
+def test_drills_migrate_the_brokers_to_apache_kafka_and_back(board: EmbeddedBoard, kafka_home: Path, kafka_jars: str) -> None:
     """The full tier has this move in tests/crash, and the drill's steps in cli/tests."""
     (kafka_home / "libs").symlink_to(kafka_jars)
     for name in MOVES:
@@ -94,7 +94,7 @@ def check_drill(board: EmbeddedBoard, name: str) -> None:
 
 
 def drill(board: EmbeddedBoard, name: str, *options: str) -> Run:
-    """Run it; everything is as it was before."""
+    """Run a drill, assert that the cluster is as it was before, and return the run."""
     before = see(board)
     board.must("drill", name, *options)
     run = drill_lock.latest(board.layout)
@@ -111,7 +111,7 @@ def drill(board: EmbeddedBoard, name: str, *options: str) -> Run:
 
 
 def see(board: EmbeddedBoard) -> Cluster:
-    """A look that every broker and every group has answered."""
+    """Return a cluster snapshot for which every broker and every group has answered."""
     found = []
 
     def is_whole() -> bool:

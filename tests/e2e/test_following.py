@@ -71,7 +71,9 @@ def test_a_follower_gets_mail_and_staff_hear_of_a_report(club: EmbeddedBoard, se
 
 
 @pytest.mark.soak
-def test_a_prepared_post_outlasts_a_quota_and_an_applicant_is_told(club: EmbeddedBoard, server: MailServer) -> None:
+def test_post_moved_from_a_staff_board_is_mailed_after_a_quota_error_and_applicants_get_mail(
+    club: EmbeddedBoard, server: MailServer
+) -> None:
     minji, jun, colleague = follower(club, server), Member(club), Member(club)
     for member in (colleague, jun):
         club.must("staff", member.name)
@@ -115,7 +117,9 @@ def test_a_prepared_post_outlasts_a_quota_and_an_applicant_is_told(club: Embedde
 
 
 @pytest.mark.soak
-def test_upkeep_keeps_follows_and_sends_no_mail_again(club: EmbeddedBoard, server: MailServer, tmp_path: Path) -> None:
+def test_maintenance_commands_keep_follows_and_send_no_mail_twice(
+    club: EmbeddedBoard, server: MailServer, tmp_path: Path
+) -> None:
     minji, jun = follower(club, server), Member(club)
     minji.send("/settings/mail", frequency="daily", language="en")
     jun.post("waiting in the backup")

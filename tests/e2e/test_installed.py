@@ -1,4 +1,4 @@
-"""The board without a checkout: the root's wheel in an empty environment, in a shell that was set up for another project."""
+"""Tests of the board without a checkout: its wheel is installed in an empty environment and run from another project's shell."""
 
 import re
 import sys
@@ -23,7 +23,7 @@ PACKAGES_OF_ANOTHER_PROJECT = ("article", "board_cli", "board_lessons", "demo", 
 
 
 class InstalledBoard(EmbeddedBoard):
-    """Run by this program, without --data, from the directory of another project."""
+    """A board that is run by the given program, without --data, from the directory of another project."""
 
     def __init__(self, directory: Path, *program: str | Path) -> None:
         self._program, self._project = program, directory / "another project"
@@ -48,7 +48,7 @@ def python(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def use(board: InstalledBoard) -> None:
-    """From up to down, with the files that are no Python modules: templates, styles and translations."""
+    """Start, use and stop the board, exercising the packaged templates, styles and translations."""
     assert board.run("status").stderr == f"board: no board is running on {board.layout.data}; start it with board up\n"
     try:
         board.up()
@@ -69,14 +69,14 @@ def use(board: InstalledBoard) -> None:
     assert list(board.layout.data.glob("uploads/pictures/*/*.jpg"))
 
 
-def test_the_wheel_of_the_root_is_a_whole_board(python: Path, tmp_path: Path) -> None:
+def test_root_wheel_runs_a_complete_board(python: Path, tmp_path: Path) -> None:
     use(InstalledBoard(tmp_path, python.with_name("board")))
     for program in ("board", "tinykraft", "tinykraft-celery"):
         assert must(tmp_path, python.with_name(program), "--version") == f"{__version__}\n"
     assert "test needs a checkout" in run(tmp_path, python.with_name("board"), "test").stderr
 
 
-def test_the_functions_that_lessons_show_are_found(python: Path, tmp_path: Path) -> None:
+def test_source_code_shown_by_lessons_is_found_in_the_installed_package(python: Path, tmp_path: Path) -> None:
     program = "from board_lessons.source import DRILLS, function; print({bool(function(drill)) for drill in DRILLS.values()})"
     assert must(tmp_path, python, "-c", program) == "{True}\n"
 
@@ -97,19 +97,23 @@ def index() -> Iterator[tuple[str, list[str]]]:
         server.shutdown()
 
 
-@pytest.mark.parametrize("member", [pytest.param(one, marks=() if one == "broker" else pytest.mark.soak) for one in MEMBERS])
-def test_no_name_of_ours_is_looked_up(python: Path, index: tuple[str, list[str]], member: str, tmp_path: Path) -> None:
-    """The environment has all third parties and no member's distribution: pip has to ask for exactly the names of ours."""
+@pytest.mark.parametrize(
+    "member", [pytest.param(member, marks=() if member == "broker" else pytest.mark.soak) for member in MEMBERS]
+)
+def test_pip_looks_up_none_of_our_package_names_in_an_index(
+    python: Path, index: tuple[str, list[str]], member: str, tmp_path: Path
+) -> None:
+    """All third-party packages are installed and none of ours, so any request to the index would be for one of our names."""
     url, asked = index
     options = ("--isolated", "--disable-pip-version-check", "--dry-run", "--no-build-isolation", "--index-url", url)
     done = run(copy_sources(tmp_path), *pip(python), "install", *options, f"./{member}", no_proxy="127.0.0.1")
     assert (done.returncode, asked) == (0, []), done.stdout + done.stderr
     run(tmp_path, *pip(python), "install", *options, "tinykraft-wire", no_proxy="127.0.0.1")
-    assert asked == ["/tinykraft-wire/"]  # it would have been seen
+    assert asked == ["/tinykraft-wire/"]  # shows that the test would notice a lookup
 
 
 @pytest.mark.soak
-def test_the_wheels_of_all_members_are_a_whole_board(tmp_path: Path) -> None:
+def test_wheels_of_all_members_run_a_complete_board(tmp_path: Path) -> None:
     use(InstalledBoard(tmp_path, install(tmp_path, *build(tmp_path, *MEMBERS)), "-P", "-m", "board_cli"))
 
 
@@ -123,7 +127,7 @@ def url(tmp_path_factory: pytest.TempPathFactory) -> str:
     return f"git+{checkout.as_uri()}"
 
 
-def test_a_git_url_gives_the_command(url: str, tmp_path: Path) -> None:
+def test_installing_from_a_git_url_provides_the_board_command(url: str, tmp_path: Path) -> None:
     """Without the third parties, which `--help` does not need; a soak installs them too."""
     python = install(tmp_path, "--no-deps", url)
     assert "usage: board" in must(tmp_path, python.with_name("board"), "--help")
@@ -143,7 +147,7 @@ def test_pip_installs_from_a_git_url(url: str, part: str, module: str, tmp_path:
 
 
 @pytest.mark.soak
-def test_uvx_and_pipx_give_the_command(url: str, tmp_path: Path) -> None:
+def test_uvx_and_pipx_provide_the_board_command(url: str, tmp_path: Path) -> None:
     tools = install(tmp_path, "uv==0.13.15", "pipx==1.21.8").parent
     places = {name: str(tmp_path / name) for name in ("UV_CACHE_DIR", "UV_TOOL_DIR", "PIPX_HOME", "PIPX_BIN_DIR", "PIPX_MAN_DIR")}
     uvx = run(tmp_path, tools / "uvx", "--python", sys.executable, "--from", url, "board", "drill", **places)

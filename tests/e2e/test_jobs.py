@@ -1,4 +1,4 @@
-"""The periodic jobs of a board that runs: falsified projections are put right, through a queue that is a topic of its brokers."""
+"""End-to-end test of the periodic jobs: Celery tasks, queued in a Kafka topic, repair projections that were corrupted."""
 
 import json
 import re
@@ -26,7 +26,7 @@ pytestmark = pytest.mark.timeout(300)
 
 
 @pytest.mark.parametrize("kind", soak_after(1, ["own_board", "apache_kafka_board"]))
-def test_a_falsified_count_is_right_after_the_next_comparison(kind: str, request: pytest.FixtureRequest) -> None:
+def test_corrupted_like_count_is_repaired_by_the_next_comparison_job(kind: str, request: pytest.FixtureRequest) -> None:
     board: EmbeddedBoard = request.getfixturevalue(kind)
     article_id = board.post("거짓 좋아요")["id"]
     for user in range(20):
@@ -46,7 +46,7 @@ def test_a_falsified_count_is_right_after_the_next_comparison(kind: str, request
         board.must("jobs")
         wait_until(lambda: like_counts() == (20, 20), "the counts of the origin")
         # Celery has nothing in Valkey.
-        owners = {changes.KEY_PREFIX, *(one.package for one in SERVICES.values())}
+        owners = {changes.KEY_PREFIX, *(service.package for service in SERVICES.values())}
         assert {key.split(":")[0] for key in valkey.keys("*") if key != service_key.KEY} <= owners
     status = board.must("status")
     assert "read-view and its origins: compared " in status
@@ -58,7 +58,7 @@ def test_a_falsified_count_is_right_after_the_next_comparison(kind: str, request
 
 
 def falsify_as_documented(board: EmbeddedBoard, article_id: str) -> None:
-    """In read-view's projection; the line of docs/commands.md, with the port of this board."""
+    """Corrupt read-view's projection with the command that docs/commands.md shows, on this board's port."""
     (line,) = FALSIFIES.findall(COMMANDS.read_text())
     assert "port=8006" in line
     subprocess.run([sys.executable, "-c", line.replace("8006", str(board.layout.valkey_port)), article_id], check=True)

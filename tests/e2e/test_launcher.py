@@ -1,4 +1,4 @@
-"""What the launcher's commands say of a board that runs, on our broker."""
+"""Compares the output of `./board groups` on a running board with that of Kafka's consumer-groups tool."""
 
 import pytest
 from board_cli.clients.groups import wait_for_groups
@@ -14,7 +14,7 @@ pytestmark = pytest.mark.skipif(given_board() is not None, reason="the board tha
 
 @pytest.fixture(scope="module")
 def quiet_board(own_board: EmbeddedBoard) -> EmbeddedBoard:
-    """With a few posts, all of them taken."""
+    """Return a board with a few posts, all of whose events have been consumed."""
     for _ in range(5):
         own_board.comment(own_board.post()["id"])
     wait_until(lambda: not any(own_board.made(name, "GET", "outbox")["unsent"] for name in ORIGINS), "empty outboxes")
@@ -23,7 +23,7 @@ def quiet_board(own_board: EmbeddedBoard) -> EmbeddedBoard:
 
 
 def rows(table: str) -> set[tuple[str, ...]]:
-    """Group, topic, partition, committed, log end, lag; of the services that read events, since jobs come when they like."""
+    """Parse (group, topic, partition, committed, log end, lag) of the event consumers. Job queues change at any time."""
     lines = [line.split() for line in table.splitlines()]
     return {tuple(words[:6]) for words in lines if words and words[0] in GROUPS}
 
@@ -35,6 +35,6 @@ def test_kafkas_own_tool_shows_the_same_offsets(quiet_board: EmbeddedBoard) -> N
     except PeerMissing as missing:
         pytest.skip(str(missing))
     assert done.returncode == 0, done.stderr
-    theirs, ours = rows(done.stdout), rows(quiet_board.must("groups"))
-    assert ours == theirs
+    kafkas, ours = rows(done.stdout), rows(quiet_board.must("groups"))
+    assert ours == kafkas
     assert len(ours) == (2 * len(GROUPS) + len(READERS_OF_USERS & set(GROUPS))) * 3

@@ -1,4 +1,4 @@
-"""Each store of a board is lost in turn, and restored from an older copy: that is named, repaired, and nothing differs."""
+"""Loses each store of a board in turn, or restores it from an older copy. The board must report it, and be repairable."""
 
 import shutil
 import sqlite3
@@ -27,7 +27,7 @@ pytestmark = [
 ]
 DATABASES = ("article", "comment", "web")
 ALL = set(DATABASES)
-# What happens to which stores, who notices it, and what they say.
+# Each case: what happens, to which stores, which services notice it, and the message that they report.
 CASES = [
     ("lost", "broker", ALL, "the log was lost"),
     ("lost", "broker valkey", ALL, "the log was lost"),
@@ -59,7 +59,7 @@ def directories(board: EmbeddedBoard, stores: str) -> list[Path]:
 
 
 def write(board: EmbeddedBoard) -> None:
-    """Something in every database, by a new account."""
+    """Write something to every database, as a new account."""
     board.people.clear()
     article_id = board.post()["id"]
     board.made("article", "PATCH", f"articles/{article_id}", {"title": "edited"})
@@ -94,8 +94,10 @@ def rebuild(board: EmbeddedBoard, name: str) -> "subprocess.CompletedProcess[str
     )
 
 
-@pytest.mark.parametrize(("board", "how", "stores", "who", "said"), RUNS, indirect=["board"], scope="module")
-def test_a_store(board: EmbeddedBoard, tmp_path: Path, how: str, stores: str, who: set[str], said: str) -> None:
+@pytest.mark.parametrize(("board", "how", "stores", "who", "message"), RUNS, indirect=["board"], scope="module")
+def test_lost_or_outdated_store_is_reported_and_repaired(
+    board: EmbeddedBoard, tmp_path: Path, how: str, stores: str, who: set[str], message: str
+) -> None:
     if how == "older":
         board.down()
         for directory in directories(board, stores):
@@ -110,7 +112,7 @@ def test_a_store(board: EmbeddedBoard, tmp_path: Path, how: str, stores: str, wh
             shutil.copytree(tmp_path / directory.name, directory)
     board.up()
     if who:
-        repair(board, who, said, before if "valkey" not in stores else None)
+        repair(board, who, message, before if "valkey" not in stores else None)
     assert board.must("verify").endswith("no difference\n")
     assert board.must("status").endswith("\nhealthy\n")
     after = shown(board)
@@ -121,12 +123,12 @@ def test_a_store(board: EmbeddedBoard, tmp_path: Path, how: str, stores: str, wh
     assert shown(board) == after
 
 
-def repair(board: EmbeddedBoard, who: set[str], said: str, good: dict[str, Any] | None) -> None:
-    """`good`: what the projections have to show until then."""
+def repair(board: EmbeddedBoard, who: set[str], message: str, good: dict[str, Any] | None) -> None:
+    """Wait until the services in `who` report the message, and repair the board. Until then the projections must show `good`."""
     wait_until(lambda: noticed(board) == who, f"{who} to notice it")
     status = board.run("status")
-    assert (status.returncode, status.stdout.count(f"needs repair: {said}")) == (1, len(who)), status.stdout
-    is_lost = said == "the database was lost"
+    assert (status.returncode, status.stdout.count(f"needs repair: {message}")) == (1, len(who)), status.stdout
+    is_lost = message == "the database was lost"
     if is_lost:
         board.run("jobs")
         assert "--accept-loss" in board.run("republish").stderr
@@ -138,7 +140,7 @@ def repair(board: EmbeddedBoard, who: set[str], said: str, good: dict[str, Any] 
     wait_until(lambda: not noticed(board), "the warnings to end")
 
 
-def test_a_cut_log_and_an_older_database_on_apache_kafka(apache_kafka_board: EmbeddedBoard) -> None:
+def test_truncated_log_and_outdated_database_are_repaired_on_apache_kafka(apache_kafka_board: EmbeddedBoard) -> None:
     board = apache_kafka_board
     write(board)
     before = shown(board)

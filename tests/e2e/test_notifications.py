@@ -51,14 +51,17 @@ class Member:
         return str(self.ask("comment", "POST", "comments", {"article_id": article_id, "content": content})["id"])
 
     def all(self) -> list[Any]:
-        """Without their texts, which an answer leaves out while the worker is behind."""
-        return [one | {"title": "", "excerpt": ""} for one in self.ask("notification", "GET", "notifications/all")["items"]]
+        """Return all notifications without their texts, which a response omits while the worker lags."""
+        return [
+            notification | {"title": "", "excerpt": ""}
+            for notification in self.ask("notification", "GET", "notifications/all")["items"]
+        ]
 
     def wait_for_badge(self, shown: str) -> None:
         wait_until(lambda: f" data-unseen>{shown}</span>" in self.get("/rules").text, f"the badge {shown!r}")
 
 
-def test_from_a_comment_to_the_badge_the_list_and_the_comment(own_board: EmbeddedBoard) -> None:
+def test_comment_appears_in_the_badge_and_the_list_which_links_to_it(own_board: EmbeddedBoard) -> None:
     minji, jun, troll = Member(own_board), Member(own_board), Member(own_board)
     post, muted = minji.post("<b>제목</b>"), minji.post("조용히")
     assert "This post is muted." in minji.send(f"/a/{muted}/notifications").text
@@ -85,17 +88,17 @@ def test_from_a_comment_to_the_badge_the_list_and_the_comment(own_board: Embedde
     assert (len(exported["notifications"]), exported["mutes"]) == (4, [{"article_id": muted}])
 
 
-def test_verify_is_right_after_a_member_blocks_another(own_board: EmbeddedBoard) -> None:
+def test_verify_passes_after_a_member_blocks_another(own_board: EmbeddedBoard) -> None:
     minji, jun = Member(own_board), Member(own_board)
     post = jun.ask("article", "POST", "articles", {"board_id": "1", "title": "제목", "content": f"@{minji.name} 보세요"})["id"]
     jun.ask("comment", "POST", "comments", {"article_id": post, "content": "답글", "parent_id": minji.comment(post)})
     wait_until(lambda: len(minji.all()) == 2, "the mention and the reply")
     minji.send(f"/u/{jun.name}/block")
-    wait_until(lambda: all(one["article_blocked"] for one in minji.all()), "the block")
+    wait_until(lambda: all(notification["article_blocked"] for notification in minji.all()), "the block")
     assert own_board.must("verify").endswith("no difference\n")
 
 
-def test_one_for_each_comment_through_kills_and_a_rebuild(own_board: EmbeddedBoard) -> None:
+def test_each_comment_notifies_exactly_once_despite_kills_and_a_rebuild(own_board: EmbeddedBoard) -> None:
     minji, jun = Member(own_board), Member(own_board)
     post = minji.post("제목")
     comments = [jun.comment(post)]
@@ -110,12 +113,14 @@ def test_one_for_each_comment_through_kills_and_a_rebuild(own_board: EmbeddedBoa
     minji.wait_for_badge("10")
     own_board.wait_ready()
     assert wait_for_groups(own_board.bootstrap_servers, ["notification"], TIMEOUT_SECONDS) == []
-    assert sorted((one["comment_id"], one["read"]) for one in minji.all()) == [(one, one == comments[0]) for one in comments]
+    assert sorted((notification["comment_id"], notification["read"]) for notification in minji.all()) == [
+        (comment_id, comment_id == comments[0]) for comment_id in comments
+    ]
 
 
 @pytest.mark.soak
 @pytest.mark.timeout(900)
-def test_what_was_read_stays_read_through_a_republish_a_purge_and_a_restore(tmp_path: Path) -> None:
+def test_read_state_survives_a_republish_a_purge_and_a_restore(tmp_path: Path) -> None:
     with embedded_board(tmp_path / "board", brokers=1) as board:
         minji, jun = Member(board), Member(board)
         board.must("seed", "--small")
@@ -128,7 +133,10 @@ def test_what_was_read_stays_read_through_a_republish_a_purge_and_a_restore(tmp_
         assert board.ask("article", "PUT", f"articles/{post}/locked", {"reason": "그만"}, headers=staff).ok
         jun.comment(jun.post("다른 글"), f"@{minji.name}님")
         minji.wait_for_badge("2")
-        wait_until(lambda: sorted(one["kind"] for one in minji.all()) == ["comment", "decision", "mention"], "these three")
+        wait_until(
+            lambda: sorted(notification["kind"] for notification in minji.all()) == ["comment", "decision", "mention"],
+            "these three",
+        )
         before = minji.all()
         for command in ("republish", "purge"):
             board.must(command)

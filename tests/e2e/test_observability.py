@@ -46,9 +46,11 @@ class Collector(ThreadingHTTPServer):
         """For each span, the services and names from the root of its trace down to it."""
         spans = {}
         for body in list(self.bodies):
-            for one in ExportTraceServiceRequest.FromString(body).resource_spans:
-                service = next(pair.value.string_value for pair in one.resource.attributes if pair.key == "service.name")
-                for span in one.scope_spans[0].spans:
+            for resource_spans in ExportTraceServiceRequest.FromString(body).resource_spans:
+                service = next(
+                    pair.value.string_value for pair in resource_spans.resource.attributes if pair.key == "service.name"
+                )
+                for span in resource_spans.scope_spans[0].spans:
                     spans[span.trace_id, span.span_id] = f"{service}: {span.name}", (span.trace_id, span.parent_span_id)
 
         def path(key: tuple[bytes, bytes]) -> tuple[str, ...]:
@@ -90,8 +92,8 @@ def scrape(board: EmbeddedBoard, process: str) -> str:
 
 
 def total(board: EmbeddedBoard, process: str, name: str, **labels: str) -> float | None:
-    samples = [one for family in text_string_to_metric_families(scrape(board, process)) for one in family.samples]
-    values = [one.value for one in samples if one.name == name and labels.items() <= one.labels.items()]
+    samples = [sample for family in text_string_to_metric_families(scrape(board, process)) for sample in family.samples]
+    values = [sample.value for sample in samples if sample.name == name and labels.items() <= sample.labels.items()]
     return sum(values) if values else None
 
 
@@ -107,7 +109,7 @@ def test_a_task_is_in_the_trace_of_its_request(observed: EmbeddedBoard, collecto
     wait_until(lambda: wanted in collector.paths(), "the task's span")
 
 
-def test_the_printed_targets_serve_what_dashboard_and_alerts_name(observed: EmbeddedBoard) -> None:
+def test_scrape_targets_serve_every_metric_that_dashboards_and_alerts_use(observed: EmbeddedBoard) -> None:
     wait_until(lambda: total(observed, "web worker", "board_tasks_total", outcome="success"), "the export")
     wait_until(lambda: total(observed, "search worker", "board_consumer_lag") == 0, "committed offsets")
     targets = yaml.safe_load(observed.must("metrics"))["scrape_configs"][0]["static_configs"][0]["targets"]
@@ -118,7 +120,7 @@ def test_the_printed_targets_serve_what_dashboard_and_alerts_name(observed: Embe
     served = {*re.findall(r"(?m)^\w+", text), *re.findall(r"# TYPE (board_db_pool_\w+)", text)}
     for name in ("deploy/monitoring/alerts.yml", "deploy/monitoring/grafana-dashboard.json", "docs/observability.md"):
         named = set(re.findall(r"\b(?:board|process)_\w+", (ROOT / name).read_text()))
-        assert named and not {one for one in named if not {one, f"{one}_bucket"} & served}
+        assert named and not {metric for metric in named if not {metric, f"{metric}_bucket"} & served}
     assert total(observed, "web", "board_http_requests_total", method="POST", route="/b/<slug:slug>/new", status="303") == 1
 
 

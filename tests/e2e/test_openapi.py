@@ -39,7 +39,7 @@ def _nothing_differs_afterwards(own_board: EmbeddedBoard, _boards_as_they_were: 
 
 @pytest.fixture(scope="module")
 def _boards_as_they_were(own_board: EmbeddedBoard) -> Iterator[None]:
-    """It renames and closes them as well, and later tests write there."""
+    """Restore the boards afterwards, because Schemathesis renames and closes them and later tests write there."""
     before = own_board.made("article", "GET", "boards")["items"]
     yield
     staff = {"Authorization": f"Bearer {own_board.staff_token()}"}
@@ -49,7 +49,7 @@ def _boards_as_they_were(own_board: EmbeddedBoard) -> Iterator[None]:
 
 @pytest.fixture(autouse=True)
 def _public_again(own_board: EmbeddedBoard, name: str) -> Iterator[None]:
-    """It also makes the site and boards private, and later tests read as guests."""
+    """Make the site public again afterwards, because Schemathesis makes it private and later tests read as guests."""
     yield
     if name == "article":
         staff = {"Authorization": f"Bearer {own_board.staff_token()}"}
@@ -60,7 +60,7 @@ def _public_again(own_board: EmbeddedBoard, name: str) -> Iterator[None]:
 
 
 @pytest.mark.parametrize("name", SERVICES)
-def test_every_answer_is_as_the_document_says(
+def test_every_response_conforms_to_the_openapi_document(
     own_board: EmbeddedBoard, name: str, directory: Path, pytestconfig: pytest.Config
 ) -> None:
     # Requests to web may end the tokens of their own account.

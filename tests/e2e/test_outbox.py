@@ -1,4 +1,4 @@
-"""docs/outbox.md on a new Django project: an event with its row, over any Kafka, with one effect, whenever a process is killed.
+"""Follows docs/outbox.md in a new Django project (a shop), and checks that an event takes effect once despite killed processes.
 
 The project has our wheel and what that needs, and none of the board's other packages. BOARD_OUTBOX_KAFKA names another broker.
 """
@@ -28,7 +28,7 @@ PAGE = Path(__file__).resolve().parents[2] / "docs/outbox.md"
 CHANGE = re.compile(r"`(\w+/\w+\.py)`:\n\n```diff\n(.*?)^```", re.DOTALL | re.MULTILINE)
 ADDRESS = "127.0.0.1:9092"
 LINES_MAX = 10
-# What the people of the shop have written themselves.
+# The project's own code, which exists before the guide is applied.
 MODELS = """
 from django.db import models
 
@@ -99,7 +99,7 @@ class Shop:
         return must(self._directory, *self._manage, *arguments)
 
     def apply(self, page: str) -> int:
-        """Change the files as the page says; how many lines those are."""
+        """Apply the guide's listings to the project, and return the number of lines added."""
         count = 0
         for name, text in CHANGE.findall(page):
             lines = text.splitlines()
@@ -111,7 +111,7 @@ class Shop:
         return count
 
     def place(self, item: str, before: str = "", **crash: str) -> int:
-        """Somebody orders; the exit status of the process that took it."""
+        """Place an order in a new process, and return its exit status."""
         return run(self._directory, *self._manage, "shell", "-c", PLACE.format(item=item, before=before), **crash).returncode
 
     @contextmanager
@@ -163,7 +163,7 @@ def shop(kafka: str, tmp_path: Path) -> Shop:
     return Shop(tmp_path / "project", python, kafka)
 
 
-def test_the_lines_of_the_page_in_a_new_project(shop: Shop) -> None:
+def test_guide_gives_a_new_project_exactly_once_events_despite_crashes(shop: Shop) -> None:
     assert 0 < shop.apply(PAGE.read_text("utf-8")) <= LINES_MAX
     shop.manage("makemigrations", "--check")
     shop.manage("migrate")
@@ -173,12 +173,12 @@ def test_the_lines_of_the_page_in_a_new_project(shop: Shop) -> None:
     assert shop.place("tea") == 0
     assert "orders" not in shop.topics()
 
-    # Killed when the broker has the event and the table does not know it: it will be sent again.
+    # Crash after the broker has the event but before the outbox marks it as sent, so that it is sent again.
     with shop.worker(BOARD_CRASH_AT="outbox.after-send-before-mark") as worker:
         assert worker.wait(TIMEOUT_S) == -signal.SIGKILL
     assert [event["data"] for event in shop.events()] == [{"item": "tea"}]
 
-    # Killed when the parcel is there and Kafka does not know it: the event will be read again.
+    # Crash after the parcel is saved but before the offset is committed, so that the event is read again.
     with shop.worker(BOARD_CRASH_AT="consumer.after-effect-before-commit") as worker:
         assert worker.wait(TIMEOUT_S) == -signal.SIGKILL
     assert shop.parcels() == ["tea"]
@@ -210,7 +210,7 @@ def newer_python() -> str:
     pytest.skip("Django 6 needs Python 3.12 or newer; install one, or name it in BOARD_NEWER_PYTHON")
 
 
-def test_the_page_beside_django_6_with_the_project_s_own_celery_app(newer_python: str, kafka: str, tmp_path: Path) -> None:
+def test_guide_works_with_django_6_and_the_projects_own_celery_app(newer_python: str, kafka: str, tmp_path: Path) -> None:
     # With a pip of its own: that of an older Python may not run on this one.
     must(tmp_path, newer_python, "-m", "venv", "venv")
     python, project, pins = tmp_path / "venv/bin/python", tmp_path / "project", tmp_path / "constraints.txt"

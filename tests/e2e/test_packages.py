@@ -1,4 +1,4 @@
-"""The packages as strangers install them: the wheels in an empty environment, beside a project that has a package `broker`."""
+"""Installs our wheels in an empty environment, and uses them from a project that has its own package called `broker`."""
 
 from pathlib import Path
 
@@ -45,13 +45,13 @@ def project(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def test_a_project_with_a_package_broker_runs_a_cluster(python: Path, project: Path) -> None:
+def test_project_with_its_own_broker_package_can_run_a_cluster(python: Path, project: Path) -> None:
     assert "2 passed" in must(project, python, "-m", "pytest")
     assert must(project, python.with_name("tinykraft"), "--version").strip() == __version__
 
 
-def test_a_broken_installation_keeps_no_session_from_starting(python: Path, project: Path) -> None:
-    """Its plugin is loaded in every session. What is broken is found by the tests that use it, and by nobody else."""
+def test_broken_installation_fails_only_the_tests_that_use_it(python: Path, project: Path) -> None:
+    """The pytest plugin is loaded in every session, so loading it must not import the broker."""
     (project / "tinykraft.py").write_text("raise ImportError('broken on purpose')")
     assert "1 passed" in must(project, python, "-m", "pytest", "tests/test_sums.py")
     broken = run(project, python, "-m", "pytest", "tests/test_orders.py")
@@ -59,7 +59,9 @@ def test_a_broken_installation_keeps_no_session_from_starting(python: Path, proj
     assert "1 error" in broken.stdout
 
 
-def test_a_member_comes_before_its_copy_and_leaves_it_whole(python: Path, wheels: dict[str, Path], tmp_path: Path) -> None:
+def test_installed_member_takes_precedence_over_its_bundled_copy_and_uninstalls_cleanly(
+    python: Path, wheels: dict[str, Path], tmp_path: Path
+) -> None:
     where = (python, "-c", "import tinykraft_wire.protocol as module; print(module.__path__[0].split('/')[-3])")
     must(tmp_path, *pip(python), "install", "--no-index", "--no-compile", wheels["tinykraft_wire"])
     assert must(tmp_path, *where) == "site-packages\n"

@@ -1,4 +1,4 @@
-"""A link for a new password and the deletion of an account, from the shell and through every service."""
+"""End-to-end test of the operator's commands that make a password reset link and delete an account in every service."""
 
 import secrets
 
@@ -7,7 +7,7 @@ from running_board import EmbeddedBoard
 from waiting import wait_until
 
 
-def test_the_operator_helps_a_member_and_deletes_the_account(own_board: EmbeddedBoard) -> None:
+def test_operator_resets_a_password_and_deletes_the_account(own_board: EmbeddedBoard) -> None:
     name, text = f"leaver-{secrets.token_hex(4)}", secrets.token_hex(8)
     token = own_board.ask("web", "POST", "accounts", {"name": name, "password": "long enough to keep"}).json()["token"]
     headers = {"Authorization": f"Bearer {token}"}
@@ -22,7 +22,7 @@ def test_the_operator_helps_a_member_and_deletes_the_account(own_board: Embedded
 
     def listed() -> list[tuple[str, str, str, str | None]]:
         items = own_board.ask("read-view", "GET", f"articles?board_id={body['board_id']}").json()["items"]
-        return [(one["id"], one["title"], one["content"], one["writer_name"]) for one in items]
+        return [(post["id"], post["title"], post["content"], post["writer_name"]) for post in items]
 
     wait_until(lambda: listed() == [(discussed, "[deleted]", "", None)], "read-view to have only the empty post")
     wait_until(lambda: "탈퇴한 회원의 글" in own_board.page(f"/a/{discussed}"), "the pages to forget the name")

@@ -29,13 +29,13 @@ def post(board: RunningBoard, picture: dict[str, Any], by: int = AUTHOR) -> str:
     return str(board.made("article", "POST", "articles", body, by=by)["id"])
 
 
-def test_texts_of_the_rest_api_show_pictures_until_they_are_hidden(board: RunningBoard) -> None:
+def test_pictures_in_api_posts_and_comments_are_served_until_hidden(board: RunningBoard) -> None:
     in_post, in_comment = upload(board), upload(board)
     post(board, in_post, by=AUTHOR + 1)
     assert get(board, in_post).status_code == 404
     article = post(board, in_post)
     board.made("comment", "POST", "comments", {"article_id": article, "content": in_comment["markdown"]})
-    # They stay among more texts than one page of their writer's has.
+    # The pictures are still found when their writer has more than one page of texts.
     for _ in range(26):
         board.comment(article)
     assert board.page(f"/a/{article}").count('alt="남산" width="64" height="48"') == 2
@@ -48,7 +48,7 @@ def test_texts_of_the_rest_api_show_pictures_until_they_are_hidden(board: Runnin
 
 
 @pytest.mark.soak
-def test_a_purge_erases_them_and_a_backup_has_them(tmp_path: Path) -> None:
+def test_purge_erases_deleted_pictures_and_a_backup_restores_them(tmp_path: Path) -> None:
     with embedded_board(tmp_path / "first", brokers=1) as board:
         kept, deleted = upload(board), upload(board)
         post(board, kept)

@@ -1,4 +1,4 @@
-"""A guest, a suspended member and a member look for a private post on every route of every service."""
+"""Leak test: a guest, a suspended member and a member request a private post on every route of every service."""
 
 import re
 import secrets
@@ -88,8 +88,10 @@ class Person:
     def finds(self, urls: dict[str, str]) -> set[str]:
         """Return the routes that show the secret or its picture."""
         responses = {route: self.request(url) for route, url in urls.items()}
-        assert [route for route, one in responses.items() if one.status_code == 500] == []
-        return {route for route, one in responses.items() if SECRET.encode() in one.content or is_picture(route, one)}
+        assert [route for route, response in responses.items() if response.status_code == 500] == []
+        return {
+            route for route, response in responses.items() if SECRET.encode() in response.content or is_picture(route, response)
+        }
 
 
 def is_picture(route: str, response: requests.Response) -> bool:
@@ -144,8 +146,8 @@ def test_no_route_shows_a_post_to_those_who_may_not_read_it(board: EmbeddedBoard
 
     def require_hidden(*people: Person) -> None:
         # Each service has a lease of its own, and these routes are of all services that show posts.
-        wait_until(lambda: not any(one.finds(usual) for one in people), "the post to be withheld")
-        assert [one.finds(urls) for one in people] == [set()] * len(people)
+        wait_until(lambda: not any(person.finds(usual) for person in people), "the post to be withheld")
+        assert [person.finds(urls) for person in people] == [set()] * len(people)
 
     club.change("PUT", "reading", site="members")
     wait_until(lambda: member.finds(usual) == SHOWN, "a member to find the post")

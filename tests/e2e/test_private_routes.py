@@ -1,4 +1,4 @@
-"""A post that is moved to a staff board leaves the REST routes of all services, although the consumers stand still."""
+"""Checks that a post moved to a staff board disappears from all REST routes at once, even while the consumers are paused."""
 
 import secrets
 
@@ -6,7 +6,7 @@ from running_board import EmbeddedBoard
 from waiting import wait_until
 
 
-def test_a_move_does_not_wait_for_its_event(own_board: EmbeddedBoard) -> None:
+def test_post_moved_to_a_staff_board_is_hidden_before_its_event_is_consumed(own_board: EmbeddedBoard) -> None:
     board, word = own_board, f"minutes{secrets.randbelow(10**12)}"
     staff, member = ({"Authorization": f"Bearer {token}"} for token in (board.staff_token(), board.person(99)[1]))
     body = {"slug": word, "name_ko": "운영", "name_en": "Staff"}
@@ -26,8 +26,10 @@ def test_a_move_does_not_wait_for_its_event(own_board: EmbeddedBoard) -> None:
 
     def shown(headers: dict[str, str]) -> set[bool | None]:
         """Whether each route has the word. A server error gives None."""
-        responses = [board.ask(service, "GET", path, headers=headers) for service, some in paths.items() for path in some]
-        return {word in str(one.json() | {"query": ""}) if one.status_code < 500 else None for one in responses}
+        responses = [
+            board.ask(service, "GET", path, headers=headers) for service, service_paths in paths.items() for path in service_paths
+        ]
+        return {word in str(response.json() | {"query": ""}) if response.status_code < 500 else None for response in responses}
 
     try:
         assert board.ask("article", "PATCH", f"boards/{closed}", {"reading": "staff"}, headers=staff).ok

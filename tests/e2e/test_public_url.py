@@ -1,4 +1,4 @@
-"""A real public board: its first start as a club, its address, and its health while it refuses its visitors."""
+"""End-to-end tests of a board with a public URL: its first set-up, restarts, and its health when the URL is wrong."""
 
 import re
 
@@ -29,9 +29,9 @@ def test_a_restart_keeps_the_address_and_status_notices_a_wrong_one(tmp_path):
 
         assert visit(board, "club.example.org") == 400
         done = board.run("status")
-        said = " ".join(done.stdout.split())
-        assert done.returncode == 1 and "not healthy" in said
-        assert "web refuses visitors: requests for 'club.example.org'" in said and "is https://board.example.org" in said
+        printed = " ".join(done.stdout.split())
+        assert done.returncode == 1 and "not healthy" in printed
+        assert "web refuses visitors: requests for 'club.example.org'" in printed and "is https://board.example.org" in printed
 
         assert visit(board, "board.example.org") == 200
         assert "refuses visitors" not in board.run("status").stdout
@@ -41,8 +41,8 @@ def test_a_new_club_is_set_up_with_the_printed_link(tmp_path):
     environment = {"BOARD_PUBLIC_URL": "http://board.example.org", "BOARD_SECURE": "off", "BOARD_READING": "members"}
     with embedded_board(tmp_path / "board", brokers=1, environment=environment) as board, requests.Session() as browser:
         board.down()
-        said = board.must("up", "--detach", "--port-base", str(board.layout.port_base), "--brokers", "1")
-        (key,), web = re.findall(r"http://board.example.org/setup\?key=(\w+)", said), board.urls["web"]
+        printed = board.must("up", "--detach", "--port-base", str(board.layout.port_base), "--brokers", "1")
+        (key,), web = re.findall(r"http://board.example.org/setup\?key=(\w+)", printed), board.urls["web"]
         browser.headers["Accept-Language"] = "en"
 
         form = browser.get(f"{web}/setup?key={key}", timeout=TIMEOUT_SECONDS).text

@@ -1,4 +1,4 @@
-"""Deleted means erased: a search through the bytes of a real board's files, before and after a purge.
+"""End-to-end tests of `./board purge`: they search the bytes of a real board's files for deleted texts, before and after.
 
 Each board is the test's own, because the other tests read logs from offset 0.
 """
@@ -46,14 +46,14 @@ SESSION = re.compile(rb"\.(eJ[\w-]+):")
 
 
 def places(text: str, *directories: Path) -> set[str]:
-    """The first directory, below these, of each file that has the text: in UTF-8, escaped as in JSON, or in a session."""
+    """Return the top-level directories that contain the text in a file: in UTF-8, escaped as in JSON, or in a signed session."""
     forms, found = {text.encode(), json.dumps(text)[1:-1].encode()}, set[str]()
     for directory in directories:
         # Indexes have only numbers, and Apache Kafka's are large.
-        for path in (one for one in directory.rglob("*") if one.suffix not in (".index", ".timeindex")):
+        for path in (file for file in directory.rglob("*") if file.suffix not in (".index", ".timeindex")):
             with suppress(FileNotFoundError, IsADirectoryError):
                 data = path.read_bytes()
-                if any(form in one for one in (data, *_sessions(data)) for form in forms):
+                if any(form in content for content in (data, *_sessions(data)) for form in forms):
                     found.add(path.relative_to(directory).parts[0])
     return found
 
@@ -91,7 +91,7 @@ def settle(board: EmbeddedBoard) -> None:
 
 
 def write_and_delete(board: EmbeddedBoard) -> str:
-    """All SECRETS and NAME, each in another way. Returns the id of the post that stays."""
+    """Write and delete each of SECRETS and NAME in a different way. Returns the id of the post that stays."""
     with Redis(port=board.layout.valkey_port) as valkey:
         valkey.config_set("rdbcompression", "no")  # or the search would miss what a rewrite keeps
     staying, leaving = Member(board, "staying-member"), Member(board, NAME)
@@ -117,7 +117,7 @@ def write_and_delete(board: EmbeddedBoard) -> str:
 
 @contextmanager
 def somebody_writes(board: EmbeddedBoard) -> Iterator[list[int]]:
-    """Posts of staff, who have no limit; the statuses of the answers."""
+    """Keep posting as staff, who have no rate limit, and yield the list of response statuses."""
     statuses, stop = list[int](), threading.Event()
     headers = {"Authorization": f"Bearer {board.staff_token()}"}
 
@@ -149,13 +149,13 @@ def assert_shown(board: EmbeddedBoard, kept: str) -> None:
 
 
 def own_settings(board: EmbeddedBoard) -> set[str]:
-    """The names of those that are set for an event topic."""
+    """Return the names of the settings that are overridden for any event topic."""
     admin = AdminClient({"bootstrap.servers": board.bootstrap_servers})
     futures = admin.describe_configs([ConfigResource(ResourceType.TOPIC, topic) for topic in TOPICS])
     return {name for future in futures.values() for name, entry in future.result().items() if entry.source == OWN}
 
 
-def test_what_was_deleted_is_in_no_file_and_all_else_stays(tmp_path: Path) -> None:
+def test_purge_erases_deleted_texts_from_every_file_and_keeps_the_rest(tmp_path: Path) -> None:
     with embedded_board(tmp_path) as board:
         kept, brokers = write_and_delete(board), set(board.broker_names())
         assert places(DELETED, tmp_path) >= brokers | {"article", "valkey", "web"}
@@ -257,7 +257,7 @@ def test_a_purge_that_is_killed_anywhere_is_completed_by_the_next(tmp_path: Path
 
 
 @pytest.mark.soak
-def test_nothing_is_cut_without_a_broker_a_group_or_a_database(tmp_path: Path) -> None:
+def test_purge_refuses_to_run_while_a_broker_group_or_database_is_unavailable(tmp_path: Path) -> None:
     with embedded_board(tmp_path) as board:
         write_and_delete(board)
         with board.stopped("broker-3"):
@@ -288,11 +288,13 @@ def test_the_job_purges_when_something_was_deleted_also_after_a_restart(tmp_path
 
 
 @pytest.mark.soak
-def test_after_more_partitions_a_failover_and_eviction_from_a_private_board(tmp_path: Path) -> None:
+def test_purge_works_after_added_partitions_a_failover_and_eviction_from_a_private_board(tmp_path: Path) -> None:
     with embedded_board(tmp_path) as board:
         staff, private = {"Authorization": f"Bearer {board.staff_token()}"}, board.new_board()
         assert board.ask("article", "PATCH", f"boards/{private}", {"reading": "members"}, headers=staff).ok
-        evicted, closed, public = (board.post(*one)["id"] for one in ((DELETED, private), ("closed", private), ("public", "1")))
+        evicted, closed, public = (
+            board.post(*arguments)["id"] for arguments in ((DELETED, private), ("closed", private), ("public", "1"))
+        )
         board.made("comment", "POST", "comments", {"article_id": evicted, "content": BELOW})
         board.down()
         board.environment["BOARD_PARTITIONS"] = "5"
@@ -307,7 +309,7 @@ def test_after_more_partitions_a_failover_and_eviction_from_a_private_board(tmp_
             valkey.config_set("maxmemory", 0)
         for reader, rest in ((None, [public]), (2, [public, closed, evicted])):
             page = board.made("read-view", "GET", "articles", by=reader, cursor=newer[0])
-            assert ([one["id"] for one in page["items"]], page["total"]) == (rest, len(newer) + len(rest))
+            assert ([article["id"] for article in page["items"]], page["total"]) == (rest, len(newer) + len(rest))
         assert board.call("read-view", "GET", f"articles/{closed}").status_code == 404
         assert board.ask("article", "DELETE", f"articles/{evicted}", headers=staff).ok
         producer = Producer({"bootstrap.servers": board.bootstrap_servers})
@@ -324,7 +326,7 @@ def test_after_more_partitions_a_failover_and_eviction_from_a_private_board(tmp_
 
 @pytest.mark.soak
 @pytest.mark.usefixtures("kafka_jars")
-def test_on_apache_kafka(tmp_path: Path) -> None:
+def test_purge_works_on_apache_kafka(tmp_path: Path) -> None:
     with (
         ApacheKafka(heap="512m", overrides={"log.retention.check.interval.ms": "5000"}) as kafka,
         embedded_board(tmp_path, external_broker=kafka.bootstrap_servers) as board,

@@ -1,4 +1,4 @@
-"""What is written is found, and what is taken back is not: also while the worker of search stands still."""
+"""End-to-end test of search while its worker is paused: deleted texts are not shown, and new ones are found after it resumes."""
 
 import secrets
 
@@ -10,12 +10,14 @@ def test_a_stopped_worker_shows_nothing_deleted_and_misses_nothing(own_board: Em
     board, word = own_board, f"w{secrets.token_hex(6)}"
 
     def found() -> set[str] | None:
-        """None when the origins have not answered in time."""
+        """Return the ids found, or None if the article or comment service did not answer in time."""
         answer = board.call("search", "GET", "search", q=word)
-        return {one["comment_id"] or one["article_id"] for one in answer.json()["items"]} if answer.ok else None
+        return {hit["comment_id"] or hit["article_id"] for hit in answer.json()["items"]} if answer.ok else None
 
     kept, deleted, edited = (board.post(word)["id"] for _ in range(3))
-    comments = [board.made("comment", "POST", "comments", {"article_id": one, "content": word})["id"] for one in (kept, deleted)]
+    comments = [
+        board.made("comment", "POST", "comments", {"article_id": post_id, "content": word})["id"] for post_id in (kept, deleted)
+    ]
     wait_until(lambda: found() == {kept, deleted, edited, *comments}, "all in the index")
     with board.stopped("search worker"):
         board.made("article", "DELETE", f"articles/{deleted}")

@@ -70,7 +70,7 @@ def test_a_new_public_board_is_secured_and_each_service_has_its_own_rights(tmp_p
 
 @pytest.mark.soak
 @pytest.mark.timeout(1800)
-def test_a_board_is_switched_drilled_purged_copied_and_restored(tmp_path: Path) -> None:
+def test_board_switched_to_secure_mode_supports_drills_purge_backup_and_restore(tmp_path: Path) -> None:
     with embedded_board(tmp_path / "board") as board:
         before = use(board)
         board.down()
@@ -119,7 +119,11 @@ def managed(kafka_jars: None, tmp_path: Path) -> Iterator[tuple[str, AdminClient
 
 def allow(operator: AdminClient, kind: str, names: list[str], *operations: str) -> None:
     rule = (ResourcePatternType.LITERAL, "User:board", "*")
-    acls = [AclBinding(kind, name, *rule, AclOperation[one], AclPermissionType.ALLOW) for name in names for one in operations]
+    acls = [
+        AclBinding(kind, name, *rule, AclOperation[operation], AclPermissionType.ALLOW)
+        for name in names
+        for operation in operations
+    ]
     for future in operator.create_acls(acls).values():
         future.result(60)
 
@@ -145,8 +149,8 @@ def test_the_board_runs_on_apache_kafka_with_the_topics_and_acls_of_the_docs(
         return board.run("up", "--detach", "--port-base", str(board.layout.port_base))
 
     try:
-        said = start("not-the-password").stdout
-        assert f"cannot log in at {address}" in said and "not-the-password" not in said
+        printed = start("not-the-password").stdout
+        assert f"cannot log in at {address}" in printed and "not-the-password" not in printed
         assert f"READ on the group {GROUPS[0]}" in start(PASSWORD).stdout
         allow(operator, "group", [GROUPS[0]], "READ")
         group, security = [Right(OnWire.READ, ResourceType.GROUP, GROUPS[0])], ClientFile.read(file).security

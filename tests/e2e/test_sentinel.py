@@ -52,7 +52,9 @@ def listed(board: EmbeddedBoard, headers: dict[str, str] | None = None) -> set[s
     return {item["title"] for item in response.json()["items"]} if response.headers.get("X-Source") == "projection" else None
 
 
-def test_the_board_goes_on_and_stays_closed_after_a_lossy_failover(tmp_path_factory: pytest.TempPathFactory) -> None:
+def test_board_keeps_working_and_private_posts_stay_hidden_after_a_lossy_failover(
+    tmp_path_factory: pytest.TempPathFactory,
+) -> None:
     directory = tmp_path_factory.mktemp
     with valkey(directory("primary")) as primary, valkey(directory("replica")) as second, second.client() as replica:
         replicate(replica, primary)

@@ -1,4 +1,4 @@
-"""Work that must not be lost, on a real board with a mail server of its own."""
+"""End-to-end tests of background tasks (mail, exports, jobs) on a real board: they survive outages, kills and restores."""
 
 import re
 import subprocess
@@ -38,7 +38,7 @@ class Member:
 
 
 def ask_in_vain(board: EmbeddedBoard) -> Member:
-    """For a mail, while the server is down."""
+    """Request a password reset mail while the mail server is down."""
     member, log = Member(board), board.layout.log_directory / "web-worker.log"
     member.send("/signup", name=NAME, password=PASSWORD, email=ADDRESS)
     member.send("/forgot", name_or_email=ADDRESS)
@@ -47,7 +47,7 @@ def ask_in_vain(board: EmbeddedBoard) -> Member:
 
 
 def kill_and_receive(board: EmbeddedBoard, server: MailServer) -> str:
-    """The key of the link that arrives."""
+    """Kill the worker, start the mail server, and return the key of the reset link that arrives."""
     board.kill("web worker")
     with server.up():
         wait_until(lambda: bool(server.texts), "the mail", 180)
@@ -56,7 +56,7 @@ def kill_and_receive(board: EmbeddedBoard, server: MailServer) -> str:
     return str(key)
 
 
-def test_a_mail_outlives_its_server_and_its_worker_and_an_export_is_fetched(tmp_path: Path) -> None:
+def test_mail_survives_a_server_outage_and_a_killed_worker_and_an_export_is_downloaded(tmp_path: Path) -> None:
     server = MailServer()
     with embedded_board(tmp_path / "board", brokers=1, environment=server.environment) as board:
         member = ask_in_vain(board)
@@ -75,7 +75,7 @@ def test_a_mail_outlives_its_server_and_its_worker_and_an_export_is_fetched(tmp_
 
 
 @pytest.mark.soak
-def test_a_mail_outlives_a_restore(tmp_path: Path) -> None:
+def test_queued_mail_survives_a_backup_and_restore(tmp_path: Path) -> None:
     server = MailServer()
     with embedded_board(tmp_path / "board", brokers=1, environment=server.environment) as board:
         ask_in_vain(board)

@@ -12,7 +12,7 @@ from running_board import EmbeddedBoard, embedded_board
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(900)]
 
 
-def test_a_board_lives_in_a_bucket(minio: Minio, tmp_path: Path) -> None:
+def test_uploads_in_a_bucket_support_moves_verify_purge_backup_and_restore(minio: Minio, tmp_path: Path) -> None:
     bucket, backup = minio.new_bucket(versioned=True), str(tmp_path / "backup.zip")
     first, second = ({"BOARD_UPLOADS": f"s3://{bucket}/{prefix}"} for prefix in ("first", "second"))
     with embedded_board(tmp_path / "first", brokers=1, environment=first) as board:

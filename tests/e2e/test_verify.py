@@ -1,4 +1,4 @@
-"""`./board verify` finds what is planted: in Valkey, in an origin's table, in the ledger. Each is taken back afterwards."""
+"""Checks that `./board verify` reports damage planted in Valkey, a database or the ledger. Each test undoes its damage."""
 
 import json
 import re
@@ -22,7 +22,7 @@ pytestmark = pytest.mark.skipif(given_board() is not None, reason="the board tha
 
 @pytest.fixture(scope="module")
 def board(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedBoard]:
-    """Seeded, after a short load; nothing differs."""
+    """Yield a seeded board after a short load, on which `verify` finds no difference."""
     with embedded_board(tmp_path_factory.mktemp("verified")) as board:
         board.must("seed", "--small")
         board.must("load", "--seconds", "5", "--rate", "40", "--seed", "7")
@@ -40,7 +40,7 @@ def valkey(board: EmbeddedBoard) -> Iterator["Redis"]:
 
 
 def differences(board: EmbeddedBoard) -> str:
-    """No event is under way, so `verify` need not wait long for one that explains them."""
+    """Run `verify`, which must fail, and return its output. No event is in flight, so a short timeout is enough."""
     done = board.run("verify", "--timeout", "4")
     assert done.returncode == 1, done.stdout + done.stderr
     assert "differs: " in done.stdout
@@ -67,7 +67,7 @@ def shown(board: EmbeddedBoard, article_id: str, likes: int = 0) -> str:
 
 @contextmanager
 def changed(valkey: "Redis", key: str, change: Any) -> Iterator[None]:
-    """A key's value is another one meanwhile, or gone when `change` gives None."""
+    """Change a key's value during the block, or delete the key if `change` returns None."""
     before = str(valkey.get(key))
     after = change(json.loads(before))
     if after is None:
@@ -93,7 +93,7 @@ def without_most_popular(valkey: "Redis") -> Iterator[None]:
 
 @contextmanager
 def promised_like(board: EmbeddedBoard, article_id: str, user_id: str) -> Iterator[None]:
-    """The ledger says meanwhile that this like got a 2xx."""
+    """During the block, the ledger claims that this like was acknowledged."""
     ledger = Ledger(board.layout.ledger_directory / "99999999-planted.jsonl")
     ledger.add(Entry("create", article_id, version=1))
     ledger.add(Entry("like", article_id, user_id=user_id))
@@ -106,7 +106,7 @@ def promised_like(board: EmbeddedBoard, article_id: str, user_id: str) -> Iterat
 
 @contextmanager
 def changed_row(board: EmbeddedBoard, article_id: str, statement: str) -> Iterator[None]:
-    """One row of the article service's own table is changed or gone meanwhile, behind the service's back."""
+    """Change or delete one row of the article service's table during the block, without an event."""
     database = sqlite3.connect(board.layout.data / "article" / "db.sqlite3", timeout=20)
     try:
         row = database.execute("SELECT * FROM article WHERE id = ?", (article_id,)).fetchone()
@@ -123,7 +123,7 @@ def changed_row(board: EmbeddedBoard, article_id: str, statement: str) -> Iterat
 
 
 def test_wrong_values_in_valkey_are_found(board: EmbeddedBoard, valkey: "Redis") -> None:
-    """The fallback would show the missing article all the same, and says that it is one."""
+    """The fallback to the article service still shows the missing article, but `X-Source` reveals it."""
     liked, missing = board.post()["id"], board.post()["id"]
     board.like(liked, 1)
     shown(board, liked, likes=1)
@@ -159,7 +159,7 @@ def test_a_lost_like_a_lost_article_and_a_change_without_its_event_are_found(boa
     assert f"read-view, article {edited}, title: expected 'silent'" in found
 
 
-def test_a_wrong_search_index_which_a_rebuild_mends(board: EmbeddedBoard) -> None:
+def test_corrupted_search_index_is_reported_and_repaired_by_a_rebuild(board: EmbeddedBoard) -> None:
     edited, missing, unfindable = (shown(board, board.post()["id"]) for _ in range(3))
     service = SERVICES["search"]
     with closing(sqlite3.connect(board.layout.database_file(service), timeout=30)) as database, database:
@@ -174,7 +174,7 @@ def test_a_wrong_search_index_which_a_rebuild_mends(board: EmbeddedBoard) -> Non
     follow(board.layout, service, ("rebuild", "--json"))
 
 
-def test_a_restored_database_is_named_and_repaired(board: EmbeddedBoard) -> None:
+def test_database_restored_from_an_older_copy_is_reported_and_repaired(board: EmbeddedBoard) -> None:
     """While the board runs, as PostgreSQL allows. `test_lost_stores.py` does this to every store."""
     edited = shown(board, board.post("before")["id"])
     path = board.layout.database_file(SERVICES["article"])
@@ -195,16 +195,16 @@ def test_a_restored_database_is_named_and_repaired(board: EmbeddedBoard) -> None
     wait_until(lambda: not noticed(board), "the warning to end")
 
 
-def test_a_notification_that_went_to_another_member_is_found_and_a_rebuild_makes_it_again(board: EmbeddedBoard) -> None:
+def test_misdirected_notification_is_reported_and_repaired_by_a_rebuild(board: EmbeddedBoard) -> None:
     service = SERVICES["notification"]
     with closing(sqlite3.connect(board.layout.database_file(service), timeout=TIMEOUT_SECONDS, isolation_level=None)) as database:
-        # The seed's are history, and so seen.
+        # Seeded notifications are old, so they are marked as seen.
         oldest = "SELECT id, recipient_id, actor_id FROM notification WHERE kind = 'comment' AND is_seen ORDER BY at"
         row_id, recipient_id, actor_id = database.execute(oldest).fetchone()
         database.execute("UPDATE notification SET recipient_id = actor_id WHERE id = ?", (row_id,))
         try:
-            said = differences(board)
+            report = differences(board)
         finally:
             follow(board.layout, service, ("rebuild", "--json"))
-    assert re.search(rf"user {recipient_id}, how many of comment \d+: expected 1, found 0", said), said
-    assert f"notification {row_id} of user {actor_id}, is a comment for that user: expected True" in said
+    assert re.search(rf"user {recipient_id}, how many of comment \d+: expected 1, found 0", report), report
+    assert f"notification {row_id} of user {actor_id}, is a comment for that user: expected True" in report

@@ -1,7 +1,7 @@
-"""A hostile client for tests of a running broker: frames as bytes on connections of their own, many at a time.
+"""Helpers for the fuzz tests, which send raw frames to a running broker on many separate connections at once.
 
-Each frame is sent whole, the sending side is closed, and what comes back until the broker closes is kept: a frame that the
-broker takes but answers later (a JoinGroup, a Fetch) therefore holds nobody up.
+Each frame is sent whole, the sending side is closed, and the reply is read until the broker closes the connection. A request that
+the broker answers late (a JoinGroup, a Fetch) therefore delays no other.
 """
 
 import asyncio
@@ -30,7 +30,7 @@ RESPONSES = {cls.API_KEY: cls for cls in message_classes() if issubclass(cls, Re
 
 
 def framed(body: bytes, length: int | None = None) -> bytes:
-    """With the length in front: the right one, or another."""
+    """Prefix the body with its length, or with a false `length`."""
     return struct.pack(">i", len(body) if length is None else length) + body
 
 
@@ -48,7 +48,7 @@ async def _exchange(port: int, payload: bytes, gate: asyncio.Semaphore) -> bytes
 
 
 def send_each(port: int, payloads: Sequence[bytes]) -> list[bytes]:
-    """Every payload on a connection of its own; what the broker sent before it closed. TimeoutError when it does not."""
+    """Send each payload on its own connection and return the replies. Raises TimeoutError if the broker does not close one."""
 
     async def run() -> list[bytes]:
         gate = asyncio.Semaphore(CONCURRENT)
@@ -58,7 +58,7 @@ def send_each(port: int, payloads: Sequence[bytes]) -> list[bytes]:
 
 
 def answers_in(data: bytes) -> list[bytes]:
-    """The frames in what came back; an incomplete one is an error, for the broker closes between answers."""
+    """Split a reply into frames. An incomplete frame is an error, because the broker closes only between responses."""
     found = []
     while data:
         (length,) = struct.unpack_from(">i", data)
@@ -75,7 +75,7 @@ def decode_answer(request: type[Request], version: int, answer: bytes) -> Respon
 
 
 def ask(connection: socket.socket, request: Request, version: int) -> Response:
-    """One honest request on an open connection."""
+    """Send one valid request on an open connection and return the response."""
     connection.sendall(framed(request_frame(request, version)))
     return decode_answer(type(request), version, read_answer(connection))
 
@@ -95,13 +95,13 @@ def _read_exactly(connection: socket.socket, count: int) -> bytes:
 
 
 def assert_serves(broker: BrokerProcess) -> None:
-    """A newcomer gets the versions and the metadata."""
+    """Assert that a new connection gets answers to ApiVersions and Metadata."""
     with socket.create_connection((HOST, broker.port), HANG_S) as connection:
         versions = ask(connection, ApiVersionsRequest(client_software_name="tests", client_software_version="1"), 3)
         assert isinstance(versions, ApiVersionsResponse)
         assert versions.error_code == 0
         assert len(versions.api_keys) > 10
-        # One that was unregistered, as UnregisterBroker does, registers anew with its next heartbeat.
+        # A broker that a fuzzed UnregisterBroker removed registers again with its next heartbeat.
         wait_until(lambda: ports_in_metadata(connection) == [broker.port], "the broker to be registered")
 
 

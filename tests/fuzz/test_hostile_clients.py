@@ -1,6 +1,7 @@
-"""Clients that behave badly with good bytes: half frames, slow senders, great claims, readers that never read, idle crowds.
+"""Tests with misbehaving clients: partial frames, slow senders, huge declared lengths, stalled readers and idle connections.
 
-None of them may slow others down, make the broker grow beyond a bound, or keep it busy; who is cut off is named in the log.
+None of them may slow other clients down, make the broker's memory grow without bound, or keep it busy. The broker logs why it
+closes a connection.
 """
 
 import contextlib
@@ -38,7 +39,7 @@ CLAIM_BYTES = 100 * MEGABYTE
 IDLE_CONNECTIONS = 1000
 IDLE_BYTES_EACH_MAX = 16 * 1024
 ASKED_BYTES = 20 * MEGABYTE
-# What clients that do not read may make the broker keep.
+# The most memory that the broker may use for clients that do not read.
 UNREAD_BYTES_MAX = 64 * MEGABYTE
 HELLO = framed(request_frame(ApiVersionsRequest(client_software_name="slow", client_software_version="1"), 3))
 
@@ -69,7 +70,7 @@ def is_answered(connection: socket.socket) -> bool:
 
 
 def wait_for_log(broker: BrokerProcess, text: str) -> str:
-    """The line of the log that says so."""
+    """Wait for a line with this text in the broker's log, and return it."""
     deadline = time.monotonic() + HANG_S
     while time.monotonic() < deadline:
         for line in broker.log_path.read_text().splitlines():
@@ -79,7 +80,7 @@ def wait_for_log(broker: BrokerProcess, text: str) -> str:
     raise AssertionError(f"the log does not say {text!r}; its end:\n{broker.log_tail()}")
 
 
-def test_half_frames_are_finished_later(broker: BrokerProcess, crowd: contextlib.ExitStack) -> None:
+def test_frame_split_at_any_byte_is_answered_when_the_rest_arrives(broker: BrokerProcess, crowd: contextlib.ExitStack) -> None:
     """Cut at every byte, on a connection each, all open at once; the second halves come in reverse order."""
     halves = []
     for end in range(1, len(HELLO)):
@@ -92,7 +93,7 @@ def test_half_frames_are_finished_later(broker: BrokerProcess, crowd: contextlib
         assert is_answered(connection)
 
 
-def test_half_frames_that_are_never_finished(broker: BrokerProcess, crowd: contextlib.ExitStack) -> None:
+def test_abandoned_partial_frames_do_not_harm_the_broker(broker: BrokerProcess, crowd: contextlib.ExitStack) -> None:
     for end in range(1, len(HELLO)):
         connection = connect(broker, crowd)
         connection.sendall(HELLO[:end])
@@ -100,7 +101,7 @@ def test_half_frames_that_are_never_finished(broker: BrokerProcess, crowd: conte
     assert_serves(broker)
 
 
-def test_one_byte_at_a_time(broker: BrokerProcess, crowd: contextlib.ExitStack) -> None:
+def test_request_sent_one_byte_at_a_time_is_answered(broker: BrokerProcess, crowd: contextlib.ExitStack) -> None:
     connections = [connect(broker, crowd) for _ in range(20)]
     for connection in connections:
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -110,7 +111,7 @@ def test_one_byte_at_a_time(broker: BrokerProcess, crowd: contextlib.ExitStack) 
     assert all(is_answered(connection) for connection in connections)
 
 
-def test_many_requests_in_one_piece_and_across_pieces(broker: BrokerProcess, crowd: contextlib.ExitStack) -> None:
+def test_pipelined_requests_are_answered_however_they_are_chunked(broker: BrokerProcess, crowd: contextlib.ExitStack) -> None:
     for size in (1, 7, 1000, 300_000):
         connection = connect(broker, crowd)
         count = {1: 50, 7: 300}.get(size, 3000)
@@ -121,7 +122,7 @@ def test_many_requests_in_one_piece_and_across_pieces(broker: BrokerProcess, cro
 
 
 def claim(broker: BrokerProcess, crowd: contextlib.ExitStack) -> None:
-    """Clients announce frames of the largest size there may be, and of smaller and smaller ones, and send a little of each."""
+    """Open connections that declare frames of decreasing size, starting at the maximum, and send only a little of each."""
     size = CLAIM_BYTES
     while size > len(HELLO):
         for _ in range(5):
@@ -131,14 +132,14 @@ def claim(broker: BrokerProcess, crowd: contextlib.ExitStack) -> None:
     assert_serves(broker)
 
 
-def test_claims_take_no_memory(broker: BrokerProcess, crowd: contextlib.ExitStack) -> None:
+def test_declared_frame_lengths_allocate_no_memory(broker: BrokerProcess, crowd: contextlib.ExitStack) -> None:
     before = resident_bytes(broker.pid)
     claim(broker, crowd)
     assert resident_bytes(broker.pid) - before < CLAIM_BYTES
 
 
-def test_claims_take_nobody_elses_place(broker: BrokerProcess, crowd: contextlib.ExitStack) -> None:
-    """Others still send in two pieces."""
+def test_declared_frame_lengths_do_not_block_other_clients(broker: BrokerProcess, crowd: contextlib.ExitStack) -> None:
+    """The honest client sends its request in two pieces, so it needs a buffer too."""
     claim(broker, crowd)
     honest = connect(broker, crowd)
     honest.sendall(HELLO[:20])
@@ -147,7 +148,7 @@ def test_claims_take_nobody_elses_place(broker: BrokerProcess, crowd: contextlib
     assert is_answered(honest)
 
 
-def test_who_never_reads_is_not_answered_without_end(broker: BrokerProcess, crowd: contextlib.ExitStack) -> None:
+def test_broker_stops_reading_from_a_client_that_never_reads(broker: BrokerProcess, crowd: contextlib.ExitStack) -> None:
     before = resident_bytes(broker.pid)
     connection = connect(broker, crowd)
     # The broker must answer all that waits in this buffer at the end, and Linux would let it grow to megabytes.
@@ -174,8 +175,8 @@ def test_who_never_reads_is_not_answered_without_end(broker: BrokerProcess, crow
         rest -= len(part)
 
 
-def test_who_asks_for_much_and_does_not_read_takes_no_memory(broker: BrokerProcess, crowd: contextlib.ExitStack) -> None:
-    """Each asks for everything. Later each reads on, and gets every byte."""
+def test_large_unread_fetch_responses_use_little_memory(broker: BrokerProcess, crowd: contextlib.ExitStack) -> None:
+    """Each client fetches the whole log and stalls. When it reads on later, it gets every byte."""
     connection = connect(broker, crowd)
     create_topics(broker, "t")
     batch = build_batch([Record(0, 0, None, bytes(1_000_000))])
@@ -195,10 +196,10 @@ def test_who_asks_for_much_and_does_not_read_takes_no_memory(broker: BrokerProce
         answer = read_answer(reader)
         (found,) = decode_answer(FetchRequest, 12, answer).responses[0].partitions
         assert ASKED_BYTES - len(batch) <= len(found.records) <= ASKED_BYTES
-        assert all(crc_is_right(one, header) for header, one in iter_batches(found.records))
+        assert all(crc_is_right(data, header) for header, data in iter_batches(found.records))
 
 
-def test_a_thousand_idle_connections(broker: BrokerProcess, crowd: contextlib.ExitStack) -> None:
+def test_thousand_idle_connections_use_little_memory_and_cpu(broker: BrokerProcess, crowd: contextlib.ExitStack) -> None:
     before = resident_bytes(broker.pid)
     idle = [connect(broker, crowd) for _ in range(IDLE_CONNECTIONS)]
     for connection in idle:
@@ -213,7 +214,7 @@ def test_a_thousand_idle_connections(broker: BrokerProcess, crowd: contextlib.Ex
     assert is_answered(idle[0])
 
 
-def test_connections_that_come_and_go(broker: BrokerProcess) -> None:
+def test_closed_connections_leak_no_memory(broker: BrokerProcess) -> None:
     """Nothing is kept of a connection that is gone, whether it was closed or reset, before or after a request."""
     for _ in range(200):
         socket.create_connection((HOST, broker.port), HANG_S).close()
@@ -231,7 +232,7 @@ def test_connections_that_come_and_go(broker: BrokerProcess) -> None:
 METADATA = request_frame(MetadataRequest(topics=[]), 12)
 
 
-def test_bytes_behind_a_request_are_passed_over(broker: BrokerProcess, crowd: contextlib.ExitStack) -> None:
+def test_trailing_bytes_in_a_request_are_ignored(broker: BrokerProcess, crowd: contextlib.ExitStack) -> None:
     """As Kafka does: librdkafka leaves some there."""
     connection = connect(broker, crowd)
     connection.sendall(framed(METADATA + b"!") + HELLO)
@@ -268,7 +269,7 @@ def test_many_bad_clients_do_not_fill_the_log(broker: BrokerProcess) -> None:
     assert len(broker.log_path.read_text().splitlines()) < 1000
 
 
-def test_idle_clients_are_cut_off() -> None:
+def test_idle_connection_is_closed_after_connections_max_idle_ms() -> None:
     with BrokerProcess({"connections.max.idle.ms": "1000"}) as broker, contextlib.ExitStack() as crowd:
         connection = connect(broker, crowd)
         connection.sendall(HELLO)
@@ -278,7 +279,7 @@ def test_idle_clients_are_cut_off() -> None:
         wait_for_log(broker, "client was idle for connections.max.idle.ms=1000")
 
 
-def test_no_more_than_so_many_connections() -> None:
+def test_max_connections_closes_the_least_recently_used_connection() -> None:
     with BrokerProcess({"max.connections": "20"}) as broker, contextlib.ExitStack() as crowd:
         inside = [connect(broker, crowd) for _ in range(20)]
         for connection in inside:

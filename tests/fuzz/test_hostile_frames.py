@@ -1,8 +1,8 @@
-"""Hostile bytes against a running broker: whatever comes, it goes on serving, within bounds, and says why it closed.
+"""Fuzz tests of a running broker: it must survive malformed frames, keep serving, and keep its memory bounded.
 
-For every API and version that is served: a good frame cut at every byte, seeded damage, values at the edges of their types.
-Most of them name topics that exist. After each batch a newcomer is served, the broker's memory is within a bound, and its
-log holds no traceback: a client that is cut off must have been cut off on purpose.
+For every API and version, the tests send a valid frame cut at every byte, frames with seeded damage, and boundary values. Most
+requests name topics that exist. After each test a new client must be served, and the log must have no traceback, which shows that
+every connection was closed on purpose.
 """
 
 import random
@@ -27,11 +27,11 @@ SAMPLES_PER_VERSION = 20
 # How much larger than at its start the broker may be, whatever was sent.
 GROWTH_BYTES_MAX = 150 * 2**20
 APIS = served_on(BROKER)
-# These shall miss: the topics are needed.
+# These APIs are not aimed at existing topics, which the other tests need.
 DESTRUCTIVE = frozenset({ApiKey.DELETE_TOPICS, ApiKey.CREATE_PARTITIONS})
 TOPIC_FIELDS = ("topic", "name", "topic_name")
 PARTITION_FIELDS = ("index", "partition", "partition_index")
-# Nothing here shall wait for other members or make the disk full.
+# Settings that keep requests from waiting for other members or filling the disk.
 OVERRIDES = {"offsets.topic.num.partitions": "1", "log.index.size.max.bytes": "4096"}
 
 
@@ -49,7 +49,7 @@ def size_at_start(broker: BrokerProcess) -> int:
 
 @pytest.fixture(autouse=True)
 def unharmed(broker: BrokerProcess, size_at_start: int) -> Iterator[None]:
-    """What holds after every batch."""
+    """After each test, assert that the broker still serves, has not grown too much, and has logged no traceback."""
     before = len(broker.log_path.read_text())
     yield
     assert_serves(broker)
@@ -77,7 +77,7 @@ def good_request(api: Api, version: int, seed: object, topics: dict[str, UUID], 
 
 
 def aim(request: Request, version: int, rng: random.Random, topics: dict[str, UUID]) -> None:
-    """Let most topics and partitions be some that exist, so that more than their absence is met."""
+    """Make most topics and partitions of the request existing ones, so that it gets past the "unknown topic" check."""
     for part in structs_within(request, version):
         name = rng.choice(sorted(topics))
         values = {"topic_id": topics[name], **dict.fromkeys(TOPIC_FIELDS, name), **dict.fromkeys(PARTITION_FIELDS, 0)}
@@ -92,8 +92,8 @@ def sample(api: Api, version: int, seed: object, topics: dict[str, UUID], style:
 
 
 @pytest.mark.parametrize("api", APIS, ids=lambda api: api.key.name)
-def test_a_frame_cut_at_every_byte_gets_no_answer(broker: BrokerProcess, topics: dict[str, UUID], api: Api) -> None:
-    """The length says what is there, but the request ends in the middle."""
+def test_request_truncated_at_any_byte_gets_no_response(broker: BrokerProcess, topics: dict[str, UUID], api: Api) -> None:
+    """The length prefix matches the truncated frame, so the broker has to notice while decoding."""
     for version in versions(api):
         frame = sample(api, version, 0, topics)
         answers = send_each(broker.port, [framed(frame[:end]) for end in range(len(frame))])
@@ -102,7 +102,9 @@ def test_a_frame_cut_at_every_byte_gets_no_answer(broker: BrokerProcess, topics:
 
 @pytest.mark.parametrize("api", APIS, ids=lambda api: api.key.name)
 @pytest.mark.parametrize("mutations", MUTATIONS_PER_VERSION)
-def test_damaged_frames(broker: BrokerProcess, topics: dict[str, UUID], api: Api, mutations: int) -> None:
+def test_damaged_frame_gets_at_most_one_response(
+    broker: BrokerProcess, topics: dict[str, UUID], api: Api, mutations: int
+) -> None:
     """Flipped bits, wrong lengths, huge counts, missing and doubled parts, in header and body."""
     for version in versions(api):
         rng = random.Random(f"{api.key} {version} {mutations}")
@@ -114,7 +116,7 @@ def test_damaged_frames(broker: BrokerProcess, topics: dict[str, UUID], api: Api
 
 @pytest.mark.parametrize("api", APIS, ids=lambda api: api.key.name)
 @pytest.mark.parametrize("mutations", MUTATIONS_OF_BODY_PER_VERSION)
-def test_damaged_bodies_are_answered_in_the_right_form_or_not_at_all(
+def test_damaged_body_gets_a_well_formed_response_or_none(
     broker: BrokerProcess, topics: dict[str, UUID], api: Api, mutations: int
 ) -> None:
     for version in versions(api):
@@ -126,20 +128,22 @@ def test_damaged_bodies_are_answered_in_the_right_form_or_not_at_all(
             body = sum(len(part) for part in encode(request, version))
             frames.append(framed(frame[: len(frame) - body] + mutate(frame[len(frame) - body :], rng)))
         for answer in send_each(broker.port, frames):
-            for one in answers_in(answer):
-                assert one[:4] == b"\0\0\0\x07", "the correlation id"
-                decode_answer(api.request, version, one)
+            for response in answers_in(answer):
+                assert response[:4] == b"\0\0\0\x07", "the correlation id"
+                decode_answer(api.request, version, response)
 
 
 @pytest.mark.parametrize("api", APIS, ids=lambda api: api.key.name)
-def test_values_at_the_edges(broker: BrokerProcess, topics: dict[str, UUID], api: Api) -> None:
+def test_requests_with_boundary_values_get_well_formed_responses(
+    broker: BrokerProcess, topics: dict[str, UUID], api: Api
+) -> None:
     """Well-formed requests with the least and greatest numbers, no and very long strings, nulls, unknown ids."""
     for version in versions(api):
         frames = [framed(sample(api, version, 0, topics, style)) for style in ("lowest", "highest", "defaults")]
         frames += [framed(sample(api, version, number, topics)) for number in range(SAMPLES_PER_VERSION)]
         for answer in send_each(broker.port, frames):
-            for one in answers_in(answer):
-                decode_answer(api.request, version, one)
+            for response in answers_in(answer):
+                decode_answer(api.request, version, response)
 
 
 @pytest.mark.parametrize(
@@ -159,11 +163,11 @@ def test_values_at_the_edges(broker: BrokerProcess, topics: dict[str, UUID], api
     ],
 )
 @pytest.mark.quick
-def test_what_is_no_request_gets_no_answer(broker: BrokerProcess, payload: bytes) -> None:
+def test_payload_that_is_not_a_request_gets_no_response(broker: BrokerProcess, payload: bytes) -> None:
     assert send_each(broker.port, [payload] * 20) == [b""] * 20
 
 
-def test_noise(broker: BrokerProcess) -> None:
+def test_broker_survives_random_bytes(broker: BrokerProcess) -> None:
     rng = random.Random(1)
     payloads = [rng.randbytes(rng.randrange(1, 300)) for _ in range(2000)]
     payloads += [framed(rng.randbytes(rng.randrange(8, 300))) for _ in range(2000)]

@@ -1,4 +1,4 @@
-"""Damaged logins and JAAS text: a parser accepts or refuses, and never fails otherwise; nobody gets in without the secret."""
+"""Fuzz tests of SASL logins and JAAS text: parsers accept or reject without crashing, and nobody logs in without the secret."""
 
 import contextlib
 import random
@@ -54,7 +54,9 @@ def damaged(data: bytes, rng: random.Random) -> bytes:
     [(parse_module, ENTRY), (lambda text: parse_file(text, {}), f"KafkaServer {{ {ENTRY} }};"), (parse_add_scram, ADD_SCRAM)],
     ids=["entry", "file", "add-scram"],
 )
-def test_damaged_text_is_read_or_refused_without_its_secret(parse: Callable[[str], object], text: str, cases: int) -> None:
+def test_damaged_text_is_parsed_or_rejected_without_revealing_its_secret(
+    parse: Callable[[str], object], text: str, cases: int
+) -> None:
     rng, refusals = random.Random(random.random()), []
     # Each option that is read costs a slow hash.
     for _ in range(cases // 10 if parse is parse_add_scram else cases):
@@ -82,7 +84,7 @@ def converse(login: SaslLogin, mechanism: Mechanism, clock: SimulatedClock, carr
 
 @pytest.mark.parametrize("cases", CASES)
 @pytest.mark.parametrize("name", ["PLAIN", "SCRAM-SHA-256", "OAUTHBEARER"])
-def test_damaged_tokens_log_in_nobody_else(name: str, cases: int, tmp_path: Path) -> None:
+def test_damaged_token_never_logs_in_another_user(name: str, cases: int, tmp_path: Path) -> None:
     rng, clock, provider = random.Random(random.random()), SimulatedClock(), IdentityProvider(tmp_path)
     token, users = provider.token(), {"alice": record_of(parse_add_scram(ADD_SCRAM))}
     expected = Expectations(KeySet(provider.jwks_file.as_uri(), 0, clock), (AUDIENCE,), ISSUER, 30, "sub")
@@ -102,7 +104,7 @@ def test_damaged_tokens_log_in_nobody_else(name: str, cases: int, tmp_path: Path
 
 
 @pytest.mark.parametrize("connections", CONNECTIONS)
-def test_a_broker_outlives_damaged_logins_and_tells_strangers_nothing(connections: int) -> None:
+def test_broker_survives_damaged_logins_and_leaks_nothing_before_authentication(connections: int) -> None:
     rng = random.Random(random.random())
     settings = {
         "listener.security.protocol.map": "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
@@ -121,7 +123,9 @@ def test_a_broker_outlives_damaged_logins_and_tells_strangers_nothing(connection
                 request_frame(SaslAuthenticateRequest(auth_bytes=token), rng.randrange(3)) if version else token,
                 request_frame(MetadataRequest(), 4),
             ]
-            data = b"".join(framed(damaged(one, rng) if rng.random() < 0.3 else one) for one in frames if rng.random() < 0.9)
+            data = b"".join(
+                framed(damaged(frame, rng) if rng.random() < 0.3 else frame) for frame in frames if rng.random() < 0.9
+            )
             with socket.create_connection(("127.0.0.1", broker.port), 60) as client, contextlib.suppress(ConnectionError):
                 client.sendall(data + bytes(64))
                 while part := client.recv(65536):

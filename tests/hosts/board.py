@@ -1,7 +1,6 @@
-"""A board with the processes and settings of `./board up`, in which every process has a host of its own.
+"""Runs a board like `./board up`, but with every process on its own host (network namespace), for tests of network faults.
 
-The supervisor puts all its children on 127.0.0.1, so this module takes its place. The commands and the steps of the start are
-the supervisor's own.
+The supervisor puts all of its children on 127.0.0.1, so this module replaces it, using the same commands and start-up steps.
 """
 
 import asyncio
@@ -29,7 +28,7 @@ SNAPSHOT_SECONDS = 5.0
 
 @dataclass(frozen=True)
 class LayoutOnHosts(Layout):
-    """The ports stay as they are, and `addresses` has the address of the host on which each one is."""
+    """A layout with the usual ports, in which `addresses` maps each port to the address of its host."""
 
     addresses: Mapping[int, str] = field(default_factory=dict)
 
@@ -153,7 +152,7 @@ class BoardOnHosts(RunningBoard):
 
     @contextmanager
     def hanging(self, broker_id: int) -> Iterator[None]:
-        """The broker's process is stopped meanwhile. Its kernel still accepts connections and acknowledges packets."""
+        """Pause the broker's process during the block. Its kernel still accepts connections and acknowledges packets."""
         child = self._children[self.layout.broker_name(broker_id)]
         child.signal(signal.SIGSTOP)
         try:
@@ -163,7 +162,7 @@ class BoardOnHosts(RunningBoard):
 
     @contextmanager
     def silent(self, broker_id: int) -> Iterator[None]:
-        """The broker runs meanwhile, but no packet passes its link."""
+        """Drop all packets on the broker's link during the block, while the broker keeps running."""
         self.network.silence(_host_of(self.network, self.layout.broker_name(broker_id)))
         try:
             yield

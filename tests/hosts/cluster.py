@@ -1,4 +1,4 @@
-"""A cluster of three broker processes in which each one has a host and a disk of its own."""
+"""A test cluster of three broker processes, each with its own host (network namespace) and disk."""
 
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor

@@ -1,4 +1,5 @@
-"""The ledger of acknowledged records (`crash.chaos_load`), with each of its clients on a host of its own."""
+"""Runs the load and ledger of `crash.chaos_load` with each client on its own host, and checks that no acknowledged record is
+lost."""
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager

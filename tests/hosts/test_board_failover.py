@@ -1,4 +1,5 @@
-"""When a broker hangs or its link goes silent, the events of a real board flow again within 20 seconds, on every path."""
+"""Failover test: when a broker hangs or its link drops all packets, a board's events reach every consumer again within 20
+seconds."""
 
 import time
 from collections.abc import Callable, Iterator

@@ -1,4 +1,5 @@
-"""The Celery transport's delayed tasks and broadcasts, which have fetches of their own, pass over a hanging broker in time."""
+"""Failover test of the Celery transport: delayed tasks and broadcasts, which use their own fetches, recover from a hanging
+broker."""
 
 import time
 from contextlib import suppress

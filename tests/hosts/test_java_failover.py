@@ -1,4 +1,4 @@
-"""With the settings that docs/reliability.md recommends, Java clients pass over a hanging or silent broker as soon as it says."""
+"""Failover test: with the settings of docs/reliability.md, Java clients recover from a hanging or unreachable broker in time."""
 
 import time
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""The ledger of acknowledged records holds on a network that loses, delays and blocks packets, and when nodes move."""
+"""Checks that a cluster loses no acknowledged record when packets are lost, delayed or blocked, or nodes change addresses."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -20,7 +20,7 @@ from hosts.network import Network, connect_seconds
 from waiting import wait_until
 
 DELAY_MS, JITTER_MS = 40, 20
-# Of each kind: two sessions of a broker.
+# The duration of each kind of fault: two broker sessions.
 BAD_NETWORK_SECONDS = 18
 
 
@@ -112,7 +112,7 @@ def test_a_silent_link_loses_no_record_and_stalls_no_producer_for_over_20_second
 
 
 @pytest.mark.parametrize("advertises_addresses", [True, False], ids=["new advertised address", "same name"])
-def test_nodes_return_under_other_addresses(network: Network, advertises_addresses: bool) -> None:
+def test_cluster_and_clients_recover_when_nodes_return_with_new_addresses(network: Network, advertises_addresses: bool) -> None:
     cluster = ClusterOnHosts(network, OVERRIDES, advertises_addresses=advertises_addresses)
     with cluster, running_load(cluster) as load:
         # kafka-python never returns to its bootstrap servers, so it must learn one new address before all that it knows are gone.

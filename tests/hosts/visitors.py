@@ -1,4 +1,4 @@
-"""People who use the board during a fault, and the checks that what they did has arrived on every path."""
+"""Simulated users who write to the board during a fault, and checks that their writes reach every consumer ("path")."""
 
 import json
 import re
@@ -25,7 +25,7 @@ POLL_SECONDS = 0.25
 
 
 class LivePage:
-    """The stream of an open page. `read` takes in what has come, without waiting."""
+    """The event stream of an open page. `read` collects what has arrived, without waiting."""
 
     def __init__(self, web_url: str) -> None:
         address = urlsplit(web_url)
@@ -54,7 +54,7 @@ class LivePage:
 
 
 class Visitors:
-    """They write to one post in each partition, so that every leader has events to take and to deliver."""
+    """Users who write to one post in each partition, so that every leader has events to accept and deliver."""
 
     def __init__(self, board: BoardOnHosts, mail: MailServer) -> None:
         self._board, self._mail = board, mail

@@ -42,7 +42,7 @@ class Release:
         return run("helm", *self.options, *arguments, TIMEOUT)
 
     def upgrade(self, *values: str) -> None:
-        self.helm("upgrade", "board", CHART, "--reuse-values", "--wait", *(f"--set={one}" for one in values))
+        self.helm("upgrade", "board", CHART, "--reuse-values", "--wait", *(f"--set={setting}" for setting in values))
 
     def inside(self, *command: object, given: bytes = b"") -> str:
         """Run a command in the commands' pod."""
@@ -52,9 +52,9 @@ class Release:
         return json.loads(self.kubectl("get", *arguments, "--output=json"))
 
     def pods(self, component: str) -> list[str]:
-        """Return the names of those that are not terminating."""
-        found = [one["metadata"] for one in self.get("pods", f"--selector={COMPONENT}={component}")["items"]]
-        return [one["name"] for one in found if "deletionTimestamp" not in one]
+        """Return the names of a component's pods that are not terminating."""
+        found = [pod["metadata"] for pod in self.get("pods", f"--selector={COMPONENT}={component}")["items"]]
+        return [metadata["name"] for metadata in found if "deletionTimestamp" not in metadata]
 
     def wait_until_ready(self, component: str, count: int) -> None:
         wait_until(lambda: len(self.pods(component)) == count, f"{count} pods of {component}")
@@ -70,14 +70,14 @@ class Release:
                 self.kubectl("rollout", "status", kind, name, TIMEOUT)
 
     def wait_for_job(self, name: str) -> str:
-        """Return its log once it has succeeded."""
+        """Wait until a Job has succeeded, and return its log."""
         self.kubectl("wait", "--for=jsonpath={.status.conditions[0].status}=True", f"job/{name}", TIMEOUT)
         log = self.kubectl("logs", f"--selector=job-name={name}", "--tail=-1", "--ignore-errors")
         assert self.get("job", name)["status"].get("succeeded"), log
         return log
 
     def run_cron_job(self, name: str) -> str:
-        """Start it now, and return its log once it has succeeded."""
+        """Start a Job from a CronJob now, and return its log once it has succeeded."""
         self.kubectl("create", "job", name, f"--from=cronjob/board-{name}")
         log = self.wait_for_job(name)
         assert "failed" not in self.get("job", name)["status"], log

@@ -1,4 +1,4 @@
-"""The objects that Helm renders from the chart."""
+"""Helpers that render the Helm chart with `helm template` and return its Kubernetes objects."""
 
 from functools import cache
 from pathlib import Path

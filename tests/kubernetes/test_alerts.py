@@ -21,7 +21,7 @@ def test_the_rules_watch_exactly_the_broker_metrics_that_the_guide_says_to_watch
     assert set(re.findall(r"(?m)^\| `(\w+)`", section)) <= used <= set(re.findall(r"`(\w+)`", guide))
 
 
-def test_every_service_is_missed_when_all_its_processes_are_gone() -> None:
+def test_missing_service_alert_covers_every_service() -> None:
     named = set(re.findall(r'absent\(board_source_up\{service="(.+?)", process="(.+?)"', RULES["BoardServiceMissing"]))
     assert named == {(name, "server") for name in SERVICES} | {(name, "jobs") for name in SERVICES if SERVICES[name].jobs}
 

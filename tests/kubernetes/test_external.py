@@ -1,4 +1,4 @@
-"""A laptop's backup in a release on external stores: Apache Kafka with TLS and SASL, PostgreSQL, Valkey and MinIO."""
+"""Restores a local board's backup into a Helm release that uses external Kafka (TLS, SASL), PostgreSQL, Valkey and MinIO."""
 
 import json
 import shutil

@@ -162,7 +162,7 @@ def test_only_the_job_that_generates_secrets_may_use_the_api_and_only_for_them()
     assert not [name for name in objects(OWN_SECRETS) if "secrets" in name]
 
 
-def test_that_job_adds_missing_values_and_replaces_none(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_secrets_job_adds_missing_values_and_replaces_none(monkeypatch: pytest.MonkeyPatch) -> None:
     complete = runpy.run_path(str(CHART / "files/create_secrets.py"))["complete"]
 
     def writes_after(status: int, secret: object) -> list[object]:

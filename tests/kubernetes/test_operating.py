@@ -49,13 +49,13 @@ def under_load(release: Release) -> Iterator[list[str]]:
 
 def brokers_with_replicas(release: Release) -> set[int]:
     partitions = re.findall(r"Replicas: ([\d,]+)", release.inside("tinykraft", "topics", BOOTSTRAP, "--describe"))
-    assert {len(one.split(",")) for one in partitions} == {3}
-    return {int(broker) for one in partitions for broker in one.split(",")}
+    assert {len(replicas.split(",")) for replicas in partitions} == {3}
+    return {int(broker) for replicas in partitions for broker in replicas.split(",")}
 
 
 def test_a_rolling_upgrade_refuses_no_request_and_keeps_the_secrets(release: Release) -> None:
     def secrets() -> list[object]:
-        return [one["data"] for one in release.get("secret", "board-keys", "board-passwords")["items"]]
+        return [secret["data"] for secret in release.get("secret", "board-keys", "board-passwords")["items"]]
 
     before, old_pods = secrets(), release.pods("web")
     with under_load(release) as reports:
@@ -67,7 +67,7 @@ def test_a_rolling_upgrade_refuses_no_request_and_keeps_the_secrets(release: Rel
     assert "PartitionCount: 4" in release.inside("tinykraft", "topics", BOOTSTRAP, "--describe", "--topic=article-topic")
 
 
-def test_no_write_is_lost_with_a_pod_of_each_kind_or_the_volume_of_a_controller(release: Release) -> None:
+def test_no_write_is_lost_when_each_kind_of_pod_or_a_controllers_volume_is_deleted(release: Release) -> None:
     kinds = ("web", "article", "article-worker", "read-view-worker", "search-worker", "popular-jobs", "valkey", "postgresql")
     with under_load(release):
         for component in (*kinds, "broker"):
@@ -86,10 +86,10 @@ def test_web_workers_and_brokers_scale_up_and_down(release: Release) -> None:
     with under_load(release) as reports:
         # The second round brings back a broker that was removed, with its old volume and its cordon.
         for brokers in (5, 4):
-            release.upgrade("services.web.replicas=3", f"kafka.replicas={brokers}", *(f"{one}=2" for one in workers))
+            release.upgrade("services.web.replicas=3", f"kafka.replicas={brokers}", *(f"{worker}=2" for worker in workers))
             assert brokers_with_replicas(release) == set(range(brokers))
             release.inside("python3", "-c", VISITOR, "check")
-            release.upgrade("services.web.replicas=2", "kafka.replicas=3", *(f"{one}=1" for one in workers))
+            release.upgrade("services.web.replicas=2", "kafka.replicas=3", *(f"{worker}=1" for worker in workers))
             assert brokers_with_replicas(release) == {0, 1, 2}
     assert NO_ERROR in reports[0]
     assert "is not registered" in release.inside("tinykraft", "decommission", "3", BOOTSTRAP, "--dry-run")

@@ -23,14 +23,16 @@ def test_the_chart_passes_lint(options: tuple[str, ...]) -> None:
 def test_the_chart_has_the_version_and_the_services_of_the_board() -> None:
     chart, values = (yaml.safe_load((CHART / name).read_text()) for name in ("Chart.yaml", "values.yaml"))
     assert chart["version"] == chart["appVersion"] == __version__
-    listed = {name: (one.get("database", False), one.get("jobs", False)) for name, one in values["services"].items()}
-    assert listed == {name: (one.database, one.jobs) for name, one in SERVICES.items()}, "update `services` in values.yaml"
+    listed = {name: (service.get("database", False), service.get("jobs", False)) for name, service in values["services"].items()}
+    assert listed == {name: (service.database, service.jobs) for name, service in SERVICES.items()}, (
+        "update `services` in values.yaml"
+    )
 
 
 def test_the_images_are_those_of_compose_and_ours_are_pulled_only_from_a_named_registry() -> None:
     # Each image has the tag of this version, beside the plain name under which Compose runs it.
     built = re.findall(rf'tags: \["(board/\S+):{__version__}"\] }}\n    image: \1\n', (ROOT / "docker-compose.yml").read_text())
-    used = {(one["image"], one.get("imagePullPolicy")) for pod in pods().values() for one in pod["containers"]}
+    used = {(container["image"], container.get("imagePullPolicy")) for pod in pods().values() for container in pod["containers"]}
     assert used - {(f"{name}:{__version__}", "Never") for name in built} == {("postgres:17", None)}
     (web,) = pods("--set=image.repository=example.org/club")["web"]["containers"]
     assert (web["image"], web["imagePullPolicy"]) == (f"example.org/club/web:{__version__}", "IfNotPresent")
@@ -40,16 +42,16 @@ def test_every_container_is_restricted_and_every_server_has_probes() -> None:
     assert {"web", "broker", "postgresql", "valkey", "setup", "purge", "backup", "secrets"} <= pods().keys()
     for name, pod in pods().items():
         assert pod["securityContext"]["runAsNonRoot"] and pod["automountServiceAccountToken"] == (name == "secrets"), name
-        for one in containers(pod):
-            assert one["securityContext"]["readOnlyRootFilesystem"], name
-            assert one["resources"]["requests"].keys() == {"cpu", "memory"}, name
-            assert "ports" not in one or {"startupProbe", "readinessProbe", "livenessProbe"} <= one.keys(), name
+        for container in containers(pod):
+            assert container["securityContext"]["readOnlyRootFilesystem"], name
+            assert container["resources"]["requests"].keys() == {"cpu", "memory"}, name
+            assert "ports" not in container or {"startupProbe", "readinessProbe", "livenessProbe"} <= container.keys(), name
 
 
 @pytest.mark.parametrize("name", SERVICES)
 def test_a_service_gets_only_its_own_secrets(name: str) -> None:
     pod, service = pods()[name], SERVICES[name]
-    passwords = {one["secretKeyRef"]["key"] for one in variables(pod).values() if isinstance(one, dict)}
+    passwords = {variable["secretKeyRef"]["key"] for variable in variables(pod).values() if isinstance(variable, dict)}
     assert passwords == ({"valkey", name} if service.database else {"valkey"})
     assert ("private.pem" in str(pod)) == service.keys
 
@@ -112,7 +114,7 @@ def test_an_autoscaler_owns_the_number_of_replicas() -> None:
 
 def test_the_ingress_publishes_the_same_paths_of_web_as_the_caddyfile() -> None:
     (rule,) = objects(OPTIONAL)["Ingress/web"]["spec"]["rules"]
-    backends = {one["path"]: one["backend"]["service"]["name"] for one in rule["http"]["paths"]}
+    backends = {path["path"]: path["backend"]["service"]["name"] for path in rule["http"]["paths"]}
     (published,) = re.findall(r"not path (/v1/accounts.*)", (ROOT / "docs/Caddyfile").read_text())
     assert rule["host"] == "board.example.org"
     assert backends == {
@@ -151,6 +153,6 @@ def test_bad_values_are_refused(value: str, message: str) -> None:
 
 
 @pytest.mark.parametrize(("options", "data"), [((), "/data"), ((EXTERNAL,), None)])
-def test_web_learns_where_the_notes_and_the_disk_are(options: tuple[str, ...], data: str | None) -> None:
+def test_web_is_told_that_it_runs_in_kubernetes_and_where_the_data_is(options: tuple[str, ...], data: str | None) -> None:
     found = variables(pods(*options)["web"])
     assert (bool(found["BOARD_IN_KUBERNETES"]), found.get("BOARD_DATA")) == (True, data)

@@ -1,4 +1,4 @@
-"""A program for the commands' pod. It uses web, which `board load` does not.
+"""A simulated user that the Kubernetes tests run in the commands' pod. It exercises the web pages, which `board load` does not.
 
 `browse` posts pictures and reads pages until its input ends. `check` fetches every picture of those posts from every replica.
 """

@@ -1,4 +1,4 @@
-"""HTTP for the steps and the checks: connections that stay open, and each person's cookies and token."""
+"""The HTTP client of the model-based test: persistent connections, and each person's cookies and token."""
 
 import json
 import re

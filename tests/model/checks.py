@@ -1,4 +1,8 @@
-"""Compares what the board shows and mails with the model."""
+"""The checks of the model-based test: they compare what the real board shows and mails with what the model allows.
+
+Every text contains a marker, a word that occurs nowhere else, so a leak is a marker in a response to somebody who may not read
+it.
+"""
 
 import email
 import email.policy
@@ -27,7 +31,7 @@ TEXT_KINDS = {"title", "post", "comment", "file", "filename"}
 
 
 class Difference(AssertionError):
-    """A response differs from the model in a way that a moment may mend."""
+    """A response differs from the model in a way that may be temporary, so the check is retried."""
 
 
 def eventually(check: Callable[[], None]) -> None:
@@ -45,7 +49,7 @@ def expect(is_right: object, difference: str) -> None:
 
 
 class Checks:
-    """It outlives a restore, which replaces `notifications` by the model of the backup."""
+    """All checks of one run. The object survives a restore, which replaces `notifications` by the model of the backup."""
 
     def __init__(self, notifications: Notifications, browser_of: Callable[[Person], Browser]) -> None:
         self.notifications, self._browser_of = notifications, browser_of

@@ -1,8 +1,8 @@
-"""The model of who is told of what, after docs/notifications.md and the README of the notification service. It does no I/O.
+"""The model of who is notified of what, after docs/notifications.md and the notification service's README. It does no I/O.
 
-The board finds the recipients of a cause a moment after it has happened, and the next steps do not wait for that. So a member
-must be told who was a recipient after every step until the events had arrived, and may be told who was one after any of them.
-The same goes for mail, until all of it has been sent.
+The board determines the recipients of an event shortly after it happens, and the test's next steps do not wait for that. So a
+member must be notified if they were a recipient after every step until the events had arrived, and may be notified if they were a
+recipient after any of those steps. The same holds for mail, until all of it has been sent.
 """
 
 from collections.abc import Callable
@@ -19,12 +19,12 @@ Key = tuple[str, str]
 class Notification:
     key: Key
     text: Post | Comment
-    # It has to exist. Otherwise it only may.
+    # Whether the notification must exist. Otherwise it is only allowed to.
     is_certain: bool = False
     # It came while its post was muted or unfollowed, so it is read from the start and is not mailed.
     is_silent: bool = False
     is_withdrawn: bool = False
-    # None where both are right.
+    # None if either value is acceptable.
     is_read: bool | None = None
     may_be_mailed: bool = True
     must_be_mailed: bool = False
@@ -41,7 +41,7 @@ class Notification:
 
 @dataclass
 class _Cause:
-    """Something whose events may still be on their way."""
+    """An action that causes notifications, and whose events may still be in flight."""
 
     key: Key
     text: Post | Comment
@@ -141,7 +141,7 @@ class Notifications:
         addressed: list[Person | None],
         among: set[Person] | None = None,
     ) -> None:
-        """Nobody is told of their own texts and decisions. Only those `among` are certain to be told."""
+        """Add the notifications of a cause. The actor gets none, and only the people in `among` are certain to get one."""
         others = [person for person in self.club.members if person is not actor]
         named = [person for person in others if person in addressed]
         cause = _Cause(key, text, lambda: list(filter(hears, others)), named, set(others if among is None else among))

@@ -1,4 +1,4 @@
-"""Waits until the board has finished its background work. Only this file looks into the databases, and it judges nothing."""
+"""Waits until the board under test has finished its background work, by polling its databases. It checks no results."""
 
 import sqlite3
 from contextlib import closing

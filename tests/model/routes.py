@@ -1,6 +1,7 @@
-"""Classifies every route of every service by what a GET of it has to show, and may show.
+"""Classifies every route of every service for the model-based test, by what a GET of it must show and may show.
 
-No route may show a marker that the model keeps from its reader. The classes below demand more than that, or allow more.
+No route may show a marker (the unique word in a text) that the model hides from its reader. The classes below require more than
+that, or allow more.
 """
 
 import re

@@ -1,4 +1,4 @@
-"""One run: a real board beside its model, the people's browsers, and the schedule of the checks."""
+"""One run of the model-based test: a real board, its model, the people's browsers, and the schedule of the checks."""
 
 import copy
 import email

@@ -1,4 +1,4 @@
-"""Everything that people and operators do, each done to the board and to its model.
+"""The steps of the model-based test: each action of a member or operator is applied to both the real board and its model.
 
 A step picks its people and texts with the random generator that it is given.
 """

@@ -1,4 +1,4 @@
-"""A real board agrees with a model of who may see what, whatever people do. README.md has the design."""
+"""Model-based test of access control: after random actions, a real board must show exactly what a model allows. See README.md."""
 
 import os
 import shutil

@@ -1,1 +1,1 @@
-"""What we compare ourselves with: Apache Kafka itself, its Java clients and its tools."""
+"""Real external programs for the tests: Apache Kafka with its clients and tools, PostgreSQL, Valkey, Caddy and S3 servers."""

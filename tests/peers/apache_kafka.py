@@ -1,7 +1,4 @@
-"""The real Apache Kafka: brokers on loopback, and the command line tools.
-
-Owns: starting and ending brokers with the flags of Kafka's own start script, running a tool under the name its script has.
-"""
+"""Runs the real Apache Kafka for tests: brokers on the loopback interface, and its command line tools."""
 
 import os
 import shutil
@@ -106,7 +103,7 @@ class KafkaNode:
             self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
     def stop(self) -> bool:
-        """In order; whether it did that in time, else it is killed."""
+        """Stop the node gracefully, or kill it after a timeout. Returns whether it stopped in time."""
         assert self.process is not None
         process, self.process = self.process, None
         process.terminate()
@@ -222,7 +219,7 @@ class ApacheKafka(Access):
         self.nodes[node_id].kill()
 
     def wait_ready(self) -> None:
-        """Until every broker is registered, as a client sees it."""
+        """Wait until a client sees every broker."""
         from confluent_kafka import KafkaException
         from confluent_kafka.admin import AdminClient
 

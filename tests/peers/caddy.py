@@ -1,4 +1,4 @@
-"""A real Caddy with docs/Caddyfile before a board: on 127.0.0.1 alone, with an authority of its own that nobody else trusts."""
+"""Runs a real Caddy with docs/Caddyfile in front of a board, on 127.0.0.1 only and with a private certificate authority."""
 
 import contextlib
 import http.client
@@ -22,7 +22,7 @@ CADDYFILE = ROOT / "docs" / "Caddyfile"
 # Browsers resolve it to the loopback interface by themselves, and the services do not allow it unless they are told to.
 NAME = "board.localhost"
 TIMEOUT_SECONDS = 60.0
-# No endpoint for orders, no port 80, no certificate from elsewhere, and no change to the system's trust store.
+# No admin endpoint, no port 80, no public certificate, and no change to the system's trust store.
 ALONE = (
     "admin off",
     f"default_bind {HOST}",
@@ -44,7 +44,7 @@ class Answer:
 
 
 class Caddy:
-    """Its address is known before it runs: the board has to be told."""
+    """A Caddy proxy. Its address is known before it starts, because the board must be configured with it."""
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
@@ -58,15 +58,15 @@ class Caddy:
 
     @contextlib.contextmanager
     def before(self, port_base: int) -> Iterator[None]:
-        """Running, before the board with these ports."""
+        """Run the proxy in front of the board with these ports, during the block."""
         text = CADDYFILE.read_text("utf-8").replace("\nboard.example.org {", f"\n{NAME}:{self.port} {{")
         text = re.sub(rf"(?<={re.escape(HOST)}:)\d+", lambda port: str(int(port[0]) - PORT_BASE + port_base), text)
         (self._directory / "Caddyfile").write_text(
-            text.replace("\n{\n", "\n{\n" + "".join(f"\t{one}\n" for one in ALONE)), "utf-8"
+            text.replace("\n{\n", "\n{\n" + "".join(f"\t{option}\n" for option in ALONE)), "utf-8"
         )
         options: dict[str, Any] = {"cwd": self._directory, "env": {"HOME": str(self._directory)}, "stdin": subprocess.DEVNULL}
         adapted = json.loads(subprocess.run([str(self._program), "adapt"], stdout=subprocess.PIPE, check=True, **options).stdout)
-        listeners = [one for server in adapted["apps"]["http"]["servers"].values() for one in server["listen"]]
+        listeners = [listener for server in adapted["apps"]["http"]["servers"].values() for listener in server["listen"]]
         assert listeners == [f"{HOST}:{self.port}"] and adapted["admin"]["disabled"], "the options for tests have no effect"
         with (self._directory / "caddy.log").open("wb") as log:
             process = subprocess.Popen([str(self._program), "run"], stdout=log, stderr=log, **options)

@@ -29,4 +29,4 @@ def unpack(commit: str, directory: Path) -> Earlier:
     archive = subprocess.run(["git", "archive", commit, *SOURCES], cwd=ROOT, capture_output=True, timeout=60, check=True).stdout
     subprocess.run(["tar", "-x", "-C", directory], input=archive, timeout=60, check=True)
     (directory / "broker/src/tinykraft/testing/start.py").write_text(START)
-    return lambda: mock.patch.dict(os.environ, PYTHONPATH=os.pathsep.join(str(directory / one) for one in SOURCES))
+    return lambda: mock.patch.dict(os.environ, PYTHONPATH=os.pathsep.join(str(directory / source) for source in SOURCES))

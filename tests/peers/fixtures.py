@@ -1,4 +1,4 @@
-"""Fixtures of the peers, for the conftest.py of every suite that needs them."""
+"""Shared pytest fixture for Apache Kafka's jars, imported by the conftest.py of each suite that needs them."""
 
 import pytest
 
@@ -7,7 +7,7 @@ from peers.java import PeerMissing, libs
 
 @pytest.fixture(scope="session", name="kafka_jars")
 def jars() -> str:
-    """The directory of Kafka's jars; the test is reported as not run when they are not to be had."""
+    """Return the directory of Kafka's jars, or skip the test if they are unavailable."""
     try:
         return str(libs())
     except PeerMissing as missing:

@@ -1,9 +1,8 @@
-"""Java for the tests: Kafka's jars from Maven Central, and JVMs that run programs with them.
+"""Java for the tests: downloads Kafka's jars from Maven Central, and runs Java programs with them.
 
-Owns: what is made once and kept in a cache directory outside the repository (the jars, the classes of our sources, Kafka's loaded
-classes), and running a program in a JVM that is warm from the programs before it, which ProgramRunner.java keeps apart.
-One of Kafka's tools takes 10 to 40 ms of CPU there, and 1,300 ms in a JVM of its own. Needs a JDK 17+ and, for the first use,
-Maven. KAFKA_PEER_LIBS names a directory that already holds the jars.
+The jars, our compiled classes and Kafka's class archive are cached outside the repository. Programs run in a reused JVM, in which
+ProgramRunner.java isolates them from each other. One of Kafka's tools takes 10 to 40 ms of CPU there, and 1,300 ms in a new JVM.
+Needs a JDK 17+ and, for the first use, Maven. KAFKA_PEER_LIBS names a directory that already holds the jars.
 """
 
 import atexit
@@ -40,7 +39,7 @@ rootLogger.appenderRef.out.ref=out
 
 
 class PeerMissing(Exception):
-    """Java, Maven or the jars are not to be had; the message names which."""
+    """Java, Maven or the jars are unavailable. The message says which."""
 
 
 def libs() -> Path:
@@ -92,7 +91,7 @@ def _downloaded(home: Path, wanted: Sequence[tuple[str, ...]]) -> Path:
 
 @contextmanager
 def _alone_in(directory: Path) -> Iterator[None]:
-    """Other test sessions wait meanwhile."""
+    """Lock the directory against other test sessions."""
     descriptor = os.open(directory, os.O_RDONLY)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX)
@@ -102,7 +101,7 @@ def _alone_in(directory: Path) -> Iterator[None]:
 
 
 def jars() -> list[Path]:
-    """In an order that is always the same: a class archive is of one class path."""
+    """Return Kafka's jars in a fixed order, because a class archive is valid for only one class path."""
     return sorted(libs().glob("*.jar"))
 
 
@@ -186,8 +185,8 @@ class ProgramRunner:
     def run(
         self, main: str, arguments: Sequence[str], classes: Sequence[Path], stdin: str, timeout_seconds: float
     ) -> "subprocess.CompletedProcess[str]":
-        """What `subprocess.run` gives, also when it takes too long."""
-        for file in (self._output, self._errors):  # their position is the JVM's as well
+        """Run a program. Like `subprocess.run`, it returns a CompletedProcess or raises TimeoutExpired."""
+        for file in (self._output, self._errors):  # the JVM shares their file position
             file.seek(0)
             file.truncate()
         places = os.pathsep.join(map(str, [*self._programs, *classes]))

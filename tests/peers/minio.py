@@ -52,7 +52,7 @@ class Minio:
     def keys(self, bucket: str) -> set[str]:
         """Return every key of which anything is left, be it an old version or a delete marker."""
         found = self.client.list_object_versions(Bucket=bucket)
-        return {one["Key"] for kind in ("Versions", "DeleteMarkers") for one in found.get(kind, ())}
+        return {version["Key"] for kind in ("Versions", "DeleteMarkers") for version in found.get(kind, ())}
 
     def is_ready(self) -> bool:
         try:

@@ -1,6 +1,6 @@
-"""A PostgreSQL server of the machine's own, for one test session: empty, on a free port, gone afterwards.
+"""Starts a temporary PostgreSQL server for one test session, on a free port, from the binaries installed on the machine.
 
-Nothing is installed here: without PostgreSQL the tests that need one say so and do not run.
+Without PostgreSQL, the tests that need it are skipped.
 """
 
 import contextlib

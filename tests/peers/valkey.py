@@ -59,7 +59,7 @@ class ValkeyServer:
         return Redis.from_url(self.url, decode_responses=True, socket_timeout=2.0)
 
     def kill(self) -> None:
-        """As kill -9 does."""
+        """Kill the server with SIGKILL."""
         if self._process is not None:
             self._process.kill()
             self._process.wait()

@@ -1,4 +1,4 @@
-"""Functions in threads of their own that begin together, each with its own connection to the database."""
+"""Runs functions concurrently, each in a thread with its own database connection, for tests of races."""
 
 import threading
 from collections.abc import Callable, Sequence
@@ -7,7 +7,7 @@ TIMEOUT_SECONDS = 100.0
 
 
 def at_once(functions: Sequence[Callable[[], object]]) -> None:
-    """Return when all have; the first failure is raised here."""
+    """Start all functions at the same moment, wait for them, and raise the first failure."""
     from django.db import connection
 
     begin, failures = threading.Barrier(len(functions)), list[BaseException]()

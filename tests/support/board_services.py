@@ -1,7 +1,7 @@
-"""The other services as the pages see them: their HTTP API by the contract, on one real server, with articles in memory.
+"""A fake of the other services for web's tests: one real HTTP server that implements their APIs, with the data in memory.
 
-read-view answers from a copy that can be held (`hold`), as a projection is when its consumer stands still. Any service can be
-`down`. `asked` has every request, so a test can count them.
+read-view answers from a copy that `hold` can freeze, like a projection whose consumer has stopped. Any service can be marked as
+`down`. `asked` records every request, so that a test can count them.
 """
 
 import copy
@@ -42,7 +42,7 @@ PINNED_MAX = 5
 
 
 class Refusal(Exception):
-    """A response that is a problem."""
+    """Raised to send an error response."""
 
     def __init__(self, status: int, code: str, **members: Any) -> None:
         super().__init__(code)
@@ -52,7 +52,7 @@ class Refusal(Exception):
 
 @dataclass
 class State:
-    """What is true at one moment."""
+    """The articles and comments at one moment."""
 
     articles: dict[str, Json] = field(default_factory=dict)
     deleted: set[str] = field(default_factory=set)
@@ -65,7 +65,7 @@ class State:
 
 @dataclass(frozen=True)
 class Question:
-    """A request, as the services tell them apart."""
+    """A parsed request to one of the services."""
 
     service: str
     method: str
@@ -79,7 +79,7 @@ class Question:
 
 
 def writer_of(asked: Question) -> str:
-    """Who is in the path `/v1/writers/{id}/…`."""
+    """Return the id in the path `/v1/writers/{id}/…`."""
     return asked.path.split("/")[3]
 
 
@@ -100,7 +100,7 @@ class BoardServices:
         ]
         self.down: set[str] = set()
         self.delay_seconds = 0.0
-        # What read-view says of itself.
+        # The status that read-view reports about itself.
         self.lag_ms = 0
         # The unsent events of article and comment.
         self.unsent = 0
@@ -115,7 +115,7 @@ class BoardServices:
         self.found: Json = {"items": [], "next_cursor": None, "count": 0, "has_more": False}
         self.found["index"] = {"state": "current", "percent": 100, "age_ms": 0}
         self.searched: list[dict[str, str]] = []
-        # How much of a writer's one request removes.
+        # How many of a writer's texts one request removes.
         self.batch = 100
         self.asked: list[tuple[str, str, str]] = []
         self._keys: dict[tuple[str, str], tuple[Json, Json]] = {}
@@ -135,7 +135,7 @@ class BoardServices:
         self._server.server_close()
 
     def hold(self) -> None:
-        """From now on read-view and popular learn nothing new."""
+        """Freeze read-view and popular at the present state."""
         self._held = copy.deepcopy(self.now)
 
     def release(self) -> None:
@@ -172,7 +172,7 @@ class BoardServices:
         """A new comment, in its place in the thread."""
         self._last_id += 1
         thread = self.now.comments.setdefault(article_id, [])
-        parent = next((one for one in thread if one["id"] == parent_id), None)
+        parent = next((candidate for candidate in thread if candidate["id"] == parent_id), None)
         if parent_id is not None and parent is None:
             raise Refusal(409, "conflict", errors=[{"field": "parent_id", "problem": "no such comment", "code": "not_found"}])
         comment = {
@@ -220,7 +220,11 @@ class BoardServices:
             raise Refusal(401, "not_authenticated")
         with self._lock:
             if asked.path == "/v1/decisions":
-                found = [one for one in self.decisions[asked.service] if int(one["id"]) < int(asked.query.get("cursor", 2**63))]
+                found = [
+                    decision
+                    for decision in self.decisions[asked.service]
+                    if int(decision["id"]) < int(asked.query.get("cursor", 2**63))
+                ]
                 return {"items": found[::-1][: int(asked.query["page_size"])]}
             if asked.path.startswith("/v1/writers/") and (asked.method == "DELETE" or asked.service == "article"):
                 return self._of_writer(asked)
@@ -234,7 +238,7 @@ class BoardServices:
         if asked.method == "POST":
             self.boards.append({"id": str(len(self.boards) + 1), **asked.body})
         elif asked.method == "PATCH":
-            board = next(one for one in self.boards if asked.path.endswith(f"/{one['id']}"))
+            board = next(candidate for candidate in self.boards if asked.path.endswith(f"/{candidate['id']}"))
             board.update(asked.body)
             if "position" in board:
                 self.boards.remove(board)
@@ -242,26 +246,26 @@ class BoardServices:
         return {"items": self.boards}
 
     def _of_writer(self, asked: Question) -> Json:
-        """All articles of a person; removing them, their comments or their likes."""
+        """List a writer's articles, or remove their articles, comments or likes."""
         writer_id, what = writer_of(asked), asked.path.rpartition("/")[2]
         if asked.caller is None or not (asked.caller.is_staff or str(asked.caller.id) == writer_id):
             raise Refusal(403, "permission_denied")
         written = {
             "articles": list(self.now.articles.values()),
-            "comments": [one for thread in self.now.comments.values() for one in thread if not one["deleted"]],
+            "comments": [comment for thread in self.now.comments.values() for comment in thread if not comment["deleted"]],
             "likes": [{"id": article_id, "writer_id": user_id} for article_id, user_id in self.now.likes],
         }
-        found = [one for one in written[what] if one["writer_id"] == writer_id]
+        found = [text for text in written[what] if text["writer_id"] == writer_id]
         if asked.method == "GET":
-            found = [one for one in found if asked.query.get("containing", "") in one.get("content", "")]
+            found = [text for text in found if asked.query.get("containing", "") in text.get("content", "")]
             return {"items": found[::-1][: int(asked.query["page_size"])], "next_cursor": None}
-        for one in found[: self.batch]:
+        for text in found[: self.batch]:
             if what == "articles":
-                self.now.deleted.add(self.now.articles.pop(one["id"])["id"])
+                self.now.deleted.add(self.now.articles.pop(text["id"])["id"])
             elif what == "comments":
-                one |= {"deleted": True, "content": ""}
+                text |= {"deleted": True, "content": ""}
             else:
-                self.now.likes.remove((one["id"], writer_id))
+                self.now.likes.remove((text["id"], writer_id))
         return {"removed": len(found[: self.batch]), "remaining": len(found[self.batch :])}
 
     def _moderate(self, asked: Question) -> Json:
@@ -269,9 +273,9 @@ class BoardServices:
             raise Refusal(403, "permission_denied")
         subject_id, state = asked.path.split("/")[3:]
         is_set, reason = asked.method == "PUT", (asked.body | asked.query).get("reason", "")
-        comments = (one for thread in self.now.comments.values() for one in thread)
-        subject = next((one for one in comments if one["id"] == subject_id), None) or self._find(subject_id)
-        if state == "pinned" and is_set and sum(one["pinned"] for one in self.now.articles.values()) >= PINNED_MAX:
+        comments = (comment for thread in self.now.comments.values() for comment in thread)
+        subject = next((comment for comment in comments if comment["id"] == subject_id), None) or self._find(subject_id)
+        if state == "pinned" and is_set and sum(article["pinned"] for article in self.now.articles.values()) >= PINNED_MAX:
             raise Refusal(409, "conflict", errors=[{"field": "pinned", "problem": "too many", "code": "too_many_pinned"}])
         if state in ("locked", "pinned"):
             subject |= {state: is_set, "moderation_version": subject["moderation_version"] + 1}
@@ -300,26 +304,26 @@ class BoardServices:
 
     def _popular(self) -> Json:
         listed = [self._shown(article) for article in self.projected.articles.values()]
-        best = sorted(listed, key=lambda one: -(3 * one["like_count"] + 2 * one["comment_count"]))[:10]
+        best = sorted(listed, key=lambda article: -(3 * article["like_count"] + 2 * article["comment_count"]))[:10]
         items = [
             {
                 "rank": rank,
-                "article_id": one["id"],
-                "score": 3 * one["like_count"] + 2 * one["comment_count"],
+                "article_id": article["id"],
+                "score": 3 * article["like_count"] + 2 * article["comment_count"],
                 "view_count": 0,
-                **{name: one[name] for name in ("board_id", "title", "like_count", "comment_count", "writer_id")},
+                **{name: article[name] for name in ("board_id", "title", "like_count", "comment_count", "writer_id")},
             }
-            for rank, one in enumerate(best, 1)
-            if one["like_count"] or one["comment_count"]
+            for rank, article in enumerate(best, 1)
+            if article["like_count"] or article["comment_count"]
         ]
         return {"date": "2026-12-17", "items": items}
 
     def _shown(self, article: Json) -> Json:
         state = self.projected
-        alive = [one for one in state.comments.get(article["id"], []) if not one["deleted"]]
+        alive = [comment for comment in state.comments.get(article["id"], []) if not comment["deleted"]]
         version = state.comment_versions.get(article["id"], 0)
         event = None if article["id"] in state.asked_for else {"topic": "article-topic", "partition": 1, "offset": 4211}
-        last = max((one["created_at"] for one in state.comments.get(article["id"], [])), default=None)
+        last = max((comment["created_at"] for comment in state.comments.get(article["id"], [])), default=None)
         thread = {"comment_count": len(alive), "comment_version": version, "last_comment_at": last}
         return article | thread | {"writer_name": None, "event": event}
 
@@ -345,24 +349,24 @@ class BoardServices:
 
     def _list(self, asked: Question) -> Json:
         state, order = self.projected, self._order(asked.query.get("sort", "new"))
-        hidden = {one["id"] for one in state.articles.values() if one.get("hidden_reason")}
-        found = sorted((one for one in state.articles.values() if one["id"] not in hidden), key=order, reverse=True)
+        hidden = {article["id"] for article in state.articles.values() if article.get("hidden_reason")}
+        found = sorted((article for article in state.articles.values() if article["id"] not in hidden), key=order, reverse=True)
         if asked.path == "/v1/articles":
-            found = [one for one in found if asked.query.get("board_id") in (None, one["board_id"])]
+            found = [article for article in found if asked.query.get("board_id") in (None, article["board_id"])]
         else:
-            found = [one for one in found if one["writer_id"] == writer_of(asked)]
+            found = [article for article in found if article["writer_id"] == writer_of(asked)]
         if "ids" in asked.query:
-            found = [one for one in found if one["id"] in asked.query["ids"].split(",")]
+            found = [article for article in found if article["id"] in asked.query["ids"].split(",")]
         size = int(asked.query.get("page_size", 20))
         place = asked.query.get("cursor", "0").split("-")
         if not all(part.isdigit() for part in place):
             raise Refusal(400, "invalid", errors=[{"field": "cursor", "problem": "not ours", "code": "invalid"}])
         first = size * (int(asked.query.get("page", 1)) - 1)
         if "cursor" in asked.query:
-            first += sum(order(one) >= (0, *map(int, place))[-2:] for one in found)
+            first += sum(order(article) >= (0, *map(int, place))[-2:] for article in found)
         items = []
-        for one in found[first : first + size]:
-            item = self._shown(one)
+        for article in found[first : first + size]:
+            item = self._shown(article)
             assert asked.query.get("view") == "short", "pages show excerpts, and do not ask for whole texts"
             item["picture"] = first_picture(item["content"])
             item["excerpt"] = " ".join(item.pop("content").split())[:200]
@@ -370,14 +374,16 @@ class BoardServices:
         next_cursor = "-".join(map(str, order(found[first + size - 1]))) if len(found) > first + size else None
         page = {"items": items, "next_cursor": next_cursor, "total": len(found), "sort": asked.query.get("sort", "new")}
         if "board_id" in asked.query and not first:
-            page["pinned"] = [self._shown(one) for one in found if one["pinned"]]
+            page["pinned"] = [self._shown(article) for article in found if article["pinned"]]
         return page | {"deleted": sorted((state.deleted | hidden) & set(asked.query.get("ids", "").split(",")))}
 
     def _order(self, sort: str) -> Callable[[Json], tuple[int, int]]:
         """What read-view sorts articles by, the greatest first."""
 
         def last_comment(article: Json) -> int:
-            return max((int(one["id"]) for one in self.projected.comments.get(article["id"], [])), default=int(article["id"]))
+            return max(
+                (int(comment["id"]) for comment in self.projected.comments.get(article["id"], [])), default=int(article["id"])
+            )
 
         first: dict[str, Callable[[Json], int]] = {
             "new": lambda article: 0,
@@ -400,19 +406,23 @@ class BoardServices:
         parts = asked.path.split("/")[3:]
         if parts == ["access"]:
             ids = asked.query["ids"].split(",")
-            return {"items": [self._access(one, asked.caller) for one in self.now.articles.values() if one["id"] in ids]}
+            return {
+                "items": [self._access(article, asked.caller) for article in self.now.articles.values() if article["id"] in ids]
+            }
         if parts == ["gone"]:
             return {"items": sorted(self.now.deleted & set(asked.query["ids"].split(",")))}
         if parts == ["cursors"]:
             ids, every = sorted(map(int, self.now.articles)), int(asked.query["every"])
-            return {"items": [str(one) for one in ids[every::every]]}
+            return {"items": [str(article_id) for article_id in ids[every::every]]}
         if parts == ["states"]:
-            found = [self.now.articles.get(one, {}) for one in asked.query["ids"].split(",")]
-            return {"items": [one for one in found if one and not one.get("hidden_reason")], "next_cursor": None}
+            found = [self.now.articles.get(article_id, {}) for article_id in asked.query["ids"].split(",")]
+            return {"items": [article for article in found if article and not article.get("hidden_reason")], "next_cursor": None}
         if not parts and asked.method == "GET":
-            found = [one for one in self.now.articles.values() if asked.query.get("board_id") in (None, one["board_id"])]
-            items = sorted(found, key=lambda one: -int(one["id"]))[: int(asked.query["page_size"])]
-            return {"items": [one | {"excerpt": one["content"][:200]} for one in items], "next_cursor": None}
+            found = [
+                article for article in self.now.articles.values() if asked.query.get("board_id") in (None, article["board_id"])
+            ]
+            items = sorted(found, key=lambda article: -int(article["id"]))[: int(asked.query["page_size"])]
+            return {"items": [article | {"excerpt": article["content"][:200]} for article in items], "next_cursor": None}
         if not parts:
             if len(asked.body["title"]) > TITLE_MAX:
                 raise Refusal(400, "invalid", errors=[{"field": "title", "problem": "too long", "code": "max_length"}])
@@ -472,12 +482,14 @@ class BoardServices:
         return {"article_id": article["id"], "liked": wanted, **counts}
 
     def _require_article(self, asked: Question) -> None:
-        """The comment service refuses what is about a deleted or hidden article."""
+        """Raise Refusal if the request is about a deleted or hidden article, as the comment service does."""
         named = set(asked.path.split("/")) | {asked.query.get("article_id"), asked.body.get("article_id")}
-        named |= {article_id for article_id, thread in self.now.comments.items() if any(one["id"] in named for one in thread)}
+        named |= {
+            article_id for article_id, thread in self.now.comments.items() if any(comment["id"] in named for comment in thread)
+        }
         if named & self.now.deleted:
             raise Refusal(410, "deleted")
-        for access in (self._access(one, asked.caller) for one in self.now.articles.values() if one["id"] in named):
+        for access in (self._access(article, asked.caller) for article in self.now.articles.values() if article["id"] in named):
             if not access["readable"] or (access["hidden"] and asked.method != "GET"):
                 raise Refusal(403, "article_hidden")
             if self.now.articles[access["id"]]["locked"] and asked.method != "GET" and not asked.caller.is_staff:
@@ -492,7 +504,7 @@ class BoardServices:
         if asked.method != "DELETE" and not asked.path.startswith("/v1/writers/"):
             self._require_article(asked)
         if asked.path == "/v1/comment-counts/new":
-            return self._news(dict(one.split("-") for one in asked.query["since"].split(",")))
+            return self._news(dict(pair.split("-") for pair in asked.query["since"].split(",")))
         if asked.path.endswith("/first-comment"):
             return self._first_comment(asked.path.split("/")[3], asked)
         if asked.path.endswith("/last-comment"):
@@ -504,9 +516,9 @@ class BoardServices:
             thread = self.now.comments.get(asked.query["article_id"], [])
             first, size = int(asked.query.get("cursor", 0)), int(asked.query["page_size"])
             return {
-                "items": [self._as_read_by(asked.caller, one) for one in thread[first : first + size]],
+                "items": [self._as_read_by(asked.caller, comment) for comment in thread[first : first + size]],
                 "next_cursor": str(first + size) if len(thread) > first + size else None,
-                "comment_count": sum(not one["deleted"] for one in thread),
+                "comment_count": sum(not comment["deleted"] for comment in thread),
                 "comment_version": self.now.comment_versions.get(asked.query["article_id"], 0),
             }
         if asked.path.startswith("/v1/writers/"):
@@ -514,8 +526,8 @@ class BoardServices:
         comment_id = asked.path.rpartition("/")[2]
         if comment_id == "states":
             ids = asked.query["ids"].split(",")
-            found = [one for thread in self.now.comments.values() for one in thread if one["id"] in ids]
-            return {"items": [one for one in found if not one["deleted"] and not one.get("hidden_reason")]}
+            found = [comment for thread in self.now.comments.values() for comment in thread if comment["id"] in ids]
+            return {"items": [comment for comment in found if not comment["deleted"] and not comment.get("hidden_reason")]}
         if comment_id == "place":
             return self._place(asked.path.split("/")[3], int(asked.query["page_size"]))
         for thread in self.now.comments.values():
@@ -540,29 +552,29 @@ class BoardServices:
             comment |= {"content": asked.body["content"], "modified_at": now, "version": comment["version"] + 1}
 
     def _comments_by(self, writer_id: str, query: dict[str, str]) -> Json:
-        written = [one for thread in self.now.comments.values() for one in thread if one["writer_id"] == writer_id]
-        written = [one for one in written if query.get("containing", "") in one["content"]]
-        found = sorted((one for one in written if not one["deleted"]), key=lambda one: -int(one["id"]))
+        written = [comment for thread in self.now.comments.values() for comment in thread if comment["writer_id"] == writer_id]
+        written = [comment for comment in written if query.get("containing", "") in comment["content"]]
+        found = sorted((comment for comment in written if not comment["deleted"]), key=lambda comment: -int(comment["id"]))
         first, size = int(query.get("cursor", 0)), int(query["page_size"])
         next_cursor = str(first + size) if len(found) > first + size else None
         return {"items": found[first : first + size], "next_cursor": next_cursor}
 
     def _news(self, since: dict[str, str]) -> Json:
         counts = Counter(
-            (article_id, one["writer_id"])
+            (article_id, comment["writer_id"])
             for article_id, at in since.items()
-            for one in self.now.comments.get(article_id, [])
-            if one["created_at"] > format_time(datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=int(at)))
-            and not (one["deleted"] or one["hidden_reason"])
+            for comment in self.now.comments.get(article_id, [])
+            if comment["created_at"] > format_time(datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=int(at)))
+            and not (comment["deleted"] or comment["hidden_reason"])
         )
         items = [{"article_id": key[0], "writer_id": key[1], "count": count} for key, count in counts.items()]
         return {"items": items, "has_more": False}
 
     def _first_comment(self, article_id: str, asked: Question) -> Json:
         since = format_time(datetime.fromtimestamp(int(asked.query["since"]) / 1000, UTC))
-        for one in self.now.comments.get(article_id, [])[int(asked.query.get("cursor", 0)) :]:
-            if one["created_at"] > since and one["writer_id"] != str(asked.caller.id) and not one["deleted"]:
-                return self._place(one["id"], int(asked.query["page_size"])) | {"comment_id": one["id"]}
+        for comment in self.now.comments.get(article_id, [])[int(asked.query.get("cursor", 0)) :]:
+            if comment["created_at"] > since and comment["writer_id"] != str(asked.caller.id) and not comment["deleted"]:
+                return self._place(comment["id"], int(asked.query["page_size"])) | {"comment_id": comment["id"]}
         return {"article_id": article_id, "comment_id": None, "cursor": None}
 
     def _place(self, comment_id: str, size: int) -> Json:
@@ -577,7 +589,7 @@ class BoardServices:
 def _handler(services: BoardServices) -> type[BaseHTTPRequestHandler]:
     class Handler(BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
-        # Head and body in one packet: between two, the kernels of both sides wait for each other.
+        # Send headers and body in one packet, to avoid the delay of Nagle's algorithm with delayed ACKs.
         wbufsize = 1 << 20
 
         def do_GET(self) -> None:

@@ -1,4 +1,4 @@
-"""The board's topics on a broker: made as `./board up` makes them, and read from their beginning to their end."""
+"""Test helpers that create the board's topics as `./board up` does, and read them from beginning to end."""
 
 from dataclasses import dataclass
 
@@ -30,7 +30,7 @@ def create_topics(bootstrap_servers: str) -> None:
 
 
 def read_topic(bootstrap_servers: str, topic: str) -> list[Taken]:
-    """Everything up to the ends of now; per partition in order. Every value is checked against its schema on the way."""
+    """Read all records up to the current end offsets, in order within each partition, and validate each against its schema."""
     consumer = Consumer({"bootstrap.servers": bootstrap_servers, "group.id": "reader", "enable.auto.commit": False})
     try:
         found: list[Taken] = []
@@ -53,13 +53,13 @@ def by_key(taken: list[Taken]) -> dict[str, list[Envelope]]:
     """The events of each key in their order. A key is in one partition."""
     found: dict[str, list[Envelope]] = {}
     places: dict[str, int] = {}
-    for one in taken:
-        assert places.setdefault(one.key, one.partition) == one.partition, f"key {one.key} is in two partitions"
-        found.setdefault(one.key, []).append(one.event)
+    for record in taken:
+        assert places.setdefault(record.key, record.partition) == record.partition, f"key {record.key} is in two partitions"
+        found.setdefault(record.key, []).append(record.event)
     return found
 
 
 def without_repetition(events: list[Envelope]) -> list[Envelope]:
-    """Each event once, at its last place: what a delivery error repeats counts from where it came for good."""
+    """Remove duplicate deliveries, keeping the last occurrence of each event."""
     last = {event.id: place for place, event in enumerate(events)}
     return [event for place, event in enumerate(events) if last[event.id] == place]

@@ -1,4 +1,4 @@
-"""The other end of an exchange, in memory: reads request frames and makes answer frames."""
+"""An in-memory stand-in for the broker in tests of clients: it parses request frames and builds response frames."""
 
 import importlib
 import pkgutil
@@ -65,7 +65,7 @@ def answer(received: Received, response: Response) -> bytes:
 
 
 def versions(**ranges: tuple[int, int]) -> ApiVersionsResponse:
-    """Everything we know, but for the APIs that are named: `Metadata=(0, 5)`; (0, -1) leaves one out."""
+    """Build an ApiVersions response with all APIs. `Metadata=(0, 5)` overrides one range, and (0, -1) omits that API."""
     keys = []
     for key, cls in sorted(REQUESTS.items()):
         low, high = ranges.get(cls.__name__.removesuffix("Request"), cls.VERSIONS)
@@ -75,7 +75,7 @@ def versions(**ranges: tuple[int, int]) -> ApiVersionsResponse:
 
 
 def refusal_of_version(received: Received, newest: int) -> bytes:
-    """What a broker says that does not know the version of ApiVersions: an error in version 0, with what it knows."""
+    """Build the response to an unsupported version of ApiVersions: an error in version 0, with the supported range."""
     response = ApiVersionsResponse(
         error_code=ErrorCode.UNSUPPORTED_VERSION,
         api_keys=[ApiVersion(api_key=ApiVersionsRequest.API_KEY, min_version=0, max_version=newest)],

@@ -1,6 +1,6 @@
-"""Histories of articles, told in the events that the services publish, for tests of what consumes them.
+"""Builds the event histories of articles, as the services would publish them, for tests of consumers.
 
-Versions and counts grow as the services let them: content, likes and comments each on its own, with absolute counts.
+As in the services, content, likes and comments each have their own version, and counts are absolute.
 """
 
 import uuid
@@ -21,7 +21,7 @@ MINUTE = timedelta(minutes=1)
 
 @dataclass
 class History:
-    """All that happens to one article. Each step takes the time it happens at; without one, a minute after the last."""
+    """The events of one article. Each method takes the time of its event, by default a minute after the previous one."""
 
     article_id: str
     board_id: str = "1"
@@ -61,7 +61,7 @@ class History:
         return self._article(article_types.DELETED, article_types.ARTICLE, self.version, data, at)
 
     def hide(self, at: datetime | None = None) -> Envelope:
-        """An `update` shows it again."""
+        """Hide the article. A later `update` shows it again."""
         self.version += 1
         self.hidden = True
         data = {"board_id": self.board_id, "created_at": format_time(self.created_at), "version": self.version, "reason": "광고"}
@@ -72,12 +72,12 @@ class History:
         return self.hide(at) if self.hidden else self.update(at, self.title)
 
     def lock(self, at: datetime | None = None) -> Envelope:
-        """Or unlock, if it is locked."""
+        """Toggle whether the article is locked."""
         self.locked = not self.locked
         return self._moderated(at)
 
     def pin(self, at: datetime | None = None) -> Envelope:
-        """Or unpin, if it is pinned."""
+        """Toggle whether the article is pinned."""
         self.pinned = not self.pinned
         return self._moderated(at)
 
@@ -169,7 +169,7 @@ class History:
 
 
 def joined(user_id: str, name: str) -> Envelope:
-    """Somebody has an account now."""
+    """Return the event of a new account."""
     data = {"user_id": user_id, "name": name, "created_at": format_time(BEGIN), "version": 1}
     return Envelope(
         id=str(uuid.uuid4()),
@@ -186,7 +186,7 @@ def joined(user_id: str, name: str) -> Envelope:
 
 
 def left(user_id: str) -> Envelope:
-    """Somebody has deleted their account."""
+    """Return the event of a deleted account."""
     return replace(joined(user_id, ""), type=user_types.DELETED, aggregateversion=2, data={"user_id": user_id, "version": 2})
 
 
@@ -197,7 +197,7 @@ def posts(count: int = 1) -> list[Envelope]:
 
 
 def id_of(time: datetime) -> str:
-    """An id that was made then."""
+    """Return an id whose embedded timestamp is this time."""
     return str(int((time - EPOCH) / timedelta(milliseconds=1)) << (WORKER_BITS + SEQUENCE_BITS))
 
 
@@ -224,7 +224,7 @@ def histories(draw: st.DrawFn, *, views: bool = False) -> History:
 
 @st.composite
 def deliveries(draw: st.DrawFn, history: History) -> list[Envelope]:
-    """The events as consumers may meet them: each topic in order, the two mixed anyhow, and from some places on again."""
+    """Draw a delivery order: each topic in order, the two topics interleaved at random, and some parts delivered again."""
     queues = [list(history.article_events), list(history.comment_events)]
     # A consumer that goes on from an older position reads what follows once more.
     for queue in queues:

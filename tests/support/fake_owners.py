@@ -1,4 +1,4 @@
-"""The article and comment services as those who read them see them: real HTTP, answered from histories."""
+"""A fake of the article and comment services for tests of their clients: a real HTTP server that answers from event histories."""
 
 import json
 import threading
@@ -24,7 +24,7 @@ class Asked:
 
 
 class FakeOwners:
-    """A server in the place of both; `histories` is what they know."""
+    """One server that stands in for both services, and answers from `histories`."""
 
     def __init__(self) -> None:
         self.histories: dict[str, History] = {}
@@ -34,7 +34,7 @@ class FakeOwners:
         # Called before each response, with its path, and after what is answered was read.
         self.before: Callable[[str], object] = lambda path: None
         self.after: Callable[[str], object] = lambda path: None
-        # How their databases stand to the log.
+        # Whether their databases agree with the Kafka log, as they report it.
         self.log = "agrees"
         self.is_down = False
         self.status = 503
@@ -66,28 +66,35 @@ class FakeOwners:
             return self._slice(query)
         ids = query["ids"].split(",") if "ids" in query else None
         if asked.path == "/v1/articles/gone":
-            return {"items": [one for one, its in self.histories.items() if one in ids and (its.deleted or its.hidden)]}
+            return {
+                "items": [
+                    article_id for article_id, its in self.histories.items() if article_id in ids and (its.deleted or its.hidden)
+                ]
+            }
         if asked.path == "/v1/comment-counts":
             assert ids is not None
-            return {"items": [comment_count(self.histories.get(one, History(one))) for one in ids]}
+            return {"items": [comment_count(self.histories.get(article_id, History(article_id))) for article_id in ids]}
         assert asked.path in ("/v1/articles", "/v1/articles/states")
         show = (
             article_state if asked.path.endswith("/states") else article_summary if query.get("view") == "short" else article_item
         )
         living = [
-            one
-            for one, history in self.histories.items()
+            article_id
+            for article_id, history in self.histories.items()
             if not history.deleted and not history.hidden and query.get("board_id", history.board_id) == history.board_id
         ]
         living.sort(key=int, reverse=True)
         if ids is not None:
-            return {"items": [show(self.histories[one]) for one in living if one in ids], "next_cursor": None}
+            return {
+                "items": [show(self.histories[article_id]) for article_id in living if article_id in ids],
+                "next_cursor": None,
+            }
         size, before = int(query["page_size"]), query.get("cursor")
-        following = [one for one in living if before is None or int(one) < int(before)]
+        following = [article_id for article_id in living if before is None or int(article_id) < int(before)]
         next_cursor = following[size - 1] if len(following) > size else None
-        page = {"items": [show(self.histories[one]) for one in following[:size]], "next_cursor": next_cursor}
+        page = {"items": [show(self.histories[article_id]) for article_id in following[:size]], "next_cursor": next_cursor}
         if "board_id" in query and before is None:
-            page["pinned"] = [show(self.histories[one]) for one in living if self.histories[one].pinned]
+            page["pinned"] = [show(self.histories[article_id]) for article_id in living if self.histories[article_id].pinned]
         return page
 
     def _slice(self, query: dict[str, str]) -> dict[str, Any]:
@@ -98,11 +105,15 @@ class FakeOwners:
 
         show = article_summary if query.get("view") == "short" else article_item
         items = [show(history) for history in self.histories.values() if not history.deleted and not history.hidden]
-        items = [one for one in items if all(query.get(name, one[name]) == one[name] for name in ("board_id", "writer_id"))]
+        items = [
+            article
+            for article in items
+            if all(query.get(name, article[name]) == article[name] for name in ("board_id", "writer_id"))
+        ]
         if "before_id" in query:
             before = place(query.get("like_count", 0), query["before_id"])
-            items = [one for one in items if place(one["like_count"], one["id"]) < before]
-        items.sort(key=lambda one: place(one["like_count"], one["id"]), reverse=True)
+            items = [article for article in items if place(article["like_count"], article["id"]) < before]
+        items.sort(key=lambda article: place(article["like_count"], article["id"]), reverse=True)
         rest, limit = items[int(query.get("skip", 0)) :], int(query.get("limit", 0))
         return {"items": rest[:limit], "has_more": len(rest) > limit, "total": len(items)}
 
@@ -160,7 +171,7 @@ def _handler(owners: FakeOwners) -> type[BaseHTTPRequestHandler]:
                 self.end_headers()
                 self.wfile.write(body)
             except ConnectionError:
-                pass  # The one who asked has given up.
+                pass  # The client has disconnected.
 
         def log_message(self, format: str, *args: object) -> None:
             pass

@@ -1,4 +1,4 @@
-"""A service's database and a broker of its own, each of which a test can copy, restore and lose."""
+"""A fixture with a service's database and its own broker, either of which a test can copy, restore from an old copy, or lose."""
 
 import shutil
 import threading
@@ -35,7 +35,7 @@ TIMEOUT_SECONDS = 60.0
 
 
 class Stores:
-    """Each method that reads the log sends what the outbox holds first."""
+    """The database and the broker. Each method that reads the log first sends the outbox's pending events."""
 
     def __init__(self, directory: Path, settings: Any) -> None:
         self._directory, self._settings = directory, settings
@@ -80,7 +80,9 @@ class Stores:
 
     def cut_log(self, offsets: dict[Partition, int]) -> None:
         admin = AdminClient({"bootstrap.servers": self.address})
-        for future in admin.delete_records([TopicPartition(*one, offset) for one, offset in offsets.items()]).values():
+        for future in admin.delete_records(
+            [TopicPartition(*partition, offset) for partition, offset in offsets.items()]
+        ).values():
             future.result(TIMEOUT_SECONDS)
 
     def copy_database(self) -> str:
@@ -98,7 +100,7 @@ class Stores:
             pass
 
     def fault(self) -> str:
-        """What the worker notices, and marks in the log; empty for nothing."""
+        """Return the fault that the worker detects and marks in the log, or an empty string."""
         self.send()
         publisher = configured_publisher()
         assert publisher is not None
@@ -137,17 +139,17 @@ class Stores:
             return ranges, list(records(consumer, ranges))
 
     def events(self, run: Result | None = None) -> list[Envelope]:
-        """Those of one republish, or all; in order for each key."""
+        """Return the events of one republish, or all events, in order for each key."""
         found = [decode(message.value(), {*CATALOG, *marks.TYPES}) for _, message in self._read()[1]]
         return [event for event in found if event.type in CATALOG and (run is None or event.republished == run.run)]
 
     def repaired(self) -> set[str | None]:
-        """The faults that the beginnings of republishes name."""
+        """Return the faults named by the start marks of all republishes."""
         found = [decode(message.value(), {*CATALOG, *marks.TYPES}) for _, message in self._read()[1]]
         return {mark.data.get("fault") for mark in found if mark.type == marks.BEGAN}
 
     def lacks(self) -> list[str]:
-        """Why a rebuild would refuse."""
+        """Return the reasons why a rebuild would refuse this log."""
         ranges, found = self._read()
         coverages = {partition: marks.Coverage(partition, offsets.start) for partition, offsets in ranges.items()}
         for partition, message in found:
@@ -157,7 +159,7 @@ class Stores:
 
 @pytest.fixture
 def stores(database: Any, tmp_path: Path, settings: Any) -> Iterator[Stores]:
-    """The worker has seen both once."""
+    """Yield the stores, after the worker has examined them once."""
     made = Stores(tmp_path, settings)
     try:
         made.lose_log()

@@ -38,7 +38,7 @@ def certified(path: Path) -> ssl.SSLContext:
 
 
 class MailServer:
-    """Down, except inside of `up`. With a password it takes log-ins, and `passwords` has those that were tried."""
+    """An SMTP server that runs only inside `up`. With a password it accepts logins, and records the tried ones in `passwords`."""
 
     def __init__(self, host: str = "127.0.0.1", password: str = "") -> None:
         self._host, (self.port,), self._password = host, free_ports(1), password

@@ -1,4 +1,4 @@
-"""What holds for the OpenAPI document of any service. A service's test_openapi.py imports the fixture and the tests."""
+"""Shared tests of a service's OpenAPI document. Each service's test_openapi.py imports the fixture and the tests."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -38,13 +38,13 @@ def statuses(document: Any) -> dict[tuple[str, str], list[str]]:
     }
 
 
-def test_every_operation_has_its_problem_and_a_name_of_its_own(document: Any) -> None:
+def test_every_operation_has_an_error_response_and_a_unique_id(document: Any) -> None:
     operations = [operation for operations in document["paths"].values() for operation in operations.values()]
     assert all("application/problem+json" in operation["responses"]["default"]["content"] for operation in operations)
     assert len({operation["operationId"] for operation in operations}) == len(operations)
 
 
-def test_it_is_served(document: Any) -> None:
+def test_openapi_document_is_served(document: Any) -> None:
     response = Client().get("/v1/openapi", headers={"Accept": "application/vnd.oai.openapi+json"})
     assert response.status_code == 200
     assert response.json()["paths"].keys() == document["paths"].keys()

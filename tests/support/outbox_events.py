@@ -1,10 +1,10 @@
-"""What a service wrote to its outbox, as events in the order of their rows."""
+"""Reads the rows of a service's outbox table as events, for tests of what the service publishes."""
 
 from servicekit.envelope import Envelope, decode
 
 
 def outbox_events() -> list[Envelope]:
-    """Every one is checked against its schema on the way."""
+    """Return the events in the order of their rows, each validated against its schema."""
     from servicekit.outbox.models import OutboxEvent
 
     found = []

@@ -1,4 +1,4 @@
-"""Visitors of the pages, in the tests of services/web: fixtures that a conftest.py imports."""
+"""Fixtures and helpers for the tests of services/web, which simulate visitors with Django's test client."""
 
 import re
 from collections.abc import Callable
@@ -11,7 +11,7 @@ PASSWORD = "outbox before broker"
 
 
 class Page:
-    """A response, as a person sees it."""
+    """A response, with helpers for reading its HTML."""
 
     def __init__(self, response: Any) -> None:
         self.response = response
@@ -20,7 +20,7 @@ class Page:
 
     @property
     def text(self) -> str:
-        """What can be read, without markup."""
+        """The visible text, without markup."""
         return " ".join(re.sub(r"<[^>]+>", " ", self.html).split())
 
     @property
@@ -54,7 +54,7 @@ def guest(database: Any, services: BoardServices) -> Visitor:
 
 @pytest.fixture
 def join(database: Any, services: BoardServices) -> Callable[..., Visitor]:
-    """Somebody with an account, logged in."""
+    """Return a factory that creates an account and returns a visitor who is logged in to it."""
     from board_web.accounts.services import account_create
 
     def join(name: str, *, is_staff: bool = False, language: str = "ko") -> Visitor:

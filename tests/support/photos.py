@@ -1,4 +1,4 @@
-"""Pictures as cameras and programs write them."""
+"""Generates test images with the metadata and orientation that cameras write, and checks processed ones."""
 
 import io
 from typing import Any
@@ -6,7 +6,7 @@ from typing import Any
 from PIL import ExifTags, Image
 
 RED, BLUE = (255, 0, 0), (0, 0, 255)
-# In every kind of metadata.
+# A marker that is written into every kind of metadata, so that tests can check that it is stripped.
 SECRET = "Namsan-gil 105"
 
 
@@ -28,7 +28,7 @@ def scene(size: tuple[int, int] = (64, 48)) -> Image.Image:
 
 
 def exif(orientation: int = 1) -> bytes:
-    """With a location."""
+    """Return EXIF data with this orientation and a GPS location."""
     tags = Image.Exif()
     tags[ExifTags.Base.Orientation], tags[ExifTags.Base.ImageDescription] = orientation, SECRET
     tags[ExifTags.IFD.GPSInfo] = {ExifTags.GPS.GPSLatitudeRef: "N", ExifTags.GPS.GPSLatitude: (37.0, 33.0, 4.0)}
@@ -41,10 +41,10 @@ def photo(size: tuple[int, int] = (64, 48)) -> bytes:
 
 
 def is_near(found: Any, colour: tuple[int, ...], by: int = 12) -> bool:
-    return all(abs(one - other) <= by for one, other in zip(found, colour, strict=True))
+    return all(abs(channel - other) <= by for channel, other in zip(found, colour, strict=True))
 
 
 def shows_scene(image: Image.Image) -> bool:
-    """Upright, and not mirrored."""
+    """Whether the image shows the test scene upright and not mirrored."""
     quarters = [image.convert("RGB").getpixel((image.width * x // 4, image.height * y // 4)) for y in (1, 3) for x in (1, 3)]
     return all(map(is_near, quarters, (RED, BLUE, BLUE, BLUE)))

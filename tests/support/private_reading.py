@@ -1,4 +1,4 @@
-"""The fixture `reading`: the article service's reading policy as a test wants it, behind the real lease of this process."""
+"""The `reading` fixture: lets a test set the reading policy (who may read which board) that this process's lease fetches."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -33,8 +33,8 @@ class Reading:
             raise Unavailable("the article service is down")
         if path == "reading":
             return {"site": self.site, "boards": self.boards, "revision": str(self.revision)}
-        policy, known = Policy(self.site, self.boards), [one for one in ids.split(",") if int(one) in self.posts]
-        return {"items": [{"id": one, "reading": policy.audience_of_board(self.posts[int(one)])} for one in known]}
+        policy, known = Policy(self.site, self.boards), [post_id for post_id in ids.split(",") if int(post_id) in self.posts]
+        return {"items": [{"id": post_id, "reading": policy.audience_of_board(self.posts[int(post_id)])} for post_id in known]}
 
 
 @pytest.fixture

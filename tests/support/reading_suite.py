@@ -1,4 +1,4 @@
-"""What the suites of the reading services share: a Valkey, a broker with the board's topics, and events put into a projection."""
+"""Shared fixtures of the services that keep projections: a Valkey, a broker with the board's topics, and ways to feed events."""
 
 import threading
 from collections.abc import Callable, Iterator
@@ -33,7 +33,7 @@ def valkey_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ValkeySe
 
 @pytest.fixture
 def client(valkey_server: ValkeyServer, settings: Any) -> Iterator[Redis]:
-    """Of an empty Valkey, which the service's settings name as well."""
+    """Yield a client of an empty Valkey, and point the service's settings to it."""
     settings.VALKEY_URL = valkey_server.url
     with valkey_server.client() as client:
         client.flushall()
@@ -48,7 +48,7 @@ def store(client: Redis, settings: Any) -> ProjectionStore:
 
 @pytest.fixture
 def owners(settings: Any) -> Iterator[FakeOwners]:
-    """Both services that own the data; nothing is known there at first."""
+    """Yield a fake of the article and comment services, which is empty at first."""
     found = FakeOwners()
     settings.ARTICLE_URL = settings.COMMENT_URL = found.url
     yield found
@@ -56,7 +56,7 @@ def owners(settings: Any) -> Iterator[FakeOwners]:
 
 
 def contents(client: Redis, prefix: str) -> dict[str, object]:
-    """All of a generation as it is in Valkey, without the names' beginning, and without what says when it was written."""
+    """Return all keys and values of a generation, without the key prefix and without the times of writing."""
     found: dict[str, object] = {}
     for key in client.scan_iter(f"{prefix}:*", count=1000):
         name = key.removeprefix(prefix)
@@ -67,7 +67,7 @@ def contents(client: Redis, prefix: str) -> dict[str, object]:
 
 
 class Feed:
-    """Events put into the service's projection one by one, as its consumer would, each topic with one partition."""
+    """Applies events to the service's projection one by one, as its consumer would, with one partition for each topic."""
 
     def __init__(self, store: ProjectionStore) -> None:
         self._projection = configured_projection().into(store)
@@ -94,7 +94,7 @@ def bootstrap_servers() -> Iterator[str]:
 
 @pytest.fixture
 def publish(bootstrap_servers: str) -> Callable[..., None]:
-    """Events sent to their topics."""
+    """Return a function that sends events to their topics."""
     producer = Producer({"bootstrap.servers": bootstrap_servers, "partitioner": "murmur2_random"})
 
     def send(*events: Envelope) -> None:
@@ -107,7 +107,7 @@ def publish(bootstrap_servers: str) -> Callable[..., None]:
 
 @contextmanager
 def consuming(component: Component) -> Iterator[None]:
-    """A part of a service's worker in a thread, from the beginning to the end of the block."""
+    """Run a component of a service's worker in a thread during the block."""
     stop = threading.Event()
     thread = threading.Thread(target=component.run, args=(stop,), daemon=True)
     thread.start()
@@ -120,7 +120,7 @@ def consuming(component: Component) -> Iterator[None]:
 
 
 def wait_until_taken(store: ProjectionStore, count: int) -> None:
-    """Until the projection has taken so many records and has seen the end of every partition."""
+    """Wait until the projection has consumed this many records and has reached the end of every partition."""
     partitions = configured_projection().partitions
     wait_until(lambda: taken(store) == count and store.read("article", []).has_seen_end(partitions), f"{count} records taken")
 

@@ -1,4 +1,4 @@
-"""Parameters that repeat one check: the first of them run with their test, the others in a soak."""
+"""Helpers that move repetitive test parameters to the soak tier, so that only the first few run in the faster tiers."""
 
 from collections.abc import Iterable
 from typing import Any
@@ -7,7 +7,7 @@ import pytest
 
 
 def soak_after(count: int, values: Iterable[object]) -> list[Any]:
-    """A tuple holds the values of several parameters."""
+    """Mark all parameters after the first `count` as `soak`. A tuple holds the values of several arguments."""
     rows = [value if isinstance(value, tuple) else (value,) for value in values]
     return [pytest.param(*row, marks=() if index < count else pytest.mark.soak) for index, row in enumerate(rows)]
 

@@ -1,9 +1,9 @@
-"""A whole board for tests from outside: one that the test starts by `./board up`, or one that runs already.
+"""A whole board for black-box tests: either one that the test starts with `./board up`, or one that is already running.
 
-The tests know a board only by its addresses, so that the same tests run against our broker, against Apache Kafka, and
-against containers. BOARD_E2E_ARTICLE_URL and its like, one for each service, and BOARD_E2E_BOOTSTRAP_SERVERS name a running
-one; BOARD_E2E_STAFF_TOKEN is a token of its staff. BOARD_E2E_STOP_ORIGINS and BOARD_E2E_START_ORIGINS are then the shell
-commands that stop the web processes of article and comment and start them again (each returns when it is done).
+Tests know a board only by its addresses, so the same tests run against tinykraft, Apache Kafka and containers. A running board is
+named by BOARD_E2E_ARTICLE_URL and the like (one for each service), BOARD_E2E_BOOTSTRAP_SERVERS and BOARD_E2E_STAFF_TOKEN.
+BOARD_E2E_STOP_ORIGINS and BOARD_E2E_START_ORIGINS are then shell commands that stop and start the web processes of the article
+and comment services (the origins), and return when that is done.
 """
 
 import json
@@ -61,7 +61,7 @@ class RunningBoard:
         headers: dict[str, str] | None = None,
         **query: Any,
     ) -> requests.Response:
-        """Whatever the response is. Everything but reading is done by somebody, by AUTHOR when nobody else is named."""
+        """Send a request as the person `by`, and return the response whatever its status. Writes default to AUTHOR."""
         by = AUTHOR if by is None and method != "GET" else by
         token = {"Authorization": f"Bearer {self.person(by)[1]}"} if by is not None else {}
         return self.ask(service, method, path, body, headers={**token, **(headers or {})}, **query)
@@ -69,18 +69,18 @@ class RunningBoard:
     def ask(
         self, service: str, method: str, path: str, body: Any = None, *, headers: dict[str, str] | None = None, **query: Any
     ) -> requests.Response:
-        """As it is, without a token."""
+        """Send a request without adding a token."""
         url = f"{self.urls[service]}/v1/{path}"
         return requests.request(method, url, json=body, params=query, headers=headers, timeout=ANSWER_TIMEOUT_SECONDS)
 
     def page(self, path: str) -> str:
-        """What a browser would show, as HTML."""
+        """Return the HTML of a page."""
         answer = requests.get(f"{self.urls['web']}{path}", timeout=ANSWER_TIMEOUT_SECONDS)
         assert answer.ok, f"{path}: {answer.status_code}"
         return answer.text
 
     def made(self, service: str, method: str, path: str, body: Any = None, **more: Any) -> dict[str, Any]:
-        """The body of a response that has to be a good one."""
+        """Like `call`, but assert success and return the JSON body."""
         answer = self.call(service, method, path, body, **more)
         assert answer.ok, f"{method} {path}: {answer.status_code} {answer.text}"
         return dict(answer.json()) if answer.content else {}
@@ -95,7 +95,7 @@ class RunningBoard:
         return self.people[number]
 
     def staff_token(self) -> str:
-        """That of somebody who may make boards."""
+        """Return the token of a member of staff."""
         return os.environ["BOARD_E2E_STAFF_TOKEN"]
 
     def new_board(self) -> str:
@@ -118,10 +118,10 @@ class RunningBoard:
 
     @contextmanager
     def origins_stopped(self) -> Iterator[None]:
-        """The web processes of article and comment do not answer meanwhile."""
+        """Stop the web processes of the article and comment services during the block."""
         commands = [os.environ.get(f"BOARD_E2E_{what}_ORIGINS") for what in ("STOP", "START")]
         if not all(commands):
-            # Nothing to stop them by: X-Source alone says where a response comes from.
+            # Without commands to stop them, only X-Source shows where a response comes from.
             yield
             return
         subprocess.run(str(commands[0]), shell=True, check=True, timeout=COMMAND_TIMEOUT_SECONDS)
@@ -132,7 +132,7 @@ class RunningBoard:
 
 
 def given_board() -> RunningBoard | None:
-    """The one that the environment names."""
+    """Return the running board that the environment names, if any."""
     names = {service.name: f"BOARD_E2E_{service.variable}_URL" for service in SERVICES.values()}
     bootstrap_servers = os.environ.get("BOARD_E2E_BOOTSTRAP_SERVERS")
     if bootstrap_servers is None:
@@ -141,7 +141,7 @@ def given_board() -> RunningBoard | None:
 
 
 class EmbeddedBoard(RunningBoard):
-    """A board that is started and ended here, on a directory of its own, by `./board`."""
+    """A board that the test itself starts and stops with `./board`, on its own data directory."""
 
     def __init__(
         self, data: Path, *, external_broker: str = "", brokers: int = BROKERS, environment: dict[str, str] | None = None
@@ -155,7 +155,7 @@ class EmbeddedBoard(RunningBoard):
         self._staff_token, self._reuse_token_until = "", 0.0
 
     def run(self, command: str, *arguments: str) -> "subprocess.CompletedProcess[str]":
-        """`./board COMMAND --data … ARGUMENTS` to its end, whatever that is."""
+        """Run `./board COMMAND --data … ARGUMENTS` and return the finished process, whatever its exit status."""
         if command == "up":  # the accounts or the keys may be others now
             self._reuse_token_until = 0.0
         return subprocess.run(
@@ -172,7 +172,7 @@ class EmbeddedBoard(RunningBoard):
         return [str(ROOT / "board"), command, "--data", str(self.layout.data), *arguments]
 
     def must(self, command: str, *arguments: str) -> str:
-        """As `run`, and it has to end well; what it said."""
+        """Like `run`, but assert success and return the output."""
         done = self.run(command, *arguments)
         assert done.returncode == 0, f"./board {command} ended with {done.returncode}:\n{done.stdout}{done.stderr}{self.logs()}"
         return done.stdout
@@ -206,7 +206,7 @@ class EmbeddedBoard(RunningBoard):
         os.kill(self.pid(name), signal.SIGKILL)
 
     def broker_names(self) -> list[str]:
-        return [self.layout.broker_name(one) for one in self.layout.broker_ids]
+        return [self.layout.broker_name(broker_id) for broker_id in self.layout.broker_ids]
 
     def wait_ready(self) -> None:
         """Until all that were restarted are ready again."""
@@ -214,7 +214,7 @@ class EmbeddedBoard(RunningBoard):
 
     @contextmanager
     def stopped(self, *names: str) -> Iterator[None]:
-        """These processes stand still (SIGSTOP) meanwhile: they hold their ports and answer nothing."""
+        """Pause these processes (SIGSTOP) during the block. They keep their ports and answer nothing."""
         pids = [self.pid(name) for name in names]
         for pid in pids:
             os.kill(pid, signal.SIGSTOP)
@@ -242,7 +242,7 @@ class EmbeddedBoard(RunningBoard):
 def embedded_board(
     data: Path, *, external_broker: str = "", brokers: int = BROKERS, environment: dict[str, str] | None = None
 ) -> Iterator[EmbeddedBoard]:
-    """Up, and down at the end."""
+    """Start a board, and stop it when the block ends."""
     board = EmbeddedBoard(data, external_broker=external_broker, brokers=brokers, environment=environment)
     try:
         board.up()
@@ -253,7 +253,7 @@ def embedded_board(
 
 
 def _free_layout(data: Path, external_broker: str, brokers: int) -> tuple[Layout, ExitStack]:
-    """A layout none of whose ports is taken, and their reservation. Chosen by chance, so that two test runs hardly meet."""
+    """Reserve a layout whose ports are all free. It is chosen at random, so that concurrent test runs rarely collide."""
     for port_base in random.SystemRandom().sample(PORT_BASES, len(PORT_BASES)):
         layout = Layout(data, port_base, external_broker, brokers)
         with suppress(OSError):

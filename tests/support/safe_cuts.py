@@ -1,4 +1,4 @@
-"""Where the marks of republishes allow a log to be cut."""
+"""Computes how far an event topic can be truncated without losing state, from the marks that republishes leave in it."""
 
 from collections.abc import Sequence
 from contextlib import closing
@@ -10,9 +10,9 @@ from servicekit.upkeep.republishing.reading import TIMEOUT_SECONDS, records
 
 
 def safe_cuts(bootstrap_servers: str, topics: Sequence[str]) -> dict[Partition, int]:
-    """For each partition that every source has republished to, the offset before which no record is needed.
+    """Return the offset before which no record is needed, for each partition that every source has republished to.
 
-    TopicMissing, KafkaException.
+    Raises TopicMissing or KafkaException.
     """
     with closing(reader(bootstrap_servers, "republish")) as consumer:
         ranges = log_ranges(consumer, topics, TIMEOUT_SECONDS)

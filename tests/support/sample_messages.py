@@ -1,7 +1,6 @@
-"""Messages with generated values: every class that the protocol declares, in every version, from a seed.
+"""Generates Kafka protocol messages of every class and version from a seed, for the codec's tests and for fuzzing.
 
-Owns: the list of all message classes, values at the edges of their types, and frames made of them. Used by the codec's tests
-and by the fuzzing of a running broker. Values stay within what Kafka itself could send (known error codes, real dates).
+Values include the boundaries of their types, but stay within what Kafka itself could send (known error codes, real dates).
 """
 
 import importlib
@@ -135,7 +134,7 @@ def request_frame(message: Request, version: int, correlation_id: int = 7, clien
 
 
 def mutate(data: bytes, rng: random.Random) -> bytes:
-    """Flipped bits, hostile lengths, missing and doubled parts."""
+    """Return a damaged copy: flipped bits, hostile lengths, missing or doubled parts."""
     damaged = bytearray(data)
     for _ in range(rng.randint(1, 3)):
         position = rng.randrange(len(damaged) + 1)

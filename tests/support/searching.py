@@ -1,4 +1,4 @@
-"""For the suite of the search service: events with any text, and an index that takes them and is asked through its API."""
+"""Helpers for the search service's tests: events with any text, and an index that consumes them and answers queries."""
 
 import itertools
 from dataclasses import replace
@@ -29,13 +29,13 @@ def post(title: str = "a title", content: str = "", *, board_id: str = "1", **da
 
 
 class Index:
-    """The live one."""
+    """The live search index."""
 
     def __init__(self) -> None:
         self.indexing = Indexing()
 
     def take(self, *events: Envelope) -> None:
-        """As a consumer that is at the end afterwards."""
+        """Index these events, as a consumer that has then reached the end of the log."""
         self.indexing.apply_all([], events)
         positions = self.indexing.store.begin(PARTITIONS)
         self.indexing.store.note_progress({key: Progress(offset, offset, True) for key, offset in positions.items()})
@@ -53,7 +53,7 @@ class Index:
 
     def found(self, q: str, **query: Any) -> list[str]:
         """The ids of articles and comments, in the order of the first page."""
-        return [one["comment_id"] or one["article_id"] for one in self.ask(q, **query)["items"]]
+        return [hit["comment_id"] or hit["article_id"] for hit in self.ask(q, **query)["items"]]
 
     def entries(self) -> list[dict[str, Any]]:
         return list(Client().get("/v1/entries", {"page_size": 100}).json()["items"])

@@ -1,4 +1,4 @@
-"""What a user of secured brokers can do, and what their commands say."""
+"""Helpers for tests of secured brokers: try to write as a given user, and run `tinykraft configs` as that user."""
 
 import subprocess
 import sys

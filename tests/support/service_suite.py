@@ -1,4 +1,4 @@
-"""What the suites of the services share: settings for tests, databases as in production, and services as real processes.
+"""Shared fixtures of the services' test suites: Django settings, production-like databases, and services as real processes.
 
 Django's own test databases are not used: its SQLite would be in memory, its transactions would never commit, and the code
 under test commits in threads and processes of its own. Every test that asks for `database` runs on SQLite (a file, with the
@@ -36,13 +36,13 @@ if TYPE_CHECKING:
 
 ROOT = Path(__file__).resolve().parents[2]
 HOST = "127.0.0.1"
-# Nobody listens there: whoever is not given a broker or a Valkey does without.
+# Nothing listens at this address. A test that sets up no broker or Valkey runs without them.
 NOBODY = f"{HOST}:1"
 STOP_TIMEOUT_SECONDS = 30.0
 
 
 def prepare(settings_module: str) -> None:
-    """Set Django up for a suite. The address of the database is nobody's until a test asks for one."""
+    """Set up Django for a suite. The database URL is a dummy until a test uses the `database` fixture."""
     import django
 
     os.environ |= {

@@ -1,4 +1,4 @@
-"""A transactional producer for tests of readers: when a transaction has ended, its markers are in the log."""
+"""A transactional producer for tests of readers. Its commit and abort return only once the markers are in the log."""
 
 import secrets
 from contextlib import closing
@@ -11,7 +11,7 @@ TRANSACTION_TIMEOUT_MS = 600_000
 
 
 class Transacting:
-    """Nobody else may write to its partitions while a transaction ends."""
+    """The producer. Nobody else may write to its partitions while a transaction ends."""
 
     def __init__(self, bootstrap_servers: str) -> None:
         self.transactional_id = f"writer-{secrets.token_hex(4)}"
@@ -44,7 +44,10 @@ class Transacting:
         with closing(Consumer(settings)) as consumer:
 
             def ends() -> list[int]:
-                return [consumer.get_watermark_offsets(TopicPartition(*one), TIMEOUT_SECONDS)[1] for one in sorted(self._written)]
+                return [
+                    consumer.get_watermark_offsets(TopicPartition(*partition), TIMEOUT_SECONDS)[1]
+                    for partition in sorted(self._written)
+                ]
 
             after_markers = [end + 1 for end in ends()]
             (self._producer.commit_transaction if committed else self._producer.abort_transaction)(TIMEOUT_SECONDS)

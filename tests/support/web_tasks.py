@@ -11,7 +11,7 @@ from servicekit.outbox.publishing import now
 
 
 def run_tasks(*, again: bool = False) -> list[timedelta | None]:
-    """Attempt those that were enqueued since the last call, or all; the pauses that they ask for."""
+    """Run the tasks enqueued since the last call, or all if `again`. Returns the retry delay that each asks for, or None."""
     rows = OutboxEvent.objects.filter(topic=tasks.QUEUE, **({} if again else {"sent_at": None})).order_by("id")
     kinds, found = {kind.task: kind for kind in KINDS}, list(rows)
     rows.update(sent_at=now())

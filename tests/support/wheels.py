@@ -1,4 +1,4 @@
-"""Our packages as strangers install them: wheels of some members, in an environment that has nothing else of this checkout."""
+"""Builds our wheels and installs them into fresh virtual environments, to test the packages as users get them."""
 
 import os
 import shutil
@@ -12,14 +12,14 @@ NOT_SOURCES = shutil.ignore_patterns("*.egg-info", "build", "__pycache__", ".*_c
 
 
 def run(directory: Path, *command: str | Path, **more: str) -> subprocess.CompletedProcess[str]:
-    """A program to its end, without what the environment says to Python and pytest; `more`: variables that it has."""
+    """Run a program without this checkout's environment variables, and with the additional ones in `more`."""
     return subprocess.run(
         command, cwd=directory, env=foreign_environment() | more, capture_output=True, text=True, timeout=TIMEOUT_S, check=False
     )
 
 
 def foreign_environment() -> dict[str, str]:
-    """That of somebody who does not know this checkout."""
+    """Return the environment without the variables that configure Python, pytest or this project."""
     ours = ("PYTHON", "PYTEST", "DJANGO", "BOARD", "KAFKA", "VALKEY")
     return {name: value for name, value in os.environ.items() if not name.startswith(ours)}
 
@@ -41,12 +41,12 @@ def copy_sources(directory: Path) -> Path:
 
 
 def build(directory: Path, *members: str) -> list[Path]:
-    """Source distributions, and the wheels made of them, by `python -m build`; the wheels. Their checkout is gone then."""
+    """Build source distributions from a temporary checkout, then wheels from those, and return the wheels."""
     checkout = copy_sources(directory)
     for member in members:
-        said = must(checkout, sys.executable, "-m", "build", "--no-isolation", "--outdir", directory / "dist", member)
+        output = must(checkout, sys.executable, "-m", "build", "--no-isolation", "--outdir", directory / "dist", member)
         # The output lists every file, and one template has that word in its name.
-        assert "warning" not in said.replace("_warnings.html", "").lower(), said
+        assert "warning" not in output.replace("_warnings.html", "").lower(), output
     shutil.rmtree(checkout)
     wheels = sorted((directory / "dist").glob("*.whl"))
     assert len(wheels) == len(members)

@@ -1,6 +1,6 @@
-"""The cluster of a system test: `tinykraft.testing.Cluster`, with our nodes or with Apache Kafka's as the control.
+"""The cluster of a system test: `tinykraft.testing.Cluster` with tinykraft nodes, or with Apache Kafka's as the control.
 
-Owns: the choice between the two, changes of a node's settings, and faults whose effect is awaited. Leaves out: the clients.
+It adds changes of a node's settings, and faults that wait until they have taken effect. The clients are in `programs`.
 """
 
 import os

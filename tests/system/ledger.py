@@ -1,4 +1,4 @@
-"""What must hold of the records at the end of a test: the producer's acknowledgements against the log and the consumers."""
+"""Final checks of the system tests: compares the producer's acknowledgements with the log and with what the consumers read."""
 
 import time
 from collections import Counter, defaultdict

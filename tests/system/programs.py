@@ -1,6 +1,6 @@
-"""Kafka's own workloads as processes, and what they report.
+"""Runs the workload programs of Kafka's own system tests (VerifiableProducer, Trogdor and others), and parses their output.
 
-Owns: their command lines in each release, and reading their output. Leaves out: what must hold of it (`ledger`).
+The checks of their results are in `ledger`.
 """
 
 import json

@@ -19,7 +19,7 @@ AUTHORIZER = {"authorizer.class.name": STANDARD_AUTHORIZER, "super.users": "User
 
 
 def roll(cluster: SystemCluster, settings: Callable[[int], Mapping[str, str]], clients: list[Producer | Consumer]) -> None:
-    """Restart one broker after the other with changed settings. The clients must get on after each."""
+    """Restart the brokers in turn with changed settings. The clients must make progress after each restart."""
     for node_id in cluster.broker_ids:
         cluster.configure(node_id, settings(node_id))
         cluster.restart(node_id)

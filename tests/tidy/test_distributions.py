@@ -1,4 +1,4 @@
-"""What the distributions require and carry, as setup.py collects it: the root agrees with the members, and none names another."""
+"""Checks the packaging metadata that setup.py collects: the root agrees with its members, and none requires another by name."""
 
 import runpy
 import shutil
@@ -34,18 +34,18 @@ def declared(project: Path) -> list[str]:
 
 @pytest.mark.parametrize("project", [ROOT, *MEMBERS], ids=lambda path: str(path.relative_to(ROOT)))
 def test_requirements_are_not_ours_and_have_bounds_around_their_pin(project: Path) -> None:
-    ours = {canonicalize_name(manifest(one)["project"]["name"]) for one in (ROOT, *MEMBERS)}
+    ours = {canonicalize_name(manifest(distribution)["project"]["name"]) for distribution in (ROOT, *MEMBERS)}
     lines = [line.partition("==") for line in (ROOT / "constraints.txt").read_text("utf-8").splitlines()]
     pins = {canonicalize_name(name): version for name, _, version in lines}
     for requirement in map(Requirement, declared(project)):
         name = canonicalize_name(requirement.name)
         assert name not in ours, f"pip would ask an index for {name}; name its path in [tool.bundle]"
-        assert {one.operator for one in requirement.specifier} == {">=", "<"}, f"{requirement} needs both bounds"
+        assert {specifier.operator for specifier in requirement.specifier} == {">=", "<"}, f"{requirement} needs both bounds"
         assert pins[name] in requirement.specifier
 
 
 @pytest.mark.parametrize("member", MEMBERS, ids=lambda path: str(path.relative_to(ROOT)))
-def test_a_member_that_needs_others_is_built_by_the_one_setup(member: Path) -> None:
+def test_member_that_bundles_others_uses_the_roots_setup_py(member: Path) -> None:
     needs_it = bool({"bundle", "board"} & manifest(member)["tool"].keys())
     assert (member / "setup.py").exists() == needs_it
     assert not needs_it or (member / "setup.py").read_bytes() == (ROOT / "setup.py").read_bytes(), "make it a link to the root's"
@@ -58,8 +58,8 @@ def test_the_root_has_the_packages_requirements_and_programs_of_the_members() ->
     modules = {path.relative_to(member / "src").as_posix() for member in members for path in (member / "src").rglob("*.py")}
     assert modules <= bundle.files.keys()
     for table in ("scripts", "entry-points"):
-        theirs = {name: value for member in members for name, value in manifest(member)["project"].get(table, {}).items()}
-        assert manifest(ROOT)["project"][table] == theirs
+        of_members = {name: value for member in members for name, value in manifest(member)["project"].get(table, {}).items()}
+        assert manifest(ROOT)["project"][table] == of_members
 
 
 def test_distributions_and_docs_have_one_version() -> None:
@@ -84,7 +84,7 @@ def test_servicekit_carries_the_transport_and_needs_celery_only_with_its_extra()
 
 
 @pytest.mark.full
-def test_a_new_service_is_in_the_root_by_being_there(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_new_service_is_bundled_into_the_root_automatically(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     checkout = copy_sources(tmp_path)
     new = shutil.copytree(checkout / "services/popular", checkout / "services/trending")
     (new / "src/popular").rename(new / "src/trending")

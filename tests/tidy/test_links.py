@@ -1,4 +1,4 @@
-"""Relative links in the Markdown files lead to a file of the repository, and to a heading that it has."""
+"""Checks that every relative link in the Markdown files points to an existing file and heading."""
 
 import os
 import re

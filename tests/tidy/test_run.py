@@ -1,4 +1,4 @@
-"""The runner counts what ran, takes silence for no success, and loses no test between its tiers."""
+"""Tests of the test runner behind `./board test`: counting, tiers, seeds, scheduling, and treating an empty run as a failure."""
 
 import os
 import types
@@ -53,7 +53,7 @@ def test_examples(number): note(number)
 
 @pytest.fixture
 def runner(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> types.ModuleType:
-    """The module, over a tree of its own with the suites good, mixed, broken, empty, slow and absent."""
+    """Return the runner's module, pointed at a temporary tree with the suites good, mixed, broken, empty, slow and absent."""
     (tmp_path / "pytest.ini").write_text(CONFIGURATION + MARKERS)
     (tmp_path / "suites.py").write_text(TABLE)
     for name, text in {"good": GOOD, "mixed": MIXED, "broken": "import no_such_module\n", "empty": "", "slow": GOOD}.items():
@@ -69,7 +69,7 @@ def runner(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> types.ModuleType:
     return run_tests
 
 
-def test_the_last_line_is_the_count_and_times_are_kept(runner: types.ModuleType, capsys: pytest.CaptureFixture[str]) -> None:
+def test_last_line_has_the_counts_and_test_times_are_saved(runner: types.ModuleType, capsys: pytest.CaptureFixture[str]) -> None:
     (runner.ROOT / "good/test_waits.py").write_text("import time\ndef test_waits(): time.sleep(0.5)\n")
     assert runner.main(["good"]) == 0
     lines = capsys.readouterr().out.splitlines()
@@ -88,7 +88,9 @@ def test_the_last_line_is_the_count_and_times_are_kept(runner: types.ModuleType,
         ("slow", "soak", "plain quick seeds[1] seeds[2] java rows[sqlite] rows[postgresql]"),
     ],
 )
-def test_a_tier_holds_its_tests_and_those_before_it(runner: types.ModuleType, suite: str, tier: str, names: str) -> None:
+def test_tier_includes_its_own_tests_and_those_of_earlier_tiers(
+    runner: types.ModuleType, suite: str, tier: str, names: str
+) -> None:
     (runner.ROOT / suite / f"test_{suite}.py").write_text(MARKED)
     assert runner.main([f"--{tier}", suite]) == 0
     ran = runner.reports.read(runner.SUITES[0], runner.ROOT / f"dist/tests/{suite}.xml").times
@@ -96,7 +98,7 @@ def test_a_tier_holds_its_tests_and_those_before_it(runner: types.ModuleType, su
 
 
 @pytest.mark.full
-def test_only_a_soak_draws_by_chance_and_its_seed_repeats_it(runner: types.ModuleType, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_a_soak_is_random_and_its_seed_repeats_it(runner: types.ModuleType, monkeypatch: pytest.MonkeyPatch) -> None:
     (runner.ROOT / "good/test_good.py").write_text(DRAWS)
 
     def drawn(tier: str) -> list[str]:
@@ -110,7 +112,7 @@ def test_only_a_soak_draws_by_chance_and_its_seed_repeats_it(runner: types.Modul
 
 
 @pytest.mark.full
-def test_what_the_shell_has_for_other_programs_changes_no_test(
+def test_unrelated_environment_variables_do_not_affect_the_tests(
     runner: types.ModuleType, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     foreign = {"DJANGO_SETTINGS_MODULE": "mysite.settings", "PYTEST_ADDOPTS": "--of-a-plugin", "http_proxy": "http://127.0.0.1:1"}
@@ -126,7 +128,7 @@ def test_what_the_shell_has_for_other_programs_changes_no_test(
 
 
 @pytest.mark.parametrize(
-    ("suite", "said"),
+    ("suite", "message"),
     [
         ("mixed", "FAILED  mixed: mixed.test_mixed::test_bad"),
         ("broken", "FAILED  broken: "),
@@ -135,15 +137,17 @@ def test_what_the_shell_has_for_other_programs_changes_no_test(
     ],
 )
 @pytest.mark.full
-def test_what_is_wrong_is_named(runner: types.ModuleType, capsys: pytest.CaptureFixture[str], suite: str, said: str) -> None:
+def test_failing_or_broken_suite_is_reported_with_the_reason(
+    runner: types.ModuleType, capsys: pytest.CaptureFixture[str], suite: str, message: str
+) -> None:
     assert runner.main(["good", suite]) == 1
     out = capsys.readouterr().out
-    assert said in out
+    assert message in out
     assert out.splitlines()[-1].endswith(f" passed, {out.count(f'FAILED  {suite}: ')} failed")
 
 
 @pytest.mark.full
-def test_what_did_not_run_fails_only_where_all_is_required(
+def test_skipped_test_fails_the_run_only_if_all_are_required(
     runner: types.ModuleType, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert runner.main(["mixed", "-k", "good or away"]) == 0
@@ -156,7 +160,7 @@ def test_what_did_not_run_fails_only_where_all_is_required(
     assert capsys.readouterr().out.splitlines()[-1] == "1 passed, 1 failed"
 
 
-def test_suites_are_chosen_by_name_or_kind_and_the_rest_is_pytests(runner: types.ModuleType) -> None:
+def test_arguments_select_suites_by_name_or_kind_and_the_rest_go_to_pytest(runner: types.ModuleType) -> None:
     plan = runner.parse(["good", "kind of empty", "-k", "mixed", "-x"])
     assert [suite.name for suite in plan.suites] == ["good", "empty"]
     assert (plan.tier, plan.pytest_options) == ("full", ["-k", "mixed", "-x"])
@@ -167,21 +171,21 @@ def test_suites_are_chosen_by_name_or_kind_and_the_rest_is_pytests(runner: types
 
 
 @pytest.mark.parametrize(
-    ("words", "seed", "said"),
+    ("words", "seed", "message"),
     [(["god"], "", "no such suite: god"), ([], "x", "BOARD_SEED=x is not allowed")],
 )
-def test_wrong_words_are_named(
-    runner: types.ModuleType, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, words, seed, said
+def test_invalid_arguments_are_rejected_with_a_message(
+    runner: types.ModuleType, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, words, seed, message
 ) -> None:
     monkeypatch.setenv("BOARD_SEED", seed)
     with pytest.raises(SystemExit) as raised:
         runner.parse(words)
     assert raised.value.code == 2
-    assert said in capsys.readouterr().err
+    assert message in capsys.readouterr().err
 
 
 @pytest.mark.full
-def test_nothing_selected_is_no_success(runner: types.ModuleType, capsys: pytest.CaptureFixture[str]) -> None:
+def test_run_that_selects_no_test_fails(runner: types.ModuleType, capsys: pytest.CaptureFixture[str]) -> None:
     assert runner.main(["good", "-k", "nothing_is_called_so"]) == 1
     assert capsys.readouterr().out.splitlines()[-1] == "0 passed, 0 failed"
 
@@ -209,7 +213,7 @@ def test_meets():
     assert all("1 passed in" in (runner.ROOT / f"dist/tests/{name}.log").read_text() for name in ("good", "mixed"))
 
 
-def test_suites_that_compute_never_run_beside_those_that_wait(runner: types.ModuleType) -> None:
+def test_cpu_bound_suites_never_run_beside_suites_that_wait(runner: types.ModuleType) -> None:
     waits, computes = Suite("waits", "", ""), Suite("computes", "", "", cpu_bound=True)
     plan = runner.parse([])
     assert runner.may_begin(computes, [computes], plan) and runner.may_begin(waits, [waits], plan)
@@ -238,7 +242,7 @@ def test_a_suite_that_hangs_is_ended(
 
 
 @pytest.mark.full
-def test_two_suites_divide_a_directory(runner: types.ModuleType, monkeypatch: pytest.MonkeyPatch, capsys) -> None:
+def test_two_suites_can_share_a_directory(runner: types.ModuleType, monkeypatch: pytest.MonkeyPatch, capsys) -> None:
     (runner.ROOT / "good/test_more.py").write_text("def test_three(): pass\n")
     places = ("test_more.py",)
     monkeypatch.setattr(

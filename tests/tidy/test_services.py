@@ -1,4 +1,4 @@
-"""A service is found by being there: nothing outside of its directory names it."""
+"""Checks that services are discovered from their directories, so that adding one needs no change to the tools."""
 
 import json
 import os
@@ -15,7 +15,7 @@ from board_cli.deployment.layout import Layout
 from board_cli.services import GROUPS, PORTS, ROOT, SERVICES, TOPICS, USER_PORTS, BadManifest, load
 from board_events.catalog import CATALOG
 
-# What the launcher, the tests, the checks and Compose find, said by those programs themselves.
+# A script that prints the services that the launcher, the test runner, the checks and Compose each discover.
 FOUND = """
 import json, check, suites
 from pathlib import Path
@@ -31,13 +31,13 @@ print(json.dumps({
 """
 
 
-def test_the_compose_file_is_that_of_the_services() -> None:
+def test_compose_files_match_the_services() -> None:
     text = generator.FILE.read_text("utf-8")
     assert text == generator.renewed(text, SERVICES.values()), "run ./board compose, and commit docker-compose.yml"
     assert generator.SCALE_FILE.read_text("utf-8") == generator.scale_override(SERVICES.values()), "run ./board compose"
 
 
-def test_every_topic_of_the_events_has_a_service_that_makes_it() -> None:
+def test_every_event_topic_is_created_by_a_service() -> None:
     assert sorted(TOPICS) == sorted({kind.topic for kind in CATALOG.values()})
 
 
@@ -76,7 +76,9 @@ def test_a_new_service_is_found_by_everything(copy: Path) -> None:
 @pytest.mark.parametrize(
     ("port", "search", "notification"), [(5, 8065, 8007), (7, 8005, 8067), (8, 8005, 8007), (30, 8005, 8007), (39, 8005, 8007)]
 )
-def test_a_users_service_keeps_every_port_that_was_ever_free(copy: Path, port: int, search: int, notification: int) -> None:
+def test_users_service_keeps_a_port_that_a_newer_built_in_service_also_wants(
+    copy: Path, port: int, search: int, notification: int
+) -> None:
     manifest = copy / "services" / "trending" / "pyproject.toml"
     manifest.write_text(manifest.read_text("utf-8").replace("port = 9", f"port = {port}"), "utf-8")
     services, layout = load(copy / "services"), Layout(Path("/data"))
@@ -91,14 +93,14 @@ def test_a_users_service_keeps_every_port_that_was_ever_free(copy: Path, port: i
 def test_no_two_processes_can_get_one_port_and_the_board_leaves_the_users_ports_alone() -> None:
     layout = Layout(Path("/data"))
     services = [replace(SERVICES["popular"], port=port) for port in PORTS]
-    ports = [port(one) for one in services for port in (layout.web_port, layout.health_port, layout.jobs_port)]
+    ports = [port(service) for service in services for port in (layout.web_port, layout.health_port, layout.jobs_port)]
     assert len({*ports, layout.valkey_port, layout.control_port}) == len(ports) + 2
     own = [SERVICES[name] for name in ("web", "article", "comment", "popular", "read-view", "search", "notification")]
-    assert not {port for one in own for port in (one.port, one.fallback_port)} & set(USER_PORTS)
+    assert not {port for service in own for port in (service.port, service.fallback_port)} & set(USER_PORTS)
 
 
 @pytest.mark.full
-def test_two_services_on_one_port_are_named(copy: Path) -> None:
+def test_two_services_with_the_same_port_are_rejected(copy: Path) -> None:
     manifest = copy / "services" / "trending" / "pyproject.toml"
     manifest.write_text(manifest.read_text("utf-8").replace("port = 9", "port = 3"), "utf-8")
     with pytest.raises(BadManifest, match=r"services popular and trending both have port = 3; free are .*9"):
@@ -114,7 +116,7 @@ def test_two_services_on_one_port_are_named(copy: Path) -> None:
         ("port = 5\nqueue = true", r"queue = True is not allowed; fields are port, database"),
     ],
 )
-def test_a_manifest_that_says_something_else_is_refused(copy: Path, line: str, message: str) -> None:
+def test_invalid_manifest_is_rejected(copy: Path, line: str, message: str) -> None:
     manifest = copy / "services" / "trending" / "pyproject.toml"
     manifest.write_text(manifest.read_text("utf-8").replace("port = 9", line), "utf-8")
     with pytest.raises(BadManifest, match=message):

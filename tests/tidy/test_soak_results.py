@@ -1,4 +1,5 @@
-"""A soak records the result of each suite for the commit, and continues with the suites that have not passed."""
+"""Tests of resuming a soak run: the runner records each suite's result for the commit, and reruns only those that have not
+passed."""
 
 import subprocess
 
@@ -89,7 +90,7 @@ def test_a_part_of_a_suite_or_another_tier_is_not_recorded(soak):
     assert soak.run() == NAMES
 
 
-def test_tests_that_did_not_run_are_made_up_for_where_all_are_required(soak, monkeypatch):
+def test_suite_with_skipped_tests_runs_again_when_all_are_required(soak, monkeypatch):
     soak.outcomes["third"] = reports.Outcome(not_run=["third: test_compose (no engine)"])
     soak.run()
     assert soak.run() == []

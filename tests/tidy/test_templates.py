@@ -24,7 +24,9 @@ def test_no_line_is_too_long() -> None:
 
 
 def test_no_template_has_a_literal_path() -> None:
-    found = [f"{path.relative_to(ROOT)}: {one}" for path in TEMPLATES for one in LITERAL_PATH.findall(path.read_text("utf-8"))]
+    found = [
+        f"{path.relative_to(ROOT)}: {literal}" for path in TEMPLATES for literal in LITERAL_PATH.findall(path.read_text("utf-8"))
+    ]
     assert found == [], "name the URL pattern, and use {% url %}"
 
 

@@ -1,7 +1,7 @@
-"""Style as tests: headers, the size of functions, import cycles, and who may touch the outside world.
+"""Style rules as tests: file headers, function length, variable names, import cycles, and which broker modules may do I/O.
 
-A file has one job, however long it is: its header names that job, and no part of it is in a file that imports it back.
-The list of exceptions starts empty and may only shrink.
+The broker must run in a deterministic simulation, so only the modules in `SEAM` may use real time, randomness, sockets or files.
+The list of exceptions to the length limit is empty and must stay so.
 """
 
 import ast
@@ -26,7 +26,7 @@ LONG_FUNCTIONS: frozenset[str] = frozenset()
 OUTSIDE_WORLD = frozenset(
     {"time", "random", "secrets", "socket", "threading", "concurrent", "asyncio", "select", "selectors", "subprocess", "uvloop"}
 )
-# `node/runtime.py` gives a node the real twins and the loop they are on.
+# `node/runtime.py` gives a node the real clock, storage and network, and their event loop.
 SEAM = (
     "clock/real.py",
     "clock/randomness.py",
@@ -61,7 +61,7 @@ def sources() -> list[Path]:
 
 
 def broker_sources() -> list[Path]:
-    """The broker and what it stands on."""
+    """Return the files of the broker and of the wire library that it is built on."""
     return [path for package in BROKER_PACKAGES for path in sorted((ROOT / package).rglob("*.py"))]
 
 
@@ -105,13 +105,13 @@ def statements(tree: ast.AST) -> Iterator[ast.AST]:
             yield from statements(node)
 
 
-def test_the_walk_finds_the_sources() -> None:
+def test_source_files_are_found() -> None:
     assert len(broker_sources()) > 20
     assert len(sources()) > 60
 
 
 @pytest.mark.full
-def test_no_function_is_longer_than_a_screen() -> None:
+def test_no_function_is_longer_than_60_lines() -> None:
     long_functions = set()
     for path in sources():
         for name, lines in outline(path.read_text()).functions:
@@ -121,7 +121,7 @@ def test_no_function_is_longer_than_a_screen() -> None:
 
 
 @pytest.mark.full
-def test_every_module_says_what_it_owns() -> None:
+def test_every_module_has_a_header_docstring() -> None:
     silent = []
     for path in sources():
         if "/migrations/" in relative(path) or not path.read_text().strip():
@@ -212,7 +212,7 @@ def imports_of(source: str, package: tuple[str, ...]) -> Iterator[tuple[str, str
 
 @pytest.mark.full
 @pytest.mark.parametrize("path", broker_sources(), ids=relative)
-def test_only_the_seam_touches_the_outside_world(path: Path) -> None:
+def test_only_designated_broker_modules_use_time_randomness_or_io(path: Path) -> None:
     name = within_package(path)
     if name.startswith(SEAM):
         return
@@ -226,8 +226,8 @@ def test_only_the_seam_touches_the_outside_world(path: Path) -> None:
 
 
 @pytest.mark.full
-def test_the_broker_is_written_in_plain_functions() -> None:
-    """No coroutine, task or future outside the real twins: the hot path pays for none, and the simulation stays in charge."""
+def test_broker_has_no_coroutines_outside_the_designated_modules() -> None:
+    """Coroutines would slow down the hot path, and would take scheduling away from the simulation."""
     paths = [path for path in broker_sources() if not within_package(path).startswith(SEAM)]
     assert [f"{relative(path)}:{name}" for path in paths for name in outline(path.read_text()).coroutines] == []
 
@@ -266,8 +266,7 @@ def is_builtin_open(call: ast.Call) -> bool:
     )
 
 
-def test_the_rules_bite(tmp_path: Path) -> None:
-    """The checks above find what they are for."""
+def test_io_checks_detect_a_violation(tmp_path: Path) -> None:
     bad = "import time\nimport asyncio\nasync def wait():\n    await asyncio.sleep(1)\n    open('x')\n"
     tree = ast.parse(bad)
     assert imported_modules(tree) & OUTSIDE_WORLD == {"time", "asyncio"}
@@ -284,7 +283,7 @@ def committed_files() -> Iterator[Path]:
 
 
 @pytest.mark.full
-def test_no_registry_host_or_foreign_path_is_committed() -> None:
+def test_no_package_registry_host_is_committed() -> None:
     """Lock files and notes must not record where a package came from."""
     hosts = ("pypi" + ".org", "pythonhosted" + ".org", "registry.npmjs" + ".org", "deb.debian" + ".org", "repo1.maven" + ".org")
     found = []

@@ -1,4 +1,4 @@
-"""The walks through the code and the drills name functions as `path:function`; each must exist, so that they cannot rot."""
+"""Checks that every `path:function` reference in the code walkthroughs and drills of the docs names a function that exists."""
 
 import ast
 import re
@@ -40,13 +40,13 @@ def names_in(file: Path) -> set[str]:
 
 
 @pytest.mark.parametrize("page", PAGES)
-def test_there_are_walks(page: str) -> None:
+def test_each_walkthrough_has_function_references(page: str) -> None:
     assert len(WALKS[page]) >= 20
 
 
 @pytest.mark.full
 @pytest.mark.parametrize(("path", "name"), REFERENCES, ids=lambda value: value)
-def test_a_walk_names_what_exists(path: str, name: str) -> None:
+def test_referenced_file_and_function_exist(path: str, name: str) -> None:
     file = find(path)
     assert file is not None, f"{path} does not exist"
     assert name in names_in(file), f"{path} has no function {name}"

@@ -1,4 +1,4 @@
-"""The command line of the driver; see README.md."""
+"""The command line of the long-run driver, which uses a board for 400 simulated days or at a steady real rate. See README.md."""
 
 import argparse
 import os

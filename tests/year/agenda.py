@@ -1,4 +1,5 @@
-"""Actions at times of the shifted clock. The clock jumps from each to the next."""
+"""A scheduler for the long-run test: it runs actions at given times, and makes the simulated wall clock jump from each to the
+next."""
 
 import heapq
 import itertools

@@ -1,4 +1,4 @@
-"""A wall clock that a board and its driver share, and that the driver sets. `clock.c` is the side that reads it."""
+"""A simulated wall clock that a board and its test driver share. The driver sets it, and the preloaded `clock.c` reads it."""
 
 import mmap
 import subprocess

@@ -1,6 +1,6 @@
-"""Measures what a board uses over time, and writes it as CSV: one row for each sample, one column for each curve.
+"""Samples a board's resource use over time and writes it as CSV, with one row for each sample and one column for each curve.
 
-A curve is named `kind:subject`. `growth` judges them.
+A curve is named `kind:subject`. `growth` checks the curves for leaks.
 """
 
 import csv

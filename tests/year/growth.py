@@ -1,4 +1,5 @@
-"""Judges the curves of a run. Each must be flat, unless a table here says why it may grow, and how far."""
+"""Finds leaks in the resource curves of a long run. Each curve must be flat, unless a table here says why and how far it may
+grow."""
 
 from fnmatch import fnmatch
 from statistics import median

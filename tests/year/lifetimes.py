@@ -1,4 +1,4 @@
-"""Things that expire, each with the lifetime that the manual or Kafka's defaults give it."""
+"""Creates everything on a board that expires, with its documented lifetime, so that the long-run test can check the expiry."""
 
 import re
 import subprocess

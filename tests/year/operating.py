@@ -1,4 +1,4 @@
-"""What the club's operator does: runs a secured board, backs it up, watches it, and checks it at the end."""
+"""The operator's part of the long-run test: runs a secured board, backs it up, monitors it, and verifies it at the end."""
 
 import time
 from collections.abc import Iterator

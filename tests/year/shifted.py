@@ -1,4 +1,4 @@
-"""Four hundred days in the life of a club's board, on the shifted clock."""
+"""The scenario of the long-run test: a club uses its board for 400 days, on a simulated wall clock that jumps ahead."""
 
 import os
 import signal

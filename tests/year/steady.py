@@ -1,4 +1,4 @@
-"""The club's use at a steady rate, on the real clock."""
+"""The second scenario of the long-run test: a club uses its board at a steady rate, on the real clock."""
 
 import time
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""The judge of the curves, on made-up ones."""
+"""Tests of the leak detection in growth.py, with made-up resource curves."""
 
 from collections.abc import Callable
 

@@ -1,4 +1,4 @@
-"""Runs the driver, which needs a process of its own for the shifted clock; see README.md."""
+"""Runs the long-run driver (400 simulated days of use) in a separate process, which its simulated clock needs. See README.md."""
 
 import os
 import shutil
@@ -28,7 +28,7 @@ def deviations(directory: Path, *options: str, **environment: str) -> list[str]:
 
 
 @pytest.mark.timeout(3600)
-def test_a_club_uses_its_board_for_400_days(tmp_path: Path) -> None:
+def test_board_behaves_as_documented_for_400_simulated_days(tmp_path: Path) -> None:
     assert deviations(tmp_path) == []
 
 

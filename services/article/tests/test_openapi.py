@@ -8,12 +8,12 @@ from openapi_suite import (
     document,
     served,
     statuses,
-    test_every_operation_has_its_problem_and_a_name_of_its_own,
-    test_it_is_served,
+    test_every_operation_has_an_error_response_and_a_unique_id,
+    test_openapi_document_is_served,
 )
 from service_suite import client_of
 
-__all__ = ["document", "test_every_operation_has_its_problem_and_a_name_of_its_own", "test_it_is_served"]
+__all__ = ["document", "test_every_operation_has_an_error_response_and_a_unique_id", "test_openapi_document_is_served"]
 
 
 @pytest.mark.full

@@ -38,7 +38,7 @@ async def main(bootstrap_servers: str, number: str) -> None:
             for record, topic in itertools.product(itertools.chain(*batches.values()), ("out-a", "out-b")):
                 await producer.send(topic, record.value, record.key)
             await producer.send_offsets_to_transaction(
-                {one: records[-1].offset + 1 for one, records in batches.items()}, "workers"
+                {partition: records[-1].offset + 1 for partition, records in batches.items()}, "workers"
             )
             await asyncio.sleep(WORK_SECONDS)
             if next(transactions) % ABORT_EVERY:

@@ -29,7 +29,7 @@ def retried(call: Callable[[], object]) -> None:
 
 
 def batch_of(consumer: Consumer, rebalances: list[object]) -> list[Message]:
-    """Not by `consume`, which also returns records of partitions that were revoked while it collected them."""
+    """Collect a batch with `poll`, because `consume` also returns records of partitions that were revoked meanwhile."""
     messages: list[Message] = []
     while len(messages) < BATCH_MAX:
         message = consumer.poll(0 if messages else 1)
@@ -61,8 +61,10 @@ def copy(producer: Producer, consumer: Consumer, messages: list[Message]) -> Non
 
 
 def rewind(consumer: Consumer) -> None:
-    for one in consumer.committed(consumer.assignment()):
-        consumer.seek(TopicPartition(one.topic, one.partition, one.offset if one.offset >= 0 else OFFSET_BEGINNING))
+    for partition in consumer.committed(consumer.assignment()):
+        consumer.seek(
+            TopicPartition(partition.topic, partition.partition, partition.offset if partition.offset >= 0 else OFFSET_BEGINNING)
+        )
 
 
 def main(bootstrap_servers: str, number: str) -> None:
