@@ -1,6 +1,6 @@
 """Client quotas as the metadata image holds them (KIP-546): for each entity, its limits by name.
 
-Leaves out: which of them applies to a client (`server.client_quotas`), which may be set (`controller.quotas`).
+Leaves out: which of them applies to a client (`server.quotas`), which may be set (`controller.quotas`).
 """
 
 from collections.abc import Iterable

@@ -2,7 +2,7 @@
 
 A failed callback has not scheduled the next one: logs would never be flushed again, or a leader never be fetched from, and
 nothing would show it. A supervisor restarts the node, and acknowledged records are in its files. Leaves out exceptions in the
-handler of a request: they close the client's connection (`server.connection`). Source: ``ProcessTerminatingFaultHandler``.
+handler of a request: they close the client's connection (`server.connections`). Source: ``ProcessTerminatingFaultHandler``.
 """
 
 import logging

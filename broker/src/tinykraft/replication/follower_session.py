@@ -8,7 +8,7 @@ Several sessions may claim the same follower: those of its earlier connections, 
 each other. A partition notifies only one of them (`Partition.sessions`) and can be quiet only there; the others read it in every
 fetch. `recheck` also reads the quiet partitions now and then, in case a notification was missed.
 
-`server.fetch_readers` handles the requests themselves, and `leader_state` the ISR.
+`server.fetching` handles the requests themselves, and `leader_state` the ISR.
 """
 
 from collections.abc import Callable, Iterable

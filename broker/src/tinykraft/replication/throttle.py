@@ -5,7 +5,7 @@ all bytes transferred up to and including it. The ticket is *paid* when the rate
 next transfer waits until then. So brokers take turns, and none starves.
 
 Replicas that are in sync never wait, but their bytes use up the rate too. Kafka's ``ReplicationQuotaManager`` instead averages
-over 11 seconds, which lets a move begin with a burst (docs/adr/0088). `fetcher` and `server.fetch_readers` apply the throttles.
+over 11 seconds, which lets a move begin with a burst (docs/adr/0088). `fetcher` and `server.fetching` apply the throttles.
 """
 
 import math

@@ -9,5 +9,5 @@ Reading order:
 - `headers`   request and response headers
 - `api_keys`, `errors`  Kafka's numbers and names
 
-Not here: sockets, frames on a connection (`server.frames`), record batches (`record`).
+Not here: sockets, frames on a connection (`server.connections`), record batches (`record`).
 """
