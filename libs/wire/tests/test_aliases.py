@@ -1,4 +1,4 @@
-"""Former import paths, tried in a process of their own on a small package whose modules have moved."""
+"""Tests `tinykraft_wire.aliases`, which keeps former import paths working, in a subprocess with a small renamed package."""
 
 import subprocess
 import sys
@@ -93,6 +93,6 @@ def test_a_former_package_runs_as_a_program(python):
     assert python("-m", "shop", "up") == "__main__ ['up']"
 
 
-def test_what_never_existed_is_the_usual_error(python):
+def test_name_that_never_existed_raises_the_usual_import_error(python):
     assert python("-c", "import shop.buying.nothing") == "ModuleNotFoundError: No module named 'shop.buying.nothing'"
     assert python("-c", "from shop.buying.basket import Nothing").startswith("ImportError: cannot import name 'Nothing'")

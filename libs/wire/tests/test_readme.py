@@ -1,4 +1,4 @@
-"""The example of the package's page runs as it stands there."""
+"""Runs the Python example of this package's README."""
 
 import re
 from pathlib import Path
@@ -6,6 +6,6 @@ from pathlib import Path
 README = Path(__file__).resolve().parents[1] / "README.md"
 
 
-def test_the_example_runs() -> None:
+def test_readme_example_runs() -> None:
     (example,) = re.findall(r"^```python\n(.*?)^```$", README.read_text("utf-8"), re.DOTALL | re.MULTILINE)
     exec(compile(example, str(README), "exec"), {})

@@ -1,4 +1,4 @@
-"""Which batches of a fetch a `read_committed` consumer leaves out."""
+"""Tests `AbortedBatches`, which finds the batches in a Kafka Fetch response that a `read_committed` consumer must skip."""
 
 import pytest
 from tinykraft_wire.client.aborted import AbortedBatches
@@ -9,7 +9,7 @@ from tinykraft_wire.record.markers import build_marker
 
 
 def batch_of(word: str, offset: int) -> bytes:
-    """A letter and a producer id: t is a record of a transaction, p a plain one, C and A are markers."""
+    """Build a batch from a letter and a producer id: t is transactional, p is plain, C and A are commit and abort markers."""
     kind, producer_id = word[0], int(word[1])
     if kind in "CA":
         return build_marker(producer_id, 0, committed=kind == "C", coordinator_epoch=0, timestamp=1, base_offset=offset)
@@ -27,7 +27,11 @@ def batch_of(word: str, offset: int) -> bytes:
         pytest.param("t1 A1", [], [], id="none is listed"),
     ],
 )
-def test_aborted_batches(log: str, starts: list[tuple[int, int]], expected: list[int]) -> None:
-    aborted = AbortedBatches([AbortedTransaction(producer_id=one, first_offset=offset) for one, offset in starts] or None)
+def test_only_batches_of_listed_aborted_transactions_are_aborted(
+    log: str, starts: list[tuple[int, int]], expected: list[int]
+) -> None:
+    aborted = AbortedBatches(
+        [AbortedTransaction(producer_id=producer_id, first_offset=offset) for producer_id, offset in starts] or None
+    )
     batches = {offset: batch_of(word, offset) for offset, word in enumerate(log.split(), 10)}
     assert [offset for offset, batch in batches.items() if aborted.is_aborted(read_header(batch), batch)] == expected

@@ -1,4 +1,4 @@
-"""One file for all clients: what librdkafka gets of it, and what is refused."""
+"""Tests `ClientFile`, which turns one Kafka properties file into librdkafka's producer and consumer settings, or rejects it."""
 
 from pathlib import Path
 
@@ -7,7 +7,7 @@ from confluent_kafka import Consumer, Producer
 from tinykraft_wire.client.client_file import ClientFile, ClientFileError
 from tinykraft_wire.tls.authority import CertificateAuthority
 
-# As a provider hands it out.
+# A file for Java clients, as a hosting provider hands it out.
 JAVA = """\
 bootstrap.servers=SASL_SSL://one.example.org:9092, two.example.org:9092
 security.protocol=SASL_SSL
@@ -31,7 +31,7 @@ def read(directory: Path, text: str) -> ClientFile:
     return file
 
 
-def test_a_file_for_java_gives_each_kind_of_client_its_settings(tmp_path: Path) -> None:
+def test_java_properties_are_translated_and_split_between_producer_and_consumer(tmp_path: Path) -> None:
     authority = CertificateAuthority(tmp_path)
     file = read(tmp_path, JAVA)
     assert file.bootstrap_servers == "one.example.org:9092,two.example.org:9092"
@@ -57,7 +57,7 @@ def test_a_file_for_java_gives_each_kind_of_client_its_settings(tmp_path: Path) 
         ("security.protocol=SSL\nssl.ca.location=gone.crt", "ssl.ca.location"),
     ],
 )
-def test_what_would_do_harm_or_nothing_is_refused(tmp_path: Path, line: str, words: str) -> None:
+def test_unsafe_or_invalid_setting_is_rejected_without_revealing_secrets(tmp_path: Path, line: str, words: str) -> None:
     with pytest.raises(ClientFileError, match=f"client.properties: .*{words}") as refusal:
         read(tmp_path, line + "\n")
     assert "s3cret" not in str(refusal.value).replace(str(tmp_path), "")

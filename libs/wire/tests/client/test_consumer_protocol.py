@@ -1,4 +1,4 @@
-"""Subscriptions and assignments there and back, against kafka-python's bytes; the range assignor against its own."""
+"""Tests the encoding of Kafka consumer subscriptions and assignments, and the range assignor, also against kafka-python."""
 
 import random
 from types import SimpleNamespace
@@ -18,20 +18,20 @@ from tinykraft_wire.protocol.codec import MalformedMessage
 PARTITIONS = [("a", 0), ("a", 2), ("b", 1), ("하나", 7)]
 
 
-def test_a_subscription_there_and_back() -> None:
+def test_subscription_survives_a_round_trip() -> None:
     found = decode_subscription(encode_subscription({"b", "a"}, [("a", 1), ("a", 0)], 4))
     assert found.topics == ["a", "b"]
-    assert [(one.topic, one.partitions) for one in found.owned_partitions] == [("a", [0, 1])]
+    assert [(owned.topic, owned.partitions) for owned in found.owned_partitions] == [("a", [0, 1])]
     assert found.generation_id == 4
     assert found.rack_id is None
 
 
-def test_an_assignment_there_and_back() -> None:
+def test_assignment_survives_a_round_trip() -> None:
     assert decode_assignment(encode_assignment(reversed(PARTITIONS))) == PARTITIONS
     assert decode_assignment(encode_assignment([])) == []
 
 
-def test_no_bytes_are_no_partitions() -> None:
+def test_empty_bytes_decode_to_an_empty_assignment() -> None:
     assert decode_assignment(b"") == []
 
 
@@ -50,18 +50,18 @@ def test_we_read_what_kafka_python_writes(version: int) -> None:
     assert decode_assignment(encoded) == [("a", 0), ("a", 2), ("b", 1)]
 
 
-def test_fields_of_a_later_version_are_passed_over() -> None:
+def test_fields_of_a_later_version_are_ignored() -> None:
     later = b"\0\x09" + encode_subscription(["a"])[2:] + b"what version 9 adds"
     assert decode_subscription(later).topics == ["a"]
 
 
 @pytest.mark.parametrize("data", [b"\0", b"\xff\xff\0\0\0\0", b"\0\0\x7f\xff\xff\xff", encode_assignment(PARTITIONS)[:-3]])
-def test_garbage_is_refused(data: bytes) -> None:
+def test_invalid_assignment_raises_malformed_message(data: bytes) -> None:
     with pytest.raises(MalformedMessage):
         decode_assignment(data)
 
 
-def test_every_cut_and_many_mutations_end_well() -> None:
+def test_truncated_or_mutated_subscription_raises_only_malformed_message() -> None:
     rng = random.Random(3)
     whole = encode_subscription(["topic-a", "topic-b"], PARTITIONS, 2)
     samples = [whole[:length] for length in range(len(whole))]
@@ -79,7 +79,7 @@ def test_every_cut_and_many_mutations_end_well() -> None:
     assert refused >= len(whole) - 1
 
 
-def test_range_gives_rows_and_the_first_get_more() -> None:
+def test_range_assignor_gives_consecutive_partitions_and_extras_to_the_first_members() -> None:
     assert assign_range({"m2": ["a"], "m1": ["a"]}, {"a": 3}) == {"m1": [("a", 0), ("a", 1)], "m2": [("a", 2)]}
     assert assign_range({"m1": ["a"], "m2": []}, {"a": 2}) == {"m1": [("a", 0), ("a", 1)], "m2": []}
     assert assign_range({"m1": ["gone"]}, {}) == {"m1": []}
@@ -87,7 +87,7 @@ def test_range_gives_rows_and_the_first_get_more() -> None:
 
 
 @pytest.mark.parametrize("seed", range(30))
-def test_range_is_kafka_pythons(seed: int) -> None:
+def test_range_assignor_agrees_with_kafka_python(seed: int) -> None:
     rng = random.Random(seed)
     counts = {f"t{number}": rng.randint(1, 9) for number in range(rng.randint(1, 4))}
     wanted = {f"m{number}": rng.sample(sorted(counts), rng.randint(1, len(counts))) for number in range(rng.randint(1, 5))}
@@ -96,9 +96,9 @@ def test_range_is_kafka_pythons(seed: int) -> None:
         SimpleNamespace(member_id=member, group_instance_id=None, metadata=SimpleNamespace(topics=topics))
         for member, topics in wanted.items()
     ]
-    theirs = RangePartitionAssignor.assign(cluster, members)
+    reference = RangePartitionAssignor.assign(cluster, members)
     for member, assigned in assign_range(wanted, counts).items():
-        expected = [(topic, index) for topic, indexes in theirs[member].assigned_partitions for index in indexes]
+        expected = [(topic, index) for topic, indexes in reference[member].assigned_partitions for index in indexes]
         assert sorted(assigned) == sorted(expected)
     assert sorted(part for parts in assign_range(wanted, counts).values() for part in parts) == sorted(
         (topic, index) for topic in {topic for topics in wanted.values() for topic in topics} for index in range(counts[topic])

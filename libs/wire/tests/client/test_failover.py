@@ -1,4 +1,4 @@
-"""The timeouts with which librdkafka gives up on a broker that hangs. tests/hosts checks their effect."""
+"""Tests the timeouts that `with_failover` adds to librdkafka's settings. tests/hosts checks their effect on a hanging broker."""
 
 import pytest
 from tinykraft_wire.client.failover import with_failover
@@ -14,7 +14,7 @@ from tinykraft_wire.client.failover import with_failover
         ({"fetch.wait.max.ms": "soon"}, 5000),
     ],
 )
-def test_the_timeout_leaves_room_for_a_waiting_fetch(given: dict[str, str | int], timeout_ms: int) -> None:
+def test_socket_timeout_includes_the_fetch_wait(given: dict[str, str | int], timeout_ms: int) -> None:
     assert with_failover(given)["socket.timeout.ms"] == timeout_ms
 
 

@@ -1,4 +1,4 @@
-"""JAAS text as people write it."""
+"""Tests the parser and writer of JAAS login configurations (Kafka's `sasl.jaas.config`), including common copy-paste variants."""
 
 import pytest
 from tinykraft_wire.client.jaas import JaasError, LoginModule, java_system_properties, parse_file, parse_module, render_module
@@ -18,7 +18,7 @@ from tinykraft_wire.client.jaas import JaasError, LoginModule, java_system_prope
         'a.Module required username="alice"password="s\\063cret";',
     ],
 )
-def test_spellings_of_one_entry(text: str) -> None:
+def test_variants_of_quoting_spacing_and_comments_parse_to_the_same_entry(text: str) -> None:
     assert parse_module(text) == LoginModule("a.Module", {"username": "alice", "password": "s3cret"})
 
 
@@ -39,13 +39,13 @@ def test_any_password_is_written_and_read_back(password: str) -> None:
         ("a.Module required /* s3cret", "is not closed"),
     ],
 )
-def test_an_error_names_the_place_and_not_the_text(text: str, words: str) -> None:
+def test_syntax_error_names_the_position_without_quoting_the_password(text: str, words: str) -> None:
     with pytest.raises(JaasError, match=words) as raised:
         parse_module(text)
     assert "s3cret" not in str(raised.value)
 
 
-def test_a_file_has_sections_with_several_entries() -> None:
+def test_file_is_parsed_into_sections_with_placeholders_expanded() -> None:
     text = 'internal.KafkaServer {\n a.A required user_x="${pw}";\n b.B optional\n};\nClient{};\nKafkaClient { c.C required; }'
     assert parse_file(text, {"pw": "s3cret"}) == {
         "internal.KafkaServer": [LoginModule("a.A", {"user_x": "s3cret"}), LoginModule("b.B", {})],
@@ -59,6 +59,6 @@ def test_a_file_has_sections_with_several_entries() -> None:
         parse_file("KafkaServer { a.A required;", {})
 
 
-def test_system_properties_among_the_options_of_a_jvm() -> None:
+def test_system_properties_are_extracted_from_jvm_options() -> None:
     options = '-Xmx1g -Da=/x-Dy.conf "-Db=/b" -Dc="/with blank"\n-Dd==/only'
     assert java_system_properties(options) == {"a": "/x-Dy.conf", "b": "/b", "c": "/with blank", "d": "/only"}

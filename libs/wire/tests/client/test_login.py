@@ -1,4 +1,4 @@
-"""The client's side of SCRAM, against the example of RFC 7677 and against a broker that cannot be trusted."""
+"""Tests the client's side of a SASL/SCRAM login, with the example of RFC 7677 and with a malicious broker's messages."""
 
 import pytest
 from tinykraft_wire.client.exchange import LoginFailed
@@ -15,7 +15,7 @@ def begun() -> Tokens:
     return tokens
 
 
-def test_the_example_of_the_rfc() -> None:
+def test_scram_login_matches_the_example_of_rfc_7677() -> None:
     tokens = begun()
     assert tokens.send(CHALLENGE) == b"c=biws," + BOTH_NONCES + b",p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="
     with pytest.raises(StopIteration):
@@ -31,6 +31,6 @@ def test_a_broker_that_does_not_know_the_password_is_refused(signature: bytes) -
 
 
 @pytest.mark.parametrize(("old", "new"), [(b"i=4096", b"i=1"), (b"i=4096", b"i=999999999"), (b"r=r", b"r=x"), (b"Q==", b"Q=")])
-def test_no_proof_is_given_for_a_weak_costly_or_foreign_challenge(old: bytes, new: bytes) -> None:
+def test_challenge_with_bad_iterations_nonce_or_salt_fails_the_login(old: bytes, new: bytes) -> None:
     with pytest.raises(LoginFailed):
         begun().send(CHALLENGE.replace(old, new))

@@ -1,4 +1,4 @@
-"""Whether a cluster offers consumer groups of KIP-848."""
+"""Tests the check of whether a Kafka cluster supports the consumer groups of KIP-848."""
 
 import socket
 
@@ -13,13 +13,15 @@ from tinykraft_wire.protocol.messages.api_versions import ApiVersion, ApiVersion
 @pytest.mark.parametrize(
     ("version", "level", "offered"), [(1, 1, True), (1, 0, False), (1, None, False), (0, 1, False), (None, 1, False)]
 )
-def test_it_takes_the_api_and_the_feature(version: int | None, level: int | None, offered: bool) -> None:
+def test_consumer_groups_need_both_the_api_version_and_the_feature_level(
+    version: int | None, level: int | None, offered: bool
+) -> None:
     apis = [] if version is None else [ApiVersion(api_key=ApiKey.CONSUMER_GROUP_HEARTBEAT, max_version=version)]
     features = [] if level is None else [FinalizedFeatureKey(name="group.version", max_version_level=level)]
     assert has_consumer_groups(ApiVersionsResponse(api_keys=apis, finalized_features=features)) is offered
 
 
-def test_a_broker_that_hangs_is_no_response_and_hides_no_other() -> None:
+def test_hanging_broker_gives_none_and_does_not_block_a_responding_one() -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent, BrokerThread() as broker:
         hanging = f"127.0.0.1:{silent.getsockname()[1]}"
         assert offers_consumer_groups(f"{hanging},127.0.0.1:port", PLAINTEXT, 0.1) is None

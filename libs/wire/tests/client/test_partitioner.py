@@ -1,4 +1,4 @@
-"""The partition of a key, against kafka-python's and against values that Kafka's own tests have."""
+"""Tests the murmur2 partitioner against the values in Apache Kafka's own tests, and against kafka-python."""
 
 import random
 
@@ -6,7 +6,7 @@ import pytest
 from kafka.partitioner.default import murmur2 as other_murmur2
 from tinykraft_wire.client.partitioner import murmur2, partition_for_key
 
-# From UtilsTest.testMurmur2, as unsigned numbers.
+# From UtilsTest.testMurmur2 in Apache Kafka, as signed numbers.
 KAFKAS = {
     b"21": -973932308,
     b"foobar": -790332482,
@@ -18,11 +18,11 @@ KAFKAS = {
 
 
 @pytest.mark.parametrize(("key", "expected"), KAFKAS.items())
-def test_kafkas_own_values(key: bytes, expected: int) -> None:
+def test_murmur2_matches_the_test_vectors_of_kafka(key: bytes, expected: int) -> None:
     assert murmur2(key) == expected & 0xFFFFFFFF
 
 
-def test_any_key_as_kafka_python_has_it() -> None:
+def test_hash_and_partition_of_random_keys_match_kafka_python() -> None:
     rng = random.Random(7)
     for size in range(200):
         key = rng.randbytes(size)

@@ -1,4 +1,4 @@
-"""A client's properties in both spellings."""
+"""Tests how a Kafka client's TLS and SASL properties are validated, and translated between Java's and librdkafka's names."""
 
 from pathlib import Path
 
@@ -23,7 +23,7 @@ ENTRY = 'org.apache.kafka.common.security.plain.PlainLoginModule required \\\r\n
     ],
     ids=["java", "librdkafka"],
 )
-def test_a_file_in_either_spelling(tmp_path: Path, text: str, encoding: str) -> None:
+def test_java_and_librdkafka_properties_give_the_same_login_in_any_encoding(tmp_path: Path, text: str, encoding: str) -> None:
     file = tmp_path / "client.properties"
     file.write_bytes(text.encode(encoding))
     security = ClientSecurity.from_file(file)
@@ -32,7 +32,7 @@ def test_a_file_in_either_spelling(tmp_path: Path, text: str, encoding: str) -> 
     assert for_librdkafka(read_properties(file)) == LIBRDKAFKA
 
 
-def test_the_jaas_file_of_kafka_opts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_login_is_read_from_the_jaas_file_named_in_kafka_opts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "jaas.conf").write_text(f"KafkaClient {{ {ENTRY} }};")
     monkeypatch.setenv("KAFKA_OPTS", f"-Djava.security.auth.login.config={tmp_path}/jaas.conf")
     assert for_librdkafka(SASL) == LIBRDKAFKA
@@ -49,14 +49,14 @@ def test_the_jaas_file_of_kafka_opts(tmp_path: Path, monkeypatch: pytest.MonkeyP
         ({"security.protocol": "SSL", "ssl.truststore.location": "/no/such/file"}, "/no/such/file"),
     ],
 )
-def test_a_mistake_is_found_before_anything_connects(properties: dict[str, str], words: str) -> None:
+def test_invalid_properties_are_rejected_without_revealing_the_password(properties: dict[str, str], words: str) -> None:
     for read in (ClientSecurity.of, for_librdkafka):
         with pytest.raises(SecurityError, match=words) as raised:
             read(properties)
         assert "s3cret" not in str(raised.value)
 
 
-def test_stores_in_both_directions(tmp_path: Path) -> None:
+def test_tls_stores_are_translated_between_java_and_librdkafka_settings(tmp_path: Path) -> None:
     alice = CertificateAuthority(tmp_path).issue("alice", password="s3cret")
     common = {"security.protocol": "SSL", "ssl.key.password": "s3cret"}
     translated = for_librdkafka(alice.settings | common | {"ssl.endpoint.identification.algorithm": ""})
@@ -75,7 +75,7 @@ def test_stores_in_both_directions(tmp_path: Path) -> None:
         assert (len(context.get_ca_certs()), context.check_hostname) == (1, checks_host)
 
 
-def test_an_access_token_is_fetched_once_and_a_wrong_secret_is_final(tmp_path: Path) -> None:
+def test_access_token_is_cached_and_a_wrong_client_secret_fails_the_login(tmp_path: Path) -> None:
     provider = IdentityProvider(tmp_path)
     with provider.served() as url:
         entry = f'x.OAuthBearerLoginModule required clientId="{CLIENT_ID}" clientSecret="{CLIENT_SECRET}" extension_a="b";'
@@ -101,7 +101,7 @@ def test_an_access_token_is_fetched_once_and_a_wrong_secret_is_final(tmp_path: P
         ('unsecuredLoginStringClaim_team="shop"', "only a user and scopes"),
     ],
 )
-def test_unsigned_tokens_that_cannot_be_made_are_refused_unless_there_is_an_endpoint(options: str, words: str) -> None:
+def test_invalid_unsigned_token_options_are_rejected_unless_there_is_a_token_endpoint(options: str, words: str) -> None:
     properties = SASL | {"sasl.jaas.config": f'x.OAuthBearerLoginModule required unsecuredLoginStringClaim_sub="a" {options};'}
     with pytest.raises(SecurityError, match=words):
         for_librdkafka(properties)

@@ -1,4 +1,4 @@
-"""Every message, in every version, against kio: an independent reader and writer generated from Kafka's own definitions.
+"""Compares every Kafka message in every version with kio, an independent codec generated from Kafka's own definitions.
 
 For each message with generated values: kio reads what we wrote and finds the same value in every field; what kio writes of
 it is byte for byte what we wrote; and we read that back as the message we began with.
@@ -29,7 +29,7 @@ from tinykraft_wire.protocol.messages import (
 )
 from tinykraft_wire.protocol.types import ZERO_UUID
 
-# Records of the broker's own logs: kio knows those of the wire only (test_record_messages has bytes that Kafka wrote).
+# kio lacks the records of the broker's internal logs. The tests in messages/ compare some with bytes that Kafka wrote.
 ELSEWHERE = {metadata_records.__name__, group_records.__name__, transaction_records.__name__}
 ELSEWHERE |= {consumer_group_records.__name__, share_group_records.__name__, share_state_records.__name__}
 CLASSES = [cls for cls in message_classes() if cls.__module__ not in ELSEWHERE]
@@ -60,16 +60,16 @@ def as_wire(value: Any) -> Any:
 
 
 def plain(name: str) -> str:
-    """kio's spelling of a field without its peculiarities."""
+    """Normalize one of kio's field names for comparison with ours."""
     return name.removesuffix("_ms").removesuffix("_")
 
 
-def assert_same(ours: Struct, theirs: Any, version: int) -> None:
+def assert_same(ours: Struct, from_kio: Any, version: int) -> None:
     present = [field for field in ours.FIELDS if version in field.versions and field.name != PRIVATE.get(type(ours).__name__)]
-    names = [field.name for field in dataclasses.fields(theirs)]
+    names = [field.name for field in dataclasses.fields(from_kio)]
     assert [field.name.removesuffix("_ms") for field in present] == [plain(name) for name in names]
     for field, name in zip(present, names, strict=True):
-        mine, other = getattr(ours, field.name), getattr(theirs, name)
+        mine, other = getattr(ours, field.name), getattr(from_kio, name)
         if isinstance(mine, list):
             assert other is not None
             assert len(mine) == len(other)
@@ -90,13 +90,13 @@ def assert_equal_value(mine: Any, other: Any, version: int) -> None:
 
 @pytest.mark.full
 @pytest.mark.parametrize("cls", CLASSES, ids=lambda cls: cls.__name__)
-def test_bytes_and_values_are_the_same(cls: type[Message]) -> None:
+def test_message_has_the_same_bytes_and_values_as_in_kio(cls: type[Message]) -> None:
     from kio.serial import entity_reader, entity_writer
 
     for version in versions_of(cls):
         rng = random.Random(f"{cls.__name__} {version}")
-        theirs = kio_class(cls, version)
-        read, write = entity_reader(theirs), entity_writer(theirs)
+        from_kio = kio_class(cls, version)
+        read, write = entity_reader(from_kio), entity_writer(from_kio)
         for style in STYLES + ("plain",) * PLAIN_SAMPLES:
             message = generate(cls, version, rng, style)
             if cls.__name__ in PRIVATE:
@@ -112,14 +112,13 @@ def test_bytes_and_values_are_the_same(cls: type[Message]) -> None:
             assert decode(cls, version, memoryview(data)) == message, (version, style)
 
 
-def test_every_message_is_compared_or_listed() -> None:
+def test_every_message_module_is_compared_with_kio_or_listed_as_an_exception() -> None:
     assert len(CLASSES) > 75
     assert {cls.__module__ for cls in message_classes()} - {cls.__module__ for cls in CLASSES} == ELSEWHERE
 
 
 @pytest.mark.full
-def test_the_comparison_bites() -> None:
-    """A value that differs in one nested field is found."""
+def test_comparison_detects_a_difference_in_a_nested_field() -> None:
     from kio.serial import entity_reader
     from tinykraft_wire.protocol.messages.list_offsets import ListOffsetsRequest
 
@@ -131,7 +130,7 @@ def test_the_comparison_bites() -> None:
 
 
 @pytest.mark.full
-def test_api_keys_are_the_same() -> None:
+def test_api_keys_match_kio() -> None:
     from kio.schema.index import api_key_map
 
     ours = {int(key): key.name.lower() for key in ApiKey}
@@ -141,20 +140,19 @@ def test_api_keys_are_the_same() -> None:
 
 
 @pytest.mark.full
-def test_error_codes_are_the_same() -> None:
-    from kio.schema.errors import ErrorCode as Theirs
+def test_error_codes_match_kio() -> None:
+    from kio.schema.errors import ErrorCode as KioErrorCode
 
-    theirs = {code.value: code.name.upper() for code in Theirs}
+    from_kio = {code.value: code.name.upper() for code in KioErrorCode}
     ours = {int(code): code.name for code in ErrorCode}
-    assert {code: ours.get(code) for code in theirs if theirs[code] != ours.get(code)} == {}
+    assert {code: ours.get(code) for code in from_kio if from_kio[code] != ours.get(code)} == {}
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("cls", [cls for cls in CLASSES if issubclass(cls, Request)], ids=lambda cls: cls.__name__)
-def test_header_versions_are_the_same(cls: type[Request]) -> None:
-    """Whether header and body are flexible, of the request and of its response."""
+def test_flexible_versions_and_request_header_versions_match_kio(cls: type[Request]) -> None:
     for version in versions_of(cls):
-        theirs = kio_class(cls, version)
-        assert theirs.__flexible__ is cls.is_flexible(version)
-        assert theirs.__header_schema__.__version__ == (2 if cls.is_flexible(version) else 1)
-        assert theirs.__api_key__ == cls.API_KEY
+        from_kio = kio_class(cls, version)
+        assert from_kio.__flexible__ is cls.is_flexible(version)
+        assert from_kio.__header_schema__.__version__ == (2 if cls.is_flexible(version) else 1)
+        assert from_kio.__api_key__ == cls.API_KEY

@@ -1,4 +1,4 @@
-"""Versions and listeners of every API that is declared: those of Apache Kafka 4.3 (its message definitions), as a table."""
+"""Compares the key, versions and listeners of every declared API with a table taken from Apache Kafka 4.3's definitions."""
 
 import pytest
 from sample_messages import message_classes
@@ -108,7 +108,7 @@ def test_every_declared_api_is_in_the_table() -> None:
 
 
 @pytest.mark.parametrize("name", sorted(KAFKA_4_3))
-def test_versions_and_listeners_are_kafkas(name: str) -> None:
+def test_api_key_versions_and_listeners_match_kafka(name: str) -> None:
     request, response = REQUESTS[name], RESPONSES[name]
     listeners = "".join(listener[0] for listener in sorted(request.LISTENERS))
     assert (request.API_KEY, *request.VERSIONS, request.FLEXIBLE_FROM, listeners) == KAFKA_4_3[name]
@@ -116,10 +116,10 @@ def test_versions_and_listeners_are_kafkas(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", sorted(KAFKA_4_3))
-def test_the_enumeration_has_the_same_names(name: str) -> None:
+def test_api_key_enum_name_matches_the_request_class(name: str) -> None:
     key = ApiKey(KAFKA_4_3[name][0])
     assert key.name.replace("_", "").lower() == name.lower()
 
 
-def test_keys_are_dense_but_for_those_that_kafka_4_removed() -> None:
+def test_api_keys_have_no_gaps_except_those_removed_in_kafka_4() -> None:
     assert set(range(max(ApiKey) + 1)) - set(ApiKey) == {4, 5, 6, 7}

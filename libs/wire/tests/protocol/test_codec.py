@@ -1,4 +1,4 @@
-"""`decode` and `encode` as such: damaged bytes, hostile lengths, fields that a version lacks, unknown tagged fields."""
+"""Tests the Kafka message codec with damaged bytes, hostile lengths, fields that a version lacks, and unknown tagged fields."""
 
 import random
 import tracemalloc
@@ -24,12 +24,12 @@ from tinykraft_wire.protocol.messages.produce import PartitionProduceData, Produ
 
 CLASSES = message_classes()
 MUTATIONS_PER_VERSION = 60
-# What decoding a damaged frame of at most some hundred bytes may allocate at its peak.
+# The most memory that decoding a damaged message of a few hundred bytes may allocate.
 PEAK_BYTES_MAX = 2_000_000
 
 
 def frames(cls: type[Message], styles: tuple[str, ...] = ("plain", "plain", "lowest")) -> Iterator[tuple[int, Any, bytes]]:
-    """Version, message and bytes."""
+    """Yield (version, message, encoded bytes) for generated messages in every version of a class."""
     for version in versions_of(cls):
         rng = random.Random(f"{cls.__name__} {version}")
         for style in styles:
@@ -39,7 +39,7 @@ def frames(cls: type[Message], styles: tuple[str, ...] = ("plain", "plain", "low
 
 @pytest.mark.full
 @pytest.mark.parametrize("cls", CLASSES, ids=lambda cls: cls.__name__)
-def test_a_frame_that_ends_early_is_malformed(cls: type[Message]) -> None:
+def test_truncated_message_is_malformed(cls: type[Message]) -> None:
     for version, _, data in frames(cls):
         for end in range(len(data)):
             with pytest.raises(MalformedMessage, match=r"\w"):
@@ -48,8 +48,8 @@ def test_a_frame_that_ends_early_is_malformed(cls: type[Message]) -> None:
 
 @pytest.mark.full
 @pytest.mark.parametrize("cls", CLASSES, ids=lambda cls: cls.__name__)
-def test_damaged_frames_are_read_or_malformed(cls: type[Message]) -> None:
-    """Whatever comes out can be written again, or was refused by MalformedMessage: never another exception, never much memory."""
+def test_damaged_message_decodes_or_raises_malformed_message_with_bounded_memory(cls: type[Message]) -> None:
+    """A message that still decodes must also survive a round trip."""
     rng = random.Random(cls.__name__)
     tracemalloc.start()
     try:
@@ -68,7 +68,7 @@ def test_damaged_frames_are_read_or_malformed(cls: type[Message]) -> None:
 
 @pytest.mark.full
 @pytest.mark.parametrize("cls", CLASSES, ids=lambda cls: cls.__name__)
-def test_what_follows_the_message_is_malformed_or_left(cls: type[Message]) -> None:
+def test_trailing_bytes_are_rejected_by_decode_and_left_by_decode_prefix(cls: type[Message]) -> None:
     for version, message, data in frames(cls, ("plain",)):
         with pytest.raises(MalformedMessage, match="1 unexpected bytes"):
             decode(cls, version, data + b"\0")
@@ -97,7 +97,7 @@ def test_fields_that_the_version_lacks_are_dropped_or_refused(cls: type[Message]
 
 
 def _other_value(kind: str, element: Any, value: Any) -> Any:
-    """Something that is not the field's default; it is never written."""
+    """Return a value that differs from the field's default. It is never encoded, so its type need not be exact."""
     if kind == "array":
         return [element() if not isinstance(element, str) else 1]
     if kind == "boolean":
@@ -107,7 +107,7 @@ def _other_value(kind: str, element: Any, value: Any) -> Any:
     return object() if kind == "uuid" else 77
 
 
-def test_an_array_length_beyond_the_bytes_is_refused_before_anything_is_made() -> None:
+def test_array_length_beyond_the_input_is_rejected_before_allocating() -> None:
     count = (2**31 - 1).to_bytes(4, "big")
     tracemalloc.start()
     try:
@@ -130,7 +130,7 @@ def test_null_is_refused_where_it_is_not_allowed() -> None:
         decode(ApiVersionsRequest, 3, b"\x00\x01\x00")
 
 
-def test_a_message_has_a_limit_of_elements_however_they_are_nested() -> None:
+def test_element_limit_counts_all_nested_arrays_together() -> None:
     """Twenty thousand topics of twenty partitions each are more objects than any request needs."""
     topic = b"\x00\x00" + (20).to_bytes(4, "big") + bytes(20 * 8)
     body = b"\xff\xff\x00\x01\x00\x00\x00\x64" + (20_000).to_bytes(4, "big") + topic * 20_000
@@ -139,7 +139,7 @@ def test_a_message_has_a_limit_of_elements_however_they_are_nested() -> None:
 
 
 @pytest.mark.full
-def test_a_limit_is_per_message() -> None:
+def test_element_limit_resets_for_each_message() -> None:
     request = MetadataRequest(topics=[])
     for _ in range(3):
         data = (ELEMENTS_MAX // 2).to_bytes(4, "big") + b"\x00\x00" * (ELEMENTS_MAX // 2)
@@ -148,7 +148,7 @@ def test_a_limit_is_per_message() -> None:
 
 
 def test_a_string_longer_than_kafka_reads_is_refused() -> None:
-    """The compact form could say more than the 32767 bytes that Kafka's reader and the older versions allow."""
+    """A compact length could exceed the 32767 bytes that Kafka's reader and the older versions allow."""
     long = ApiVersionsRequest(client_software_name="x" * 32768, client_software_version="1")
     with pytest.raises(UnsupportedField, match=r"ApiVersionsRequest\.client_software_name"):
         encode(long, 3)
@@ -162,7 +162,7 @@ def test_a_string_that_is_not_utf8_is_refused() -> None:
         decode(ApiVersionsRequest, 3, b"\x02\xff\x021\x00")
 
 
-def test_a_string_that_utf8_cannot_write_is_refused() -> None:
+def test_string_with_a_lone_surrogate_cannot_be_encoded() -> None:
     with pytest.raises(UnsupportedField, match=r"ApiVersionsRequest\.client_software_name"):
         encode(ApiVersionsRequest(client_software_name="\ud800", client_software_version="1"), 3)
 
@@ -173,7 +173,7 @@ def test_a_number_that_does_not_fit_is_refused(value: Any) -> None:
         encode(FetchRequest(max_wait_ms=value), 11)
 
 
-def test_null_where_the_version_has_none_is_refused() -> None:
+def test_null_cannot_be_encoded_in_a_version_where_the_field_is_not_nullable() -> None:
     with pytest.raises(UnsupportedField, match=r"MetadataRequest\.topics version 0"):
         encode(MetadataRequest(topics=None), 0)
     assert body_bytes(MetadataRequest(topics=None), 1) == b"\xff\xff\xff\xff"
@@ -203,7 +203,7 @@ def test_bad_tagged_fields_are_malformed(tail: bytes) -> None:
         decode(ApiVersionsRequest, 3, plain[:-1] + tail)
 
 
-def test_a_known_tagged_field_that_is_not_as_long_as_it_says_is_malformed() -> None:
+def test_known_tagged_field_with_a_wrong_size_is_malformed() -> None:
     data = body_bytes(FetchRequest(replica_state=ReplicaState(replica_id=3, replica_epoch=4)), 15)
     state = (3).to_bytes(4, "big") + (4).to_bytes(8, "big") + b"\0"
     assert data.endswith(b"\x01\x01\x0d" + state)

@@ -1,4 +1,4 @@
-"""The ground of the generated functions: variable-length numbers, bounds, and naming the field that failed."""
+"""Tests the helpers of the generated Kafka message codecs: varints, size limits, and errors that name the failing field."""
 
 import pytest
 from hypothesis import given
@@ -26,11 +26,11 @@ class Part(Struct):
 
 
 class Whole(Record, key=9, versions="0-2", flexible="1+"):
-    """One of each length, for the sizes."""
+    """A message with fields of various sizes, for the tests of `size_min`."""
 
     first: int = int8()
     parts: list[Part] = array(Part)
-    one: Part = struct(Part)
+    part: Part = struct(Part)
     maybe: Part | None = struct(Part, "1+", nullable="1+", default=None)
     later: int = int64("2+")
     ids: list[int] = array(uuid_, "2+")
@@ -38,7 +38,7 @@ class Whole(Record, key=9, versions="0-2", flexible="1+"):
 
 
 @given(st.integers(0, UINT32_MAX))
-def test_uvarints_come_back_and_are_kios(value: int) -> None:
+def test_uvarint_survives_a_round_trip_and_matches_kio(value: int) -> None:
     from kio.serial.readers import read_unsigned_varint
 
     out = bytearray(b"?")
@@ -48,7 +48,7 @@ def test_uvarints_come_back_and_are_kios(value: int) -> None:
 
 
 @given(st.integers(0, UINT32_MAX))
-def test_a_uvarint_that_ends_early_is_no_number(value: int) -> None:
+def test_truncated_uvarint_raises_index_error(value: int) -> None:
     out = bytearray()
     write_uvarint(out, value)
     with pytest.raises(IndexError):
@@ -56,7 +56,7 @@ def test_a_uvarint_that_ends_early_is_no_number(value: int) -> None:
 
 
 @given(st.binary(max_size=8))
-def test_any_bytes_are_a_uvarint_or_refused(data: bytes) -> None:
+def test_arbitrary_bytes_give_a_32_bit_uvarint_or_an_error(data: bytes) -> None:
     try:
         value, end = read_uvarint(data, 0)
     except (IndexError, MalformedMessage):
@@ -101,12 +101,12 @@ def test_elements_that_cannot_fit_are_refused(count: int, size: int, left: int) 
         (Whole, 2, True, 1 + 1 + 6 + 1 + 8 + 1 + 1 + 1),
     ],
 )
-def test_the_fewest_bytes_of_a_value(kind: object, version: int, flexible: bool, size: int) -> None:
+def test_size_min_gives_the_smallest_encoded_size_of_a_type(kind: object, version: int, flexible: bool, size: int) -> None:
     assert size_min(kind, version, flexible) == size
 
 
 @pytest.mark.parametrize("version", [0, 1, 2])
-def test_the_smallest_message_has_the_fewest_bytes(version: int) -> None:
+def test_default_message_encodes_to_size_min_bytes(version: int) -> None:
     smallest = b"".join(encode(Whole(), version))
     assert len(smallest) == size_min(Whole, version, Whole.is_flexible(version))
     assert decode(Whole, version, smallest) == Whole()
@@ -120,7 +120,7 @@ def test_an_error_names_the_innermost_field() -> None:
         decode(Whole, 0, data[:12])
 
 
-def test_a_version_that_cannot_be_read_in_a_way_of_its_own() -> None:
+def test_is_flexible_uses_the_given_flag_or_else_the_message_version() -> None:
     assert compiler.is_flexible(Part, 1, True) is True
     assert compiler.is_flexible(Whole, 0, None) is False
     assert compiler.is_flexible(Whole, 1, None) is True

@@ -1,4 +1,4 @@
-"""The reading half with a message that has every type, nullable and tagged, against bytes written out by hand."""
+"""Tests the generated Kafka message decoders against handwritten bytes, with a message that has every type of field."""
 
 import uuid
 
@@ -95,13 +95,13 @@ NEW_VALUE = Everything(**VALUES, inner=Inner(name="i"), note="note", extra=Inner
 
 
 @pytest.mark.parametrize("kind", [bytes, bytearray, memoryview])
-def test_every_type_is_read(kind: type) -> None:
+def test_every_field_type_is_decoded_in_old_and_flexible_versions(kind: type) -> None:
     assert decode(Everything, 0, kind(OLD)) == OLD_VALUE
     assert decode(Everything, 1, kind(NEW)) == NEW_VALUE
 
 
-def test_nothing_read_holds_the_frame() -> None:
-    """But for records: a request that waits must not keep its receive buffer alive for a name."""
+def test_decoded_message_does_not_reference_the_input_buffer() -> None:
+    """A waiting request must not keep its receive buffer alive. Only record batches may be views of it."""
     frame = bytearray(OLD)
     read = decode(Everything, 0, memoryview(frame))
     frame[:] = bytes(len(frame))
@@ -118,7 +118,7 @@ def test_nulls_are_read() -> None:
     assert (read.text, read.data, read.numbers, read.inner, read.note) == (None, None, None, None, None)
 
 
-def test_every_cut_is_malformed() -> None:
+def test_every_truncation_is_malformed() -> None:
     for version, data in ((0, OLD), (1, NEW)):
         for end in range(len(data)):
             with pytest.raises(MalformedMessage, match=r"^(Everything|Inner)\b"):
@@ -139,9 +139,9 @@ def test_a_tagged_field_cannot_reach_beyond_its_size() -> None:
         decode(Everything, 1, head + b"\x01\x03\x03\x01\x02e\x00")
 
 
-def test_defaults_of_absent_fields_are_fresh() -> None:
+def test_default_lists_of_absent_fields_are_not_shared() -> None:
     class Growing(Record, key=2, versions="0-1"):
-        """A list that came later."""
+        """A message whose list was added in version 1."""
 
         items: list[int] = array(int8, "1+")
 

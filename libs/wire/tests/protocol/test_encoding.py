@@ -1,4 +1,4 @@
-"""The writing half: what ends up in which buffer, tagged fields, and lengths at the edge of their forms."""
+"""Tests the generated Kafka message encoders: zero-copy record batches, tagged fields, and lengths at the varint boundaries."""
 
 import pytest
 from tinykraft_wire.protocol.codec import UnsupportedField, decode, encode
@@ -13,7 +13,7 @@ class Slice(Struct):
 
 
 class Carrier(Record, key=1, versions="0-1", flexible="1+"):
-    """Records in the middle, and fields behind them."""
+    """A message with record batches in the middle, and other fields after them."""
 
     slices: list[Slice] = array(Slice)
     last: int = int32()
@@ -25,7 +25,7 @@ def joined(message: Record, version: int) -> bytes:
     return b"".join(encode(message, version))
 
 
-def test_records_stand_between_small_buffers() -> None:
+def test_record_batches_become_separate_buffers_without_a_copy() -> None:
     first, second = b"A" * 10, memoryview(b"B" * 20)
     message = Carrier(slices=[Slice(index=1, batches=first, after=2), Slice(index=3, batches=[first, second])], last=9)
     parts = encode(message, 0)
@@ -41,14 +41,14 @@ def test_records_stand_between_small_buffers() -> None:
     assert parts[4] is second
 
 
-def test_no_records_and_empty_records_differ() -> None:
+def test_null_records_and_empty_records_stay_distinct() -> None:
     for version in (0, 1):
         for batches, expected in ((None, None), (b"", b""), ([], b"")):
             read = decode(Carrier, version, joined(Carrier(slices=[Slice(batches=batches)]), version))
             assert read.slices[0].batches == expected
 
 
-def test_tagged_fields_are_written_in_order_and_only_when_they_differ() -> None:
+def test_tagged_fields_are_written_in_order_and_only_if_they_differ_from_the_default() -> None:
     assert joined(Carrier(), 1) == b"\x01" + bytes(4) + b"\x00"
     assert joined(Carrier(note="none", data=b""), 1) == b"\x01" + bytes(4) + b"\x00"
     assert joined(Carrier(note="", data=b"d"), 1) == b"\x01" + bytes(4) + b"\x02" + b"\x00\x02\x02d" + b"\x01\x01\x01"
@@ -57,20 +57,19 @@ def test_tagged_fields_are_written_in_order_and_only_when_they_differ() -> None:
 
 
 @pytest.mark.parametrize("size", [0, 1, 125, 126, 127, 128, 16382, 16383, 16384, 32767])
-def test_lengths_at_the_edges(size: int) -> None:
+def test_lengths_at_varint_boundaries_survive_a_round_trip(size: int) -> None:
     message = Carrier(note="x" * size, slices=[Slice(batches=b"y" * size)] * 2)
     assert decode(Carrier, 1, joined(message, 1)) == message
 
 
 @pytest.mark.parametrize("count", [126, 127, 128])
-def test_counts_at_the_edges(count: int) -> None:
+def test_array_counts_at_the_varint_boundary_survive_a_round_trip(count: int) -> None:
     message = Carrier(slices=[Slice(index=number) for number in range(count)])
     for version in (0, 1):
         assert decode(Carrier, version, joined(message, version)) == message
 
 
-def test_what_is_written_is_of_this_moment() -> None:
-    """No buffer is shared between two calls."""
+def test_two_encodings_of_a_message_share_no_buffer() -> None:
     message = Carrier(last=1)
     first = encode(message, 0)
     message.last = 2

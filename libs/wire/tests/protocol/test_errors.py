@@ -1,9 +1,9 @@
-"""Error codes: Kafka's numbers and names, without a gap."""
+"""Tests the numbers and names of Kafka's error codes, and the exception `KafkaError`."""
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
 # A few that clients act upon, so that a shift of the whole list would be seen even without the comparison with kio.
-FIXED_POINTS = {
+WELL_KNOWN_CODES = {
     -1: "UNKNOWN_SERVER_ERROR",
     0: "NONE",
     1: "OFFSET_OUT_OF_RANGE",
@@ -21,13 +21,13 @@ FIXED_POINTS = {
 }
 
 
-def test_codes_are_dense() -> None:
+def test_error_codes_have_no_gaps() -> None:
     assert [int(code) for code in ErrorCode] == list(range(-1, len(ErrorCode) - 1))
     assert len(ErrorCode) == 135
 
 
-def test_fixed_points() -> None:
-    assert {number: ErrorCode(number).name for number in FIXED_POINTS} == FIXED_POINTS
+def test_well_known_error_codes_have_kafkas_numbers() -> None:
+    assert {number: ErrorCode(number).name for number in WELL_KNOWN_CODES} == WELL_KNOWN_CODES
 
 
 def test_an_error_carries_code_and_message() -> None:
@@ -36,7 +36,7 @@ def test_an_error_carries_code_and_message() -> None:
     assert "topic name 'a b' is not allowed" in str(error)
 
 
-def test_a_message_that_quotes_a_long_name_fits_a_response() -> None:
+def test_long_error_message_is_truncated_to_fit_a_response() -> None:
     message = KafkaError(ErrorCode.INVALID_REQUEST, "no such group: " + "😀" * 32767).message
     assert message.startswith("no such group: 😀")
     assert len(message.encode()) <= 32767

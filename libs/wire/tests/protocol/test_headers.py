@@ -1,4 +1,4 @@
-"""Request and response headers, against kio and against damage."""
+"""Tests Kafka's request and response headers against kio, an independent implementation, and with damaged bytes."""
 
 import io
 import random
@@ -25,41 +25,41 @@ HEADERS = [
 
 @pytest.mark.parametrize("header", HEADERS, ids=str)
 @pytest.mark.parametrize("flexible", [False, True])
-def test_a_request_header_is_kios(header: RequestHeader, flexible: bool) -> None:
+def test_request_header_matches_kio(header: RequestHeader, flexible: bool) -> None:
     from kio.schema.request_header import v1, v2
     from kio.serial import entity_reader, entity_writer
 
-    theirs = v2.RequestHeader if flexible else v1.RequestHeader
+    kio_header = v2.RequestHeader if flexible else v1.RequestHeader
     data = bytes(encode_request_header(header, flexible=flexible))
-    value, end = entity_reader(theirs)(data, 0)
+    value, end = entity_reader(kio_header)(data, 0)
     assert end == len(data)
     assert (value.request_api_key, value.request_api_version, value.correlation_id, value.client_id) == header
     written = io.BytesIO()
-    entity_writer(theirs)(written, value)
+    entity_writer(kio_header)(written, value)
     assert written.getvalue() == data
     flexible_from = 0 if flexible else None
     assert decode_request_header(memoryview(data + b"body"), flexible_from) == (header, len(data))
 
 
 @pytest.mark.parametrize("flexible", [False, True])
-def test_a_response_header_is_kios(flexible: bool) -> None:
+def test_response_header_matches_kio(flexible: bool) -> None:
     from kio.schema.response_header import v0, v1
     from kio.serial import entity_writer
 
-    theirs = v1.ResponseHeader if flexible else v0.ResponseHeader
+    kio_header = v1.ResponseHeader if flexible else v0.ResponseHeader
     written = io.BytesIO()
-    entity_writer(theirs)(written, theirs(correlation_id=77))
+    entity_writer(kio_header)(written, kio_header(correlation_id=77))
     assert encode_response_header(77, ApiKey.FETCH, flexible=flexible) == written.getvalue()
     assert response_header_size(ApiKey.FETCH, flexible=flexible) == len(written.getvalue())
 
 
-def test_the_response_of_api_versions_has_the_old_header_always() -> None:
-    """A client that asks for it does not know yet what the broker speaks (KIP-511)."""
+def test_api_versions_response_always_has_header_version_0() -> None:
+    """The client does not know yet which versions the broker supports (KIP-511)."""
     assert encode_response_header(5, ApiKey.API_VERSIONS, flexible=True) == b"\0\0\0\5"
     assert response_header_size(ApiKey.API_VERSIONS, flexible=True) == 4
 
 
-def test_the_first_flexible_version_decides() -> None:
+def test_tagged_fields_are_read_only_from_the_first_flexible_version_on() -> None:
     header = RequestHeader(ApiKey.PRODUCE, 9, 1, "x")
     data = bytes(encode_request_header(header, flexible=True))
     assert decode_request_header(data, 9) == (header, len(data))
@@ -82,7 +82,7 @@ def test_a_header_that_ends_early_is_malformed(header: RequestHeader) -> None:
 
 
 @pytest.mark.parametrize(
-    ("data", "said"),
+    ("data", "message"),
     [
         (b"\0\x12\0\0\0\0\0\1\xff\xfe", "RequestHeader.client_id: its length -2 is negative"),
         (b"\0\x12\0\0\0\0\0\1\x7f\xffabc", "RequestHeader.client_id: its length 32767 is more than the bytes left"),
@@ -92,12 +92,12 @@ def test_a_header_that_ends_early_is_malformed(header: RequestHeader) -> None:
         (b"\0\x12\0\3\0\0\0\1\xff\xff\xff\xff\xff\xff\xff\xff", "RequestHeader: a variable-length number is longer than 32 bits"),
     ],
 )
-def test_a_bad_header_says_what_is_wrong(data: bytes, said: str) -> None:
-    with pytest.raises(MalformedMessage, match=said):
+def test_malformed_header_error_names_the_problem(data: bytes, message: str) -> None:
+    with pytest.raises(MalformedMessage, match=message):
         decode_request_header(data, 3)
 
 
-def test_noise_is_a_header_or_malformed() -> None:
+def test_random_bytes_decode_as_a_header_or_raise_malformed_message() -> None:
     rng = random.Random(3)
     for _ in range(5000):
         data = rng.randbytes(rng.randrange(40))
@@ -108,7 +108,7 @@ def test_noise_is_a_header_or_malformed() -> None:
         assert end <= len(data)
 
 
-def test_peeking() -> None:
+def test_peek_api_needs_only_the_first_eight_bytes() -> None:
     data = bytes(encode_request_header(RequestHeader(3, 12, 99, "x"), flexible=True))
     assert peek_api(data) == (3, 12, 99)
     assert peek_api(data[:8]) == (3, 12, 99)

@@ -1,4 +1,4 @@
-"""Declared messages as plain objects."""
+"""Tests the classes that declarations of Kafka messages produce: class attributes, defaults, equality and constructor errors."""
 
 import pytest
 from tinykraft_wire.protocol.message import Record, Struct
@@ -20,18 +20,18 @@ class Shape(Record, key=4, versions="2-5", flexible="4+"):
     origin: Point = struct(Point)
 
 
-def test_what_a_declaration_says() -> None:
+def test_declaration_sets_key_versions_and_field_order() -> None:
     assert (Shape.API_KEY, Shape.VERSIONS, Shape.FLEXIBLE_FROM) == (4, (2, 5), 4)
     assert [Shape.is_flexible(version) for version in (3, 4, 5)] == [False, True, True]
     assert [field.name for field in Shape.FIELDS] == ["name", "points", "holes", "faces", "origin"]
 
 
-def test_what_is_left_out_has_its_default() -> None:
+def test_omitted_fields_get_their_defaults() -> None:
     shape = Shape()
     assert (shape.name, shape.points, shape.holes, shape.faces, shape.origin) == (None, [], None, [], Point(x=0, y=-1))
 
 
-def test_null_can_be_said() -> None:
+def test_nullable_array_can_be_set_to_none_explicitly() -> None:
     assert Shape(faces=None).faces is None
 
 
@@ -43,14 +43,14 @@ def test_lists_and_structs_are_never_shared() -> None:
     assert (second.points, second.faces, second.origin.x) == ([], [], 0)
 
 
-def test_equality_and_text() -> None:
+def test_equality_and_repr_use_the_field_values() -> None:
     assert Point(x=1) == Point(x=1)
     assert Point(x=1) != Point(x=2)
     assert Point() != Shape()
     assert repr(Point(x=1)) == "Point(x=1, y=-1)"
 
 
-def test_a_wrong_name_is_an_error() -> None:
+def test_unknown_fields_positional_arguments_and_hashing_are_rejected() -> None:
     with pytest.raises(TypeError, match="z"):
         Point(z=1)
     with pytest.raises(AttributeError):

@@ -1,4 +1,4 @@
-"""The header of a batch: against kafka-python's reader, against damage, and patched without touching the records."""
+"""Tests reading, verifying and patching the header of a Kafka record batch, against kafka-python and with damaged bytes."""
 
 import random
 
@@ -35,38 +35,38 @@ BATCH = build_batch(
 )
 
 
-def test_the_header_is_kafka_pythons() -> None:
-    ours, theirs = read_header(BATCH), DefaultRecordBatch(BATCH)
-    assert theirs.validate_crc()
-    assert ours.base_offset == theirs.base_offset == 100
-    assert ours.size == theirs.size_in_bytes == len(BATCH)
-    assert ours.partition_leader_epoch == theirs.leader_epoch == 4
-    assert ours.magic == theirs.magic == 2
-    assert ours.crc == theirs.crc
-    assert ours.attributes == theirs.attributes
-    assert ours.last_offset == theirs.last_offset == 104
-    assert ours.next_offset == theirs.next_offset == 105
-    assert ours.is_transactional == theirs.is_transactional
-    assert ours.is_control == theirs.is_control_batch
-    assert (ours.base_timestamp, ours.max_timestamp) == (theirs.first_timestamp, theirs.max_timestamp) == (1000, 1004)
+def test_header_fields_match_kafka_python() -> None:
+    ours, reference = read_header(BATCH), DefaultRecordBatch(BATCH)
+    assert reference.validate_crc()
+    assert ours.base_offset == reference.base_offset == 100
+    assert ours.size == reference.size_in_bytes == len(BATCH)
+    assert ours.partition_leader_epoch == reference.leader_epoch == 4
+    assert ours.magic == reference.magic == 2
+    assert ours.crc == reference.crc
+    assert ours.attributes == reference.attributes
+    assert ours.last_offset == reference.last_offset == 104
+    assert ours.next_offset == reference.next_offset == 105
+    assert ours.is_transactional == reference.is_transactional
+    assert ours.is_control == reference.is_control_batch
+    assert (ours.base_timestamp, ours.max_timestamp) == (reference.first_timestamp, reference.max_timestamp) == (1000, 1004)
     assert (ours.producer_id, ours.producer_epoch, ours.base_sequence) == (77, 3, 9)
-    assert ours.last_sequence == theirs.last_sequence == 13
-    assert ours.records_count == theirs.records_count == 5
+    assert ours.last_sequence == reference.last_sequence == 13
+    assert ours.records_count == reference.records_count == 5
     assert (ours.codec, ours.timestamp_type) == (0, TimestampType.CREATE_TIME)
     assert pack_header(ours) == BATCH[:HEADER_SIZE]
 
 
-def test_a_header_stands_anywhere() -> None:
+def test_header_can_be_read_at_an_offset() -> None:
     assert read_header(b"??" + BATCH, 2) == read_header(memoryview(BATCH))
 
 
 @pytest.mark.parametrize("end", range(HEADER_SIZE))
-def test_too_few_bytes_are_no_header(end: int) -> None:
+def test_truncated_header_raises_corrupt_batch(end: int) -> None:
     with pytest.raises(CorruptBatch, match=f"{end} bytes are not a record batch"):
         read_header(BATCH[:end])
 
 
-def test_another_magic_or_length_is_refused() -> None:
+def test_wrong_magic_or_too_small_length_raises_corrupt_batch() -> None:
     for magic in (-1, 0, 1, 3):
         with pytest.raises(CorruptBatch, match=f"magic {magic}"):
             read_header(BATCH[:16] + magic.to_bytes(1, "big", signed=True) + BATCH[17:])
@@ -76,7 +76,7 @@ def test_another_magic_or_length_is_refused() -> None:
         assert caught.value.code is ErrorCode.CORRUPT_MESSAGE
 
 
-def test_every_flipped_bit_under_the_checksum_is_found() -> None:
+def test_checksum_detects_a_flipped_bit_in_every_covered_byte() -> None:
     header = read_header(BATCH)
     assert crc_is_right(BATCH, header)
     assert checksum(BATCH) == header.crc
@@ -90,7 +90,7 @@ def test_every_flipped_bit_under_the_checksum_is_found() -> None:
             check_crc(damaged, found)
 
 
-def test_offsets_and_epoch_lie_outside_the_checksum() -> None:
+def test_patching_offset_and_leader_epoch_keeps_the_checksum_valid() -> None:
     stamped = b"".join(patch(BATCH, 2**40, 99))
     header = read_header(stamped)
     assert (header.base_offset, header.partition_leader_epoch) == (2**40, 99)
@@ -105,7 +105,7 @@ def test_patching_copies_no_records() -> None:
     assert rest.obj is BATCH
 
 
-def test_stamping_sets_type_and_time_and_the_checksum() -> None:
+def test_stamp_sets_timestamp_type_and_time_and_recomputes_the_checksum() -> None:
     header, parts = stamp(BATCH, read_header(BATCH), timestamp_type=TimestampType.LOG_APPEND_TIME, max_timestamp=5555)
     stamped = b"".join(parts)
     assert read_header(stamped) == header
@@ -118,7 +118,7 @@ def test_stamping_sets_type_and_time_and_the_checksum() -> None:
     assert again == read_header(BATCH)
 
 
-def test_batches_follow_one_another() -> None:
+def test_iteration_yields_every_complete_batch_and_skips_a_partial_one() -> None:
     sizes = [1, 3, 2]
     batches = [build_batch([(None, b"x")] * size, base_offset=10 * number) for number, size in enumerate(sizes)]
     log = b"".join(batches)
@@ -133,7 +133,7 @@ def test_batches_follow_one_another() -> None:
         assert len(list(iter_batches(log[:end]))) == len(list(iter_headers(log[:end]))) == whole
 
 
-def test_where_the_last_whole_batch_ends() -> None:
+def test_whole_batches_end_finds_the_last_complete_batch_below_the_upper_offset() -> None:
     batches = [build_batch([(None, b"x")] * 2, base_offset=offset) for offset in (0, 2, 4)]
     log, size = b"".join(batches), len(batches[0])
     assert whole_batches_end(b"") == (0, 0)
@@ -146,21 +146,21 @@ def test_where_the_last_whole_batch_ends() -> None:
     assert whole_batches_end(bytes(1000)) == (0, 0)
 
 
-def test_peeking_at_a_size() -> None:
+def test_peek_size_needs_only_the_first_twelve_bytes() -> None:
     assert peek_size(BATCH) == len(BATCH)
     assert peek_size(b"?" + BATCH, 1) == len(BATCH)
     assert peek_size(BATCH[:11]) is None
     assert peek_size(b"\xff" * 12) == -1 + LOG_OVERHEAD
 
 
-def test_sequences_wrap() -> None:
+def test_sequence_numbers_wrap_to_zero() -> None:
     assert add_sequence(0, 5) == 5
     assert add_sequence(SEQUENCE_MAX, 1) == 0
     assert add_sequence(SEQUENCE_MAX - 1, 3) == 1
     assert add_sequence(NO_SEQUENCE, 7) == NO_SEQUENCE
 
 
-def test_damaged_logs_end_in_batches_or_corrupt_batch() -> None:
+def test_damaged_log_yields_batches_or_raises_corrupt_batch() -> None:
     rng = random.Random(4)
     log = BATCH * 3
     for _ in range(2000):

@@ -1,4 +1,4 @@
-"""Batches that we build, against the builders and readers of kafka-python and aiokafka, in every codec."""
+"""Tests building Kafka record batches, against the builders and readers of kafka-python and aiokafka, with every codec."""
 
 from typing import Any
 
@@ -28,7 +28,7 @@ RECORDS = [
 ]
 
 
-def theirs(builder: Any) -> bytes:
+def build_with(builder: Any) -> bytes:
     for record in RECORDS:
         builder.append(record.offset, record.timestamp, record.key, record.value, list(record.headers))
     return bytes(builder.build())
@@ -38,13 +38,13 @@ def builders(codec: int, producer: tuple[int, int, int]) -> list[bytes]:
     producer_id, epoch, sequence = producer
     common = {"magic": 2, "compression_type": codec, "is_transactional": 0, "batch_size": 1 << 20}
     return [
-        theirs(kind(**common, producer_id=producer_id, producer_epoch=epoch, base_sequence=sequence))
+        build_with(kind(**common, producer_id=producer_id, producer_epoch=epoch, base_sequence=sequence))
         for kind in (KafkaPythonBuilder, AiokafkaBuilder)
     ]
 
 
 @pytest.mark.parametrize("producer", [(-1, -1, -1), (5, 2, 1000)])
-def test_an_uncompressed_batch_is_theirs_byte_for_byte(producer: tuple[int, int, int]) -> None:
+def test_uncompressed_batch_equals_those_of_other_clients_byte_for_byte(producer: tuple[int, int, int]) -> None:
     ours = build_batch(RECORDS, producer_id=producer[0], producer_epoch=producer[1], base_sequence=producer[2], leader_epoch=0)
     for other in builders(NONE, producer):
         # They write another leader epoch, which is the broker's to set and outside the checksum.
@@ -52,7 +52,7 @@ def test_an_uncompressed_batch_is_theirs_byte_for_byte(producer: tuple[int, int,
 
 
 @pytest.mark.parametrize("codec", CODECS, ids=CODEC_NAMES)
-def test_we_read_what_they_build(codec: int) -> None:
+def test_batches_built_by_other_clients_are_read(codec: int) -> None:
     for batch in builders(codec, (5, 2, 1000)):
         header = read_header(batch)
         check_crc(batch, header)
@@ -62,7 +62,7 @@ def test_we_read_what_they_build(codec: int) -> None:
 
 @pytest.mark.parametrize("codec", CODECS, ids=CODEC_NAMES)
 @pytest.mark.parametrize("reader", [KafkaPythonBatch, AiokafkaBatch], ids=["kafka-python", "aiokafka"])
-def test_they_read_what_we_build(codec: int, reader: Any) -> None:
+def test_other_clients_read_our_batches(codec: int, reader: Any) -> None:
     batch = reader(build_batch(RECORDS, codec=codec, base_offset=50))
     assert batch.validate_crc()
     found = [Record(r.offset, r.timestamp, r.key, r.value, tuple(tuple(h) for h in r.headers)) for r in batch]
@@ -70,13 +70,13 @@ def test_they_read_what_we_build(codec: int, reader: Any) -> None:
 
 
 @pytest.mark.parametrize("codec", CODECS, ids=CODEC_NAMES)
-def test_compression_pays(codec: int) -> None:
+def test_every_codec_shrinks_a_repetitive_batch(codec: int) -> None:
     size = len(build_batch(RECORDS, codec=codec))
     plain = len(build_batch(RECORDS))
     assert size == plain if codec == NONE else size < plain // 5
 
 
-def test_what_the_header_says() -> None:
+def test_header_has_the_given_offsets_timestamps_and_producer_fields() -> None:
     batch = build_batch(
         [(b"a", b"1"), (b"b", b"2")],
         1234,
@@ -107,7 +107,7 @@ def test_offsets_may_have_gaps() -> None:
     assert [record.offset for record in KafkaPythonBatch(batch)] == [10, 13, 20]
 
 
-def test_size_is_told_while_building() -> None:
+def test_builder_reports_its_count_and_size_before_building() -> None:
     builder = RecordBatchBuilder()
     for number in range(10):
         builder.append(number, b"k", b"v" * number)
@@ -115,17 +115,17 @@ def test_size_is_told_while_building() -> None:
     assert builder.size == len(builder.build())
 
 
-def test_a_batch_has_a_record() -> None:
+def test_building_an_empty_batch_raises_value_error() -> None:
     with pytest.raises(ValueError, match="at least one record"):
         RecordBatchBuilder().build()
 
 
-def test_without_a_time_there_is_none() -> None:
+def test_batch_without_a_timestamp_has_no_timestamp_in_its_header() -> None:
     header = read_header(build_batch([(None, b"x")]))
     assert (header.base_timestamp, header.max_timestamp) == (NO_TIMESTAMP, NO_TIMESTAMP)
 
 
-def test_control_batches() -> None:
+def test_control_batch_has_the_control_flag_and_a_key_that_kafka_python_reads() -> None:
     batch = build_control_batch(ControlType.COMMIT, b"\0\0\0\0\0\1", 99, producer_id=4, producer_epoch=1, transactional=True)
     header = read_header(batch)
     assert header.is_control
@@ -137,5 +137,5 @@ def test_control_batches() -> None:
     assert other.commit
 
 
-def test_what_is_no_control_key() -> None:
+def test_missing_or_short_control_key_has_type_minus_one() -> None:
     assert [control_type(key) for key in (None, b"", b"\0\0\0")] == [-1, -1, -1]

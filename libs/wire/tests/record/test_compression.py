@@ -1,4 +1,4 @@
-"""Every codec: what we write others read, what others write we read, and hostile data stays small."""
+"""Tests the compression codecs of Kafka batches: round trips, compatibility with other libraries, and limits on hostile data."""
 
 import contextlib
 import gzip
@@ -36,7 +36,7 @@ def name(codec: int) -> str:
 
 @pytest.mark.parametrize("codec", CODECS, ids=name)
 @pytest.mark.parametrize("sample", SAMPLES)
-def test_data_comes_back(codec: int, sample: str) -> None:
+def test_sample_survives_a_round_trip(codec: int, sample: str) -> None:
     data = SAMPLES[sample]
     packed = compress(codec, data)
     assert decompress(codec, packed) == data
@@ -45,12 +45,12 @@ def test_data_comes_back(codec: int, sample: str) -> None:
 
 @settings(max_examples=30, deadline=None)
 @given(st.sampled_from(CODECS), st.binary(max_size=3000))
-def test_any_data_comes_back(codec: int, data: bytes) -> None:
+def test_arbitrary_data_survives_a_round_trip(codec: int, data: bytes) -> None:
     assert decompress(codec, compress(codec, bytearray(data))) == data
 
 
 @pytest.mark.parametrize("sample", ["small", "random", "zeros"])
-def test_others_read_what_we_write(sample: str) -> None:
+def test_other_libraries_decompress_our_output(sample: str) -> None:
     data = SAMPLES[sample]
     assert gzip.decompress(compress(GZIP, data)) == data
     assert lz4.frame.decompress(compress(LZ4, data)) == data
@@ -58,7 +58,7 @@ def test_others_read_what_we_write(sample: str) -> None:
 
 
 @pytest.mark.parametrize("sample", ["small", "random", "zeros"])
-def test_we_read_what_others_write(sample: str) -> None:
+def test_output_of_other_libraries_is_decompressed(sample: str) -> None:
     data = SAMPLES[sample]
     assert decompress(GZIP, gzip.compress(data, 9)) == data
     assert decompress(LZ4, lz4.frame.compress(data, block_linked=False)) == data
@@ -69,12 +69,12 @@ def test_we_read_what_others_write(sample: str) -> None:
     assert decompress(SNAPPY, snappy.compress(data)) == data  # one raw block, as librdkafka writes
 
 
-def test_gzip_of_several_members_is_one_text() -> None:
+def test_concatenated_gzip_members_are_all_decompressed() -> None:
     assert decompress(GZIP, gzip.compress(b"first ") + gzip.compress(b"second")) == b"first second"
 
 
 def test_lz4_has_independent_blocks() -> None:
-    """Kafka's reader takes no others."""
+    """Kafka's reader rejects linked blocks."""
     info = lz4.frame.get_frame_info(compress(LZ4, RANDOM))
     assert info["block_linked"] is False
 
@@ -92,7 +92,7 @@ def test_snappy_has_the_frame_of_snappy_java() -> None:
 
 
 @pytest.mark.parametrize("codec", [GZIP, SNAPPY, LZ4, ZSTD], ids=name)
-def test_data_beyond_the_limit_is_refused_without_making_it(codec: int) -> None:
+def test_decompression_bomb_is_rejected_with_bounded_memory(codec: int) -> None:
     bomb = compress(codec, bytes(20_000_000))
     tracemalloc.start()
     try:
@@ -104,13 +104,13 @@ def test_data_beyond_the_limit_is_refused_without_making_it(codec: int) -> None:
 
 
 @pytest.mark.parametrize("codec", [GZIP, SNAPPY, LZ4, ZSTD], ids=name)
-def test_the_limit_itself_is_allowed(codec: int) -> None:
+def test_data_of_exactly_the_size_limit_is_accepted(codec: int) -> None:
     assert len(decompress(codec, compress(codec, bytes(1_000_000)), 1_000_000)) == 1_000_000
     assert decompress(codec, compress(codec, SMALL), len(SMALL)) == SMALL
 
 
 @pytest.mark.parametrize("codec", [GZIP, SNAPPY, LZ4, ZSTD], ids=name)
-def test_damaged_data_is_read_or_refused(codec: int) -> None:
+def test_damaged_data_decompresses_or_raises_compression_error(codec: int) -> None:
     rng = random.Random(codec)
     packed = compress(codec, SMALL * 50)
     for end in range(len(packed)):

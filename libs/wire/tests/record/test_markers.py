@@ -1,4 +1,4 @@
-"""Transaction markers: their bytes, and what is no marker."""
+"""Tests building and reading Kafka's transaction markers, the control batches that commit or abort a transaction."""
 
 import pytest
 from tinykraft_wire.record.batch import crc_is_right, read_header
@@ -34,10 +34,10 @@ def test_other_batches_have_no_marker() -> None:
     assert read(build_batch([(b"\0\0\0\1", bytes(6))], transactional=True)) is None
 
 
-def test_a_later_version_is_read_as_far_as_it_is_known() -> None:
+def test_unknown_fields_of_a_later_marker_version_are_ignored() -> None:
     assert read(build_control_batch(ControlType.COMMIT, b"\0\1\0\0\0\5more", 1)) == Marker(True, 5)
 
 
-def test_a_value_that_is_cut_off_is_refused() -> None:
+def test_truncated_marker_raises_invalid_record() -> None:
     with pytest.raises(InvalidRecord, match="marker at offset 9"):
         read(build_control_batch(ControlType.ABORT, b"\0\0\0", 1, base_offset=9))

@@ -1,4 +1,4 @@
-"""Records inside a batch: hostile ones end in InvalidRecord, whatever their checksum says."""
+"""Tests decoding the records inside a Kafka batch. Malformed ones must raise InvalidRecord, even with a valid checksum."""
 
 import contextlib
 import random
@@ -32,18 +32,18 @@ RECORDS = st.lists(
 
 @settings(max_examples=60, deadline=None)
 @given(records=RECORDS, codec=st.integers(0, 4), base_offset=st.integers(0, 2**60))
-def test_records_come_back(records: list[Record], codec: int, base_offset: int) -> None:
+def test_records_survive_a_round_trip_with_every_codec(records: list[Record], codec: int, base_offset: int) -> None:
     found = list(iter_records(memoryview(build_batch(records, codec=codec, base_offset=base_offset))))
     assert found == [r._replace(offset=base_offset + n, headers=r.headers or ()) for n, r in enumerate(records)]
 
 
-def test_log_append_time_is_the_time_of_all() -> None:
+def test_log_append_time_gives_all_records_the_timestamp_of_the_batch() -> None:
     batch = build_batch([Record(0, 5, None, b"x"), Record(0, 9, None, b"y")], timestamp_type=TimestampType.LOG_APPEND_TIME)
     assert [record.timestamp for record in iter_records(batch)] == [9, 9]
 
 
 def payload(*numbers_and_bytes: int | bytes) -> bytes:
-    """One record's bytes after its length and attributes."""
+    """Build one raw record from varints and bytes, with its length and attributes in front."""
     out = bytearray(b"\0")
     for part in numbers_and_bytes:
         if isinstance(part, bytes):
@@ -65,7 +65,7 @@ GOOD = payload(0, 0, -1, 1, b"v", 0)
 
 
 @pytest.mark.parametrize(
-    ("body", "count", "said"),
+    ("body", "count", "message"),
     [
         (GOOD, -1, "declares -1 records"),
         (GOOD, 2, "record 1 of 2 at offset 0 cannot be read"),
@@ -84,10 +84,12 @@ GOOD = payload(0, 0, -1, 1, b"v", 0)
         (payload(2**63 - 1, 0, -1, 1, b"v", 0), 1, "has more than 64 bits"),
     ],
 )
-def test_a_lie_is_named(body: bytes, count: int, said: str) -> None:
+def test_malformed_record_raises_an_error_that_names_the_problem_with_bounded_memory(
+    body: bytes, count: int, message: str
+) -> None:
     tracemalloc.start()
     try:
-        with pytest.raises(InvalidRecord, match=said) as caught:
+        with pytest.raises(InvalidRecord, match=message) as caught:
             list(iter_records(batch_of(body, count, base_timestamp=1)))
         assert caught.value.code is ErrorCode.INVALID_RECORD
         assert tracemalloc.get_traced_memory()[1] < 200_000
@@ -95,15 +97,15 @@ def test_a_lie_is_named(body: bytes, count: int, said: str) -> None:
         tracemalloc.stop()
 
 
-def test_a_header_name_that_is_not_utf8_is_shown_as_well_as_can_be() -> None:
+def test_header_name_that_is_not_utf8_gets_replacement_characters() -> None:
     (record,) = iter_records(batch_of(payload(0, 0, -1, 1, b"v", 1, 1, b"\xff", -1)))
     assert record.headers == [("\N{REPLACEMENT CHARACTER}", None)]
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("codec", range(5), ids=CODEC_NAMES)
-def test_damaged_batches_are_read_or_refused(codec: int) -> None:
-    """The checksum is not looked at here: this is what a producer can send with a right one."""
+def test_damaged_batch_decodes_or_raises_a_kafka_error(codec: int) -> None:
+    """The checksum is not verified here, because a producer can send such bytes with a valid one."""
     rng = random.Random(codec)
     batch = build_batch([Record(0, n, b"key%d" % n, b"value" * 9, [("h", b"v")]) for n in range(20)], codec=codec)
     for _ in range(1500):
@@ -116,7 +118,7 @@ def test_damaged_batches_are_read_or_refused(codec: int) -> None:
 
 
 @pytest.mark.parametrize("codec", range(5), ids=CODEC_NAMES)
-def test_a_count_in_the_header_allocates_nothing(codec: int) -> None:
+def test_huge_record_count_in_the_header_fails_at_the_first_missing_record(codec: int) -> None:
     batch = build_batch([(None, b"x")], codec=codec)
     lying = pack_header(read_header(batch)._replace(records_count=2**31 - 1)) + batch[HEADER_SIZE:]
     with pytest.raises(InvalidRecord, match="record 1 of 2147483647"):

@@ -1,4 +1,4 @@
-"""Zig-zag numbers: they come back, are those of kio and kafka-python, and damaged ones are refused."""
+"""Tests the zig-zag varints of Kafka's record format: round trips, agreement with kio and kafka-python, and damaged input."""
 
 import pytest
 from hypothesis import example, given
@@ -19,13 +19,13 @@ def written(value: int) -> bytes:
 @example(2**63 - 1)
 @example(0)
 @example(-1)
-def test_numbers_come_back(value: int) -> None:
+def test_varint_survives_a_round_trip(value: int) -> None:
     data = written(value)
     assert read_varint(b"?" + data + b"!", 1) == (value, 1 + len(data))
 
 
 @given(INT64)
-def test_the_bytes_are_kios(value: int) -> None:
+def test_kio_reads_our_varints(value: int) -> None:
     from kio.serial.readers import read_signed_varlong
 
     data = written(value)
@@ -33,16 +33,16 @@ def test_the_bytes_are_kios(value: int) -> None:
 
 
 @given(INT64)
-def test_the_bytes_are_kafka_pythons(value: int) -> None:
+def test_varint_bytes_match_kafka_python(value: int) -> None:
     from kafka.record.util import encode_varint
 
-    theirs = bytearray()
-    encode_varint(value, theirs.append)
-    assert bytes(theirs) == written(value)
+    reference = bytearray()
+    encode_varint(value, reference.append)
+    assert bytes(reference) == written(value)
 
 
 @given(INT64)
-def test_a_number_that_ends_early_is_refused(value: int) -> None:
+def test_truncated_varint_raises_index_error(value: int) -> None:
     data = written(value)
     for end in range(len(data)):
         with pytest.raises(IndexError):
@@ -53,7 +53,7 @@ def test_a_number_that_ends_early_is_refused(value: int) -> None:
 @example(b"\xff" * 9 + b"\x7f")
 @example(b"\x80" * 9 + b"\x02")
 @example(b"\xff" * 16)
-def test_any_bytes_are_a_number_of_64_bits_or_refused(data: bytes) -> None:
+def test_arbitrary_bytes_give_a_64_bit_number_or_an_error(data: bytes) -> None:
     try:
         value, end = read_varint(data, 0)
     except (IndexError, ValueError):

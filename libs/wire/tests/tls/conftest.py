@@ -1,4 +1,4 @@
-"""Certificates for the tests of TLS."""
+"""Fixtures for the TLS tests: a fresh certificate authority, and `own`, a broker certificate that it has issued."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Who is trusted, with which versions and suites, and what is said when a handshake fails."""
+"""Tests TLS contexts built from Kafka's `ssl.*` settings, with in-memory handshakes: trust, versions, suites and errors."""
 
 import ssl
 from pathlib import Path
@@ -14,7 +14,7 @@ TLS_1_2, TLS_1_3 = ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3
 
 
 def failure(client: dict[str, str], server: dict[str, str]) -> str:
-    """Empty when they shake hands."""
+    """Run a handshake with these settings, and return its error message, or "" if it succeeds."""
     try:
         try_handshake(client_context(client), server_context(server, pem_of(server)))
     except ssl.SSLError as error:
@@ -22,13 +22,15 @@ def failure(client: dict[str, str], server: dict[str, str]) -> str:
     return ""
 
 
-def test_the_host_is_checked_unless_that_is_switched_off(authority: CertificateAuthority) -> None:
+def test_host_name_is_verified_unless_endpoint_identification_is_off(authority: CertificateAuthority) -> None:
     elsewhere = authority.issue("broker", ["broker.example"]).settings
     assert f"not valid for 'localhost'; connect by a name that it has, or set {IDENTIFICATION}" in failure(elsewhere, elsewhere)
     assert failure(elsewhere | {IDENTIFICATION: ""}, elsewhere) == ""
 
 
-def test_the_issuer_and_the_dates_are_checked_anyway(own: Certificate, authority: CertificateAuthority, tmp_path: Path) -> None:
+def test_issuer_and_expiry_are_verified_even_without_endpoint_identification(
+    own: Certificate, authority: CertificateAuthority, tmp_path: Path
+) -> None:
     lenient = own.settings | {IDENTIFICATION: ""}
     assert "lacks its issuer" in failure(lenient, CertificateAuthority(tmp_path / "other", "other").issue("broker").settings)
     assert "certificate has expired" in failure(lenient, authority.issue("old", days=-1).settings)
@@ -41,7 +43,9 @@ def test_a_trusted_certificate_need_not_be_a_root(own: Certificate) -> None:
 @pytest.mark.parametrize(
     ("mode", "without", "stranger"), [("none", True, True), ("requested", True, False), ("required", False, False)]
 )
-def test_which_clients_get_in(own: Certificate, tmp_path: Path, mode: str, without: bool, stranger: bool) -> None:
+def test_client_auth_mode_decides_whether_missing_or_untrusted_certificates_are_accepted(
+    own: Certificate, tmp_path: Path, mode: str, without: bool, stranger: bool
+) -> None:
     server, trusting = own.settings | {"ssl.client.auth": mode}, {TRUST_STORE: str(own.authority_path)}
     other = CertificateAuthority(tmp_path / "other", "other").issue("alice").settings | trusting
     assert [not failure(client, server) for client in (own.settings, trusting, other)] == [True, without, stranger]
@@ -58,12 +62,14 @@ def test_which_clients_get_in(own: Certificate, tmp_path: Path, mode: str, witho
         ({CIPHER_SUITES: "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"}, TLS_1_2, TLS_1_2),
     ],
 )
-def test_versions(own: Certificate, settings: dict[str, str], lowest: ssl.TLSVersion, highest: ssl.TLSVersion) -> None:
+def test_protocol_and_cipher_settings_limit_the_tls_versions(
+    own: Certificate, settings: dict[str, str], lowest: ssl.TLSVersion, highest: ssl.TLSVersion
+) -> None:
     context = client_context(own.settings | settings)
     assert (context.minimum_version, context.maximum_version) == (lowest, highest)
 
 
-def test_suites_have_javas_names(own: Certificate) -> None:
+def test_java_cipher_suite_names_are_translated_for_openssl(own: Certificate) -> None:
     names = {
         "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384": "ECDHE-ECDSA-AES256-GCM-SHA384",
         "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256": "ECDHE-RSA-CHACHA20-POLY1305",
@@ -74,7 +80,7 @@ def test_suites_have_javas_names(own: Certificate) -> None:
     assert [suite["name"] for suite in suites if suite["protocol"] != "TLSv1.3"] == list(names.values())
 
 
-def test_sides_with_nothing_in_common(own: Certificate) -> None:
+def test_handshake_without_a_common_version_or_suite_names_the_setting(own: Certificate) -> None:
     assert PROTOCOLS in failure(own.settings | {PROTOCOLS: "TLSv1.2"}, own.settings | {PROTOCOLS: "TLSv1.3"})
     assert CIPHER_SUITES in failure(own.settings | {CIPHER_SUITES: "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"}, own.settings)
 
@@ -82,6 +88,6 @@ def test_sides_with_nothing_in_common(own: Certificate) -> None:
 @pytest.mark.parametrize(
     ("name", "value"), [(PROTOCOLS, "TLSv1.1"), (PROTOCOLS, "TLSv1.2,1.3"), (CIPHER_SUITES, "TLS_NONE"), (IDENTIFICATION, "no")]
 )
-def test_what_is_not_allowed(name: str, value: str) -> None:
+def test_invalid_setting_raises_an_error_that_names_it(name: str, value: str) -> None:
     with pytest.raises(TlsConfigError, match=f"^{name}={value} is not allowed: it "):
         client_context({name: value})

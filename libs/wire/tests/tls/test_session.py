@@ -1,4 +1,4 @@
-"""Whatever the pieces are in which bytes are written, carried and read, they arrive as they were."""
+"""Tests `TlsSession`, a TLS connection without I/O, with a client and a server in memory and data in chunks of various sizes."""
 
 import random
 import ssl
@@ -16,14 +16,16 @@ SIZES = (1, 5, 100, RECORD_BYTES, RECORD_BYTES + 22, PIECE_BYTES - 1, PIECE_BYTE
 def pair(own: Certificate, request: pytest.FixtureRequest) -> tuple[TlsSession, TlsSession]:
     settings = own.settings | {"ssl.enabled.protocols": request.param}
     client, server = TlsSession(client_context(settings), "::1"), TlsSession(server_context(settings, pem_of(settings)))
-    for one, other in [(client, server), (server, client)] * 3:
-        one.shake_hands()
-        other.receive(one.take_output())
+    for sender, receiver in [(client, server), (server, client)] * 3:
+        sender.shake_hands()
+        receiver.receive(sender.take_output())
     return client, server
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_bytes_arrive_whole_and_then_the_end(pair: tuple[TlsSession, TlsSession], seed: int) -> None:
+def test_data_in_random_chunks_arrives_intact_and_is_followed_by_the_close(
+    pair: tuple[TlsSession, TlsSession], seed: int
+) -> None:
     (client, server), rng = pair, random.Random(seed)
     parts = [rng.randbytes(rng.choice((0, *SIZES))) for _ in range(30)]
     pieces = list(client.encrypt(parts))
@@ -38,12 +40,12 @@ def test_bytes_arrive_whole_and_then_the_end(pair: tuple[TlsSession, TlsSession]
     assert arrived == b"".join(parts)
 
 
-def test_small_parts_share_a_record(pair: tuple[TlsSession, TlsSession]) -> None:
+def test_small_parts_share_one_tls_record(pair: tuple[TlsSession, TlsSession]) -> None:
     (piece,) = pair[0].encrypt([b"x"] * 100)
     assert len(piece) < 150
 
 
-def test_a_changed_byte_is_noticed(pair: tuple[TlsSession, TlsSession]) -> None:
+def test_tampered_byte_raises_ssl_error(pair: tuple[TlsSession, TlsSession]) -> None:
     client, server = pair
     changed = bytearray(b"".join(client.encrypt([b"records"])))
     changed[-1] ^= 1

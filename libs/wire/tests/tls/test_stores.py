@@ -1,4 +1,4 @@
-"""Key stores and trust stores as people have them, and what is said of those that cannot be used."""
+"""Tests reading Kafka's key stores and trust stores in PEM and PKCS12, and the error messages for unusable ones."""
 
 import base64
 import sys
@@ -19,7 +19,7 @@ SECRET = "s3cret 비밀"
 
 
 def use(settings: dict[str, str]) -> None:
-    """Both sides have these stores, and each verifies the other."""
+    """Run a mutual TLS handshake in which both sides use these stores."""
     try_handshake(client_context(settings), server_context(settings | {"ssl.client.auth": "required"}, pem_of(settings)))
 
 
@@ -32,7 +32,9 @@ def refusal(settings: dict[str, str]) -> str:
 
 def as_pkcs12(own: Certificate) -> dict[str, str]:
     key = serialization.load_pem_private_key(own.key_path.read_bytes(), None)
-    certificate, issuer = (x509.load_pem_x509_certificate(one.read_bytes()) for one in (own.certificate_path, own.authority_path))
+    certificate, issuer = (
+        x509.load_pem_x509_certificate(path.read_bytes()) for path in (own.certificate_path, own.authority_path)
+    )
     encryption = serialization.BestAvailableEncryption(SECRET.encode())
     own.path.write_bytes(pkcs12.serialize_key_and_certificates(b"own", key, certificate, [issuer, issuer], encryption))  # type: ignore[arg-type]
     own.authority_path.write_bytes(pkcs12.serialize_key_and_certificates(None, None, None, [issuer], encryption))
@@ -49,7 +51,7 @@ def as_pkcs12(own: Certificate) -> dict[str, str]:
     ],
     ids=["windows", "utf-16", "from openssl", "joined without a line's end"],
 )
-def test_files_as_they_are_saved(own: Certificate, saved: Callable[[str], bytes]) -> None:
+def test_pem_files_are_read_with_any_encoding_line_ends_or_extra_text(own: Certificate, saved: Callable[[str], bytes]) -> None:
     plain = pem_of(own.settings)
     for path in (own.path, own.authority_path):
         path.write_bytes(saved(path.read_text()))
@@ -58,7 +60,7 @@ def test_files_as_they_are_saved(own: Certificate, saved: Callable[[str], bytes]
 
 
 @pytest.mark.parametrize("line_end", ["\n", " ", "", "\\n", "\\r\\n"])
-def test_pem_in_the_settings_with_whatever_became_of_its_lines(own: Certificate, line_end: str) -> None:
+def test_inline_pem_is_read_with_replaced_or_missing_line_breaks(own: Certificate, line_end: str) -> None:
     files = {KEY: own.key_path, CHAIN: own.certificate_path, TRUSTED: own.authority_path}
     assert pem_of({name: path.read_text().replace("\n", line_end) for name, path in files.items()}) == pem_of(own.settings)
 
@@ -76,7 +78,9 @@ def test_an_encrypted_key_needs_its_password(own: Certificate, form: serializati
     assert "PRIVATE" not in shown
 
 
-def test_pkcs12_whatever_its_type_is_said_to_be(own: Certificate, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_pkcs12_is_detected_by_content_and_needs_its_password_and_cryptography(
+    own: Certificate, monkeypatch: pytest.MonkeyPatch
+) -> None:
     settings = as_pkcs12(own)
     use(settings)
     assert pem_of(settings).chain.count("BEGIN") == 2
@@ -88,7 +92,7 @@ def test_pkcs12_whatever_its_type_is_said_to_be(own: Certificate, monkeypatch: p
 
 @pytest.mark.parametrize("name", [KEY_STORE, TRUST_STORE])
 @pytest.mark.parametrize(
-    ("content", "said"),
+    ("content", "message"),
     [
         (b"\xfe\xed\xfe\xed\0\0\0\2", "keytool -importkeystore -srckeystore '{path}' -srcstoretype JKS -destkeystore"),
         (b"", "is empty"),
@@ -98,16 +102,18 @@ def test_pkcs12_whatever_its_type_is_said_to_be(own: Certificate, monkeypatch: p
         (None, "cannot be read: No such file or directory"),
     ],
 )
-def test_a_file_that_is_no_store(own: Certificate, tmp_path: Path, name: str, content: bytes | None, said: str) -> None:
+def test_unusable_store_file_raises_an_error_that_names_the_setting_and_the_problem(
+    own: Certificate, tmp_path: Path, name: str, content: bytes | None, message: str
+) -> None:
     path = tmp_path / "my store.jks"
     if content is not None:
         path.write_bytes(content)
     problem = refusal(own.settings | {name: str(path)})
     assert problem.startswith(f"{name}={path} ")
-    assert said.format(path=path) in problem
+    assert message.format(path=path) in problem
 
 
-def test_parts_that_do_not_fit(own: Certificate, authority: CertificateAuthority) -> None:
+def test_mismatched_missing_or_conflicting_key_material_is_rejected(own: Certificate, authority: CertificateAuthority) -> None:
     key, other = own.key_path.read_text(), authority.issue("other").certificate_path.read_text()
     assert "does not belong to the first certificate" in refusal({KEY: key, CHAIN: other})
     assert refusal({KEY: key}).startswith(f"{CHAIN} has no certificate")
@@ -117,7 +123,7 @@ def test_parts_that_do_not_fit(own: Certificate, authority: CertificateAuthority
     assert key.splitlines()[1] not in refusal({KEY_STORE: key})
 
 
-def test_an_issued_key_is_encrypted_in_the_way_that_java_17_opens(tmp_path: Path) -> None:
+def test_issued_key_is_encrypted_with_a_scheme_that_java_17_supports(tmp_path: Path) -> None:
     key = CertificateAuthority(tmp_path).issue("alice", password="s3cret").key_path.read_text()
     # The identifier of pbeWithSHAAnd3-KeyTripleDES-CBC.
     assert bytes.fromhex("2a864886f70d010c0103") in base64.b64decode(key.split("-----")[2])

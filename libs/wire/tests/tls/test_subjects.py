@@ -1,4 +1,4 @@
-"""Subjects as `X500Principal.getName` writes them in Java."""
+"""Tests reading a certificate's subject, formatted as Java's `X500Principal.getName` does, and its alternative names."""
 
 import ssl
 
@@ -23,15 +23,15 @@ def der(certificate: Certificate) -> bytes:
         ("1.2.840.113549.1.9.1=a@b.c,2.5.4.5=7,CN=a", "1.2.840.113549.1.9.1=#16056140622e63,2.5.4.5=#130137,CN=a"),
     ],
 )
-def test_subjects(authority: CertificateAuthority, subject: str, written: str) -> None:
+def test_subject_is_formatted_and_escaped_as_in_java(authority: CertificateAuthority, subject: str, written: str) -> None:
     assert subject_of(der(authority.issue("one", subject=subject))) == (written or subject)
 
 
-def test_alternative_names(authority: CertificateAuthority) -> None:
-    none, one, two = (alternative_names_of(der(authority.issue("b", hosts))) for hosts in ([], ["b1"], ["::1", "b1"]))
-    assert frozenset() == none < one < two
+def test_alternative_names_are_a_set_with_each_host(authority: CertificateAuthority) -> None:
+    none, single, two = (alternative_names_of(der(authority.issue("b", hosts))) for hosts in ([], ["b1"], ["::1", "b1"]))
+    assert frozenset() == none < single < two
 
 
-def test_a_certificate_that_is_cut_short(own: Certificate) -> None:
+def test_truncated_certificate_raises_value_error(own: Certificate) -> None:
     with pytest.raises(ValueError, match="not in DER"):
         subject_of(der(own)[:-1])

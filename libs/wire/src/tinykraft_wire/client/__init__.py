@@ -1,15 +1,11 @@
-"""The wire client of the command line tools, of consoles, and of brokers for requests to each other.
+"""The building blocks of a Kafka client, used by the command line tools, the console, and brokers that call each other.
 
-- `frames`            bytes into frames
-- `exchange`          one connection without its socket: versions, correlation, order, deadlines
-- `blocking`          an `exchange` on a blocking socket
-- `security`          TLS and a login, from a client's properties; `spelling`: Java's names and librdkafka's
-- `login`             the client's side of SASL; `scram`: what both sides compute
-- `access_tokens`     OAuth tokens from a provider or a file; `unsigned_tokens`: those for tests
-- `properties`        properties files; `jaas`: JAAS text
-- `retriable`         which errors are worth a retry
-- `partitioner`       the partition of a key, as Kafka's clients choose it
-- `consumer_protocol` subscriptions, assignments and the range assignor of a classic group
+- `frames`, `exchange`, `blocking`: framing, a connection's state machine without I/O, and a connection on a blocking socket
+- `security`, `spelling`, `client_file`: TLS and SASL settings, under Java's or librdkafka's property names
+- `login`, `scram`, `access_tokens`, `unsigned_tokens`: the SASL mechanisms, and OAuth tokens
+- `properties`, `jaas`: parsers for Java's properties files and JAAS configurations
+- `retriable`, `partitioner`, `consumer_protocol`, `aborted`: the rules that Kafka's clients follow
+- `offers`, `rights`, `failover`: checks of a cluster's features and ACLs, and timeouts, for clients that use librdkafka
 
-Not here: which broker to ask (`cli.cluster`), and retries.
+Choosing a broker and retrying are left to the caller.
 """

@@ -15,14 +15,14 @@ class AbortedBatches:
     """Tracks the aborted transactions of one partition in one Fetch response. Create it from `aborted_transactions`."""
 
     def __init__(self, aborted_transactions: Iterable[AbortedTransaction] | None) -> None:
-        # The next one to begin is the last.
-        self._starts = sorted(((one.first_offset, one.producer_id) for one in aborted_transactions or ()), reverse=True)
+        # Sorted in reverse, so that the next transaction to begin can be popped from the end.
+        self._starts = sorted(
+            ((aborted.first_offset, aborted.producer_id) for aborted in aborted_transactions or ()), reverse=True
+        )
         self._producers: set[int] = set()
 
     def is_aborted(self, header: BatchHeader, batch: Buffer) -> bool:
-        """Return whether a batch was aborted. Call it for every batch in order, including markers, which
-        never count as aborted.
-        """
+        """Return whether a batch was aborted; markers never are. Call it for every batch in order, including markers."""
         while self._starts and self._starts[-1][0] <= header.last_offset:
             self._producers.add(self._starts.pop()[1])
         if not header.is_transactional or header.producer_id not in self._producers:

@@ -1,6 +1,6 @@
-"""Where a client gets its OAuth access token: a file, or a token endpoint with client credentials (RFC 6749, section 4.4).
+"""Obtains a Kafka client's OAuth access token, from a file or from a token endpoint with client credentials (RFC 6749, 4.4).
 
-`refresh` blocks, so an event loop runs it in a thread; `current` does not. `read_url` also serves for a JWKS.
+`refresh` blocks, so an event loop must run it in a thread; `current` does not. The broker also uses `read_url` for a JWKS.
 """
 
 import base64
@@ -21,16 +21,16 @@ from tinykraft_wire.client.spelling import TOKEN_URL
 SCHEMES = ("file", "http", "https")
 DOCUMENT_BYTES_MAX = 1 << 20
 TIMEOUT_S = 10.0
-# Kafka's sasl.login.refresh.window.factor.
+# The fraction of a token's lifetime after which it is renewed, as Kafka's sasl.login.refresh.window.factor.
 REFRESH_AT = 0.8
 UNKNOWN_LIFETIME_S = 60.0
-# Another program renews the token in a file.
+# A token file is reread this often, because another program renews it.
 FILE_READ_EVERY_S = 1.0
 _TOKEN = re.compile(r"[-\w~+/.]+=*", re.ASCII)
 
 
 def read_url(url: str, data: bytes | None = None, headers: Mapping[str, str] | None = None) -> bytes:
-    """The document at a file, http or https URL; with `data` by POST. Raises OSError if it cannot be read."""
+    """Return the document at a file, http or https URL. With `data` the request is a POST. Raises OSError on failure."""
     try:
         parts = urlsplit(url)
         if parts.scheme not in SCHEMES:
@@ -55,7 +55,7 @@ def read_url(url: str, data: bytes | None = None, headers: Mapping[str, str] | N
 
 
 class AccessTokens:
-    """The token of one client, for all its connections."""
+    """Caches and renews the access token that all connections of one client share."""
 
     def __init__(self, url: str, client_id: str = "", client_secret: str = "", scope: str = "") -> None:
         self._url = url
@@ -67,7 +67,7 @@ class AccessTokens:
 
     @classmethod
     def of(cls, sasl_settings: Mapping[str, str]) -> "AccessTokens":
-        """From settings in librdkafka's spelling. Raises ValueError if a setting is missing or invalid."""
+        """Create one from SASL settings with librdkafka's names. Raises ValueError if a setting is missing or invalid."""
         url = sasl_settings.get(TOKEN_URL, "")
         if url.partition(":")[0] not in SCHEMES:
             raise ValueError(f"OAUTHBEARER needs {TOKEN_URL}: an https URL, or the file: URL of a token")
@@ -77,7 +77,7 @@ class AccessTokens:
         return cls(url, *given)
 
     def current(self) -> str | None:
-        """None when there is none, or it has expired."""
+        """Return the cached token, or None if there is none or it has expired."""
         return self._token if time.monotonic() < self._expires_at else None
 
     @property
@@ -85,9 +85,9 @@ class AccessTokens:
         return time.monotonic() >= self._due_at
 
     def refresh(self) -> None:
-        """Get a token if one is due.
+        """Fetch a new token if one is due.
 
-        Raises LoginFailed if it is refused, and ConnectionFailed without a response or a valid token.
+        Raises LoginFailed if the request is refused, and ConnectionFailed if it fails and no valid token is left.
         """
         if not self.is_due:
             return
@@ -108,7 +108,7 @@ class AccessTokens:
         self._due_at = began + (FILE_READ_EVERY_S if is_file else lifetime_s * REFRESH_AT)
 
     def _from_file(self) -> tuple[str, float]:
-        """Whether it has expired is for the broker to say."""
+        """Read the token from its file. Its lifetime counts as infinite, since the broker checks the expiry."""
         return read_url(self._url).decode("utf-8-sig", "replace").strip(), math.inf
 
     def _from_endpoint(self) -> tuple[str, float]:
@@ -126,7 +126,7 @@ class AccessTokens:
 
 
 def _seconds_left(token: str) -> float:
-    """By the `exp` of a JWT, which is only a hint here and so is not verified."""
+    """Return the seconds until a JWT's `exp` claim. That is only a hint here, so the signature is not verified."""
     try:
         return float(json.loads(base64.urlsafe_b64decode(token.split(".")[1] + "=="))["exp"]) - time.time()
     except (ValueError, LookupError, TypeError):

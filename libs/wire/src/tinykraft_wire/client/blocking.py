@@ -1,4 +1,4 @@
-"""A blocking connection to one broker, with TLS, SASL and timeouts.
+"""A blocking connection to one Kafka broker, with TLS, SASL and timeouts.
 
 Use `ask` for one request at a time. To query several brokers concurrently, call `begin` on each connection, and then `wait` on
 each. Choosing the broker and retrying are left to the caller.
@@ -15,7 +15,7 @@ from tinykraft_wire.client.security import PLAINTEXT, ClientSecurity
 from tinykraft_wire.protocol.message import Request, Response
 
 CONNECT_TIMEOUT_S = 5.0
-# As request.timeout.ms of Kafka's clients.
+# The default of request.timeout.ms in Kafka's clients.
 REQUEST_TIMEOUT_S = 30.0
 RECEIVE_BYTES = 256 << 10
 R = TypeVar("R", bound=Response)
@@ -57,7 +57,7 @@ class BlockingConnection:
         self._socket = self._connect(host, port)
         self._exchange.start(_now_ms())
         self._write()
-        # The broker gives a login little time, and the caller may not ask anything soon.
+        # Log in now, because the broker allows little time for it, and the caller may not send a request soon.
         while security.login is not None and self.usable and not self._exchange.ready:
             self._read()
         if isinstance(self._exchange.failure, LoginFailed):
@@ -80,7 +80,7 @@ class BlockingConnection:
         return self._exchange.failure is None
 
     def wait_until_ready(self, timeout_s: float) -> bool:
-        """Return whether the broker has told its API versions in this time. If it is only slow, the connection stays usable."""
+        """Return whether the handshake has completed in time. If the broker is only slow, the connection stays usable."""
         deadline = time.monotonic() + timeout_s
         while self.usable and not self._exchange.ready and (left_s := deadline - time.monotonic()) > 0:
             with suppress(TimeoutError):
@@ -137,7 +137,7 @@ class BlockingConnection:
         self._socket.close()
 
     def _write(self) -> None:
-        """Send what is due."""
+        """Write the pending output to the socket."""
         output = self._exchange.take_output()
         if not output:
             return
@@ -148,7 +148,7 @@ class BlockingConnection:
             self._exchange.fail(self._security.failure_of(error))
 
     def _read(self) -> None:
-        """Take in what comes before the next deadline."""
+        """Receive once, and fail the requests that are overdue if nothing arrives before the next deadline."""
         deadline_ms = self._exchange.next_deadline()
         assert deadline_ms is not None, "somebody waits for an answer that nobody asked for"
         try:
@@ -156,11 +156,11 @@ class BlockingConnection:
         except TimeoutError:
             self._exchange.on_deadline(_now_ms())
             if not self._exchange.ready:
-                # Not even its versions came: nothing else will.
+                # The broker has not even completed the handshake, so the connection is useless.
                 self._exchange.fail("no response in time")
 
     def _receive(self, timeout_s: float) -> None:
-        """Take in the next bytes. Raises TimeoutError if none come in this time."""
+        """Receive and process the next bytes. Raises TimeoutError if none arrive in time."""
         try:
             self._socket.settimeout(max(0.001, timeout_s))
             count = self._socket.recv_into(self._buffer)

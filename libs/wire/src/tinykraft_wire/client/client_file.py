@@ -17,7 +17,7 @@ from tinykraft_wire.client.security import ClientSecurity, SecurityError, for_li
 _LOST = "acknowledged records could be lost, repeated or reordered"
 _SKIPPED = "records could be skipped"
 _SHARED = "each client needs a value of its own"
-# Setting -> the values that do no harm, and what others would do.
+# For each reserved setting, the values that are allowed, and the harm that others would do.
 RESERVED: dict[str, tuple[tuple[str, ...], str]] = {
     "acks": (("all", "-1"), _LOST),
     "request.required.acks": (("all", "-1"), _LOST),
@@ -44,14 +44,14 @@ _FROM_JAVA = {
     "receive.buffer.bytes": "socket.receive.buffer.bytes",
     "metadata.broker.list": "bootstrap.servers",
 }
-# Beginnings of names.
+# Prefixes of the settings that only Java's clients have.
 _ONLY_JAVA = (
     *("key.serializer", "key.deserializer", "value.serializer", "value.deserializer", "interceptor.classes"),
     *("schema.registry.", "basic.auth.", "bearer.auth.", "metric.reporters", "metrics.", "buffer.memory", "max.block.ms"),
     *("max.poll.records", "default.api.timeout.ms", "metadata.max.idle.ms", "exclude.internal.topics"),
     "socket.connection.setup.timeout.max.ms",
 )
-# librdkafka warns of each of these in a client of the other kind.
+# Prefixes of the settings for only producers or only consumers. librdkafka warns if the other kind of client gets them.
 _OF_PRODUCERS = (
     *("compression.", "linger.ms", "queue.buffering.", "batch.", "retries", "message.send.max.retries", "request.timeout.ms"),
     *("delivery.timeout.ms", "message.timeout.ms", "sticky.partitioning.", "transaction.timeout.ms", "enable.gapless."),
@@ -61,7 +61,7 @@ _OF_CONSUMERS = (
     *("check.crcs", "auto.commit.interval.ms", "enable.auto.offset.store", "coordinator.query.interval.ms"),
     *("group.protocol", "group.remote.assignor"),
 )
-# Anything else may be a password on a line of its own.
+# A line that does not look like a setting's name may be a stray password, so errors must not quote it.
 _NAME = re.compile(r"[a-z]+([._][a-z]+)+")
 Client = Callable[[dict[str, Any]], Any]
 
@@ -90,11 +90,13 @@ class ClientFile:
         """
         file = Path(os.path.expanduser(path)).absolute()
         try:
-            properties = {name: _located(name, value, file.parent) for name, value in read_properties(file).items()}
+            properties = {name: _resolve_path(name, value, file.parent) for name, value in read_properties(file).items()}
         except SecurityError as error:
             raise ClientFileError(str(error)) from None
         try:
-            settings = _others(properties) | (for_librdkafka(properties) if any(map(is_security_setting, properties)) else {})
+            settings = _non_security_settings(properties) | (
+                for_librdkafka(properties) if any(map(is_security_setting, properties)) else {}
+            )
         except ValueError as error:
             raise ClientFileError(f"{file}: {error}") from None
         servers = re.sub(r"\w+://|\s", "", settings.pop("bootstrap.servers", ""))
@@ -143,15 +145,15 @@ class ClientFile:
             raise ClientFileError(f"{self.path}: librdkafka refuses it: {why}") from None
 
 
-def _located(name: str, value: str, directory: Path) -> str:
-    """The clients of an application may run in several directories."""
+def _resolve_path(name: str, value: str, directory: Path) -> str:
+    """Resolve a path against the file's directory, because an application's clients may have other working directories."""
     if not name.endswith((".location", ".keytab")) or not value.strip():
         return value
     path = directory / os.path.expanduser(value.strip())
     return str(path) if os.path.exists(path) else value.strip()
 
 
-def _others(properties: Mapping[str, str]) -> dict[str, str]:
+def _non_security_settings(properties: Mapping[str, str]) -> dict[str, str]:
     """The settings that are not about security. Raises ValueError if one cannot be used."""
     found = {}
     for name, text in properties.items():
@@ -162,11 +164,11 @@ def _others(properties: Mapping[str, str]) -> dict[str, str]:
                 remedy = f"remove it, or set it to {allowed[0]}" if allowed else "remove it"
                 raise ValueError(f"{name}={value} is not allowed: {harm}; {remedy}")
         elif name == "allow.auto.create.topics" and value.lower() != "false":
-            continue  # it permits what the application may have turned off
+            continue  # it would override an application that has turned automatic creation off
         elif not is_security_setting(name) and not name.startswith(_ONLY_JAVA):
             if not _NAME.fullmatch(name) and name not in ("retries", "debug"):
                 raise ValueError("a line is not of the form name=value; a line that is continued must end with \\")
             if name.endswith(".buffer.bytes") and value == "-1":
-                value = "0"  # the system's default, in both
+                value = "0"  # the operating system's default is -1 in Java, and 0 in librdkafka
             found[_FROM_JAVA.get(name, name)] = value
     return found

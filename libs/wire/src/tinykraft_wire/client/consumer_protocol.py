@@ -1,6 +1,6 @@
-"""The consumer protocol of classic groups, for members: subscriptions, assignments, the range assignor.
+"""Encodes and decodes the subscriptions and assignments of classic Kafka consumer groups, and implements the range assignor.
 
-Not done: rack-aware assignment, and the cooperative protocols.
+Rack-aware assignment and the cooperative protocols are not implemented.
 """
 
 from collections.abc import Iterable, Mapping
@@ -26,7 +26,7 @@ M = TypeVar("M", bound=Record)
 
 
 def encode_subscription(topics: Iterable[str], owned: Iterable[TopicPartition] = (), generation_id: int = -1) -> bytes:
-    """The metadata of a JoinGroup."""
+    """Encode a member's subscription, which is the protocol metadata in its JoinGroup request."""
     message = ConsumerProtocolSubscription(topics=sorted(topics), owned_partitions=_by_topic(owned), generation_id=generation_id)
     return _encode(message, SUBSCRIPTION_VERSION)
 
@@ -36,12 +36,12 @@ def decode_subscription(data: bytes) -> ConsumerProtocolSubscription:
 
 
 def encode_assignment(partitions: Iterable[TopicPartition], version: int = ASSIGNMENT_VERSION) -> bytes:
-    """One member's part of a SyncGroup."""
+    """Encode one member's assignment for a SyncGroup request."""
     return _encode(ConsumerProtocolAssignment(assigned_partitions=_by_topic(partitions)), version)
 
 
 def decode_assignment(data: bytes) -> list[TopicPartition]:
-    """The partitions in an assignment, sorted; none in an empty one, which members without partitions receive."""
+    """Return the sorted partitions of an assignment. A member without partitions may receive empty bytes."""
     if not data:
         return []
     message = decode_whole_assignment(data)
@@ -53,7 +53,7 @@ def decode_whole_assignment(data: bytes) -> ConsumerProtocolAssignment:
 
 
 def version_of(subscription: bytes) -> int:
-    """The newest version of an assignment that the member with this subscription reads."""
+    """Return the newest assignment version that the member with this subscription can read."""
     return min(int.from_bytes(subscription[:VERSION_BYTES], "big"), ASSIGNMENT_VERSION)
 
 

@@ -31,7 +31,7 @@ IN_FLIGHT_MAX = 5
 WAITING_MAX = 1000
 # How long a broker may take to answer ApiVersions, and each request of a login.
 HANDSHAKE_MS = 10_000
-# The part of a session after which the client logs in again, as in Kafka's client.
+# The fraction of a SASL session after which the client logs in again, as in Kafka's client.
 RENEW_AT = 0.85
 CORRELATION_ID_MAX = 2**31 - 1
 SOFTWARE_NAME = "tinykraft"
@@ -56,7 +56,7 @@ class RequestUnsupported(RequestFailed):
 
 Outcome = Response | RequestFailed
 OnDone = Callable[[Outcome], None]
-# Yields the requests of a login, is sent their responses, and returns the session's lifetime in ms; 0 has no end.
+# Yields the requests of a login, is sent their responses, and returns the session's lifetime in ms (0 for unlimited).
 LoginSteps = Generator[Request, Response, int]
 
 
@@ -71,7 +71,7 @@ class Login(Protocol):
 
 
 @dataclass(slots=True)
-class _Asked:
+class _Submitted:
     """A request that is queued or in flight."""
 
     request: Request
@@ -120,8 +120,8 @@ class Exchange:
         self._decode = decode
         self._frames = FrameReader(reuse_buffer=reuse_buffer)
         self._output: list[Buffer] = []
-        self._waiting: deque[_Asked] = deque()
-        self._in_flight: deque[_Asked] = deque()
+        self._waiting: deque[_Submitted] = deque()
+        self._in_flight: deque[_Submitted] = deque()
         self._correlation_id = 0
         self._versions: dict[int, tuple[int, int]] | None = None
         self._login = login
@@ -147,13 +147,13 @@ class Exchange:
         acks=0: `on_done` then gets an empty response as soon as the request is in the output.
         """
         newest = type(request).VERSIONS[1]
-        asked = _Asked(request, on_done, deadline_ms, newest if version_max is None else version_max, answered)
+        submitted = _Submitted(request, on_done, deadline_ms, newest if version_max is None else version_max, answered)
         if self.failure is not None:
             on_done(self.failure)
         elif len(self._waiting) >= WAITING_MAX:
             on_done(RequestFailed(f"{WAITING_MAX} requests are already waiting for this broker"))
         else:
-            self._waiting.append(asked)
+            self._waiting.append(submitted)
             self._send_waiting()
 
     def supports(self, request: type[Request], version: int = 0) -> bool:
@@ -170,24 +170,24 @@ class Exchange:
         output, self._output = self._output, []
         return output
 
-    # Time and endings.
+    # Deadlines and failures.
 
     def next_deadline(self) -> int | None:
         """Return the earliest deadline of all open requests in milliseconds, or None if there is no request."""
-        return min((asked.deadline_ms for queue in (self._in_flight, self._waiting) for asked in queue), default=None)
+        return min((submitted.deadline_ms for queue in (self._in_flight, self._waiting) for submitted in queue), default=None)
 
     def on_deadline(self, now_ms: int) -> None:
         """Fail the requests whose deadline has passed.
 
         If one of them is in flight, the whole connection fails: responses arrive in order, so it blocks all later ones.
         """
-        if any(asked.deadline_ms <= now_ms for asked in self._in_flight):
+        if any(submitted.deadline_ms <= now_ms for submitted in self._in_flight):
             self.fail("no response in time")
             return
-        overdue = [asked for asked in self._waiting if asked.deadline_ms <= now_ms]
-        self._waiting = deque(asked for asked in self._waiting if asked.deadline_ms > now_ms)
-        for asked in overdue:
-            asked.on_done(ConnectionFailed("no response in time"))
+        overdue = [submitted for submitted in self._waiting if submitted.deadline_ms <= now_ms]
+        self._waiting = deque(submitted for submitted in self._waiting if submitted.deadline_ms > now_ms)
+        for submitted in overdue:
+            submitted.on_done(ConnectionFailed("no response in time"))
 
     def fail(self, reason: str | ConnectionFailed) -> None:
         """Mark the connection as failed. All open and future requests get a ConnectionFailed with this reason."""
@@ -198,8 +198,8 @@ class Exchange:
         self._in_flight.clear()
         self._waiting.clear()
         self._output = []
-        for asked in left:
-            asked.on_done(self.failure)
+        for submitted in left:
+            submitted.on_done(self.failure)
 
     def closed_by_broker(self) -> None:
         """Fail the connection because the broker has closed it.
@@ -231,46 +231,46 @@ class Exchange:
                 frame = next(frames, None)
                 if frame is None:
                     return
-                asked, response = self._read_response(frame)
+                submitted, response = self._read_response(frame)
             except (BadFrame, MalformedMessage) as error:
                 self.fail(f"the response does not follow Kafka's protocol: {error}")
                 return
             self._send_waiting()
             # Last, because the callback may send another request.
-            asked.on_done(response)
+            submitted.on_done(response)
 
-    def _read_response(self, frame: memoryview) -> tuple[_Asked, Response]:
-        """The response and its request. Raises MalformedMessage if the frame cannot be decoded."""
+    def _read_response(self, frame: memoryview) -> tuple[_Submitted, Response]:
+        """Decode a frame, and return its request and the response. Raises MalformedMessage if it cannot be decoded."""
         correlation_id = int.from_bytes(frame[:4], "big", signed=True)
         if not self._in_flight or self._in_flight[0].correlation_id != correlation_id:
             raise MalformedMessage(f"unexpected correlation id {correlation_id}")
-        asked = self._in_flight[0]
-        cls = type(asked.request)
-        if isinstance(asked.request, ApiVersionsRequest) and self._versions is None:
-            return asked, self._take_versions(asked, frame)
-        start = response_header_size(cls.API_KEY, flexible=cls.is_flexible(asked.version))
-        response = self._decode(response_class(cls), asked.version, frame, start)
+        submitted = self._in_flight[0]
+        cls = type(submitted.request)
+        if isinstance(submitted.request, ApiVersionsRequest) and self._versions is None:
+            return submitted, self._take_versions(submitted, frame)
+        start = response_header_size(cls.API_KEY, flexible=cls.is_flexible(submitted.version))
+        response = self._decode(response_class(cls), submitted.version, frame, start)
         self._in_flight.popleft()
         self._was_served = True
-        return asked, response
+        return submitted, response
 
     # The handshake.
 
     def _handshake(self, version: int, deadline_ms: int) -> None:
         request = ApiVersionsRequest(client_software_name=SOFTWARE_NAME, client_software_version=SOFTWARE_VERSION)
-        self._send(_Asked(request, lambda outcome: None, deadline_ms, version, True), version)
+        self._send(_Submitted(request, lambda outcome: None, deadline_ms, version, True), version)
 
-    def _take_versions(self, asked: _Asked, frame: memoryview) -> Response:
+    def _take_versions(self, submitted: _Submitted, frame: memoryview) -> Response:
         # A broker that does not know the version responds in version 0, whose first field is the error.
         code = int.from_bytes(frame[4:6], "big", signed=True)
-        version = 0 if code == ErrorCode.UNSUPPORTED_VERSION else asked.version
+        version = 0 if code == ErrorCode.UNSUPPORTED_VERSION else submitted.version
         response = codec.decode_prefix(
             ApiVersionsResponse, version, frame, response_header_size(ApiKey.API_VERSIONS, flexible=True)
         )[0]
         self._in_flight.popleft()
-        if code == ErrorCode.UNSUPPORTED_VERSION and asked.version > 0:
+        if code == ErrorCode.UNSUPPORTED_VERSION and submitted.version > 0:
             known = {api.api_key: api.max_version for api in response.api_keys}
-            self._handshake(min(known.get(ApiKey.API_VERSIONS, 0), asked.version - 1), asked.deadline_ms)
+            self._handshake(min(known.get(ApiKey.API_VERSIONS, 0), submitted.version - 1), submitted.deadline_ms)
             return response
         if code != ErrorCode.NONE:
             raise MalformedMessage(f"ApiVersions failed with error {code}")
@@ -280,7 +280,7 @@ class Exchange:
     # The login.
 
     def _waits_for_login(self) -> bool:
-        """Begin a login that is due, once nothing is in flight: behind a long poll it would miss its deadline."""
+        """Return whether requests must wait for a login. It starts with nothing in flight, since a long poll would delay it."""
         if self._login_steps is not None:
             return True
         if self._login is None or self._login_at_ms is None or self._now_ms() < self._login_at_ms:
@@ -297,12 +297,12 @@ class Exchange:
         now = self._now_ms()
         try:
             request = next(self._login_steps) if outcome is None else self._login_steps.send(outcome)
-            asked = _Asked(request, self._continue_login, now + HANDSHAKE_MS, request.VERSIONS[1], True)
-            self._send(asked, self._agreed_version(asked))
+            submitted = _Submitted(request, self._continue_login, now + HANDSHAKE_MS, request.VERSIONS[1], True)
+            self._send(submitted, self._agreed_version(submitted))
         except StopIteration as end:
             self._login_steps, self._has_logged_in = None, True
             self._login_at_ms = now + int(end.value * RENEW_AT) if end.value > 0 else None
-            # However short the session is, these go out.
+            # Send the queued requests now, or a very short session could require another login first.
             self._send_queued()
         except RequestUnsupported as error:
             self.fail(LoginFailed(f"cannot log in: {error}"))
@@ -320,40 +320,40 @@ class Exchange:
             if self._login_steps is not None:
                 # A callback has begun a login.
                 return
-            asked = self._waiting.popleft()
+            submitted = self._waiting.popleft()
             try:
-                self._send(asked, self._agreed_version(asked))
+                self._send(submitted, self._agreed_version(submitted))
             except RequestUnsupported as error:
-                asked.on_done(error)
+                submitted.on_done(error)
                 continue
-            if not asked.answered:
-                asked.on_done(response_class(type(asked.request))())
+            if not submitted.answered:
+                submitted.on_done(response_class(type(submitted.request))())
 
-    def _agreed_version(self, asked: _Asked) -> int:
+    def _agreed_version(self, submitted: _Submitted) -> int:
         assert self._versions is not None
-        cls = type(asked.request)
+        cls = type(submitted.request)
         first, last = self._versions.get(cls.API_KEY, (0, -1))
-        version = min(last, asked.version_max)
+        version = min(last, submitted.version_max)
         if version >= first and version >= cls.VERSIONS[0]:
             return version
         name = cls.__name__.removesuffix("Request")
         if last < 0:
             raise RequestUnsupported(f"the broker does not support {name}")
-        ours = f"{cls.VERSIONS[0]} to {asked.version_max}"
+        ours = f"{cls.VERSIONS[0]} to {submitted.version_max}"
         raise RequestUnsupported(f"the broker supports {name} from version {first} to {last}, this client from {ours}")
 
-    def _send(self, asked: _Asked, version: int) -> None:
-        cls = type(asked.request)
+    def _send(self, submitted: _Submitted, version: int) -> None:
+        cls = type(submitted.request)
         try:
-            body = self._encode(asked.request, version)
+            body = self._encode(submitted.request, version)
         except UnsupportedField as error:
             raise RequestUnsupported(str(error)) from error
         self._correlation_id = 0 if self._correlation_id == CORRELATION_ID_MAX else self._correlation_id + 1
-        asked.version, asked.correlation_id = version, self._correlation_id
+        submitted.version, submitted.correlation_id = version, self._correlation_id
         header = encode_request_header(
             RequestHeader(cls.API_KEY, version, self._correlation_id, self._client_id), flexible=cls.is_flexible(version)
         )
         size = len(header) + codec.encoded_size(body)
         self._output += [size.to_bytes(4, "big") + header, *body]
-        if asked.answered:
-            self._in_flight.append(asked)
+        if submitted.answered:
+            self._in_flight.append(submitted)

@@ -1,6 +1,6 @@
-"""Splits the bytes of a connection into frames: a length of four bytes, then the payload.
+"""Splits the bytes that a Kafka client receives into frames, each of which is a four-byte length followed by the payload.
 
-Invariant: a frame's buffer is allocated only after its length was found to be within the bound.
+A frame's buffer is allocated only after its length has been checked against the limit.
 """
 
 from collections.abc import Iterator
@@ -15,13 +15,13 @@ FRAME_BYTES_MAX = 200 << 20
 
 
 class BadFrame(Exception):
-    """A length that no response of a broker has: the other side speaks another protocol."""
+    """Raised for a frame length that no broker sends, which usually means that the peer speaks another protocol."""
 
 
 class FrameReader:
     """Collects received bytes, in any pieces, and returns complete frames.
 
-    With `reuse_buffer` a frame is valid only until the next one begins: a new buffer of megabytes has to be cleared first.
+    With `reuse_buffer` a frame is valid only until the next one begins. That saves zeroing a new buffer of megabytes.
     """
 
     def __init__(self, frame_bytes_max: int = FRAME_BYTES_MAX, *, reuse_buffer: bool = False) -> None:
@@ -34,11 +34,11 @@ class FrameReader:
 
     @property
     def room(self) -> memoryview | None:
-        """The rest of a frame that has begun. Bytes received there need no copy: report them with `filled`."""
+        """The unfilled rest of the current frame, or None. Receive into it to save a copy, and then call `filled`."""
         return None if self._frame is None else self._frame[self._filled :]
 
     def filled(self, count: int) -> Iterator[memoryview]:
-        """The frame, if it is complete with `count` more bytes in `room`."""
+        """Record that `count` bytes were written into `room`, and yield the frame if it is now complete."""
         assert self._frame is not None
         self._filled += count
         if self._filled == len(self._frame):
@@ -46,7 +46,7 @@ class FrameReader:
             yield frame
 
     def feed(self, data: Buffer) -> Iterator[memoryview]:
-        """The frames that are complete with these bytes. `data` may be used again once the iterator has ended."""
+        """Yield the frames that these bytes complete. The caller may reuse `data` once the iterator has ended."""
         view = memoryview(data)
         if self._frame is None and not self._head and self._is_one_frame(view):
             yield memoryview(bytes(view[LENGTH_BYTES:]))
@@ -66,7 +66,7 @@ class FrameReader:
             yield from self.filled(len(part))
 
     def _is_one_frame(self, view: memoryview) -> bool:
-        """The usual case: a small response arrives in one piece."""
+        """Return whether the bytes are exactly one frame, which is the usual case for a small response."""
         length = len(view) - LENGTH_BYTES
         return FRAME_BYTES_MIN <= length <= self._frame_bytes_max and int.from_bytes(view[:LENGTH_BYTES], "big") == length
 

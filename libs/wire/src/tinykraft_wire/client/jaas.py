@@ -1,8 +1,8 @@
-"""JAAS text: the value of `sasl.jaas.config`, and the file that `-Djava.security.auth.login.config` names.
+"""Parses and writes JAAS login configurations: the value of Kafka's `sasl.jaas.config`, and Java's JAAS files.
 
-Beyond Java: the last semicolon may be missing, values need no quotes, and what YAML, shells and web pages leave behind is read
-(backslashes of continued lines, escaped or typographic quotes). An error names a position, never the text with its passwords.
-Source: ``JaasConfig``, ``sun.security.provider.ConfigFile``.
+It is more lenient than Java: the last semicolon may be missing, values need no quotes, and leftovers from YAML, shells and web
+pages are accepted (backslashes of continued lines, escaped or typographic quotes). An error names a position, but never quotes
+the text, which contains passwords. Source: ``JaasConfig``, ``sun.security.provider.ConfigFile``.
 """
 
 import re
@@ -40,14 +40,14 @@ class LoginModule:
 
 
 class _Token(NamedTuple):
-    # "word", "string", "end", or the mark itself.
+    # "word", "string", "end", or the punctuation character itself.
     kind: str
     text: str
     position: int
 
 
 def parse_module(text: str) -> LoginModule:
-    """The value of `sasl.jaas.config`. Raises JaasError if it is malformed."""
+    """Parse the value of `sasl.jaas.config`. Raises JaasError if it is malformed."""
     tokens = _Tokens(_unwrapped(text))
     module = _module(tokens)
     while tokens.skip(";"):
@@ -57,7 +57,7 @@ def parse_module(text: str) -> LoginModule:
 
 
 def parse_file(text: str, system_properties: Mapping[str, str]) -> dict[str, list[LoginModule]]:
-    """The sections of a JAAS file, such as `KafkaServer`.
+    """Parse a JAAS file, and return the login modules of each section, such as `KafkaServer`.
 
     In values, `${name}` is a system property. Raises JaasError if the text is malformed.
     """
@@ -75,13 +75,13 @@ def parse_file(text: str, system_properties: Mapping[str, str]) -> dict[str, lis
 
 
 def java_system_properties(java_options: str) -> dict[str, str]:
-    """The `-Dname=value` among the options of a JVM, as in `KAFKA_OPTS`."""
+    """Return the `-Dname=value` system properties among the options of a JVM, as in `KAFKA_OPTS`."""
     found = re.findall(r"""(?:^|[\s"'])-D([^\s=]+)==?(?:"([^"]*)"|'([^']*)'|([^\s"']*))""", java_options)
     return {name: "".join(value) for name, *value in found}
 
 
 def render_module(name: str, options: Mapping[str, str]) -> str:
-    """A value for `sasl.jaas.config` from which Java and `parse_module` read these options. Their names need no quotes."""
+    """Format a value for `sasl.jaas.config` that Java and `parse_module` can read. Option names are not quoted."""
     escapes = str.maketrans({"\\": "\\\\", '"': '\\"', "\n": "\\n", "\r": "\\r"})
     return " ".join([name, "required", *(f'{key}="{value.translate(escapes)}"' for key, value in options.items())]) + ";"
 
@@ -107,7 +107,7 @@ class _Tokens:
         return self._left[0]
 
     def skip(self, kind: str) -> bool:
-        """Whether such a token is next; it is dropped, unless it is the end."""
+        """Return whether the next token is of this kind, and if so consume it, unless it is the end."""
         found = self.next.kind == kind
         if found and kind != "end":
             self._left.popleft()
@@ -141,7 +141,7 @@ def _module(tokens: _Tokens) -> LoginModule:
 
 
 def _unwrapped(text: str) -> str:
-    """Without the quotes and escapes that were meant for a shell or for YAML: an env file passes them on."""
+    """Strip outer quotes and escapes that were meant for a shell or YAML, which an env file passes on literally."""
     text = text.strip(BLANKS + "\r\n")
     if len(text) > 1 and text[0] == text[-1] and text[0] in "\"'":
         text = text[1:-1]
@@ -156,7 +156,7 @@ def _unescaped(found: re.Match[str]) -> str:
 def _expanded(value: str, system_properties: Mapping[str, str]) -> str:
     def replacement(found: re.Match[str]) -> str:
         if found[1] not in system_properties:
-            # Left as it is, the placeholder would be the password.
+            # Otherwise the placeholder itself would become the password.
             raise JaasError("a value has a placeholder ${…} that no -Dname=value in KAFKA_OPTS defines")
         return system_properties[found[1]]
 

@@ -1,7 +1,7 @@
-"""The client's side of the SASL mechanisms: PLAIN (RFC 4616), SCRAM (RFC 5802) and OAUTHBEARER (RFC 7628).
+"""The client's side of Kafka's SASL mechanisms: PLAIN (RFC 4616), SCRAM (RFC 5802) and OAUTHBEARER (RFC 7628).
 
 A mechanism is a generator that yields the client's tokens and is sent the broker's; `SaslLogin.steps` puts them into requests for
-`exchange`. One object serves any number of connections. No secret is in a `repr` or an error.
+`exchange`. One object serves any number of connections. No `repr` or error contains a secret.
 """
 
 import base64
@@ -19,7 +19,7 @@ from tinykraft_wire.protocol.messages.sasl_handshake import SaslHandshakeRequest
 
 PLAIN, OAUTHBEARER = "PLAIN", "OAUTHBEARER"
 MECHANISMS = (PLAIN, *SCRAMS, OAUTHBEARER)
-# Eight times what Kafka stores: the other side must not make this one compute for minutes.
+# Eight times Kafka's maximum. Without a limit, a malicious broker could make the client compute for minutes.
 ITERATIONS_ACCEPTED_MAX = 1 << 17
 _BASE64 = rb"(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{3}=|[A-Za-z0-9+/]{2}==)?"
 _SERVER_FIRST = re.compile(rb"r=([^,]+),s=(%b),i=([0-9]{1,9})(?:,.*)?" % _BASE64, re.DOTALL)
@@ -27,7 +27,7 @@ Tokens = Generator[bytes, bytes, None]
 
 
 class SaslLogin(ABC):
-    """What the mechanisms share. Source: ``SaslClientAuthenticator``."""
+    """The base of the SASL mechanisms, which sends their tokens in Kafka's requests. Source: ``SaslClientAuthenticator``."""
 
     mechanism: str
 
@@ -56,7 +56,7 @@ class SaslLogin(ABC):
 
 @dataclass
 class PlainLogin(SaslLogin):
-    """Sends the password itself, so it needs TLS."""
+    """SASL/PLAIN, which sends the password in clear text, and so should be used with TLS."""
 
     username: str
     password: str = field(repr=False)
@@ -68,13 +68,13 @@ class PlainLogin(SaslLogin):
 
 @dataclass
 class ScramLogin(SaslLogin):
-    """Client and broker prove to each other that they know the password. `nonce` gives random letters and digits."""
+    """SASL/SCRAM, in which both sides prove that they know the password. `nonce` returns random letters and digits."""
 
     mechanism: str
     username: str
     password: str = field(repr=False)
     nonce: Callable[[], str] = field(repr=False)
-    # The last salt and iterations with their salted password: all brokers have the same.
+    # Caches the salted password with its salt and iterations, which are the same on all brokers.
     _salted: tuple[tuple[bytes, int], bytes] | None = field(default=None, init=False, repr=False)
 
     def tokens(self) -> Tokens:
@@ -85,7 +85,7 @@ class ScramLogin(SaslLogin):
         if found is None or not found[1].startswith(nonce.encode()):
             raise LoginFailed("the broker's challenge does not follow SCRAM")
         salted = self._salted_password(base64.b64decode(found[2]), int(found[3]))
-        # biws is the header n,, in base64.
+        # "biws" is the GS2 header "n,," in base64.
         client_final = b"c=biws,r=" + found[1]
         auth_message = b",".join((client_first, server_first, client_final))
         server_final = yield client_final + b",p=" + base64.b64encode(scram.proof(salted, auth_message))
@@ -104,7 +104,7 @@ class ScramLogin(SaslLogin):
 
 @dataclass
 class BearerLogin(SaslLogin):
-    """Sends an access token. `token` gives the current one without waiting, or None when there is none."""
+    """SASL/OAUTHBEARER. `token` returns the current access token without blocking, or None if there is none."""
 
     token: Callable[[], str | None] = field(repr=False)
     extensions: Mapping[str, str] = field(default_factory=dict)
@@ -116,6 +116,6 @@ class BearerLogin(SaslLogin):
             raise ConnectionFailed("there is no access token yet")
         pairs = "".join(f"{name}={value}\x01" for name, value in {"auth": f"Bearer {token}", **self.extensions}.items())
         if (yield f"n,,\x01{pairs}\x01".encode()):
-            # The reply is an error. The broker repeats it as a refusal when the client has acknowledged it.
+            # A non-empty reply is an error. The broker fails the login once the client has acknowledged it.
             yield b"\x01"
             raise LoginFailed("the broker does not accept the access token")

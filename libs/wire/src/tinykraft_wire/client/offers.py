@@ -1,6 +1,6 @@
-"""Whether a cluster offers consumer groups of KIP-848 or share groups, for clients that cannot find out themselves.
+"""Checks whether a Kafka cluster supports consumer groups of KIP-848 or share groups, for clients that cannot find out.
 
-With `group.protocol=consumer`, librdkafka waits for ever and without an error at a broker that lacks the API.
+With `group.protocol=consumer`, librdkafka waits forever and without an error at a broker that lacks the API.
 """
 
 import queue
@@ -21,7 +21,7 @@ FEATURE = "group.version"
 # Version 0 was the early access of Kafka 3.7 to 3.9, which librdkafka does not speak.
 HEARTBEAT_VERSION = 1
 SHARE_FEATURE = "share.version"
-# Kafka 4.2's, which can renew a lock.
+# The version of Kafka 4.2, which can renew a lock.
 SHARE_FETCH_VERSION = 2
 _REQUEST = ApiVersionsRequest(client_software_name="tinykraft-wire", client_software_version="0")
 Condition = Callable[[ApiVersionsResponse], bool | None]
@@ -41,7 +41,7 @@ def offers_share_groups(bootstrap_servers: str, security: ClientSecurity, timeou
 
 
 def _first_result(has: Condition, bootstrap_servers: str, security: ClientSecurity, timeout_s: float) -> bool | None:
-    """All are asked at once, so that one that hangs delays nothing."""
+    """Query all bootstrap servers concurrently, so that a hanging one causes no delay, and return the first result."""
     servers = bootstrap_servers.replace(",", " ").split()
     results: queue.SimpleQueue[bool | None] = queue.SimpleQueue()
     for server in servers:
@@ -63,15 +63,15 @@ def has_consumer_groups(versions: ApiVersionsResponse) -> bool:
 
 def has_share_groups(versions: ApiVersionsResponse) -> bool | None:
     """Return whether an ApiVersions response offers share groups, or None if the broker does not know its feature levels yet."""
-    if versions.finalized_features_epoch < 0 and any(one.api_key == ApiKey.SHARE_FETCH for one in versions.api_keys):
+    if versions.finalized_features_epoch < 0 and any(supported.api_key == ApiKey.SHARE_FETCH for supported in versions.api_keys):
         return None
     return _has(versions, ApiKey.SHARE_FETCH, SHARE_FETCH_VERSION, SHARE_FEATURE)
 
 
 def _has(versions: ApiVersionsResponse, api: int, version: int, feature: str) -> bool:
-    """The broker has the API, and the cluster has turned it on."""
-    apis = {one.api_key: one.max_version for one in versions.api_keys}
-    levels = {one.name: one.max_version_level for one in versions.finalized_features}
+    """Return whether the broker has the API in this version, and the cluster has enabled the feature."""
+    apis = {supported.api_key: supported.max_version for supported in versions.api_keys}
+    levels = {finalized.name: finalized.max_version_level for finalized in versions.finalized_features}
     return apis.get(api, -1) >= version and levels.get(feature, 0) >= 1
 
 

@@ -1,7 +1,7 @@
-"""Text files as editors save them, and the format of ``java.util.Properties``.
+"""Detects the encoding of configuration files, and parses and writes the format of ``java.util.Properties``.
 
-Beyond Java: UTF-8, UTF-16 and byte order marks are read, and the invisible characters of text that was copied from a web page
-count as blanks. Leaves out: opening files, and what the names mean.
+It is more lenient than Java: UTF-8, UTF-16 and byte order marks are accepted, and the invisible characters in text copied from a
+web page count as whitespace. The caller opens the files and interprets the settings.
 """
 
 import codecs
@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterator, Mapping
 
 log = logging.getLogger("tinykraft.config")
-# The mark of UTF-32-LE begins with that of UTF-16-LE.
+# The order matters, because the byte order mark of UTF-32-LE begins with that of UTF-16-LE.
 _MARKS = (
     (codecs.BOM_UTF32_LE, "utf-32"),
     (codecs.BOM_UTF32_BE, "utf-32"),
@@ -21,14 +21,14 @@ _MARKS = (
 BLANKS = " \t\f\xa0\u202f\u205f\u3000\u2060\ufeff\x1a" + "".join(map(chr, range(0x2000, 0x2010)))
 _COMMENTS = ("#", "!")
 _LINE = re.compile(rf"((?:\\.|[^\\=:{BLANKS}])*)[{BLANKS}]*[=:]?[{BLANKS}]*(.*)", re.DOTALL)
-# The name of a setting at the start of a line, in one byte for each letter. Elsewhere Chinese in UTF-16 has such bytes.
+# A setting's name in single-byte characters. It must start a line, because Chinese text in UTF-16 can have the same bytes.
 _NARROW_NAME = re.compile(rb"(?:\A(?:\xef\xbb\xbf)?|\n\0?)[a-z.]{7,200} ?=")
 _ESCAPE = re.compile(r"\\(u[0-9a-fA-F]{4}|.)", re.DOTALL)
 _ESCAPED = {"t": "\t", "n": "\n", "r": "\r", "f": "\f"}
 
 
 def decode(data: bytes, name: str) -> str:
-    """The text of the file `name`. A line that is not UTF-8 is Latin-1, as in Java; that is logged unless it is a comment."""
+    """Decode the bytes of the file `name`. A line that is not UTF-8 is read as Latin-1, as in Java, with a warning."""
     wide = _wide_encoding(data)
     if wide is not None:
         return data.decode(wide, "replace")
@@ -44,9 +44,9 @@ def decode(data: bytes, name: str) -> str:
 
 
 def _wide_encoding(data: bytes) -> str | None:
-    """UTF-16 without a mark shows in its ASCII characters: one of their two bytes is zero, always the same one."""
+    """Detect UTF-16 or UTF-32. Without a byte order mark, UTF-16 shows by the zero byte in each ASCII character."""
     if _NARROW_NAME.search(data):
-        # Also when a shell has appended lines in another encoding: the zeros stay in the text, and give that away.
+        # This includes a file with appended lines in another encoding, whose zero bytes the caller can detect in the text.
         return None
     for mark, encoding in _MARKS:
         if data.startswith(mark):
@@ -58,7 +58,7 @@ def _wide_encoding(data: bytes) -> str | None:
 
 
 def parse_properties(text: str) -> dict[str, str]:
-    """Comments, `=`, `:` or a space, continued lines, escapes. Values are stripped."""
+    """Parse properties, with comments, continued lines, escapes, and `=`, `:` or a space as separator. Values are stripped."""
     found: dict[str, str] = {}
     for line in _logical_lines(text):
         parts = _LINE.fullmatch(line)
@@ -78,7 +78,7 @@ def _logical_lines(text: str) -> Iterator[str]:
         if pending is None and (not line or line.startswith(_COMMENTS)):
             continue
         if line.rstrip(BLANKS).endswith((",\\", ", \\")):
-            # Nobody means an escaped blank as the last item of a list.
+            # Treat it as a continued list with trailing whitespace, since nobody means an escaped space as the last item.
             line = line.rstrip(BLANKS)
         line = (pending or "") + line
         pending = line[:-1] if _ends_in_escape(line) else None
@@ -102,7 +102,7 @@ def _unescaped(text: str) -> str:
 
 
 def render_properties(values: Mapping[str, str]) -> str:
-    """Lines of ASCII from which Java and `parse_properties` read these values. The names need no escapes."""
+    """Format properties as ASCII lines that Java and `parse_properties` can read. Names are not escaped."""
 
     def escaped(found: re.Match[str]) -> str:
         return "".join(f"\\u{unit}" for unit in found.group().encode("utf-16-be").hex(" ", 2).split())

@@ -1,4 +1,4 @@
-"""The errors after which a client may retry: transient ones, and those that fresh metadata resolves."""
+"""The Kafka error codes after which a client may retry: transient ones, and those that fresh metadata resolves."""
 
 from tinykraft_wire.protocol.errors import ErrorCode
 
@@ -22,7 +22,7 @@ STALE_METADATA = frozenset(
 STALE_COORDINATOR = frozenset(
     {ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.NOT_COORDINATOR}
 )
-_PASSING = frozenset(
+_TRANSIENT = frozenset(
     {
         ErrorCode.REQUEST_TIMED_OUT,
         ErrorCode.NETWORK_EXCEPTION,
@@ -38,7 +38,7 @@ _PASSING = frozenset(
         ErrorCode.THROTTLING_QUOTA_EXCEEDED,
     }
 )
-RETRIABLE = STALE_METADATA | STALE_COORDINATOR | _PASSING
+RETRIABLE = STALE_METADATA | STALE_COORDINATOR | _TRANSIENT
 _BY_NUMBER = {int(code): code for code in ErrorCode}
 
 

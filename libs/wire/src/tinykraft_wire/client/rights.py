@@ -1,4 +1,4 @@
-"""Checks in advance that a cluster accepts a client's login and grants the ACLs that it needs (KIP-430).
+"""Checks in advance that a Kafka cluster accepts a client's login and grants the ACLs that it needs (KIP-430).
 
 The check needs no permission on the cluster resource. A right that the broker does not report, e.g. for a topic that does not
 exist, counts as granted.
@@ -19,9 +19,9 @@ from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataR
 
 TIMEOUT_S = 5.0
 CLIENT_ID = "rights"
-# The last one that asks for a single key.
+# The last version that asks for a single key.
 FIND_COORDINATOR_VERSION = 3
-# The last one that tells the operations on a group that does not exist.
+# The last version that reports the authorized operations on a group that does not exist.
 DESCRIBE_GROUPS_VERSION = 5
 _ALL = -1
 
@@ -53,7 +53,7 @@ def missing_rights(bootstrap_servers: str, security: ClientSecurity, needed: Col
         except (OSError, ValueError, RequestFailed) as error:
             failures.append(f"{server.strip()}: {error}")
         else:
-            return [one for one in needed if not granted.get((one.resource_type, one.name), _ALL) & bits(one.operation)]
+            return [right for right in needed if not granted.get((right.resource_type, right.name), _ALL) & bits(right.operation)]
     raise ConnectionFailed(f"no broker answers with security.protocol={security.protocol} ({'; '.join(failures)})")
 
 
@@ -64,14 +64,14 @@ def _connect(host: str, port: int, security: ClientSecurity) -> "closing[Blockin
 def _granted(
     connection: BlockingConnection, security: ClientSecurity, needed: Collection[Right]
 ) -> Iterator[tuple[tuple[ResourceType, str], int]]:
-    """Resources, with their operations as bits."""
-    names = sorted({one.name for one in needed if one.resource_type == ResourceType.TOPIC})
+    """Yield each needed resource with the bit field of its authorized operations."""
+    names = sorted({right.name for right in needed if right.resource_type == ResourceType.TOPIC})
     topics = [MetadataRequestTopic(name=name) for name in names]
     request = MetadataRequest(topics=topics, allow_auto_topic_creation=False, include_topic_authorized_operations=True)
     with suppress(RequestUnsupported):  # before Kafka 2.3
         for topic in connection.ask(request, MetadataResponse).topics:
             yield (ResourceType.TOPIC, topic.name or ""), _operations(topic.error_code, topic.topic_authorized_operations)
-        for group in sorted({one.name for one in needed if one.resource_type == ResourceType.GROUP}):
+        for group in sorted({right.name for right in needed if right.resource_type == ResourceType.GROUP}):
             yield (ResourceType.GROUP, group), _on_group(connection, security, group)
 
 
@@ -81,13 +81,13 @@ def _on_group(connection: BlockingConnection, security: ClientSecurity, group: s
         return _operations(found.error_code, _ALL)
     request = DescribeGroupsRequest(groups=[group], include_authorized_operations=True)
     with suppress(OSError, ConnectionFailed), _connect(found.host, found.port, security) as coordinator:
-        for one in coordinator.ask(request, DescribeGroupsResponse, version_max=DESCRIBE_GROUPS_VERSION).groups:
-            return _operations(one.error_code, one.authorized_operations)
+        for described in coordinator.ask(request, DescribeGroupsResponse, version_max=DESCRIBE_GROUPS_VERSION).groups:
+            return _operations(described.error_code, described.authorized_operations)
     return _ALL
 
 
-def _operations(error_code: int, told: int) -> int:
+def _operations(error_code: int, reported: int) -> int:
     if error_code in (ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.GROUP_AUTHORIZATION_FAILED):
         return 0
-    # Whoever gets a response may at least describe, so a broker that names no operation does not tell them.
-    return told if error_code == ErrorCode.NONE and told > 0 else _ALL
+    # A client that gets a response may at least describe, so no operations at all means that the broker does not report them.
+    return reported if error_code == ErrorCode.NONE and reported > 0 else _ALL

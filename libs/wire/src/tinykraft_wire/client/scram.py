@@ -1,6 +1,6 @@
-"""What both sides of SCRAM compute (RFC 5802, RFC 7677): keys from a password, proofs and signatures from keys.
+"""The cryptography of SCRAM (RFC 5802, RFC 7677) that clients and brokers share: keys, proofs and signatures.
 
-As in Kafka, a password is its UTF-8 bytes, without SASLprep. Leaves out: the messages (`login`, and the broker).
+As in Kafka, a password is its UTF-8 bytes, without SASLprep. The messages are built in `login` and in the broker.
 """
 
 import hashlib
@@ -11,7 +11,7 @@ ITERATIONS_MIN, ITERATIONS_MAX = 4096, 16384
 
 
 class Scram(NamedTuple):
-    """One mechanism. `code` is its number in requests and metadata records."""
+    """One SCRAM mechanism. `code` is its number in Kafka's requests and metadata records."""
 
     name: str
     code: int
@@ -22,7 +22,7 @@ class Scram(NamedTuple):
         return hashlib.new(self.digest).digest_size
 
     def salted_password(self, password: str, salt: bytes, iterations: int) -> bytes:
-        """Slow on purpose: milliseconds. Only clients compute it."""
+        """Derive the salted password with PBKDF2. This deliberately takes milliseconds, and only clients compute it."""
         return hashlib.pbkdf2_hmac(self.digest, password.encode(errors="surrogateescape"), salt, iterations)
 
     def stored_key(self, salted_password: bytes) -> bytes:
@@ -35,7 +35,7 @@ class Scram(NamedTuple):
         return hmac.digest(key, message, self.digest)
 
     def proof(self, salted_password: bytes, auth_message: bytes) -> bytes:
-        """Shows that the client knows the password, and is of no use in another login."""
+        """Compute the ClientProof, which shows that the client knows the password and cannot be replayed."""
         return _xor(self._client_key(salted_password), self.sign(self.stored_key(salted_password), auth_message))
 
     def is_proof(self, proof: bytes, stored_key: bytes, auth_message: bytes) -> bool:
@@ -48,12 +48,12 @@ class Scram(NamedTuple):
         return self.sign(salted_password, b"Client Key")
 
 
-SCRAMS = {one.name: one for one in (Scram("SCRAM-SHA-256", 1, "sha256"), Scram("SCRAM-SHA-512", 2, "sha512"))}
-SCRAMS_BY_CODE = {one.code: one for one in SCRAMS.values()}
+SCRAMS = {scram.name: scram for scram in (Scram("SCRAM-SHA-256", 1, "sha256"), Scram("SCRAM-SHA-512", 2, "sha512"))}
+SCRAMS_BY_CODE = {scram.code: scram for scram in SCRAMS.values()}
 
 
 def escape_name(name: str) -> str:
-    """A user's name as it stands between the commas of a message."""
+    """Escape the commas and equals signs in a user name for a SCRAM message."""
     return name.replace("=", "=3D").replace(",", "=2C")
 
 
@@ -61,5 +61,5 @@ def unescape_name(name: str) -> str:
     return name.replace("=2C", ",").replace("=3D", "=")
 
 
-def _xor(one: bytes, other: bytes) -> bytes:
-    return (int.from_bytes(one) ^ int.from_bytes(other)).to_bytes(len(one))
+def _xor(left: bytes, right: bytes) -> bytes:
+    return (int.from_bytes(left) ^ int.from_bytes(right)).to_bytes(len(left))

@@ -1,4 +1,4 @@
-"""Turns a client's properties into its TLS context and SASL login. It accepts Java's property names and librdkafka's.
+"""Turns a Kafka client's properties into its TLS context and SASL login. It accepts Java's property names and librdkafka's.
 
 The properties are validated before anything connects. An error names the setting, and never includes a secret. Properties that
 are not about security are ignored. The module `ssl` is imported only if TLS is used.
@@ -159,7 +159,7 @@ def _login_module(properties: Mapping[str, str]) -> jaas.LoginModule | None:
 
 
 def _sasl_settings(properties: Mapping[str, str]) -> dict[str, str]:
-    """In librdkafka's spelling, which has no nested text."""
+    """Return the SASL settings under librdkafka's flat names, including the options of the JAAS entry."""
     found = spelling.sasl_for_librdkafka(properties, _login_module(properties))
     if "sasl.mechanism" not in found:
         raise SecurityError(f"sasl.mechanism is missing; set it to one of {', '.join(MECHANISMS)}")
@@ -167,7 +167,7 @@ def _sasl_settings(properties: Mapping[str, str]) -> dict[str, str]:
 
 
 def _unsigned_tokens(properties: Mapping[str, str], settings: Mapping[str, str]) -> UnsignedTokens | None:
-    """None unless the properties ask for unsigned tokens. A token endpoint takes precedence."""
+    """Return the source of unsigned tokens, or None unless the properties ask for them. A token endpoint takes precedence."""
     if settings["sasl.mechanism"] != OAUTHBEARER or spelling.TOKEN_URL in settings:
         return None
     module = _login_module(properties)
@@ -200,7 +200,7 @@ def _credentials(settings: Mapping[str, str]) -> tuple[str, str]:
 
 
 def _check_for_librdkafka(settings: Mapping[str, str]) -> None:
-    """What librdkafka would find out only when it connects. It has mechanisms that this client lacks."""
+    """Reject settings that librdkafka would notice only when it connects. Mechanisms that only it has are allowed."""
     mechanism = settings["sasl.mechanism"]
     if mechanism in MECHANISMS and mechanism != OAUTHBEARER:
         _credentials(settings)

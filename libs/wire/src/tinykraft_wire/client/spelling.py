@@ -1,6 +1,6 @@
-"""The two spellings of a client's security settings: Java's and librdkafka's. A file may mix them; then librdkafka's wins.
+"""Translates a Kafka client's security settings between Java's property names and librdkafka's.
 
-Leaves out: checking the values, and opening files (`security`).
+A file may mix both; then librdkafka's names take precedence. The module `security` validates the values and opens files.
 """
 
 from collections.abc import Callable, Mapping
@@ -10,7 +10,7 @@ from tinykraft_wire.client.jaas import LoginModule
 
 TOKEN_URL = "sasl.oauthbearer.token.endpoint.url"  # noqa: S105 - a name
 HOST_CHECK = "ssl.endpoint.identification.algorithm"
-# librdkafka's name -> other names of the setting, and its names among the options of a JAAS login module.
+# For each of librdkafka's names: its aliases, and its names among the options of a JAAS login module.
 _SASL = {
     "sasl.mechanism": (("sasl.mechanisms",), ()),
     "sasl.username": ((), ("username",)),
@@ -22,7 +22,7 @@ _SASL = {
     "sasl.oauthbearer.extensions": ((), ()),
 }
 _MECHANISM_OF_MODULE = {"PlainLoginModule": "PLAIN", "OAuthBearerLoginModule": "OAUTHBEARER"}
-# Beginnings of names that only librdkafka has.
+# Prefixes of the names that only librdkafka has.
 _ONLY_LIBRDKAFKA_SASL = ("sasl.kerberos.principal", "sasl.kerberos.keytab", "sasl.oauthbearer.method", "sasl.oauthbearer.config")
 _ONLY_LIBRDKAFKA_TLS = (
     *("ssl.ca.", "ssl.certificate.", "ssl.key.location", "ssl.key.pem", "ssl.crl.", "ssl.curves.", "ssl.sigalgs."),
@@ -31,7 +31,7 @@ _ONLY_LIBRDKAFKA_TLS = (
 
 
 def sasl_for_librdkafka(properties: Mapping[str, str], module: LoginModule | None) -> dict[str, str]:
-    """`module` is the client's JAAS entry."""
+    """Return the SASL settings under librdkafka's names. `module` is the client's JAAS entry, if it has one."""
     options = module.options if module is not None else {}
     found = {name: value for name, value in properties.items() if name.startswith(_ONLY_LIBRDKAFKA_SASL)}
     if module is not None and (mechanism := _MECHANISM_OF_MODULE.get(module.name.rpartition(".")[2])):
@@ -40,7 +40,7 @@ def sasl_for_librdkafka(properties: Mapping[str, str], module: LoginModule | Non
     if extensions:
         found["sasl.oauthbearer.extensions"] = ",".join(extensions)
     for name, (aliases, option_names) in _SASL.items():
-        given = [*(properties.get(one) for one in (name, *aliases)), *(options.get(one) for one in option_names)]
+        given = [*(properties.get(alias) for alias in (name, *aliases)), *(options.get(option) for option in option_names)]
         if value := next(filter(None, given), None):
             found[name] = value.strip().upper() if name == "sasl.mechanism" else value
     if TOKEN_URL in found:
@@ -49,20 +49,20 @@ def sasl_for_librdkafka(properties: Mapping[str, str], module: LoginModule | Non
 
 
 def extensions_of(sasl_settings: Mapping[str, str]) -> dict[str, str]:
-    """What an OAUTHBEARER client sends with its token (KIP-342)."""
+    """Return the SASL extensions that an OAUTHBEARER client sends with its token (KIP-342)."""
     pairs = (pair.partition("=") for pair in sasl_settings.get("sasl.oauthbearer.extensions", "").split(",") if pair.strip())
     return {name.strip(): value.strip() for name, _, value in pairs}
 
 
 def tls_for_java(properties: Mapping[str, str], read_text: Callable[[str], str]) -> dict[str, str]:
-    """The `ssl.` settings as `tls.contexts` takes them. Raises ValueError if they cannot be translated."""
+    """Return the `ssl.*` settings under Java's names, for `tls.contexts`. Raises ValueError if that is impossible."""
     found = {name: value for name, value in properties.items() if name.startswith("ssl.") and not _is_librdkafkas(name)}
     if "ssl.crl.location" in properties:
         raise ValueError("ssl.crl.location is not supported")
 
     def pem(part: str) -> str:
         location = properties.get(f"ssl.{part}.location", "probe")
-        # With "probe", librdkafka takes the system's authorities.
+        # With "probe", librdkafka uses the system's certificate authorities.
         if location in ("", "probe"):
             return properties.get(f"ssl.{part}.pem", "")
         files = sorted(filter(Path.is_file, Path(location).iterdir())) if Path(location).is_dir() else [Path(location)]
@@ -80,7 +80,7 @@ def tls_for_java(properties: Mapping[str, str], read_text: Callable[[str], str])
 
 
 def tls_for_librdkafka(properties: Mapping[str, str]) -> dict[str, str]:
-    """Java's stores become PEM text, as librdkafka has no trust store. Raises ValueError if the settings cannot be translated."""
+    """Return the TLS settings under librdkafka's names, with Java's stores as PEM text. Raises ValueError if that fails."""
     from tinykraft_wire.tls.stores import pem_of  # noqa: PLC0415 - only a client with TLS needs it
 
     found = {name: value for name, value in properties.items() if _is_librdkafkas(name)}

@@ -1,4 +1,4 @@
-"""Makes the unsigned JWTs that a broker for tests accepts with OAUTHBEARER (KIP-255), from settings in either spelling.
+"""Creates the unsigned JWTs that a test broker accepts with OAUTHBEARER (KIP-255), from Java's or librdkafka's settings.
 
 Source: ``OAuthBearerUnsecuredLoginCallbackHandler``, and `sasl.oauthbearer.config` of librdkafka.
 """
@@ -17,7 +17,7 @@ _ENABLE, _CONFIG = "enable.sasl.oauthbearer.unsecure.jwt", "sasl.oauthbearer.con
 
 @dataclass(frozen=True)
 class UnsignedTokens:
-    """What a client says of itself in its tokens. Raises ValueError if they would name no user."""
+    """The claims and lifetime of a client's unsigned tokens. Raises ValueError if they name no user."""
 
     claims: Mapping[str, Any]
     user_claim: str
@@ -85,7 +85,7 @@ def _with_prefix(options: Mapping[str, str], prefix: str) -> dict[str, str]:
 
 
 def _number(options: Mapping[str, str], name: str) -> float:
-    """Only a lifetime can be missing, which is then an hour."""
+    """Parse a numeric option. Only a lifetime can be missing, and it defaults to an hour."""
     try:
         return float(options.get(name, 3600))
     except ValueError:

@@ -1,4 +1,4 @@
-"""The wire protocol: the declarations of all messages in all versions, and their conversion to and from bytes.
+"""Kafka's wire protocol: the declarations of all messages in all versions, and their conversion to and from bytes.
 
 Reading order:
 

@@ -1,12 +1,12 @@
-"""What the ACL APIs speak of: operations, resources, an ACL, and a filter of ACLs (KIP-140, KIP-290).
+"""The types of Kafka's ACL APIs: operations, resources, ACLs and ACL filters, with their validation (KIP-140, KIP-290).
 
-Source: ``AclBinding``, ``AclBindingFilter``, ``AclEntry``. Leaves out: what an ACL allows, which is a broker's business.
+Source: ``AclBinding``, ``AclBindingFilter``, ``AclEntry``. Deciding what a set of ACLs allows is left to the broker.
 """
 
 from enum import IntEnum
 from typing import NamedTuple
 
-# As the name of a literal pattern: every resource of its type. As a host: every host.
+# As the name of a literal pattern it matches every resource of its type, and as a host it matches every host.
 WILDCARD = "*"
 WILDCARD_PRINCIPAL = "User:*"
 # The name of the one resource of type CLUSTER.
@@ -14,7 +14,7 @@ CLUSTER_NAME = "kafka-cluster"
 
 
 class AclOperation(IntEnum):
-    """What a principal does. ANY is for filters only; ALL stands for every operation."""
+    """The operation that an ACL allows or denies. ANY is for filters only; ALL stands for every operation."""
 
     ANY = 1
     ALL = 2
@@ -34,7 +34,7 @@ class AclOperation(IntEnum):
 
 
 class ResourceType(IntEnum):
-    """What it is done to. ANY is for filters only."""
+    """The type of resource that an ACL applies to. ANY is for filters only."""
 
     ANY = 1
     TOPIC = 2
@@ -46,7 +46,7 @@ class ResourceType(IntEnum):
 
 
 class PatternType(IntEnum):
-    """How an ACL names resources. For filters only: ANY pattern with that name, or all that MATCH a resource of that name."""
+    """How an ACL names resources. In filters only, ANY compares just the name, and MATCH finds all that apply to a name."""
 
     ANY = 1
     MATCH = 2
@@ -55,7 +55,7 @@ class PatternType(IntEnum):
 
 
 class AclPermissionType(IntEnum):
-    """ANY is for filters only."""
+    """Whether an ACL allows or denies. ANY is for filters only."""
 
     ANY = 1
     DENY = 2
@@ -75,7 +75,7 @@ class Acl(NamedTuple):
 
 
 class AclFilter(NamedTuple):
-    """The fields of an `Acl`; None and ANY match everything. `*` is a name like any other here."""
+    """A filter with the fields of an `Acl`. None and ANY match everything, whereas `*` matches only itself."""
 
     resource_type: int = ResourceType.ANY
     resource_name: str | None = None
@@ -106,7 +106,7 @@ class AclFilter(NamedTuple):
 
 
 def problem(rule: Acl | AclFilter) -> str | None:
-    """Why this cannot be stored as an ACL, or used as a filter."""
+    """Return why an ACL or a filter is invalid, or None if it is valid."""
     codes: dict[str, tuple[int, type[IntEnum]]] = {
         "resource type": (rule.resource_type, ResourceType),
         "pattern type": (rule.pattern_type, PatternType),
@@ -115,9 +115,9 @@ def problem(rule: Acl | AclFilter) -> str | None:
     }
     is_filter = isinstance(rule, AclFilter)
     for field, (code, kind) in codes.items():
-        allowed = [one for name, one in kind.__members__.items() if is_filter or name not in ("ANY", "MATCH")]
+        allowed = [member for name, member in kind.__members__.items() if is_filter or name not in ("ANY", "MATCH")]
         if code not in allowed:
-            return f"Invalid {field} {code}: it takes {', '.join(f'{one.name} ({one.value})' for one in allowed)}"
+            return f"Invalid {field} {code}: it takes {', '.join(f'{member.name} ({member.value})' for member in allowed)}"
     if isinstance(rule, AclFilter):
         return None
     if rule.resource_type == ResourceType.CLUSTER and rule.resource_name != CLUSTER_NAME:
@@ -145,5 +145,5 @@ OPERATIONS: dict[int, tuple[AclOperation, ...]] = {
 
 
 def bits(*operations: int) -> int:
-    """Operations as the bit field of responses (KIP-430): bit n stands for code n."""
+    """Encode operations as the bit field of responses (KIP-430), in which bit n stands for code n."""
     return sum(1 << operation for operation in operations)

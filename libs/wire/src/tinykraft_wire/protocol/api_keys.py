@@ -1,4 +1,4 @@
-"""Kafka's API keys (4.3). The server's table, not this list, says which of them are served, and in which versions."""
+"""The API keys of Apache Kafka 4.3. The broker's `api_table` defines which of them it serves, and in which versions."""
 
 from enum import IntEnum
 

@@ -1,4 +1,4 @@
-"""What `decoding` and `encoding` share: the source of a generated function, and the helpers and errors that it uses."""
+"""Helpers for the generated encoders and decoders of Kafka messages: a builder for their source, and the functions they call."""
 
 import struct
 import uuid
@@ -8,10 +8,10 @@ from typing import Any
 from tinykraft_wire.protocol.message import Struct
 from tinykraft_wire.protocol.types import Field
 
-# Array elements one message may hold: a request is built of objects many times the size of its bytes.
+# The most array elements in one message. A decoded request takes many times the memory of its bytes.
 ELEMENTS_MAX = 250_000
 UVARINT_BYTES_MAX = 5
-# Compact lengths allow more, but Kafka reads no longer strings, and older versions have two bytes for a length.
+# Compact lengths could express more, but Kafka rejects longer strings, and older versions have a two-byte length.
 STRING_BYTES_MAX = 2**15 - 1
 UUIDS_CACHED = 4096
 FIXED = {
@@ -30,7 +30,7 @@ _fields_of_code: dict[str, list[str]] = {}
 
 
 class MalformedMessage(ValueError):
-    """The bytes are not the message they claim to be."""
+    """Raised when bytes cannot be decoded as the expected message."""
 
 
 class LongNumber(MalformedMessage):
@@ -42,7 +42,7 @@ class UnsupportedField(ValueError):
 
 
 def read_uvarint(buffer: Any, position: int) -> tuple[int, int]:
-    """An unsigned varint of at most 32 bits."""
+    """Read an unsigned varint of at most 32 bits, and return it with the position after it."""
     value = shift = 0
     for _ in range(UVARINT_BYTES_MAX):
         byte = buffer[position]
@@ -65,12 +65,12 @@ def write_uvarint(out: bytearray, value: int) -> None:
 
 @lru_cache(maxsize=UUIDS_CACHED)
 def read_uuid(raw: bytes) -> uuid.UUID:
-    """The same topic ids come in every request. A UUID is slow to make, and slow to compare with anything but itself."""
+    """Return the UUID for 16 bytes. It is cached, as topic ids recur and UUIDs are slow to create and to compare."""
     return uuid.UUID(bytes=raw)
 
 
 def take_elements(count: int, size_min: int, left: int, name: str) -> None:
-    """Refuse a count that the bytes left cannot hold, or that is more than a message may hold."""
+    """Count an array's elements. Raises MalformedMessage if they exceed the remaining bytes or the message's limit."""
     if count < 0 or count * size_min > left:
         raise MalformedMessage(f"{name}: {count} elements do not fit into the {left} bytes left")
     elements_left[0] -= count
@@ -112,7 +112,7 @@ def size_min(kind: Any, version: int, flexible: bool) -> int:
 
 
 def field_of(error: BaseException) -> str | None:
-    """`Class.field` whose generated line raised, found in the traceback."""
+    """Return the `Class.field` whose generated line raised an error, by searching its traceback."""
     found, trace = None, error.__traceback__
     while trace is not None:
         lines = _fields_of_code.get(trace.tb_frame.f_code.co_filename)
@@ -123,7 +123,7 @@ def field_of(error: BaseException) -> str | None:
 
 
 class Source:
-    """Lines of one generated function, each with the field it serves."""
+    """The source code of one generated function. Each line records its field, so that errors can name it."""
 
     def __init__(self, cls: type[Struct], version: int, purpose: str) -> None:
         self.file_name = f"<{purpose} {cls.__module__}.{cls.__qualname__} v{version}>"
@@ -146,7 +146,7 @@ class Source:
         self.fields.append(field)
 
     def name(self, value: Any, hint: str) -> str:
-        """A name in the function's globals for a value it needs."""
+        """Add a value to the function's globals, and return its name there."""
         key = f"{hint}_{len(self.names)}"
         self.names[key] = value
         return key

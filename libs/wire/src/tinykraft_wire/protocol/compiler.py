@@ -1,8 +1,8 @@
-"""Turns a declaration into straight-line Python for one version: runs of fixed-size fields become one struct call.
+"""Compiles the declaration of a Kafka message into straight-line Python that encodes or decodes one version of it.
 
-Generated functions have the shape ``decode(buffer, position, end) -> (value, position)`` and ``encode(value, parts)``,
-where the last item of `parts` is the bytearray being written. Every generated line belongs to a field, so that an error
-can name it without any cost on the way.
+The generators are in `decoding` and `encoding`; this module also re-exports the helpers of `codegen`. Generated functions are
+``decode(buffer, position, end) -> (value, position)`` and ``encode(value, parts)``, where the last item of `parts` is the
+bytearray being written. Every generated line belongs to a field, so that an error can name the field at no cost otherwise.
 """
 
 from typing import Any

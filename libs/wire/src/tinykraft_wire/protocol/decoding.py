@@ -1,4 +1,7 @@
-"""Generates the reading half: one function per struct and version. See `compiler` for the shape of what is generated."""
+"""Generates the Python function that decodes one version of a Kafka message or struct, from its declared fields.
+
+In the generated code, `b` is the buffer, `p` the position in it, and `o` the object being filled.
+"""
 
 import struct
 from typing import Any
@@ -11,7 +14,7 @@ _built: dict[tuple[type[Struct], int, bool], Any] = {}
 
 
 def build_decoder(cls: type[Struct], version: int, flexible: bool) -> Any:
-    """``function(buffer, position, end) -> (instance, position)`` for this version."""
+    """Return the cached decoder ``function(buffer, position, end) -> (instance, position)`` for this version."""
     key = (cls, version, flexible)
     if key not in _built:
         _built[key] = _Decoder(cls, version, flexible).build()
@@ -44,7 +47,7 @@ class _Decoder:
         return f"{self.cls.__name__}.{field.name}"
 
     def _default(self, field: Field, target: str) -> None:
-        """What `Field.default_value` makes, without a call."""
+        """Emit the assignment of a field's default. It inlines `Field.default_value` to save a call."""
         source = self.source
         if field.default is not ...:
             source.add(1, f"{target} = {source.name(field.default, 'default')}")
@@ -57,7 +60,7 @@ class _Decoder:
                 self._default(inner, f"{made}.{inner.name}")
 
     def _run(self, indent: int, fields: list[Field]) -> None:
-        """Read fields in order, neighbours of fixed size together."""
+        """Emit reads of the fields in order. Adjacent fixed-size fields share one `struct.unpack_from`."""
         index = 0
         while index < len(fields):
             together = []
@@ -81,7 +84,7 @@ class _Decoder:
                 source.add(indent, f"o.{field.name} = read_uuid(o.{field.name})", self._label(field))
 
     def _value(self, indent: int, field: Field, target: str) -> None:
-        """Read one value of any kind into `target`."""
+        """Emit a read of one value of any kind into `target`."""
         label, source = self._label(field), self.source
         if field.kind in FIXED:
             self._fixed(indent, [field])
@@ -101,7 +104,7 @@ class _Decoder:
                 source.add(indent, f"{target}, p = {decoder}(b, p, end)", label)
 
     def _length(self, indent: int, kind: str, label: str) -> str:
-        """Read a length: compact (plus one) in flexible versions, else two bytes for strings and four for the rest."""
+        """Emit a read of a length: a varint (plus one) in flexible versions, else two bytes for strings and four for the rest."""
         source, length = self.source, self.source.temporary("n")
         if self.flexible:
             source.add(indent, f"{length} = b[p]", label)
@@ -120,7 +123,7 @@ class _Decoder:
     def _sized(self, indent: int, kind: str, nullable: bool, target: str, label: str) -> None:
         source = self.source
         length = self._length(indent, kind, label)
-        # Records may be null in every version; nobody sends more of a null than its length.
+        # Records may be null in every version.
         if nullable or kind == "records":
             source.add(indent, f"if {length} == -1: {target} = None", label)
             source.add(indent, "else:", label)
@@ -162,7 +165,7 @@ class _Decoder:
         source.add(indent, f"{target} = {items}", label)
 
     def _tagged(self, fields: list[Field]) -> None:
-        """The tagged fields at the end: ascending tags, each with its size; unknown ones are skipped."""
+        """Emit reads of the tagged fields at the end, which have ascending tags and a size each. Unknown ones are skipped."""
         source, label = self.source, f"{self.cls.__name__}'s tagged fields"
         source.add(1, "count = b[p]", label)
         source.add(1, "p += 1", label)

@@ -1,4 +1,7 @@
-"""Generates the writing half: one function per struct and version. See `compiler` for the shape of what is generated."""
+"""Generates the Python function that encodes one version of a Kafka message or struct, from its declared fields.
+
+In the generated code, `o` is the object, `parts` the list of output buffers, and `out` the last of them.
+"""
 
 import struct
 from typing import Any
@@ -11,7 +14,7 @@ _built: dict[tuple[type[Struct], int, bool], Any] = {}
 
 
 def build_encoder(cls: type[Struct], version: int, flexible: bool) -> Any:
-    """``function(instance, parts)`` for this version."""
+    """Return the cached encoder ``function(instance, parts)`` for this version."""
     key = (cls, version, flexible)
     if key not in _built:
         _built[key] = _Encoder(cls, version, flexible).build()
@@ -19,7 +22,7 @@ def build_encoder(cls: type[Struct], version: int, flexible: bool) -> Any:
 
 
 def holds_records(kind: Any) -> bool:
-    """Whether writing a value may start a new buffer."""
+    """Return whether a type contains record batches, which start a new output buffer."""
     if isinstance(kind, str):
         return kind == "records"
     return any(holds_records(field.element if field.kind == "array" else field.kind) for field in kind.FIELDS)
@@ -49,14 +52,14 @@ class _Encoder:
         return f"{self.cls.__name__}.{field.name}"
 
     def _differs(self, field: Field, value: str) -> str:
-        """An expression: whether `value` is not the field's default. Comparing whole structs would cost a call each."""
+        """Return an expression that tests whether `value` differs from the field's default. Structs are compared inline."""
         if isinstance(field.kind, str) or field.nullable is not NEVER:
             default = self.source.name(field.default_value(), "default")
             return f"({value} is not {default} and {value} != {default})"
         return "(" + " or ".join(self._differs(inner, f"{value}.{inner.name}") for inner in field.kind.FIELDS) + ")"
 
     def _refuse(self, field: Field) -> None:
-        # A list that may be null in other versions counts as unset both ways.
+        # An array that is nullable in other versions counts as unset both when it is empty and when it is None.
         unset = self._differs(field, f"o.{field.name}") + (f" and o.{field.name} is not None" if field.kind == "array" else "")
         self.source.add(1, f"if {unset}: refuse_field({self._label(field)!r}, {self.version})", self._label(field))
 
@@ -134,7 +137,7 @@ class _Encoder:
         source.add(indent, f"out += {data}", label)
 
     def _records(self, indent: int, value: str, label: str) -> None:
-        """The length here, the batches as buffers of their own, and a new bytearray for what follows."""
+        """Emit a write of record batches. They become buffers of their own, so that they are not copied."""
         source, length = self.source, self.source.temporary("n")
         source.add(indent, f"if isinstance({value}, (list, tuple)):", label)
         source.add(indent + 1, f"{length} = sum(map(len, {value}))", label)
@@ -173,7 +176,7 @@ class _Encoder:
                 source.add(indent, "out = parts[-1]", label)
 
     def _tagged(self, fields: list[Field]) -> None:
-        """Only what differs from its default is written, in the order of the tags."""
+        """Emit writes of the tagged fields that differ from their defaults, in the order of their tags."""
         source = self.source
         if not fields:
             source.add(1, "out.append(0)")

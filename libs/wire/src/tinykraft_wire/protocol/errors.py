@@ -150,7 +150,7 @@ class ErrorCode(IntEnum):
 class KafkaError(Exception):
     """An error with Kafka's code and a message that names the problem and the allowed values."""
 
-    # Characters. A message may quote a name of any length, and has to fit the 32,767 bytes of a response's string.
+    # In characters. A message may quote a name of any length, but must fit the 32,767 bytes of a response's string.
     MESSAGE_MAX = 8000
 
     def __init__(self, code: ErrorCode, message: str | None = None) -> None:

@@ -1,4 +1,4 @@
-"""Request and response headers.
+"""Encodes and decodes the headers of Kafka's requests and responses.
 
 A request header carries a client id in the old string form in every version; version 2 (flexible) adds tagged fields.
 ApiVersions always has response header 0, because the client does not know yet which versions the broker supports (KIP-511).
@@ -26,9 +26,9 @@ class RequestHeader(NamedTuple):
 
 
 def decode_request_header(frame: Buffer, flexible_from: int | None) -> tuple[RequestHeader, int]:
-    """The header and where the body begins. `flexible_from`: the API's first flexible version, None when it has none.
+    """Decode a request header, and return it with the position of the body. Raises MalformedMessage if it is invalid.
 
-    Raises MalformedMessage.
+    `flexible_from` is the API's first version with tagged fields, or None if it has none.
     """
     try:
         api_key, api_version, correlation_id, length = _FIXED.unpack_from(frame)
@@ -53,7 +53,7 @@ def decode_request_header(frame: Buffer, flexible_from: int | None) -> tuple[Req
 
 
 def peek_api(frame: Buffer) -> tuple[int, int, int]:
-    """API key, version and correlation id of a frame; raises MalformedMessage if it is too short for them."""
+    """Return the API key, version and correlation id of a frame. Raises MalformedMessage if it is too short."""
     if len(frame) < _PREFIX.size:
         raise MalformedMessage(f"RequestHeader: the frame has {len(frame)} bytes, at least {_FIXED.size} are needed")
     key, version, correlation_id = _PREFIX.unpack_from(frame)
@@ -74,7 +74,6 @@ def _skip_tagged(frame: Buffer, position: int) -> int:
 
 
 def encode_request_header(header: RequestHeader, *, flexible: bool) -> bytearray:
-    """For clients: the header of a request."""
     client_id = header.client_id.encode() if header.client_id is not None else b""
     length = len(client_id) if header.client_id is not None else -1
     out = bytearray(_FIXED.pack(header.api_key, header.api_version, header.correlation_id, length))
@@ -85,11 +84,11 @@ def encode_request_header(header: RequestHeader, *, flexible: bool) -> bytearray
 
 
 def encode_response_header(correlation_id: int, api_key: int, *, flexible: bool) -> bytes:
-    """Version 1 (with tagged fields, of which there are none) for flexible responses, version 0 otherwise."""
+    """Encode a response header: version 1, with no tagged fields set, for flexible responses, and version 0 otherwise."""
     header = _CORRELATION.pack(correlation_id)
     return header + b"\0" if flexible and api_key != ApiKey.API_VERSIONS else header
 
 
 def response_header_size(api_key: int, *, flexible: bool) -> int:
-    """For clients: the size of the header before the body, as long as the broker sends no tagged fields in it."""
+    """Return the size of a response header, provided that the broker sends no tagged fields in it."""
     return _CORRELATION.size + (1 if flexible and api_key != ApiKey.API_VERSIONS else 0)

@@ -1,4 +1,4 @@
-"""Messages as plain classes with slots, made from their declarations.
+"""The base classes of Kafka's protocol messages. A metaclass turns their field declarations into plain classes with slots.
 
 `Struct` is a nested part, `Request` and `Response` are whole messages with an API key, `Record` is the value or key of a
 record in one of the internal logs (its number is `API_KEY` as well). Constructors take keywords; omitted fields have
@@ -32,14 +32,14 @@ class MessageType(type):
 
 
 class Struct(metaclass=MessageType):
-    """Base of everything that has fields."""
+    """The base of messages and of their nested parts."""
 
     FIELDS: ClassVar[tuple[Field, ...]]
     _values: ClassVar["attrgetter[Any]"]
 
     @classmethod
     def _describe(cls) -> None:
-        """Hook of the metaclass for class options; a nested struct has none."""
+        """Apply the class options of a declaration. The metaclass calls this; a nested struct has none."""
 
     def __init__(self, **values: Any) -> None:
         """Compile this class's constructor, put it in place of this one, and run it."""

@@ -1,4 +1,4 @@
-"""Encodes a message with a long array piece by piece, so that an event loop can do other work in between.
+"""Encodes a Kafka message with a long array piece by piece, so that an event loop can do other work in between.
 
 The result is that of `codec.encode`. Only an array of the message itself is divided, not one inside its elements.
 """
@@ -14,7 +14,7 @@ from tinykraft_wire.protocol.types import Buffer, Field
 
 
 class _Gap:
-    """Stands in for an array: its length is written, and it notes where its elements would begin."""
+    """A placeholder for an array: the encoder writes its length, and it records where the elements would begin."""
 
     def __init__(self, length: int, parts: list[Any]) -> None:
         self._length = length
@@ -37,7 +37,7 @@ def _arrays(cls: type[Message], version: int) -> tuple[Field, ...]:
 
 
 def long_array(message: Message, version: int, length_min: int) -> Field | None:
-    """An array of at least so many structs, if the message has one."""
+    """Return the message's first array of structs with at least `length_min` elements, or None."""
     for field in _arrays(type(message), version):
         if len(getattr(message, field.name) or ()) >= length_min:
             return field
@@ -45,13 +45,13 @@ def long_array(message: Message, version: int, length_min: int) -> Field | None:
 
 
 def encode_in_pieces(message: Message, version: int, array: Field, piece_length: int) -> Generator[None, None, list[Buffer]]:
-    """Yields after every `piece_length` elements of `array`, which `long_array` has returned."""
+    """Encode a message, yielding after every `piece_length` elements of `array`, which comes from `long_array`."""
     cls, elements = type(message), getattr(message, array.name)
     parts: list[Any] = [bytearray()]
     outline, gap = copy(message), _Gap(len(elements), parts)
     setattr(outline, array.name, gap)
     compiler.compile_encoder(cls, version)(outline, parts)
-    # No message has records outside of its arrays.
+    # The rest is a single buffer, because no message has record batches outside of its arrays.
     (around,) = parts
     parts = [around[: gap.position]]
     encoder = compiler.compile_encoder(array.element, version, cls.is_flexible(version))

@@ -1,7 +1,8 @@
-"""Wire types as a declaration names them, version ranges, and Kafka's spelling of uuids.
+"""The field types with which Kafka's protocol messages are declared, version ranges, and Kafka's text form of UUIDs.
 
-A declaration reads ``name: str = string("0-12", ignorable=True)``: the first argument is the range of versions that have
-the field (all when left out), ``nullable`` the range in which it may be null, ``tag`` its number among the tagged fields.
+In a declaration such as ``name: str = string("0-12", ignorable=True)``, the first argument is the range of versions that have the
+field (all by default). ``nullable`` is the range in which it may be null, and ``tag`` its number among the tagged fields. An
+``ignorable`` field is dropped silently in versions that lack it, where setting any other field is an error.
 """
 
 import base64
@@ -10,16 +11,16 @@ from collections.abc import Sequence, Sized
 from typing import Any
 
 Buffer = bytes | bytearray | memoryview
-# `Sized`: bytes that are stored elsewhere until they are sent. The codec passes them on, and needs only their number.
+# `Sized` stands for bytes that stay elsewhere until they are sent. The codec passes them on, and needs only their length.
 Records = Buffer | Sequence[Buffer | Sized]
 UUID = uuid.UUID
 ZERO_UUID = uuid.UUID(int=0)
-# "Any version from here on".
+# The upper end of an open range such as "9+".
 VERSION_MAX = 32767
 
 
 def uuid_to_base64(value: uuid.UUID) -> str:
-    """Kafka's spelling: url-safe base64 without padding, 22 characters."""
+    """Format a UUID as Kafka does: 22 characters of URL-safe base64 without padding."""
     return base64.urlsafe_b64encode(value.bytes).decode().rstrip("=")
 
 
@@ -61,7 +62,7 @@ class Field:
     def __init__(
         self, kind: Any, versions: Versions, nullable: Versions, *, default: Any, ignorable: bool, tag: int | None
     ) -> None:
-        self.name = ""  # the metaclass knows it
+        self.name = ""  # set by the metaclass
         self.kind = kind
         self.element: Any = None
         self.versions = versions

@@ -1,1 +1,1 @@
-"""One record batch: header, checksum, compression, records. Only format version 2, the one that Kafka 4 writes."""
+"""Reads and builds Kafka record batches: header, checksum, compression and records. Only message format 2 is supported."""

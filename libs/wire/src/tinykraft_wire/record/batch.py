@@ -17,12 +17,12 @@ Buffer = bytes | bytearray | memoryview
 MAGIC = 2
 HEADER_SIZE = 61
 HEADER_BYTES = HEADER_SIZE
-# Base offset and length: what `batch_length` does not count.
+# The size of the base offset and the length field, which `batch_length` does not count.
 LOG_OVERHEAD = 12
 MAGIC_POSITION = 16
 # Where the checksummed part begins: the attributes.
 CRC_START = 21
-# The smallest length of any format version; with a smaller one the bytes are not a log (Kafka's bound, too).
+# The smallest batch length of any format version, as in Kafka. A smaller one means that the bytes are not a log.
 RECORD_OVERHEAD_MIN = 14
 
 NO_TIMESTAMP = -1

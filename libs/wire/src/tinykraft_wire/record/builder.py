@@ -1,4 +1,4 @@
-"""Builds record batches: `build_batch` from a list of records, or `RecordBatchBuilder` one record at a time."""
+"""Builds Kafka record batches: `build_batch` from a list of records, or `RecordBatchBuilder` one record at a time."""
 
 from collections.abc import Iterable, Sequence
 from enum import IntEnum
@@ -143,7 +143,7 @@ class RecordBatchBuilder:
 
 
 def _sealed(header: BatchHeader, body: bytes) -> bytes:
-    """The header with its checksum, and the records."""
+    """Compute the checksum, and return the whole batch."""
     crc = crc32c(body, crc32c(pack_header(header)[CRC_START:]))
     return pack_header(header._replace(crc=crc)) + body
 

@@ -1,6 +1,6 @@
-"""The codecs of record batches, each a single call into C. Raw snappy is read as well as the framed one that Java writes.
+"""Compresses and decompresses the records of Kafka batches with gzip, snappy, lz4 or zstd, through the library cramjam.
 
-Invariant: decompression never returns more than `DECOMPRESSED_BYTES_MAX`, whatever the input.
+Snappy is read both raw and in the framed format that Java writes. Decompression is limited in size, whatever the input.
 """
 
 from collections.abc import Iterator
@@ -16,16 +16,16 @@ NONE, GZIP, SNAPPY, LZ4, ZSTD = range(5)
 CODEC_NAMES = ("none", "gzip", "snappy", "lz4", "zstd")
 # A batch of 1 MiB on the wire may expand a thousandfold; data larger than this is refused.
 DECOMPRESSED_BYTES_MAX = 128 << 20
-# The first guess of the decompressed size, as a multiple of the compressed one, and the least it may be.
+# The first output buffer is this multiple of the compressed size, but at least _GUESS_BYTES_MIN.
 _GUESS_FACTOR = 4
 _GUESS_BYTES_MIN = 64 << 10
-# What cramjam's error says when the output does not fit.
+# The text in cramjam's error when the output buffer is too small.
 _NO_ROOM = "write whole buffer"
 # snappy-java's frame: magic, version, compatible version, then blocks with a length each.
 _XERIAL_MAGIC = b"\x82SNAPPY\x00"
 _XERIAL_HEADER = _XERIAL_MAGIC + b"\x00\x00\x00\x01\x00\x00\x00\x01"
 _XERIAL_BLOCK_BYTES = 32 << 10
-# The input of one part of `compress_in_parts`. From this level on, zstd compresses only a few megabytes a second.
+# The input size of one part of `compress_in_parts`. From _SLOW_ZSTD_LEVEL on, zstd manages only a few megabytes a second.
 _PART_BYTES, _SLOW_PART_BYTES = 64 << 10, 8 << 10
 _SLOW_ZSTD_LEVEL = 13
 
@@ -51,7 +51,7 @@ def compress(codec: int, data: Buffer, level: int | None = None) -> bytes:
         return b"".join(_compress_snappy(memoryview(data)))
     if codec == LZ4:
         compressor = _compressor(LZ4, level)
-        compressor.compress(bytes(data))  # it takes no other buffer
+        compressor.compress(bytes(data))  # it accepts only bytes
         return bytes(compressor.finish())
     if codec == ZSTD:
         return bytes(cramjam.zstd.compress(data, level))
@@ -59,7 +59,7 @@ def compress(codec: int, data: Buffer, level: int | None = None) -> bytes:
 
 
 def compress_in_parts(codec: int, data: Buffer, level: int | None = None) -> Iterator[bytes]:
-    """As `compress`, but each part takes a few milliseconds at most. Together they are one frame: some clients read no more."""
+    """Compress in parts that take a few milliseconds each. They form one frame, because some clients read only one."""
     view = memoryview(data)
     size = _SLOW_PART_BYTES if codec == ZSTD and (level or 0) >= _SLOW_ZSTD_LEVEL else _PART_BYTES
     if len(view) <= size:
@@ -86,7 +86,7 @@ def _compressor(codec: int, level: int | None) -> Any:
 
 
 def decompress(codec: int, data: Buffer, limit_bytes: int = DECOMPRESSED_BYTES_MAX) -> bytes:
-    """Raises CompressionError when the data is damaged or would exceed `limit_bytes`."""
+    """Decompress data. Raises CompressionError if it is damaged or would exceed `limit_bytes`."""
     if codec == NONE:
         return bytes(data)
     try:
@@ -100,7 +100,7 @@ def decompress(codec: int, data: Buffer, limit_bytes: int = DECOMPRESSED_BYTES_M
 
 
 def decompress_into(codec: int, data: Buffer, out: memoryview) -> int:
-    """As `decompress`, with the size of `out` as the limit; how many bytes were written."""
+    """Decompress into `out`, and return the number of bytes written. Raises CompressionError like `decompress`."""
     if codec not in (GZIP, LZ4, ZSTD):
         whole = decompress(codec, data, len(out))
         out[: len(whole)] = whole

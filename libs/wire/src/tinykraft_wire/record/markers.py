@@ -1,4 +1,4 @@
-"""Transaction markers: the control batch that ends a producer's transaction in one partition."""
+"""Builds and reads Kafka's transaction markers: the control batches that commit or abort a transaction in one partition."""
 
 from typing import NamedTuple
 
@@ -8,12 +8,12 @@ from tinykraft_wire.record.batch import BatchHeader, Buffer
 from tinykraft_wire.record.builder import ControlType, build_control_batch, control_type
 from tinykraft_wire.record.records import InvalidRecord, iter_records
 
-# What precedes the value: its version.
+# The two-byte version that precedes a marker's value.
 _VERSION = b"\x00\x00"
 
 
 class Marker(NamedTuple):
-    """How a transaction ended, and which coordinator said so. Producer id and epoch are in the batch's header."""
+    """The outcome of a transaction, and its coordinator's epoch. The producer id and epoch are in the batch's header."""
 
     committed: bool
     coordinator_epoch: int
@@ -22,7 +22,6 @@ class Marker(NamedTuple):
 def build_marker(
     producer_id: int, producer_epoch: int, *, committed: bool, coordinator_epoch: int, timestamp: int, base_offset: int = 0
 ) -> bytes:
-    """A batch with one marker."""
     return build_control_batch(
         ControlType.COMMIT if committed else ControlType.ABORT,
         b"".join([_VERSION, *encode(EndTxnMarker(coordinator_epoch=coordinator_epoch), 0)]),
@@ -35,7 +34,7 @@ def build_marker(
 
 
 def read_marker(batch: Buffer, header: BatchHeader) -> Marker | None:
-    """The marker in exactly one batch; None for any other batch, and for a marker that compaction has emptied."""
+    """Return the marker in a batch, or None for any other batch and for a marker that compaction has emptied."""
     record = next(iter_records(batch, header), None) if header.is_control else None
     if record is None or (kind := control_type(record.key)) not in (ControlType.ABORT, ControlType.COMMIT):
         return None

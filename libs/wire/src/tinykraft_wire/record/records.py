@@ -1,4 +1,4 @@
-"""Decodes the records inside a batch, with any compression codec.
+"""Decodes the records inside a Kafka record batch, with any compression codec.
 
 Decoding is safe for untrusted input: the decompressed size and the number of headers are bounded, and bad bytes raise a
 `KafkaError` that says what is wrong.

@@ -1,4 +1,4 @@
-"""Zig-zag variable-length integers, as records use them. Reading raises IndexError at the end of the buffer."""
+"""The zig-zag variable-length integers of Kafka's record format. Reading raises IndexError at the end of the buffer."""
 
 _BYTES_MAX = 10
 

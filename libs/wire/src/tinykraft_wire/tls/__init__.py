@@ -1,6 +1,6 @@
 """TLS from Kafka's `ssl.*` settings, for clients and brokers. All cryptography is that of Python's `ssl`.
 
-`stores` reads keys and certificates, `contexts` makes an `ssl.SSLContext` of them, `session` is one connection without its
-socket, `subjects` reads the names in a certificate, and `failures` puts errors into words. Import them only when TLS is used:
-`ssl` takes time to load, and a browser lacks it.
+`stores` reads keys and certificates, `contexts` builds an `ssl.SSLContext`, `session` is a connection without I/O, `subjects`
+reads the names in a certificate, and `failures` explains errors. Import them only when TLS is used, because `ssl` is slow to load
+and missing in the browser.
 """

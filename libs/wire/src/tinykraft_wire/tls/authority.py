@@ -1,6 +1,6 @@
-"""A small certificate authority, and the certificates that it issues, as PEM files.
+"""A small certificate authority that issues TLS certificates for Kafka brokers and clients as PEM files.
 
-Keys are on the curve P-256: every client takes them, and one is made in under a millisecond. Needs `tinykraft[tls]`.
+Keys use the curve P-256, which every client accepts and which is generated in under a millisecond. Needs `tinykraft[tls]`.
 """
 
 import base64
@@ -25,7 +25,7 @@ except ImportError as error:
 
 LOCAL_HOSTS = ("localhost", "127.0.0.1", "::1")
 VALID_DAYS = 365
-# A certificate is valid from a day before it is made, for clocks that differ.
+# A certificate is valid from a day before it is issued, to allow for clock skew.
 BACKDATED = timedelta(days=1)
 _PEM = serialization.Encoding.PEM
 # The identifier of pkcs8ShroudedKeyBag (RFC 7292) in DER.
@@ -34,7 +34,7 @@ _KEY_BAG = bytes.fromhex("060b2a864886f70d010c0a0102")
 
 @dataclass(frozen=True)
 class Certificate:
-    """`path` has key and certificate, which is Kafka's PEM key store; librdkafka and Python take them as two files."""
+    """The files of an issued certificate. `path` has both key and certificate, as Kafka's PEM key store does."""
 
     subject: str
     path: Path
@@ -44,7 +44,7 @@ class Certificate:
 
     @property
     def settings(self) -> dict[str, str]:
-        """The stores of a broker or a Java client that shows this certificate, and trusts its authority."""
+        """The `ssl.*` settings with which a broker or Java client presents this certificate and trusts its authority."""
         return {
             "ssl.keystore.type": "PEM",
             "ssl.keystore.location": str(self.path),
@@ -54,10 +54,10 @@ class Certificate:
 
 
 class CertificateAuthority:
-    """Its certificate is the file `path` in `directory`, valid for `days` from now. Its key is new, and stays in memory.
+    """An authority whose certificate is written to `path` in `directory`, and is valid for `days`.
 
-    With `keeps_key` the key is in that directory too, and is used again: certificates of earlier times then stay valid.
-    Its own certificate and those that it issues are valid from `backdated` before they are made.
+    Its key is new and stays in memory. With `keeps_key` it is stored in the directory and reused, so that earlier certificates
+    stay valid. All certificates are valid from `backdated` before they are issued.
     """
 
     def __init__(
@@ -93,10 +93,10 @@ class CertificateAuthority:
     def issue(
         self, name: str, hosts: Sequence[str] = LOCAL_HOSTS, *, subject: str = "", days: int = VALID_DAYS, password: str = ""
     ) -> Certificate:
-        """A certificate for servers at `hosts` and for clients. Issuing a name again replaces its files, as a renewal does.
+        """Issue a certificate for clients and for servers at `hosts`. Issuing a name again replaces its files.
 
-        `subject`: in RFC 2253, by default CN=name. With negative `days` it has expired. `password` encrypts the key;
-        give it to the holder as `ssl.key.password`.
+        `subject` is in RFC 2253 form, and defaults to CN=name. Negative `days` give an expired certificate. `password` encrypts
+        the key; give it to the holder as `ssl.key.password`.
         """
         key = ec.generate_private_key(ec.SECP256R1())
         owner = x509.Name.from_rfc4514_string(subject) if subject else _common_name(name)
@@ -113,7 +113,7 @@ class CertificateAuthority:
         return Certificate(owner.rfc4514_string(), paths[0], paths[1], paths[2], self.path)
 
     def _builder(self, subject: x509.Name, key: ec.EllipticCurvePrivateKey, days: int) -> x509.CertificateBuilder:
-        """With the identifiers of both keys, which Python requires since 3.13."""
+        """Start a certificate with the subject and authority key identifiers, which Python requires since 3.13."""
         now = datetime.now(UTC)
         end = now + timedelta(days=days)
         return (
@@ -126,7 +126,7 @@ class CertificateAuthority:
 
 
 def _kept_key(path: Path) -> ec.EllipticCurvePrivateKey:
-    """A new one in place of one that is missing or damaged."""
+    """Load the stored key, or generate and store a new one if it is missing or damaged."""
     with suppress(FileNotFoundError, ValueError):
         found = serialization.load_pem_private_key(path.read_bytes(), None)
         if isinstance(found, ec.EllipticCurvePrivateKey):
@@ -138,16 +138,17 @@ def _kept_key(path: Path) -> ec.EllipticCurvePrivateKey:
 
 
 def _key_text(key: ec.EllipticCurvePrivateKey, password: str) -> bytes:
-    """Apache Kafka on Java 17 opens no key that is encrypted with PBES2, the library's only way for PEM.
+    """Return a private key as PEM, encrypted if there is a password.
 
-    For PKCS12 the library has an older one, and the encrypted key in such a store is that of PKCS #8.
+    Kafka on Java 17 cannot open PBES2, the library's only encryption for PEM. Its PKCS12 export supports an older scheme, so the
+    encrypted PKCS #8 key is extracted from such a store.
     """
     if not password:
         return key.private_bytes(_PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
     builder = serialization.PrivateFormat.PKCS12.encryption_builder()
     encryption = builder.key_cert_algorithm(pkcs12.PBES.PBESv1SHA1And3KeyTripleDESCBC).build(password.encode())
     bag = pkcs12.serialize_key_and_certificates(None, key, None, None, encryption).partition(_KEY_BAG)[2]
-    # A tag, and a length of 128 to 255 in two bytes.
+    # Skip the DER tag, and a length of 128 to 255 in two bytes.
     encrypted = bag[3 : 3 + bag[2]]
     lines = textwrap.fill(base64.b64encode(encrypted).decode(), 64)
     return f"-----BEGIN ENCRYPTED PRIVATE KEY-----\n{lines}\n-----END ENCRYPTED PRIVATE KEY-----\n".encode()
@@ -165,7 +166,7 @@ def _host(host: str) -> x509.GeneralName:
 
 
 def write_private(path: Path, content: bytes) -> None:
-    """For the owner alone, and all at once: a broker may be watching the file."""
+    """Write a file that only its owner can read. It is replaced atomically, because a broker may be watching it."""
     new = path.with_name(f"{path.name}.new")
     with open(new, "wb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
         file.write(content)

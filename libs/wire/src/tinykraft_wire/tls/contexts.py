@@ -1,7 +1,7 @@
-"""An `ssl.SSLContext` for either side of a connection, from `ssl.*` settings in Java's spelling.
+"""Builds an `ssl.SSLContext` for a Kafka client or listener, from `ssl.*` settings with Java's names.
 
-As in Java, every certificate of a trust store is trusted, be it a root or not. Versions before TLS 1.2 are never spoken. Python
-cannot choose among the cipher suites of TLS 1.3: naming one allows all three. Source: ``DefaultSslEngineFactory``.
+As in Java, every certificate of a trust store is trusted, whether it is a root or not. TLS before 1.2 is never used. Python
+cannot choose among the cipher suites of TLS 1.3, so naming one allows all three. Source: ``DefaultSslEngineFactory``.
 """
 
 import contextlib
@@ -19,15 +19,15 @@ IDENTIFICATION = "ssl.endpoint.identification.algorithm"
 PROTOCOLS, CIPHER_SUITES = "ssl.enabled.protocols", "ssl.cipher.suites"
 TLS_1_3_SUITES = frozenset({"TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256"})
 _VERSIONS = {"TLSv1.2": ssl.TLSVersion.TLSv1_2, "TLSv1.3": ssl.TLSVersion.TLSv1_3}
-# Older files list these beside the others; Java has disabled them too.
+# Older configurations still list these versions. They are ignored, since Java has disabled them too.
 _RETIRED = ("SSLv2Hello", "SSLv3", "TLSv1", "TLSv1.1")
 _VERIFY_MODES = {"none": ssl.CERT_NONE, "requested": ssl.CERT_OPTIONAL, "required": ssl.CERT_REQUIRED}
 
 
 def client_context(settings: Mapping[str, str], stores: Stores | None = None) -> ssl.SSLContext:
-    """For connections to brokers.
+    """Build the context for connections to brokers. Raises TlsConfigError if a setting or a store cannot be used.
 
-    `stores`: those of the settings, if they are read already. Raises TlsConfigError if a setting or a store cannot be used.
+    Pass `stores` if the settings' key store and trust store have already been read.
     """
     algorithm = settings.get(IDENTIFICATION, "https").strip().strip("\"'")
     if algorithm.lower() not in ("https", ""):
@@ -41,12 +41,12 @@ def client_context(settings: Mapping[str, str], stores: Stores | None = None) ->
 
 
 def server_context(settings: Mapping[str, str], stores: Stores) -> ssl.SSLContext:
-    """For a listener. Raises TlsConfigError if a setting or a store cannot be used."""
+    """Build the context for a broker's listener. Raises TlsConfigError if a setting or a store cannot be used."""
     if not stores.key:
         raise TlsConfigError("there is no key store: set ssl.keystore.location to a file with a private key and its certificate")
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.verify_mode = _VERIFY_MODES[settings.get(CLIENT_AUTH, "none")]
-    # Kafka's clients keep their connections, so tickets for resuming one would only make each handshake cost more.
+    # Kafka's clients keep their connections, so session tickets would only make each handshake more expensive.
     context.num_tickets = 0
     _configure(context, settings, stores)
     return context
@@ -59,7 +59,7 @@ def _configure(context: ssl.SSLContext, settings: Mapping[str, str], stores: Sto
     if stores.key:
         _load_key(context, stores)
     if context.verify_mode == ssl.CERT_NONE:
-        # With a trust store, OpenSSL would look in it for a longer chain at every handshake.
+        # Load no trust store, because OpenSSL would search it for a longer chain at every handshake.
         return
     if stores.trusted:
         try:
@@ -96,7 +96,7 @@ def _choose_algorithms(context: ssl.SSLContext, settings: Mapping[str, str]) -> 
 
 
 def _openssl_name(suite: str) -> str:
-    """TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256 is ECDHE-RSA-AES128-GCM-SHA256 there."""
+    """Convert a cipher suite's IANA name to OpenSSL's, such as ECDHE-RSA-AES128-GCM-SHA256."""
     name = re.sub(r"^TLS_(RSA_WITH_)?|WITH_|CBC_|(?<=POLY1305)_SHA256", "", suite)
     return name.replace("AES_", "AES").replace("_", "-")
 
@@ -104,7 +104,7 @@ def _openssl_name(suite: str) -> str:
 def _load_key(context: ssl.SSLContext, stores: Stores) -> None:
     try:
         with _as_file(stores.key + stores.chain) as path:
-            # With None for a password, OpenSSL would ask at the terminal.
+            # The password must not be None, or OpenSSL would prompt for it at the terminal.
             context.load_cert_chain(path, password=stores.key_password)
     except (ssl.SSLError, ValueError) as error:
         reason = getattr(error, "reason", None) or ""
@@ -123,7 +123,7 @@ def _load_key(context: ssl.SSLContext, stores: Stores) -> None:
 
 @contextlib.contextmanager
 def _as_file(text: str) -> Iterator[str]:
-    """Python loads keys only from files. On Linux this one is in memory; elsewhere only its owner can read it."""
+    """Yield the path of a private temporary file, in memory on Linux, because Python loads keys only from files."""
     if hasattr(os, "memfd_create") and os.path.isdir("/proc/self/fd"):
         with open(os.memfd_create("key"), "w", encoding="ascii") as file:
             file.write(text)

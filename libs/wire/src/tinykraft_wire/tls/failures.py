@@ -1,4 +1,4 @@
-"""What has gone wrong with TLS, in words that name the setting to look at."""
+"""Translates OpenSSL's errors into messages that name the Kafka `ssl.*` setting to check."""
 
 import ssl
 
@@ -8,7 +8,7 @@ _UNKNOWN_ISSUER = (2, 18, 19, 20, 21)
 _REFUSED = "the other side does not accept the certificate that it was shown"
 _NO_VERSION = "the two sides have no version of TLS in common (ssl.enabled.protocols)"
 _NO_TLS = "the other side does not speak TLS; both need the same security protocol"
-# By the end of OpenSSL's reason: the names of alerts begin with a version.
+# The keys are suffixes of OpenSSL's reasons, because the names of alerts begin with a protocol version.
 _REASONS = {
     "PEER_DID_NOT_RETURN_A_CERTIFICATE": "the client showed no certificate, and ssl.client.auth=required",
     "ALERT_CERTIFICATE_REQUIRED": "the other side requires a certificate; set ssl.keystore.location",
@@ -32,7 +32,7 @@ class TlsConfigError(ValueError):
 
 
 def explain(error: OSError) -> str:
-    """One line about an error of a TLS connection."""
+    """Return a one-line explanation of an error on a TLS connection."""
     if isinstance(error, ssl.SSLCertVerificationError):
         problem = f"the certificate of the other side is not accepted: {error.verify_message.rstrip('.')}"
         if error.verify_code in _OTHER_HOST:

@@ -1,7 +1,7 @@
-"""Key stores and trust stores as PEM text, from files in PEM or PKCS12, or from the settings themselves.
+"""Reads Kafka's key stores and trust stores into PEM text, from PEM or PKCS12 files, or from the settings themselves.
 
-The content of a file decides what it is, not `ssl.keystore.type`: Java, too, opens PKCS12 under the default type, JKS. PKCS12
-needs the library cryptography. Leaves out: JKS, which gets the command that converts it. Source: ``DefaultSslEngineFactory``.
+A file's content decides its format, not `ssl.keystore.type`, because Java also opens PKCS12 under the default type, JKS. PKCS12
+needs the library cryptography. JKS is rejected with the command that converts it. Source: ``DefaultSslEngineFactory``.
 """
 
 import re
@@ -22,7 +22,7 @@ _BLOCK = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----([^-]*(?:-[^-]+)*)-----END \1-
 # How OpenSSL's older format marks an encrypted key.
 _ENCRYPTION = re.compile(r"Proc-Type:\s*4,ENCRYPTED\s*DEK-Info:\s*([\w-]+,[0-9A-Fa-f]{16,32})")
 _JAVA_STORES = {b"\xfe\xed\xfe\xed": "JKS", b"\xce\xce\xce\xce": "JCEKS"}
-# A sequence that begins with the version, 3.
+# A PKCS12 file is a DER sequence that begins with the version, 3.
 _PKCS12 = re.compile(rb"\x30.{1,5}?\x02\x01\x03", re.DOTALL)
 ReadFile = Callable[[str], bytes]
 
@@ -43,7 +43,7 @@ def read_file(path: str) -> bytes:
 
 
 def pem_of(settings: Mapping[str, str], read: ReadFile = read_file) -> Stores:
-    """The stores that these settings name, in Java's spelling. Raises TlsConfigError if one cannot be read."""
+    """Read the stores that settings with Java's names refer to. Raises TlsConfigError if one cannot be read."""
     password = settings.get(KEY_PASSWORD) or settings.get(KEY_STORE_PASSWORD, "")
     chain, key = _key_store(settings, read)
     return Stores(_trust_store(settings, read), chain, key, password if "ENCRYPTED" in key else "")
@@ -101,7 +101,7 @@ def _file_as_pem(settings: Mapping[str, str], name: str, password_name: str, rea
         )
     if _PKCS12.match(data):
         return _pkcs12_as_pem(data, source, password_name, settings.get(password_name, ""))
-    # Without its zeros, ASCII in UTF-16 is ASCII.
+    # Removing the zero bytes turns ASCII text in UTF-16 into plain ASCII.
     text = data.replace(b"\0", b"").decode("latin-1")
     if _BEGIN not in text:
         raise TlsConfigError(f"{source} is {'neither PEM nor PKCS12' if data.strip() else 'empty'}")
@@ -128,11 +128,11 @@ def _pkcs12_as_pem(data: bytes, source: str, password_name: str, password: str) 
     certificates = dict.fromkeys([own, *others] if own else others)
     pem = serialization.Encoding.PEM
     key_text = key.private_bytes(pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()) if key else b""
-    return (key_text + b"".join(one.public_bytes(pem) for one in certificates)).decode()
+    return (key_text + b"".join(certificate.public_bytes(pem) for certificate in certificates)).decode()
 
 
 def _blocks(text: str, kind: str) -> list[str]:
-    """The PEM blocks of a kind, in the lines that OpenSSL needs: a value in a properties file or a variable has lost them."""
+    """Return the PEM blocks of a kind, restoring the line breaks that a properties file or a variable may have lost."""
     found = []
     for label, written in _BLOCK.findall(re.sub(r"\\[nr]", "\n", text)):
         if label.endswith(kind):

@@ -1,4 +1,4 @@
-"""The names in a certificate: its subject as Java writes it (RFC 2253), and its alternative names.
+"""Reads the subject of an X.509 certificate as Java formats it (RFC 2253), and its subject alternative names.
 
 ACLs name principals in Java's spelling, which has the encoded bytes of attributes that RFC 2253 has no keyword for. Python's
 `ssl` does not give those, so the DER is read here. Nothing is verified: these are certificates that OpenSSL has accepted.
@@ -22,7 +22,7 @@ _KEYWORDS = {
 # UTF8String, PrintableString, T61String, IA5String, GeneralString, BMPString.
 _ENCODINGS = {0x0C: "utf-8", 0x13: "ascii", 0x14: "latin-1", 0x16: "ascii", 0x1B: "ascii", 0x1E: "utf-16-be"}
 _VERSION, _EXTENSIONS = 0xA0, 0xA3
-# After serial number, algorithm, issuer and validity.
+# The subject follows the serial number, algorithm, issuer and validity.
 _SUBJECT_AT = 4
 _ALTERNATIVE_NAMES = "2.5.29.17"
 _ESCAPED = re.compile(r"""[,=+<>#;"\\]""")
@@ -30,7 +30,7 @@ _AT_THE_ENDS = re.compile(r"\A[ \r]+|[ \r]+\Z")
 
 
 class _Item(NamedTuple):
-    """One value of DER. `encoded` has tag and length as well."""
+    """One DER value. `encoded` also includes its tag and length."""
 
     tag: int
     content: bytes
@@ -38,14 +38,14 @@ class _Item(NamedTuple):
 
 
 def subject_of(certificate: bytes) -> str:
-    """Such as `CN=alice,OU=shop,O=Example\\, Inc.`. Raises ValueError if the certificate is not in DER."""
+    """Return a subject such as `CN=alice,OU=shop,O=Example`. Raises ValueError if the certificate is not in DER."""
     fields = [field for field in _fields(certificate) if field.tag != _VERSION]
     names = _items(fields[_SUBJECT_AT].content)
-    return ",".join("+".join(_attribute(one) for one in _items(name.content)) for name in reversed(names))
+    return ",".join("+".join(_attribute(attribute) for attribute in _items(name.content)) for name in reversed(names))
 
 
 def alternative_names_of(certificate: bytes) -> frozenset[bytes]:
-    """Host names and addresses, encoded: only for comparing. Raises ValueError if the certificate is malformed."""
+    """Return the encoded host names and addresses, for comparing only. Raises ValueError if the certificate is malformed."""
     for field in _fields(certificate):
         for extension in _items(_items(field.content)[0].content) if field.tag == _EXTENSIONS else ():
             identifier, *_, value = _items(extension.content)
@@ -55,7 +55,7 @@ def alternative_names_of(certificate: bytes) -> frozenset[bytes]:
 
 
 def _fields(certificate: bytes) -> list[_Item]:
-    """Those of the signed part."""
+    """Return the fields of the certificate's signed part (TBSCertificate)."""
     return _items(_items(_items(certificate)[0].content)[0].content)
 
 
@@ -65,7 +65,7 @@ def _attribute(item: _Item) -> str:
     if dotted not in _KEYWORDS or value.tag not in _ENCODINGS:
         return f"{_KEYWORDS.get(dotted, dotted)}=#{value.encoded.hex()}"
     text = _ESCAPED.sub(r"\\\g<0>", value.content.decode(_ENCODINGS[value.tag], "replace")).replace("\0", "\\00")
-    return f"{_KEYWORDS[dotted]}=" + _AT_THE_ENDS.sub(lambda blanks: "".join(f"\\{one}" for one in blanks[0]), text)
+    return f"{_KEYWORDS[dotted]}=" + _AT_THE_ENDS.sub(lambda blanks: "".join(f"\\{blank}" for blank in blanks[0]), text)
 
 
 def _items(data: bytes) -> list[_Item]:
@@ -84,7 +84,7 @@ def _items(data: bytes) -> list[_Item]:
 
 
 def _dotted(identifier: bytes) -> str:
-    """Numbers of seven bits a byte; the first holds two."""
+    """Decode an object identifier to dotted form. Its numbers have seven bits per byte, and the first encodes two."""
     numbers, number = [], 0
     for byte in identifier:
         number = number << 7 | byte & 0x7F

@@ -1,4 +1,4 @@
-"""Records of `__consumer_offsets` as Apache Kafka 4.3.1 wrote them: read to these values, and written to the same bytes.
+"""Tests that records of `__consumer_offsets` captured from Apache Kafka 4.3.1 decode correctly and encode to the same bytes.
 
 A key begins with its number, a value with its version, both of two bytes.
 """
@@ -25,7 +25,7 @@ STABLE = (
 )
 
 
-def test_the_keys() -> None:
+def test_group_and_offset_keys_match_kafkas_bytes() -> None:
     group = bytes.fromhex("000200026731")
     assert int.from_bytes(group[:2], "big") == GroupMetadataKey.API_KEY
     assert decode(GroupMetadataKey, 0, group, 2) == GroupMetadataKey(group="g1")
@@ -36,7 +36,7 @@ def test_the_keys() -> None:
     assert body_bytes(key, 0) == offset[2:]
 
 
-def test_a_committed_offset() -> None:
+def test_committed_offset_matches_kafkas_bytes() -> None:
     data = bytes.fromhex("000400000000000000640000000001000001a20bc474af01001056abb48f22554b65bac56ce5e42cb961")
     value = OffsetCommitValue(
         offset=100,
@@ -48,7 +48,7 @@ def test_a_committed_offset() -> None:
     assert body_bytes(value, 4) == data[2:]
 
 
-def test_an_empty_group() -> None:
+def test_empty_group_matches_kafkas_bytes() -> None:
     data = bytes.fromhex("00030008636f6e73756d657200000002ffffffff000001a20bc474c600000000")
     value = GroupMetadataValue(
         protocol_type="consumer", generation=2, protocol=None, leader=None, current_state_timestamp=0x1A20BC474C6
@@ -57,7 +57,7 @@ def test_an_empty_group() -> None:
     assert body_bytes(value, 3) == data[2:]
 
 
-def test_a_group_with_a_member() -> None:
+def test_group_with_a_member_matches_kafkas_bytes() -> None:
     data = bytes.fromhex(STABLE)
     value = decode(GroupMetadataValue, 3, data, 2)
     assert (value.protocol_type, value.generation, value.protocol, value.leader) == ("consumer", 1, "range", MEMBER)
@@ -78,6 +78,6 @@ def test_a_group_with_a_member() -> None:
 
 
 @pytest.mark.parametrize(("version", "expire"), [(0, -1), (1, 9), (2, -1)])
-def test_the_expiry_is_in_version_1_only(version: int, expire: int) -> None:
+def test_expire_timestamp_is_stored_only_in_version_1(version: int, expire: int) -> None:
     value = OffsetCommitValue(offset=1, metadata="m", commit_timestamp=5, expire_timestamp=9)
     assert decode(OffsetCommitValue, version, body_bytes(value, version)).expire_timestamp == expire

@@ -1,6 +1,6 @@
-"""Metadata records as Apache Kafka 4.3.1 wrote them: read to these values, and written to the same bytes.
+"""Tests that metadata records captured from Apache Kafka 4.3.1 decode correctly and encode to the same bytes.
 
-Each text is the record's value in `__cluster_metadata`: frame version 1, the record's number, its version, the record.
+Each hex string is a value in `__cluster_metadata`: the frame version 1, the record's type, its version, and the record.
 """
 
 from typing import Any
@@ -138,13 +138,13 @@ def read(text: str) -> tuple[Any, int, bytes]:
 
 
 @pytest.mark.parametrize(("text", "expected"), WRITTEN_BY_KAFKA.items(), ids=lambda value: type(value).__name__)
-def test_kafkas_records_are_read_and_written(text: str, expected: Message) -> None:
+def test_metadata_record_matches_kafkas_bytes(text: str, expected: Message) -> None:
     found, version, data = read(text)
     assert found == expected
     assert body_bytes(expected, version) == data
 
 
-def test_a_broker_registration_of_kafka() -> None:
+def test_broker_registration_matches_kafkas_bytes() -> None:
     found, version, data = read(REGISTER_BROKER)
     assert isinstance(found, RegisterBrokerRecord)
     assert (found.broker_id, found.broker_epoch, found.fenced, found.log_dirs) == (1, 11, True, [DIRECTORY])
@@ -153,7 +153,7 @@ def test_a_broker_registration_of_kafka() -> None:
     assert body_bytes(found, version) == data
 
 
-def test_a_controller_registration_of_kafka() -> None:
+def test_controller_registration_matches_kafkas_bytes() -> None:
     found, version, data = read(REGISTER_CONTROLLER)
     assert isinstance(found, RegisterControllerRecord)
     assert (found.controller_id, found.end_points[0].name, found.end_points[0].port) == (1, "CONTROLLER", 40727)
@@ -192,5 +192,5 @@ NUMBERS = {
 }
 
 
-def test_numbers_and_versions_are_kafkas() -> None:
+def test_record_types_and_version_ranges_match_kafka() -> None:
     assert {cls.__name__: (key, *cls.VERSIONS) for key, cls in sorted(CLASSES.items())} == NUMBERS

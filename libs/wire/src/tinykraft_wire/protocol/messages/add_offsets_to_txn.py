@@ -1,6 +1,6 @@
-"""AddOffsetsToTxn (25): add a group's partition of `__consumer_offsets` to a transaction.
+"""The messages of Kafka's AddOffsetsToTxn API (key 25), which adds a group's offsets partition to a transaction.
 
-2 knows PRODUCER_FENCED, 4 TRANSACTION_ABORTABLE.
+Version 2 adds the error PRODUCER_FENCED, and version 4 TRANSACTION_ABORTABLE.
 """
 
 from tinykraft_wire.protocol.message import Request, Response
@@ -17,7 +17,5 @@ class AddOffsetsToTxnRequest(Request, key=25, versions="0-4", flexible="3+", lis
 
 
 class AddOffsetsToTxnResponse(Response, key=25, versions="0-4", flexible="3+"):
-    """Whether it was added."""
-
     throttle_time_ms: int = int32()
     error_code: int = int16()

@@ -1,7 +1,7 @@
-"""AddPartitionsToTxn (24): tell the coordinator which partitions a transaction writes to.
+"""The messages of Kafka's AddPartitionsToTxn API (key 24), which tells the coordinator which partitions a transaction writes to.
 
-Up to 3 a producer sends it; 2 knows PRODUCER_FENCED. From 4 on a broker sends it, for many transactions at once, and may
-only ask whether the partitions were added (KIP-890); 5 knows TRANSACTION_ABORTABLE.
+Up to version 3 a producer sends it; version 2 adds PRODUCER_FENCED. From version 4 on a broker sends it, for many transactions at
+once, and may only ask whether the partitions were added (KIP-890); version 5 adds TRANSACTION_ABORTABLE.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
@@ -47,8 +47,6 @@ class AddPartitionsToTxnResult(Struct):
 
 
 class AddPartitionsToTxnResponse(Response, key=24, versions="0-5", flexible="3+"):
-    """An error code for each partition."""
-
     throttle_time_ms: int = int32()
     error_code: int = int16("4+", ignorable=True)
     results_by_transaction: list[AddPartitionsToTxnResult] = array(AddPartitionsToTxnResult, "4+")

@@ -1,6 +1,6 @@
-"""AddRaftVoter (80): make an observer of the metadata quorum a voter (KIP-853).
+"""The messages of Kafka's AddRaftVoter API (key 80), which makes an observer of the metadata quorum a voter (KIP-853).
 
-1 can ask for the response before the new voter set is committed.
+Version 1 can ask for the response before the new voter set is committed.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct

@@ -1,14 +1,11 @@
-"""AllocateProducerIds (67): a block of producer ids for a broker.
-
-There is one version.
-"""
+"""The messages of Kafka's AllocateProducerIds API (key 67), which gives a broker a block of producer ids from the controller."""
 
 from tinykraft_wire.protocol.message import Request, Response
 from tinykraft_wire.protocol.types import int16, int32, int64
 
 
 class AllocateProducerIdsRequest(Request, key=67, versions="0", flexible="0+", listeners=("controller",)):
-    """Which broker wants a block."""
+    """The broker that asks for a block of ids."""
 
     broker_id: int = int32()
     broker_epoch: int = int64(default=-1)

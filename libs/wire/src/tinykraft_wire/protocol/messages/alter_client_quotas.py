@@ -1,7 +1,4 @@
-"""AlterClientQuotas (49): set or remove quotas (KIP-546).
-
-1 is flexible.
-"""
+"""The messages of Kafka's AlterClientQuotas API (key 49), which sets or removes quotas (KIP-546)."""
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
 from tinykraft_wire.protocol.types import array, boolean, float64, int16, int32, string
@@ -37,7 +34,5 @@ class ResponseEntryData(Struct):
 
 
 class AlterClientQuotasResponse(Response, key=49, versions="0-1", flexible="1+"):
-    """An error code for each entity."""
-
     throttle_time_ms: int = int32()
     entries: list[ResponseEntryData] = array(ResponseEntryData)

@@ -1,6 +1,6 @@
-"""AlterConfigs (33): replace all settings of topics and brokers. IncrementalAlterConfigs succeeds it (KIP-339).
+"""The messages of Kafka's AlterConfigs API (key 33), which replaces all settings of topics or brokers.
 
-1 is the same as 0, 2 is flexible.
+IncrementalAlterConfigs supersedes it (KIP-339).
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
@@ -27,7 +27,5 @@ class AlterConfigsRequest(Request, key=33, versions="0-2", flexible="2+", listen
 
 
 class AlterConfigsResponse(Response, key=33, versions="0-2", flexible="2+"):
-    """The outcome for each resource."""
-
     throttle_time_ms: int = int32()
     responses: list[AlterConfigsResourceResponse] = array(AlterConfigsResourceResponse)

@@ -1,6 +1,6 @@
-"""AlterPartition (56): a leader asks the controller to change the ISR.
+"""The messages of Kafka's AlterPartition API (key 56), which lets a partition's leader ask the controller to change the ISR.
 
-3 names the epochs of the brokers in the ISR.
+Version 3 names the epochs of the brokers in the ISR.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
@@ -50,7 +50,7 @@ class ResponseTopicData(Struct):
 
 
 class AlterPartitionResponse(Response, key=56, versions="2-3", flexible="0+"):
-    """What the controller made of it."""
+    """The resulting state of each partition, or an error."""
 
     throttle_time_ms: int = int32()
     error_code: int = int16()

@@ -1,6 +1,6 @@
-"""AlterPartitionReassignments (45): move partitions to other brokers, or cancel their moves.
+"""The messages of Kafka's AlterPartitionReassignments API (key 45), which starts or cancels moves of partitions to other brokers.
 
-1 can forbid a change of the replication factor.
+Version 1 can forbid a change of the replication factor.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct

@@ -1,7 +1,4 @@
-"""AlterReplicaLogDirs (34): choose the log directory of replicas on one broker.
-
-2 is flexible.
-"""
+"""The messages of Kafka's AlterReplicaLogDirs API (key 34), which chooses the log directory of replicas on one broker."""
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
 from tinykraft_wire.protocol.types import array, int16, int32, string
@@ -34,7 +31,5 @@ class AlterReplicaLogDirTopicResult(Struct):
 
 
 class AlterReplicaLogDirsResponse(Response, key=34, versions="1-2", flexible="2+"):
-    """An error code for each partition."""
-
     throttle_time_ms: int = int32()
     results: list[AlterReplicaLogDirTopicResult] = array(AlterReplicaLogDirTopicResult)

@@ -1,7 +1,4 @@
-"""AlterShareGroupOffsets (91): move a share group that has no members (KIP-932).
-
-There is one version.
-"""
+"""The messages of Kafka's AlterShareGroupOffsets API (key 91), which sets the start offsets of an empty share group (KIP-932)."""
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
 from tinykraft_wire.protocol.types import UUID, array, int16, int32, int64, string, uuid_
@@ -37,8 +34,6 @@ class AlterShareGroupOffsetsResponseTopic(Struct):
 
 
 class AlterShareGroupOffsetsResponse(Response, key=91, versions="0", flexible="0+"):
-    """An error code for each partition."""
-
     throttle_time_ms: int = int32()
     error_code: int = int16()
     error_message: str | None = string(nullable="0+", default=None)

@@ -1,4 +1,4 @@
-"""AlterUserScramCredentials (51): set and delete the passwords of users (KIP-554)."""
+"""The messages of Kafka's AlterUserScramCredentials API (key 51), which sets and deletes users' passwords (KIP-554)."""
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
 from tinykraft_wire.protocol.types import array, blob, int8, int16, int32, string

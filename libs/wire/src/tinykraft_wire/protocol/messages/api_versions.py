@@ -1,6 +1,6 @@
-"""ApiVersions (18): what the broker speaks.
+"""The messages of Kafka's ApiVersions API (key 18), which lists the APIs and versions that a broker supports.
 
-3 is flexible and carries features in tagged fields; the response header is version 0 always.
+Version 3 carries features in tagged fields. The response header always has version 0.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct

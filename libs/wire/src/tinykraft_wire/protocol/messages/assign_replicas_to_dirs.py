@@ -1,7 +1,4 @@
-"""AssignReplicasToDirs (73): a broker tells in which of its directories its replicas are (KIP-858).
-
-There is one version.
-"""
+"""The messages of Kafka's AssignReplicasToDirs API (key 73), which reports the log directory of each replica (KIP-858)."""
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
 from tinykraft_wire.protocol.types import UUID, array, int16, int32, int64, uuid_
@@ -45,8 +42,6 @@ class ResponseDirectoryData(Struct):
 
 
 class AssignReplicasToDirsResponse(Response, key=73, versions="0", flexible="0+"):
-    """What became of each replica."""
-
     throttle_time_ms: int = int32()
     error_code: int = int16()
     directories: list[ResponseDirectoryData] = array(ResponseDirectoryData)

@@ -1,6 +1,6 @@
-"""BeginQuorumEpoch (53): a new leader of the quorum says so.
+"""The messages of Kafka's BeginQuorumEpoch API (key 53), which announces a new leader of the metadata quorum.
 
-1 adds endpoints and directory ids.
+Version 1 adds endpoints and directory ids.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct

@@ -1,6 +1,6 @@
-"""BrokerHeartbeat (63): a broker is alive, and how far it has replayed the metadata.
+"""The messages of Kafka's BrokerHeartbeat API (key 63), which tells the controller that a broker is alive.
 
-1 names log directories that failed. `log_ends` is not Apache Kafka's, which skips tagged fields that it does not know.
+Version 1 names failed log directories. The tagged field `log_ends` is tinykraft's own; Apache Kafka skips it as unknown.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
@@ -21,7 +21,7 @@ class ReplicaLogEnd(Struct):
 
 
 class BrokerHeartbeatRequest(Request, key=63, versions="0-2", flexible="0+", listeners=("controller",)):
-    """A sign of life, and wishes: to be unfenced, to shut down."""
+    """A broker's heartbeat, in which it may ask to be unfenced or to shut down."""
 
     broker_id: int = int32()
     broker_epoch: int = int64(default=-1)

@@ -1,4 +1,4 @@
-"""BrokerRegistration (62): a broker makes itself known to the controller.
+"""The messages of Kafka's BrokerRegistration API (key 62), which registers a starting broker with the controller.
 
 Later versions add log directories and the epoch of the previous incarnation.
 """

@@ -1,6 +1,6 @@
-"""ConsumerGroupDescribe (69): epochs, members and assignments of consumer groups (KIP-848).
+"""The messages of Kafka's ConsumerGroupDescribe API (key 69), which describes the consumer groups of KIP-848.
 
-1 adds the protocol of each member.
+Version 1 adds the protocol of each member.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
@@ -8,8 +8,6 @@ from tinykraft_wire.protocol.types import UUID, array, boolean, int8, int16, int
 
 
 class ConsumerGroupDescribeRequest(Request, key=69, versions="0-1", flexible="0+", listeners=("broker",)):
-    """Which groups."""
-
     group_ids: list[str] = array(string)
     include_authorized_operations: bool = boolean()
 

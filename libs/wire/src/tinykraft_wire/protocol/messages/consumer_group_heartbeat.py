@@ -1,6 +1,6 @@
-"""ConsumerGroupHeartbeat (68): join a group and stay in it, with the broker assigning the partitions (KIP-848).
+"""The messages of Kafka's ConsumerGroupHeartbeat API (key 68), which joins a KIP-848 group, and keeps the membership alive.
 
-1 adds regular expressions, and the member makes its own id.
+The broker assigns the partitions. Version 1 adds regular expressions, and lets the member choose its own id.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct

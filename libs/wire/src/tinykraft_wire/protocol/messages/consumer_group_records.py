@@ -1,12 +1,13 @@
-"""Keys and values of `__consumer_offsets` for consumer groups (KIP-848), framed as in `group_records`."""
+"""Declares the keys and values that Kafka stores in `__consumer_offsets` for the consumer groups of KIP-848.
+
+On disk, a key is preceded by its type number, and a value by its version, each as an int16.
+"""
 
 from tinykraft_wire.protocol.message import Record, Struct
 from tinykraft_wire.protocol.types import UUID, array, blob, int8, int32, int64, string, struct, uuid_
 
 
 class ConsumerGroupMetadataKey(Record, key=3, versions="0"):
-    """Which group."""
-
     group_id: str = string("0")
 
 
@@ -18,8 +19,6 @@ class ConsumerGroupMetadataValue(Record, key=3, versions="0", flexible="0+"):
 
 
 class ConsumerGroupPartitionMetadataKey(Record, key=4, versions="0"):
-    """Which group."""
-
     group_id: str = string("0")
 
 
@@ -42,8 +41,6 @@ class ConsumerGroupPartitionMetadataValue(Record, key=4, versions="0", flexible=
 
 
 class ConsumerGroupMemberMetadataKey(Record, key=5, versions="0"):
-    """Which member."""
-
     group_id: str = string("0")
     member_id: str = string("0")
 
@@ -59,7 +56,7 @@ class ClassicMemberMetadata(Struct):
 
 
 class ConsumerGroupMemberMetadataValue(Record, key=5, versions="0", flexible="0+"):
-    """What a member has said about itself."""
+    """A member's client details and subscription."""
 
     instance_id: str | None = string(nullable="0+")
     rack_id: str | None = string(nullable="0+")
@@ -74,8 +71,6 @@ class ConsumerGroupMemberMetadataValue(Record, key=5, versions="0", flexible="0+
 
 
 class ConsumerGroupTargetAssignmentMetadataKey(Record, key=6, versions="0"):
-    """Which group."""
-
     group_id: str = string("0")
 
 
@@ -87,8 +82,6 @@ class ConsumerGroupTargetAssignmentMetadataValue(Record, key=6, versions="0", fl
 
 
 class ConsumerGroupTargetAssignmentMemberKey(Record, key=7, versions="0"):
-    """Which member."""
-
     group_id: str = string("0")
     member_id: str = string("0")
 
@@ -105,8 +98,6 @@ class ConsumerGroupTargetAssignmentMemberValue(Record, key=7, versions="0", flex
 
 
 class ConsumerGroupCurrentMemberAssignmentKey(Record, key=8, versions="0"):
-    """Which member."""
-
     group_id: str = string("0")
     member_id: str = string("0")
 
@@ -118,7 +109,7 @@ class TopicPartitions(Struct):
 
 
 class ConsumerGroupCurrentMemberAssignmentValue(Record, key=8, versions="0", flexible="0+"):
-    """How far a member has come on the way to its target."""
+    """A member's epoch and current partitions, while it is reconciled with its target assignment."""
 
     member_epoch: int = int32()
     previous_member_epoch: int = int32()
@@ -128,8 +119,6 @@ class ConsumerGroupCurrentMemberAssignmentValue(Record, key=8, versions="0", fle
 
 
 class ConsumerGroupRegularExpressionKey(Record, key=16, versions="0"):
-    """Which pattern of which group."""
-
     group_id: str = string("0")
     regular_expression: str = string("0")
 

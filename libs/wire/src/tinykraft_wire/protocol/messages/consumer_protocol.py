@@ -1,7 +1,7 @@
-"""What consumers of a classic group tell each other through the coordinator: subscriptions and assignments.
+"""Declares the subscriptions and assignments that the members of a classic Kafka consumer group exchange.
 
-The coordinator passes them on as bytes. On the wire a version of two bytes stands before each. 1 adds the partitions a
-member owns; 2 the generation it owned them in; 3 its rack. A newer version is read as the newest known one.
+The coordinator passes them on as opaque bytes, each preceded by a two-byte version. Version 1 adds the partitions that a member
+owns, v2 their generation, and v3 its rack. A newer version is read as the newest known one.
 """
 
 from tinykraft_wire.protocol.message import Record, Struct
@@ -14,7 +14,7 @@ class TopicPartitions(Struct):
 
 
 class ConsumerProtocolSubscription(Record, versions="0-3"):
-    """What a member wants, and what it has."""
+    """The topics that a member subscribes to, and the partitions that it owns."""
 
     topics: list[str] = array(string)
     user_data: bytes | None = blob(nullable="0+", default=None)
@@ -24,7 +24,7 @@ class ConsumerProtocolSubscription(Record, versions="0-3"):
 
 
 class ConsumerProtocolAssignment(Record, versions="0-3"):
-    """What a member gets."""
+    """The partitions assigned to a member."""
 
     assigned_partitions: list[TopicPartitions] = array(TopicPartitions)
     user_data: bytes | None = blob(nullable="0+", default=None)

@@ -1,7 +1,4 @@
-"""ControllerRegistration (70): a controller makes itself known to the active one.
-
-There is one version.
-"""
+"""The messages of Kafka's ControllerRegistration API (key 70), which registers a controller with the active one."""
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
 from tinykraft_wire.protocol.types import UUID, array, boolean, int16, int32, string, uint16, uuid_
@@ -31,8 +28,6 @@ class ControllerRegistrationRequest(Request, key=70, versions="0", flexible="0+"
 
 
 class ControllerRegistrationResponse(Response, key=70, versions="0", flexible="0+"):
-    """Whether it was accepted."""
-
     throttle_time_ms: int = int32()
     error_code: int = int16()
     error_message: str | None = string(nullable="0+")

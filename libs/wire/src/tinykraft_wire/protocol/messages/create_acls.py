@@ -1,6 +1,6 @@
-"""CreateAcls (30): add access rules.
+"""The messages of Kafka's CreateAcls API (key 30), which adds access rules.
 
-3 knows users as resources.
+Version 3 adds users as resources.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
@@ -18,8 +18,6 @@ class AclCreation(Struct):
 
 
 class CreateAclsRequest(Request, key=30, versions="1-3", flexible="2+", listeners=("broker", "controller")):
-    """The rules to add."""
-
     creations: list[AclCreation] = array(AclCreation)
 
 
@@ -29,7 +27,5 @@ class AclCreationResult(Struct):
 
 
 class CreateAclsResponse(Response, key=30, versions="1-3", flexible="2+"):
-    """An error code for each rule."""
-
     throttle_time_ms: int = int32()
     results: list[AclCreationResult] = array(AclCreationResult)

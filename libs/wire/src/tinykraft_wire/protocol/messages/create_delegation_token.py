@@ -1,4 +1,4 @@
-"""CreateDelegationToken (38): issue a token with which a client can log in as its owner (KIP-48).
+"""The messages of Kafka's CreateDelegationToken API (key 38), which issues a token that logs in as its owner (KIP-48).
 
 Version 3 can name another owner than the requester.
 """

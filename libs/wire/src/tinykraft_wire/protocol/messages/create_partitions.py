@@ -1,7 +1,4 @@
-"""CreatePartitions (37): add partitions to topics.
-
-2 is flexible.
-"""
+"""The messages of Kafka's CreatePartitions API (key 37), which adds partitions to topics."""
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
 from tinykraft_wire.protocol.types import array, boolean, int16, int32, string
@@ -41,7 +38,5 @@ class CreatePartitionsTopicResult(Struct):
 
 
 class CreatePartitionsResponse(Response, key=37, versions="0-3", flexible="2+"):
-    """The outcome for each topic."""
-
     throttle_time_ms: int = int32()
     results: list[CreatePartitionsTopicResult] = array(CreatePartitionsTopicResult)

@@ -1,6 +1,6 @@
-"""CreateTopics (19): make topics.
+"""The messages of Kafka's CreateTopics API (key 19), which creates topics.
 
-4 allows defaults for partitions and replicas; 5 responds with the configuration; 7 with the topic id.
+Version 4 allows defaults for partitions and replicas; v5 responds with the configuration; v7 with the topic id.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
@@ -35,8 +35,6 @@ class CreateTopicsRequest(
         "controller",
     ),
 ):
-    """The topics to make."""
-
     topics: list[CreatableTopic] = array(CreatableTopic)
     timeout_ms: int = int32(default=60000)
     validate_only: bool = boolean("1+")
@@ -62,7 +60,5 @@ class CreatableTopicResult(Struct):
 
 
 class CreateTopicsResponse(Response, key=19, versions="2-7", flexible="5+"):
-    """The outcome for each topic."""
-
     throttle_time_ms: int = int32("2+", ignorable=True)
     topics: list[CreatableTopicResult] = array(CreatableTopicResult)

@@ -1,6 +1,6 @@
-"""DeleteAcls (31): remove the access rules that match filters.
+"""The messages of Kafka's DeleteAcls API (key 31), which removes the access rules that match filters.
 
-3 knows users as resources.
+Version 3 adds users as resources.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
@@ -18,8 +18,6 @@ class DeleteAclsFilter(Struct):
 
 
 class DeleteAclsRequest(Request, key=31, versions="1-3", flexible="2+", listeners=("broker", "controller")):
-    """The filters."""
-
     filters: list[DeleteAclsFilter] = array(DeleteAclsFilter)
 
 

@@ -1,15 +1,10 @@
-"""DeleteGroups (42): delete empty groups with their offsets.
-
-2 is flexible.
-"""
+"""The messages of Kafka's DeleteGroups API (key 42), which deletes empty groups with their offsets."""
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
 from tinykraft_wire.protocol.types import array, int16, int32, string
 
 
 class DeleteGroupsRequest(Request, key=42, versions="0-2", flexible="2+", listeners=("broker",)):
-    """The groups to delete."""
-
     groups_names: list[str] = array(string)
 
 
@@ -19,7 +14,5 @@ class DeletableGroupResult(Struct):
 
 
 class DeleteGroupsResponse(Response, key=42, versions="0-2", flexible="2+"):
-    """The outcome for each group."""
-
     throttle_time_ms: int = int32()
     results: list[DeletableGroupResult] = array(DeletableGroupResult)

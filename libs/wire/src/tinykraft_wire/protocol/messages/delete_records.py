@@ -1,7 +1,4 @@
-"""DeleteRecords (21): delete what partitions have before an offset.
-
-1 is the same as 0, 2 is flexible.
-"""
+"""The messages of Kafka's DeleteRecords API (key 21), which deletes the records of partitions below an offset."""
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
 from tinykraft_wire.protocol.types import array, int16, int32, int64, string

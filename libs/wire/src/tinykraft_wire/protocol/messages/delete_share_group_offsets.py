@@ -1,7 +1,4 @@
-"""DeleteShareGroupOffsets (92): a share group without members forgets topics (KIP-932).
-
-There is one version.
-"""
+"""The messages of Kafka's DeleteShareGroupOffsets API (key 92), which removes topics from an empty share group (KIP-932)."""
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
 from tinykraft_wire.protocol.types import UUID, array, int16, int32, string, uuid_
@@ -12,7 +9,7 @@ class DeleteShareGroupOffsetsRequestTopic(Struct):
 
 
 class DeleteShareGroupOffsetsRequest(Request, key=92, versions="0", flexible="0+", listeners=("broker",)):
-    """The topics to forget."""
+    """The topics whose offsets to delete."""
 
     group_id: str = string()
     topics: list[DeleteShareGroupOffsetsRequestTopic] = array(DeleteShareGroupOffsetsRequestTopic)
@@ -26,8 +23,6 @@ class DeleteShareGroupOffsetsResponseTopic(Struct):
 
 
 class DeleteShareGroupOffsetsResponse(Response, key=92, versions="0", flexible="0+"):
-    """An error code for each topic."""
-
     throttle_time_ms: int = int32()
     error_code: int = int16()
     error_message: str | None = string(nullable="0+", default=None)

@@ -1,7 +1,4 @@
-"""DeleteShareGroupState (86): the group coordinator removes the state of share partitions (KIP-932).
-
-There is one version.
-"""
+"""The messages of Kafka's DeleteShareGroupState API (key 86), which removes the stored state of share partitions (KIP-932)."""
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
 from tinykraft_wire.protocol.types import UUID, array, int16, int32, string, uuid_
@@ -35,6 +32,4 @@ class DeleteStateResult(Struct):
 
 
 class DeleteShareGroupStateResponse(Response, key=86, versions="0", flexible="0+"):
-    """An error code for each partition."""
-
     results: list[DeleteStateResult] = array(DeleteStateResult)

@@ -1,6 +1,6 @@
-"""DeleteTopics (20): delete topics.
+"""The messages of Kafka's DeleteTopics API (key 20), which deletes topics.
 
-6 names topics by name or by id.
+Version 6 names topics by name or by id.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
@@ -22,8 +22,6 @@ class DeleteTopicsRequest(
         "controller",
     ),
 ):
-    """The topics to delete."""
-
     topics: list[DeleteTopicState] = array(DeleteTopicState, "6+")
     topic_names: list[str] = array(string, "0-5", ignorable=True)
     timeout_ms: int = int32()
@@ -37,7 +35,5 @@ class DeletableTopicResult(Struct):
 
 
 class DeleteTopicsResponse(Response, key=20, versions="1-6", flexible="4+"):
-    """The outcome for each topic."""
-
     throttle_time_ms: int = int32("1+", ignorable=True)
     responses: list[DeletableTopicResult] = array(DeletableTopicResult)

@@ -1,6 +1,6 @@
-"""DescribeAcls (29): the access rules that match a filter.
+"""The messages of Kafka's DescribeAcls API (key 29), which lists the access rules that match a filter.
 
-3 knows users as resources.
+Version 3 adds users as resources.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
@@ -8,8 +8,6 @@ from tinykraft_wire.protocol.types import array, int8, int16, int32, string
 
 
 class DescribeAclsRequest(Request, key=29, versions="1-3", flexible="2+", listeners=("broker", "controller")):
-    """The filter."""
-
     resource_type_filter: int = int8()
     resource_name_filter: str | None = string(nullable="0+")
     pattern_type_filter: int = int8(default=3)

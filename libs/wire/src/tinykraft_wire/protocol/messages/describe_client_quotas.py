@@ -1,7 +1,4 @@
-"""DescribeClientQuotas (48): the quotas of users, client ids and addresses (KIP-546).
-
-1 is flexible.
-"""
+"""The messages of Kafka's DescribeClientQuotas API (key 48), which lists the quotas of users, clients and IPs (KIP-546)."""
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
 from tinykraft_wire.protocol.types import array, boolean, float64, int8, int16, int32, string

@@ -1,6 +1,6 @@
-"""DescribeCluster (60): the brokers or controllers of the cluster.
+"""The messages of Kafka's DescribeCluster API (key 60), which lists the brokers or the controllers of the cluster.
 
-1 tells brokers from controllers; 2 shows fenced brokers.
+Version 1 distinguishes brokers from controllers; v2 shows fenced brokers.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
@@ -17,8 +17,6 @@ class DescribeClusterRequest(
         "controller",
     ),
 ):
-    """What to describe."""
-
     include_cluster_authorized_operations: bool = boolean()
     endpoint_type: int = int8("1+", default=1)
     include_fenced_brokers: bool = boolean("2+")

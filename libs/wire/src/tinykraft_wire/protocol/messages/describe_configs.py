@@ -1,6 +1,6 @@
-"""DescribeConfigs (32): the settings of topics and brokers, and where each value comes from.
+"""The messages of Kafka's DescribeConfigs API (key 32), which lists the settings of topics and brokers, with their sources.
 
-3 adds type and documentation.
+Version 3 adds type and documentation.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct

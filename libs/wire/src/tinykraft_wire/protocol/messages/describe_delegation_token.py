@@ -1,4 +1,4 @@
-"""DescribeDelegationToken (41): list delegation tokens (KIP-48).
+"""The messages of Kafka's DescribeDelegationToken API (key 41), which lists delegation tokens (KIP-48).
 
 Version 3 adds who requested each token.
 """

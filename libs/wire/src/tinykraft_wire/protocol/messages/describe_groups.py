@@ -1,6 +1,6 @@
-"""DescribeGroups (15): state and members of classic groups.
+"""The messages of Kafka's DescribeGroups API (key 15), which returns the state and the members of classic groups.
 
-3 adds authorized operations; 4 static members; 6 an error of its own for a group that does not exist.
+Version 3 adds authorized operations; v4 static members; v6 an error of its own for a group that does not exist.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
@@ -8,8 +8,6 @@ from tinykraft_wire.protocol.types import array, blob, boolean, int16, int32, st
 
 
 class DescribeGroupsRequest(Request, key=15, versions="0-6", flexible="5+", listeners=("broker",)):
-    """The groups to describe."""
-
     groups: list[str] = array(string)
     include_authorized_operations: bool = boolean("3+")
 

@@ -1,6 +1,6 @@
-"""DescribeLogDirs (35): sizes of the partitions on disk.
+"""The messages of Kafka's DescribeLogDirs API (key 35), which returns the sizes of the partitions on a broker's disks.
 
-3 adds a top-level error; 4 the volume's size; 5 whether a directory is cordoned.
+Version 3 adds a top-level error; v4 the volume's size; v5 whether a directory is cordoned.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct

@@ -1,7 +1,4 @@
-"""DescribeProducers (61): the idempotent producers that partitions remember (KIP-664).
-
-There is one version.
-"""
+"""The messages of Kafka's DescribeProducers API (key 61), which lists the idempotent producers of partitions (KIP-664)."""
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
 from tinykraft_wire.protocol.types import array, int16, int32, int64, string
@@ -13,8 +10,6 @@ class TopicRequest(Struct):
 
 
 class DescribeProducersRequest(Request, key=61, versions="0", flexible="0+", listeners=("broker",)):
-    """The partitions to describe."""
-
     topics: list[TopicRequest] = array(TopicRequest)
 
 

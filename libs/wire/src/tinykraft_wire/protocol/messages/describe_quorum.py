@@ -1,6 +1,6 @@
-"""DescribeQuorum (55): leader, voters and observers of the metadata quorum.
+"""The messages of Kafka's DescribeQuorum API (key 55), which returns the leader, voters and observers of the metadata quorum.
 
-1 adds fetch times; 2 directory ids and endpoints.
+Version 1 adds fetch times; v2 directory ids and endpoints.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
@@ -67,7 +67,7 @@ class Node(Struct):
 
 
 class DescribeQuorumResponse(Response, key=55, versions="0-2", flexible="0+"):
-    """How far every replica of the quorum is."""
+    """The log end offset of every voter and observer."""
 
     error_code: int = int16()
     error_message: str | None = string("2+", nullable="2+", ignorable=True)

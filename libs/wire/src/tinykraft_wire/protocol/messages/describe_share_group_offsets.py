@@ -1,6 +1,6 @@
-"""DescribeShareGroupOffsets (90): where share groups stand in their partitions (KIP-932).
+"""The messages of Kafka's DescribeShareGroupOffsets API (key 90), which returns the start offsets of share groups (KIP-932).
 
-1 adds the lag.
+Version 1 adds the lag.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct

@@ -1,7 +1,4 @@
-"""DescribeTopicPartitions (75): partitions page by page, with eligible leader replicas.
-
-There is one version.
-"""
+"""The messages of Kafka's DescribeTopicPartitions API (key 75), which lists partitions in pages, with their ELRs (KIP-966)."""
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
 from tinykraft_wire.protocol.types import UUID, array, boolean, int16, int32, string, struct, uuid_

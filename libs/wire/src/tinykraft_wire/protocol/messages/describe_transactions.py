@@ -1,15 +1,10 @@
-"""DescribeTransactions (65): what a coordinator knows about transactional ids (KIP-664).
-
-There is one version.
-"""
+"""The messages of Kafka's DescribeTransactions API (key 65), which returns the state of transactional ids (KIP-664)."""
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
 from tinykraft_wire.protocol.types import array, int16, int32, int64, string
 
 
 class DescribeTransactionsRequest(Request, key=65, versions="0", flexible="0+", listeners=("broker",)):
-    """The transactional ids to describe."""
-
     transactional_ids: list[str] = array(string)
 
 

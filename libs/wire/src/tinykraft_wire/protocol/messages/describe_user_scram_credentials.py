@@ -1,4 +1,4 @@
-"""DescribeUserScramCredentials (50): which users have a password, for which mechanism (KIP-554)."""
+"""The messages of Kafka's DescribeUserScramCredentials API (key 50), which lists which users have SCRAM passwords (KIP-554)."""
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
 from tinykraft_wire.protocol.types import array, int8, int16, int32, string
@@ -9,7 +9,7 @@ class UserName(Struct):
 
 
 class DescribeUserScramCredentialsRequest(Request, key=50, versions="0", flexible="0+", listeners=("broker", "controller")):
-    """Null or empty: all users."""
+    """The users to describe; null or empty for all."""
 
     users: list[UserName] | None = array(UserName, nullable="0+")
 

@@ -1,6 +1,6 @@
-"""ElectLeaders (43): let the preferred, or any, replica lead.
+"""The messages of Kafka's ElectLeaders API (key 43), which triggers preferred or unclean leader elections.
 
-1 names the kind of the election (KIP-460).
+Version 1 names the kind of the election (KIP-460).
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
@@ -32,8 +32,6 @@ class ReplicaElectionResult(Struct):
 
 
 class ElectLeadersResponse(Response, key=43, versions="0-2", flexible="2+"):
-    """What became of each election."""
-
     throttle_time_ms: int = int32()
     # Kafka leaves it out of the first version (``ElectLeadersResponse``), although its declaration would refuse to.
     error_code: int = int16("1+", ignorable=True)

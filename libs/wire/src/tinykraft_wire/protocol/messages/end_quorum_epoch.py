@@ -1,6 +1,6 @@
-"""EndQuorumEpoch (54): a leader of the quorum resigns.
+"""The messages of Kafka's EndQuorumEpoch API (key 54), which announces that the leader of the metadata quorum resigns.
 
-1 adds endpoints and directory ids.
+Version 1 adds endpoints and directory ids.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
@@ -32,7 +32,7 @@ class LeaderEndpoint(Struct):
 
 
 class EndQuorumEpochRequest(Request, key=54, versions="0-1", flexible="1+", listeners=("controller",)):
-    """The leader, and whom it would like to follow."""
+    """The resigning leader, and its preferred successors."""
 
     cluster_id: str | None = string(nullable="0+", default=None)
     topics: list[TopicData] = array(TopicData)

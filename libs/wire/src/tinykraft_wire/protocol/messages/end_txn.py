@@ -1,6 +1,6 @@
-"""EndTxn (26): commit or abort a transaction.
+"""The messages of Kafka's EndTxn API (key 26), which commits or aborts a transaction.
 
-2 knows PRODUCER_FENCED, 4 TRANSACTION_ABORTABLE; with 5 every transaction ends with a new epoch (KIP-890).
+Version 2 adds PRODUCER_FENCED, and version 4 TRANSACTION_ABORTABLE. From version 5 on, each end raises the epoch (KIP-890).
 """
 
 from tinykraft_wire.protocol.message import Request, Response

@@ -1,7 +1,4 @@
-"""Envelope (58): a broker forwards a client's request to the controller.
-
-There is one version.
-"""
+"""The messages of Kafka's Envelope API (key 58), which lets a broker forward a client's request to the controller."""
 
 from tinykraft_wire.protocol.message import Record, Request, Response
 from tinykraft_wire.protocol.types import blob, boolean, int16, string

@@ -1,4 +1,4 @@
-"""ExpireDelegationToken (40): shorten the lifetime of a delegation token (KIP-48)."""
+"""The messages of Kafka's ExpireDelegationToken API (key 40), which shortens the lifetime of a delegation token (KIP-48)."""
 
 from tinykraft_wire.protocol.message import Request, Response
 from tinykraft_wire.protocol.types import blob, int16, int32, int64

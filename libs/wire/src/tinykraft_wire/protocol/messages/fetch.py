@@ -1,7 +1,7 @@
-"""Fetch (1): read record batches, as a consumer, as a follower, or as a member of the quorum.
+"""The messages of Kafka's Fetch API (key 1), which reads record batches, for a consumer, a follower or a member of the quorum.
 
-7 adds sessions (KIP-227); 12 adds divergence and leader hints (KIP-595); 13 names topics by id; 15 moves the replica id
-into a tagged field with the broker epoch (KIP-903); 17 adds the voter's directory id (KIP-853).
+Version 7 adds sessions (KIP-227); v12 adds divergence and leader hints (KIP-595); v13 names topics by id; v15 moves the replica
+id into a tagged field with the broker epoch (KIP-903); v17 adds the voter's directory id (KIP-853).
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct

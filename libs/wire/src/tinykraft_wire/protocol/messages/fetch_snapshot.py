@@ -1,6 +1,6 @@
-"""FetchSnapshot (59): read a piece of a metadata snapshot.
+"""The messages of Kafka's FetchSnapshot API (key 59), which reads a part of a metadata snapshot.
 
-1 adds the directory id.
+Version 1 adds the directory id.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct

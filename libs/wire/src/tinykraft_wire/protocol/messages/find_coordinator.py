@@ -1,6 +1,6 @@
-"""FindCoordinator (10): which broker coordinates a group or a transaction.
+"""The messages of Kafka's FindCoordinator API (key 10), which finds the broker that coordinates a group or a transaction.
 
-1 adds the key's type; 4 asks for many keys at once; 6 knows share groups.
+Version 1 adds the key's type; v4 asks for many keys at once; v6 adds share groups.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct

@@ -1,4 +1,4 @@
-"""GetTelemetrySubscriptions (71): which of its metrics a client should send to the broker (KIP-714)."""
+"""The messages of Kafka's GetTelemetrySubscriptions API (key 71), which tells a client which metrics to send (KIP-714)."""
 
 from tinykraft_wire.protocol.message import Request, Response
 from tinykraft_wire.protocol.types import UUID, array, boolean, int8, int16, int32, string, uuid_

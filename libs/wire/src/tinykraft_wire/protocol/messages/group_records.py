@@ -1,6 +1,6 @@
-"""Keys and values of `__consumer_offsets` for offsets and classic groups.
+"""Declares the keys and values that Kafka stores in `__consumer_offsets` for committed offsets and classic groups.
 
-A key on disk is preceded by its number as an int16, a value by its version.
+On disk, a key is preceded by its type number, and a value by its version, each as an int16.
 """
 
 from tinykraft_wire.protocol.message import Record, Struct
@@ -8,8 +8,6 @@ from tinykraft_wire.protocol.types import UUID, array, blob, int32, int64, strin
 
 
 class OffsetCommitKey(Record, key=1, versions="0"):
-    """Which offset: group, topic, partition."""
-
     group: str = string("0")
     topic: str = string("0")
     partition: int = int32("0")
@@ -27,8 +25,6 @@ class OffsetCommitValue(Record, key=1, versions="0-4", flexible="4+"):
 
 
 class GroupMetadataKey(Record, key=2, versions="0"):
-    """Which group."""
-
     group: str = string("0")
 
 

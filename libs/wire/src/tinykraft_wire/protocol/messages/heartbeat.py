@@ -1,6 +1,6 @@
-"""Heartbeat (12): a member is alive.
+"""The messages of Kafka's Heartbeat API (key 12), which keeps a member of a classic consumer group alive.
 
-3 adds static members.
+Version 3 adds static members.
 """
 
 from tinykraft_wire.protocol.message import Request, Response
@@ -8,7 +8,7 @@ from tinykraft_wire.protocol.types import int16, int32, string
 
 
 class HeartbeatRequest(Request, key=12, versions="0-4", flexible="4+", listeners=("broker",)):
-    """A sign of life within a generation."""
+    """A member's heartbeat within a generation of its group."""
 
     group_id: str = string()
     generation_id: int = int32()

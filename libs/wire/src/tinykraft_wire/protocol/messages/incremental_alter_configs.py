@@ -1,7 +1,4 @@
-"""IncrementalAlterConfigs (44): change single settings of topics and brokers.
-
-1 is flexible.
-"""
+"""The messages of Kafka's IncrementalAlterConfigs API (key 44), which changes single settings of topics and brokers."""
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
 from tinykraft_wire.protocol.types import array, boolean, int8, int16, int32, string
@@ -43,7 +40,5 @@ class AlterConfigsResourceResponse(Struct):
 
 
 class IncrementalAlterConfigsResponse(Response, key=44, versions="0-1", flexible="1+"):
-    """The outcome for each resource."""
-
     throttle_time_ms: int = int32()
     responses: list[AlterConfigsResourceResponse] = array(AlterConfigsResourceResponse)

@@ -1,6 +1,6 @@
-"""InitProducerId (22): a producer id for an idempotent or transactional producer.
+"""The messages of Kafka's InitProducerId API (key 22), which gives an idempotent or transactional producer its id and epoch.
 
-3 lets a producer bump its own epoch.
+Version 3 lets a producer bump its own epoch.
 """
 
 from tinykraft_wire.protocol.message import Request, Response

@@ -1,7 +1,4 @@
-"""InitializeShareGroupState (83): the group coordinator gives share partitions a fresh state (KIP-932).
-
-There is one version.
-"""
+"""The messages of Kafka's InitializeShareGroupState API (key 83), which creates the state of share partitions (KIP-932)."""
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
 from tinykraft_wire.protocol.types import UUID, array, int16, int32, int64, string, uuid_
@@ -37,6 +34,4 @@ class InitializeStateResult(Struct):
 
 
 class InitializeShareGroupStateResponse(Response, key=83, versions="0", flexible="0+"):
-    """An error code for each partition."""
-
     results: list[InitializeStateResult] = array(InitializeStateResult)

@@ -1,7 +1,7 @@
-"""JoinGroup (11): become a member of a classic group, or come again for a rebalance.
+"""The messages of Kafka's JoinGroup API (key 11), which joins a classic consumer group, or rejoins it for a rebalance.
 
-1 adds the rebalance time-out; 4 makes a new member come twice, with the id it was given (KIP-394); 5 adds static members
-(KIP-345); 7 the protocol type; 8 a reason; 9 lets the coordinator spare the leader the assignment (KIP-814).
+Version 1 adds the rebalance timeout; v4 makes a new member repeat the request with the id that it was given (KIP-394); v5 adds
+static members (KIP-345), v7 the protocol type and v8 a reason; v9 lets the leader skip the assignment (KIP-814).
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
@@ -14,7 +14,7 @@ class JoinGroupRequestProtocol(Struct):
 
 
 class JoinGroupRequest(Request, key=11, versions="0-9", flexible="6+", listeners=("broker",)):
-    """A member with its time-outs and the protocols it knows."""
+    """A member with its timeouts and the protocols that it supports."""
 
     group_id: str = string()
     session_timeout_ms: int = int32()

@@ -1,6 +1,6 @@
-"""LeaveGroup (13): members leave a group.
+"""The messages of Kafka's LeaveGroup API (key 13), which removes members from a classic consumer group.
 
-3 takes many members at once, also static ones by their instance id; 5 adds a reason.
+Version 3 takes many members at once, also static ones by their instance id; v5 adds a reason.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
@@ -28,8 +28,6 @@ class MemberResponse(Struct):
 
 
 class LeaveGroupResponse(Response, key=13, versions="0-5", flexible="4+"):
-    """The outcome for each member."""
-
     throttle_time_ms: int = int32("1+", ignorable=True)
     error_code: int = int16()
     members: list[MemberResponse] = array(MemberResponse, "3+")

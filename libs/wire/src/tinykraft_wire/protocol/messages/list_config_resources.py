@@ -1,6 +1,6 @@
-"""ListConfigResources (74): the resources that have settings.
+"""The messages of Kafka's ListConfigResources API (key 74), which lists the resources that have settings.
 
-0 lists subscriptions to client metrics; 1 adds the other types (KIP-1142).
+Version 0 lists subscriptions to client metrics; v1 adds the other types (KIP-1142).
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct

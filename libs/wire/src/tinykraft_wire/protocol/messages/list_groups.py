@@ -1,6 +1,6 @@
-"""ListGroups (16): the groups this broker coordinates.
+"""The messages of Kafka's ListGroups API (key 16), which lists the groups that a broker coordinates.
 
-4 filters by state; 5 by type.
+Version 4 filters by state; v5 by type.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct

@@ -1,6 +1,6 @@
-"""ListOffsets (2): the offset of a point in time, or of the log's start or end.
+"""The messages of Kafka's ListOffsets API (key 2), which finds the offset of a timestamp, or of the log's start or end.
 
-4 adds the leader epoch; 7 the offset of the newest timestamp (KIP-734); 8 to 11 tiered storage's special values.
+Version 4 adds the leader epoch; v7 the offset of the newest timestamp (KIP-734); v8 to 11 tiered storage's special values.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct

@@ -1,7 +1,4 @@
-"""ListPartitionReassignments (46): partitions that are being moved.
-
-There is one version.
-"""
+"""The messages of Kafka's ListPartitionReassignments API (key 46), which lists the partition reassignments in progress."""
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
 from tinykraft_wire.protocol.types import array, int16, int32, string
@@ -41,7 +38,7 @@ class OngoingTopicReassignment(Struct):
 
 
 class ListPartitionReassignmentsResponse(Response, key=46, versions="0", flexible="0+"):
-    """What is being moved, and from where to where."""
+    """The replicas of each moving partition, and those being added and removed."""
 
     throttle_time_ms: int = int32()
     error_code: int = int16()

@@ -1,6 +1,6 @@
-"""ListTransactions (66): the transactional ids that one broker coordinates (KIP-664).
+"""The messages of Kafka's ListTransactions API (key 66), which lists the transactional ids that a broker coordinates (KIP-664).
 
-1 filters by duration, 2 by a regular expression.
+Version 1 filters by duration, and version 2 by a regular expression.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
@@ -8,7 +8,7 @@ from tinykraft_wire.protocol.types import array, int16, int32, int64, string
 
 
 class ListTransactionsRequest(Request, key=66, versions="0-2", flexible="0+", listeners=("broker",)):
-    """Filters; an empty one lets everything pass."""
+    """The filters. An empty one matches everything."""
 
     state_filters: list[str] = array(string)
     producer_id_filters: list[int] = array(int64)

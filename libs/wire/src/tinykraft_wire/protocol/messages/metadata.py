@@ -1,7 +1,7 @@
-"""Metadata (3): brokers, topics, partitions, leaders.
+"""The messages of Kafka's Metadata API (key 3), which returns the cluster's brokers, topics, partitions and leaders.
 
-1 tells null (all topics) from empty (none); 4 asks for automatic creation; 9 is flexible; 10 adds topic ids; 12 allows
-asking by id alone; 13 adds a top-level error code.
+Version 1 distinguishes null (all topics) from empty (none); v4 can ask for automatic creation; v10 adds topic ids; v12 allows
+asking by id alone; v13 adds a top-level error code.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct

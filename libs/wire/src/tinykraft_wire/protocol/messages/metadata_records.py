@@ -1,6 +1,6 @@
-"""The records of `__cluster_metadata`: what the cluster agrees on.
+"""Declares the records of Kafka's metadata log, `__cluster_metadata`.
 
-Which version of each is written follows from the finalised metadata.version (`metadata.records`).
+The cluster's metadata.version decides which version of each is written (see the broker's `metadata.records`).
 """
 
 from tinykraft_wire.protocol.message import Record, Struct
@@ -44,7 +44,7 @@ class UnregisterBrokerRecord(Record, key=1, versions="0", flexible="0+"):
 
 
 class TopicRecord(Record, key=2, versions="0", flexible="0+"):
-    """A topic was made."""
+    """A topic was created."""
 
     name: str = string()
     topic_id: UUID = uuid_()
@@ -167,7 +167,7 @@ class RegisterControllerRecord(Record, key=27, versions="0", flexible="0+"):
 
 
 class BeginTransactionRecord(Record, key=23, versions="0", flexible="0+"):
-    """The records that follow count together."""
+    """Begins a metadata transaction, whose records take effect together."""
 
     name: str | None = string(nullable="0+", default=None, tag=0)
 
@@ -177,7 +177,7 @@ class EndTransactionRecord(Record, key=24, versions="0", flexible="0+"):
 
 
 class AbortTransactionRecord(Record, key=25, versions="0", flexible="0+"):
-    """The records of the transaction do not count."""
+    """Aborts a metadata transaction."""
 
     reason: str | None = string(nullable="0+", default=None, tag=0)
 
@@ -203,7 +203,7 @@ class ClientQuotaRecord(Record, key=14, versions="0", flexible="0+"):
 
 
 class UserScramCredentialRecord(Record, key=11, versions="0", flexible="0+"):
-    """How a user proves to know a password."""
+    """A user's SCRAM credential was set."""
 
     name: str = string()
     mechanism: int = int8()
@@ -258,6 +258,6 @@ class RemoveDelegationTokenRecord(Record, key=26, versions="0", flexible="0+"):
 
 
 class ZkMigrationStateRecord(Record, key=21, versions="0", flexible="0+"):
-    """How far a cluster has come from ZooKeeper; Kafka writes it into every new one before 4.0."""
+    """The state of a migration from ZooKeeper. Kafka before 4.0 writes it into every new cluster."""
 
     zk_migration_state: int = int8()

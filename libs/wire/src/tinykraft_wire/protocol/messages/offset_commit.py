@@ -1,6 +1,6 @@
-"""OffsetCommit (8): store how far a group has come.
+"""The messages of Kafka's OffsetCommit API (key 8), which stores the offsets that a consumer group has reached.
 
-7 adds static members; 9 carries a member epoch as well (KIP-848); 10 names topics by id.
+Version 7 adds static members; v9 carries a member epoch as well (KIP-848); v10 names topics by id.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
@@ -43,7 +43,5 @@ class OffsetCommitResponseTopic(Struct):
 
 
 class OffsetCommitResponse(Response, key=8, versions="2-10", flexible="8+"):
-    """The outcome for each partition."""
-
     throttle_time_ms: int = int32("3+", ignorable=True)
     topics: list[OffsetCommitResponseTopic] = array(OffsetCommitResponseTopic)

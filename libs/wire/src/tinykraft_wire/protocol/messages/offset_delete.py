@@ -1,7 +1,4 @@
-"""OffsetDelete (47): forget a group's offsets for some partitions.
-
-There is one version.
-"""
+"""The messages of Kafka's OffsetDelete API (key 47), which deletes a group's committed offsets for some partitions."""
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
 from tinykraft_wire.protocol.types import array, int16, int32, string
@@ -17,7 +14,7 @@ class OffsetDeleteRequestTopic(Struct):
 
 
 class OffsetDeleteRequest(Request, key=47, versions="0", listeners=("broker",)):
-    """The partitions whose offsets to forget."""
+    """The partitions whose offsets to delete."""
 
     group_id: str = string()
     topics: list[OffsetDeleteRequestTopic] = array(OffsetDeleteRequestTopic)
@@ -34,8 +31,6 @@ class OffsetDeleteResponseTopic(Struct):
 
 
 class OffsetDeleteResponse(Response, key=47, versions="0"):
-    """The outcome for each partition."""
-
     error_code: int = int16()
     throttle_time_ms: int = int32(ignorable=True)
     topics: list[OffsetDeleteResponseTopic] = array(OffsetDeleteResponseTopic)

@@ -1,7 +1,7 @@
-"""OffsetFetch (9): read how far a group has come.
+"""The messages of Kafka's OffsetFetch API (key 9), which returns the committed offsets of consumer groups.
 
-2 allows null for all partitions; 7 can ask for stable offsets only; 8 asks for many groups at once; 9 adds the member
-epoch; 10 names topics by id.
+Version 2 allows null for all partitions; v7 can ask for stable offsets only; v8 asks for many groups at once; v9 adds the member
+epoch; v10 names topics by id.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct

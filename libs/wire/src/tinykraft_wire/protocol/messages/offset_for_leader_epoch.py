@@ -1,7 +1,4 @@
-"""OffsetForLeaderEpoch (23): where the records of a leader epoch end.
-
-4 is flexible.
-"""
+"""The messages of Kafka's OffsetForLeaderEpoch API (key 23), which finds the offset at which a leader epoch ends."""
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
 from tinykraft_wire.protocol.types import array, int16, int32, int64, string

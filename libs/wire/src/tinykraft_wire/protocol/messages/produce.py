@@ -1,7 +1,7 @@
-"""Produce (0): append record batches to partitions.
+"""The messages of Kafka's Produce API (key 0), which appends record batches to partitions.
 
-3 is the oldest version with the record format in use; 7 allows zstd; 8 reports refused records one by one; 10 adds
-hints about the current leader (KIP-951); 13 names topics by id (KIP-516).
+Version 3 is the oldest version with the record format in use; v7 allows zstd; v8 reports refused records one by one; v10 adds
+hints about the current leader (KIP-951); v13 names topics by id (KIP-516).
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct

@@ -1,4 +1,4 @@
-"""PushTelemetry (72): a client sends the metrics that the broker has subscribed to (KIP-714)."""
+"""The messages of Kafka's PushTelemetry API (key 72), which sends a client's metrics to the broker (KIP-714)."""
 
 from tinykraft_wire.protocol.message import Request, Response
 from tinykraft_wire.protocol.types import UUID, blob, boolean, int8, int16, int32, uuid_

@@ -1,4 +1,4 @@
-"""The bodies of control records in the metadata log and its snapshots. Their key is their control record type."""
+"""Declares the values of the control records in Kafka's metadata log and its snapshots. Their key is the control record type."""
 
 from tinykraft_wire.protocol.message import Record, Struct
 from tinykraft_wire.protocol.types import UUID, array, int16, int32, int64, string, struct, uint16, uuid_

@@ -1,7 +1,4 @@
-"""ReadShareGroupState (84): the leader of a partition reads its state, and fences earlier leaders (KIP-932).
-
-There is one version.
-"""
+"""The messages of Kafka's ReadShareGroupState API (key 84), which loads a share partition, fencing earlier leaders (KIP-932)."""
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
 from tinykraft_wire.protocol.messages.share_state_records import StateBatch

@@ -1,6 +1,6 @@
-"""ReadShareGroupStateSummary (87): how far share partitions have come (KIP-932).
+"""The messages of Kafka's ReadShareGroupStateSummary API (key 87), which returns the progress of share partitions (KIP-932).
 
-1 adds the count of finished records, for the lag.
+Version 1 adds the count of finished records, for the lag.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct

@@ -1,7 +1,4 @@
-"""RemoveRaftVoter (81): remove a voter from the metadata quorum (KIP-853).
-
-There is one version.
-"""
+"""The messages of Kafka's RemoveRaftVoter API (key 81), which removes a voter from the metadata quorum (KIP-853)."""
 
 from tinykraft_wire.protocol.message import Request, Response
 from tinykraft_wire.protocol.types import UUID, int16, int32, string, uuid_

@@ -1,4 +1,4 @@
-"""RenewDelegationToken (39): extend the lifetime of a delegation token (KIP-48)."""
+"""The messages of Kafka's RenewDelegationToken API (key 39), which extends the lifetime of a delegation token (KIP-48)."""
 
 from tinykraft_wire.protocol.message import Request, Response
 from tinykraft_wire.protocol.types import blob, int16, int32, int64

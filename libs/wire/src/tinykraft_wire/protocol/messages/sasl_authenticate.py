@@ -1,6 +1,6 @@
-"""SaslAuthenticate (36): one token of a login, and the broker's reply (KIP-152).
+"""The messages of Kafka's SaslAuthenticate API (key 36), which exchanges one token of a SASL login (KIP-152).
 
-1 says how long the session lasts (KIP-368), 2 is flexible.
+Version 1 adds the session's lifetime (KIP-368).
 """
 
 from tinykraft_wire.protocol.message import Request, Response
@@ -14,7 +14,7 @@ class SaslAuthenticateRequest(Request, key=36, versions="0-2", flexible="2+", li
 
 
 class SaslAuthenticateResponse(Response, key=36, versions="0-2", flexible="2+"):
-    """The broker's token; a lifetime of 0 has no end."""
+    """The broker's token. A session lifetime of 0 means unlimited."""
 
     error_code: int = int16()
     error_message: str | None = string(nullable="0+")

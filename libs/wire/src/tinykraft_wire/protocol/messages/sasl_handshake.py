@@ -1,6 +1,6 @@
-"""SaslHandshake (17): choose the mechanism with which a client logs in.
+"""The messages of Kafka's SaslHandshake API (key 17), which selects the SASL mechanism with which a client logs in.
 
-After 1 the tokens come in SaslAuthenticate requests, after 0 without a request header.
+After version 1 the tokens are sent in SaslAuthenticate requests, and after version 0 without a request header.
 """
 
 from tinykraft_wire.protocol.message import Request, Response

@@ -1,6 +1,6 @@
-"""ShareAcknowledge (79): a member of a share group says what became of the records that it holds (KIP-932).
+"""The messages of Kafka's ShareAcknowledge API (key 79), which accepts, releases or rejects a share group's records (KIP-932).
 
-2 adds renewing a lock (KIP-1222). The parts that ShareFetch has as well are declared here.
+Version 2 adds renewing a lock (KIP-1222). The parts that ShareFetch has as well are declared here.
 """
 
 from enum import IntEnum
@@ -19,7 +19,7 @@ def next_epoch(epoch: int) -> int:
 
 
 class AcknowledgeType(IntEnum):
-    """What a member says of an offset. GAP: it found no record there."""
+    """How a member acknowledges an offset. GAP means that it found no record there."""
 
     GAP = 0
     ACCEPT = 1

@@ -1,6 +1,6 @@
-"""ShareFetch (78): a member of a share group acquires records, and may acknowledge earlier ones on the way (KIP-932).
+"""The messages of Kafka's ShareFetch API (key 78), which acquires and acknowledges the records of a share group (KIP-932).
 
-2 adds an exact limit of records (KIP-1206) and renewing a lock (KIP-1222).
+Version 2 adds an exact limit of records (KIP-1206) and renewing a lock (KIP-1222).
 """
 
 from enum import IntEnum

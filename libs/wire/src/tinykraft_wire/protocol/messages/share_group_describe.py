@@ -1,15 +1,10 @@
-"""ShareGroupDescribe (77): state and members of share groups (KIP-932).
-
-There is one version.
-"""
+"""The messages of Kafka's ShareGroupDescribe API (key 77), which returns the state and the members of share groups (KIP-932)."""
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
 from tinykraft_wire.protocol.types import UUID, array, boolean, int16, int32, string, struct, uuid_
 
 
 class ShareGroupDescribeRequest(Request, key=77, versions="1", flexible="0+", listeners=("broker",)):
-    """The groups to describe."""
-
     group_ids: list[str] = array(string)
     include_authorized_operations: bool = boolean()
 

@@ -1,7 +1,4 @@
-"""ShareGroupHeartbeat (76): join a share group and stay in it (KIP-932).
-
-There is one version.
-"""
+"""The messages of Kafka's ShareGroupHeartbeat API (key 76), which joins a share group and stays in it (KIP-932)."""
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
 from tinykraft_wire.protocol.types import UUID, array, int16, int32, string, struct, uuid_

@@ -1,6 +1,6 @@
-"""Keys and values of `__consumer_offsets` for share groups.
+"""Declares the keys and values that Kafka stores in `__consumer_offsets` for share groups (KIP-932).
 
-A key on disk is preceded by its number as an int16, a value by its version.
+On disk, a key is preceded by its type number, and a value by its version, each as an int16.
 """
 
 from tinykraft_wire.protocol.message import Record, Struct
@@ -8,8 +8,6 @@ from tinykraft_wire.protocol.types import UUID, array, int8, int32, int64, strin
 
 
 class ShareGroupMemberMetadataKey(Record, key=10, versions="0"):
-    """Which member."""
-
     group_id: str = string("0")
     member_id: str = string("0")
 
@@ -24,8 +22,6 @@ class ShareGroupMemberMetadataValue(Record, key=10, versions="0", flexible="0+")
 
 
 class ShareGroupMetadataKey(Record, key=11, versions="0"):
-    """Which group."""
-
     group_id: str = string("0")
 
 
@@ -37,8 +33,6 @@ class ShareGroupMetadataValue(Record, key=11, versions="0", flexible="0+"):
 
 
 class ShareGroupTargetAssignmentMetadataKey(Record, key=12, versions="0"):
-    """Which group."""
-
     group_id: str = string("0")
 
 
@@ -50,8 +44,6 @@ class ShareGroupTargetAssignmentMetadataValue(Record, key=12, versions="0", flex
 
 
 class ShareGroupTargetAssignmentMemberKey(Record, key=13, versions="0"):
-    """Which member."""
-
     group_id: str = string("0")
     member_id: str = string("0")
 
@@ -68,8 +60,6 @@ class ShareGroupTargetAssignmentMemberValue(Record, key=13, versions="0", flexib
 
 
 class ShareGroupCurrentMemberAssignmentKey(Record, key=14, versions="0"):
-    """Which member."""
-
     group_id: str = string("0")
     member_id: str = string("0")
 
@@ -89,8 +79,6 @@ class ShareGroupCurrentMemberAssignmentValue(Record, key=14, versions="0", flexi
 
 
 class ShareGroupStatePartitionMetadataKey(Record, key=15, versions="0"):
-    """Which group."""
-
     group_id: str = string("0")
 
 

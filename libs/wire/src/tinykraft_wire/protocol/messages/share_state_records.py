@@ -1,6 +1,6 @@
-"""Keys and values of `__share_group_state`.
+"""Declares the keys and values that Kafka stores in `__share_group_state`: the delivery state of share partitions (KIP-932).
 
-A key on disk is preceded by its number as an int16, a value by its version.
+On disk, a key is preceded by its type number, and a value by its version, each as an int16.
 """
 
 from tinykraft_wire.protocol.message import Record, Struct
@@ -8,8 +8,6 @@ from tinykraft_wire.protocol.types import UUID, array, int8, int16, int32, int64
 
 
 class ShareSnapshotKey(Record, key=0, versions="0"):
-    """Which share partition."""
-
     group_id: str = string("0")
     topic_id: UUID = uuid_("0")
     partition: int = int32("0")
@@ -23,7 +21,7 @@ class StateBatch(Struct):
 
 
 class ShareSnapshotValue(Record, key=0, versions="0", flexible="0+"):
-    """All that is stored of a share partition."""
+    """A snapshot of a share partition's whole state."""
 
     snapshot_epoch: int = int32()
     state_epoch: int = int32()
@@ -36,7 +34,7 @@ class ShareSnapshotValue(Record, key=0, versions="0", flexible="0+"):
 
 
 class ShareUpdateKey(Record, key=1, versions="0"):
-    """Which share partition. Its updates add up, so the topic must never be compacted."""
+    """The key of a share partition's updates. They are cumulative, so the topic must never be compacted."""
 
     group_id: str = string("0")
     topic_id: UUID = uuid_("0")

@@ -1,4 +1,4 @@
-"""StreamsGroupDescribe (89): topology, members and tasks of streams groups (KIP-1071)."""
+"""The messages of Kafka's StreamsGroupDescribe API (key 89), which describes the groups of Kafka Streams (KIP-1071)."""
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
 from tinykraft_wire.protocol.messages.streams_group_heartbeat import Endpoint, KeyValue, TaskIds, TaskOffset, TopicInfo
@@ -6,8 +6,6 @@ from tinykraft_wire.protocol.types import array, boolean, int16, int32, string, 
 
 
 class StreamsGroupDescribeRequest(Request, key=89, versions="0", flexible="0+", listeners=("broker",)):
-    """The groups to describe."""
-
     group_ids: list[str] = array(string)
     include_authorized_operations: bool = boolean()
 

@@ -1,7 +1,4 @@
-"""StreamsGroupHeartbeat (88): join a group of Kafka Streams and stay in it, with the broker assigning the tasks (KIP-1071).
-
-There is one version.
-"""
+"""The messages of Kafka's StreamsGroupHeartbeat API (key 88), which joins a Kafka Streams group and stays in it (KIP-1071)."""
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
 from tinykraft_wire.protocol.types import array, boolean, int8, int16, int32, int64, string, struct, uint16

@@ -1,6 +1,6 @@
-"""SyncGroup (14): the leader hands in the assignment, every member takes its part.
+"""The messages of Kafka's SyncGroup API (key 14), which distributes the leader's assignment to the members of a classic group.
 
-3 adds static members; 5 the protocol's type and name.
+Version 3 adds static members; v5 the protocol's type and name.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
@@ -13,7 +13,7 @@ class SyncGroupRequestAssignment(Struct):
 
 
 class SyncGroupRequest(Request, key=14, versions="0-5", flexible="4+", listeners=("broker",)):
-    """A member asking for its part; from the leader with everybody's."""
+    """A member's request for its assignment. The leader's request carries the assignments of all members."""
 
     group_id: str = string()
     generation_id: int = int32()
@@ -25,7 +25,7 @@ class SyncGroupRequest(Request, key=14, versions="0-5", flexible="4+", listeners
 
 
 class SyncGroupResponse(Response, key=14, versions="0-5", flexible="4+"):
-    """The member's part of the assignment."""
+    """The member's assignment."""
 
     throttle_time_ms: int = int32("1+", ignorable=True)
     error_code: int = int16()

@@ -1,6 +1,6 @@
-"""Key and value of `__transaction_state`, and the value of a transaction's marker.
+"""Declares the key and value that Kafka stores in `__transaction_state`, and the value of a transaction marker.
 
-A key on disk is preceded by its number as an int16, a value by its version.
+On disk, a key is preceded by its type number, and a value by its version, each as an int16.
 """
 
 from tinykraft_wire.protocol.message import Record, Struct
@@ -8,8 +8,6 @@ from tinykraft_wire.protocol.types import array, int8, int16, int32, int64, stri
 
 
 class TransactionLogKey(Record, key=0, versions="0"):
-    """Which transactional id."""
-
     transactional_id: str = string("0")
 
 

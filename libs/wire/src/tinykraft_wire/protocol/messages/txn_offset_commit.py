@@ -1,6 +1,6 @@
-"""TxnOffsetCommit (28): store a group's offsets as part of a transaction.
+"""The messages of Kafka's TxnOffsetCommit API (key 28), which stores a group's offsets as part of a transaction.
 
-3 names member and generation (KIP-447); 4 knows TRANSACTION_ABORTABLE; 5 needs no AddOffsetsToTxn before it (KIP-890).
+Version 3 names member and generation (KIP-447); v4 adds TRANSACTION_ABORTABLE; v5 needs no AddOffsetsToTxn before it (KIP-890).
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
@@ -20,7 +20,7 @@ class TxnOffsetCommitRequestTopic(Struct):
 
 
 class TxnOffsetCommitRequest(Request, key=28, versions="0-5", flexible="3+", listeners=("broker",)):
-    """Offsets that count once the transaction commits."""
+    """Offsets that take effect once the transaction commits."""
 
     transactional_id: str = string()
     group_id: str = string()
@@ -43,7 +43,5 @@ class TxnOffsetCommitResponseTopic(Struct):
 
 
 class TxnOffsetCommitResponse(Response, key=28, versions="0-5", flexible="3+"):
-    """An error code for each partition."""
-
     throttle_time_ms: int = int32()
     topics: list[TxnOffsetCommitResponseTopic] = array(TxnOffsetCommitResponseTopic)

@@ -1,6 +1,6 @@
-"""UpdateFeatures (57): raise or lower the finalised levels of features (KIP-584).
+"""The messages of Kafka's UpdateFeatures API (key 57), which raises or lowers the finalised levels of features (KIP-584).
 
-1 names the kind of each change and can only validate (KIP-778); 2 has one error for all features.
+Version 1 names the kind of each change and can only validate (KIP-778); v2 has one error for all features.
 """
 
 from enum import IntEnum

@@ -1,7 +1,4 @@
-"""UpdateRaftVoter (82): a voter tells a new leader where it is, and which versions of the quorum's protocol it speaks.
-
-There is one version.
-"""
+"""The messages of Kafka's UpdateRaftVoter API (key 82), which reports a voter's endpoints and versions to the quorum's leader."""
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
 from tinykraft_wire.protocol.types import UUID, array, int16, int32, string, struct, uint16, uuid_
@@ -37,7 +34,7 @@ class CurrentLeader(Struct):
 
 
 class UpdateRaftVoterResponse(Response, key=82, versions="0", flexible="0+"):
-    """Whether it was noted, and who leads."""
+    """An error code, and the current leader."""
 
     throttle_time_ms: int = int32()
     error_code: int = int16()

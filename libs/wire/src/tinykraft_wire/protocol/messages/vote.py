@@ -1,6 +1,6 @@
-"""Vote (52): a candidate asks for a vote.
+"""The messages of Kafka's Vote API (key 52), which asks a voter of the metadata quorum to vote for a candidate.
 
-2 has the pre-vote (KIP-996).
+Version 2 has the pre-vote (KIP-996).
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct

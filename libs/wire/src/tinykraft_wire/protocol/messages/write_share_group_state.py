@@ -1,6 +1,6 @@
-"""WriteShareGroupState (85): the leader of a partition stores what has changed (KIP-932).
+"""The messages of Kafka's WriteShareGroupState API (key 85), which stores changes of share partitions (KIP-932).
 
-1 adds the count of finished records, for the lag.
+Version 1 adds the count of finished records, for the lag.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
@@ -41,6 +41,4 @@ class WriteStateResult(Struct):
 
 
 class WriteShareGroupStateResponse(Response, key=85, versions="0-1", flexible="0+"):
-    """An error code for each partition."""
-
     results: list[WriteStateResult] = array(WriteStateResult)

@@ -1,6 +1,6 @@
-"""WriteTxnMarkers (27): a coordinator tells the leaders of a transaction's partitions how it ended.
+"""The messages of Kafka's WriteTxnMarkers API (key 27), which tells a transaction's partition leaders to commit or abort it.
 
-2 names the transaction version, so that the leader can demand a higher epoch (KIP-1228).
+Version 2 names the transaction version, so that the leader can demand a higher epoch (KIP-1228).
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct
