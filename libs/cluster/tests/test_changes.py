@@ -1,4 +1,4 @@
-"""What happened between two snapshots, and nothing when only offsets have changed."""
+"""Tests `changes`, which lists the differences between two snapshots of a Kafka cluster. WHOLE is a healthy one."""
 
 from dataclasses import replace
 
@@ -32,7 +32,7 @@ WHOLE = Cluster(
 )
 
 
-def test_offsets_and_lag_are_no_events() -> None:
+def test_changed_offsets_and_lag_are_not_reported() -> None:
     later = replace(
         WHOLE,
         partitions={KEY: replace(PARTITION, log_end=90)},
@@ -41,7 +41,7 @@ def test_offsets_and_lag_are_no_events() -> None:
     assert changes(WHOLE, later) == []
 
 
-def test_a_leader_dies_and_comes_back() -> None:
+def test_leader_failure_and_return_report_broker_controller_leader_and_isr_changes() -> None:
     brokers = {**WHOLE.brokers, 2: replace(WHOLE.brokers[2], answers=False)}
     moved = replace(PARTITION, leader=3, leader_epoch=6, isr=(1, 3))
     broken = replace(WHOLE, brokers=brokers, quorum=Quorum(1, 8, ()), partitions={KEY: moved})
@@ -55,21 +55,21 @@ def test_a_leader_dies_and_comes_back() -> None:
     assert changes(broken, mended) == [BrokerStarted(2), IsrChanged("orders", 0, left=(), joined=(2,))]
 
 
-def test_a_broker_that_is_fenced_has_stopped_although_it_answers() -> None:
+def test_fenced_broker_is_reported_as_stopped_although_it_responds() -> None:
     brokers = {**WHOLE.brokers, 3: replace(WHOLE.brokers[3], fenced=True)}
     assert changes(WHOLE, replace(WHOLE, brokers=brokers)) == [BrokerStopped(3)]
 
 
-def test_no_majority_is_no_other_controller() -> None:
+def test_unknown_quorum_is_not_reported_as_a_controller_change() -> None:
     assert changes(WHOLE, replace(WHOLE, quorum=None)) == []
 
 
-def test_partitions_come_and_go() -> None:
+def test_created_and_deleted_partitions_are_reported() -> None:
     assert changes(WHOLE, replace(WHOLE, partitions={})) == [PartitionDeleted(*KEY)]
     assert changes(replace(WHOLE, partitions={}), WHOLE) == [PartitionCreated(*KEY)]
 
 
-def test_members_join_and_leave() -> None:
+def test_rebalance_reports_the_new_state_and_the_members_that_left_and_joined() -> None:
     rebalancing = replace(WHOLE, groups={"mail": replace(GROUP, state="PreparingRebalance", members=(TWO,))})
     assert changes(WHOLE, rebalancing) == [
         GroupStateChanged("mail", "Stable", "PreparingRebalance"),
@@ -78,7 +78,7 @@ def test_members_join_and_leave() -> None:
     ]
 
 
-def test_a_group_is_gone_only_when_all_groups_were_read() -> None:
+def test_missing_group_is_reported_only_if_both_snapshots_have_all_groups() -> None:
     without = replace(WHOLE, groups={})
     assert changes(WHOLE, without) == [GroupStateChanged("mail", "Stable", None), MemberLeft("mail", ONE)]
     assert changes(WHOLE, replace(without, groups_complete=False)) == []

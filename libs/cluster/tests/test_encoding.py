@@ -1,4 +1,4 @@
-"""Clusters and changes come back from JSON as they were."""
+"""Tests that snapshots of a Kafka cluster and their changes survive a JSON round trip, and that older formats are still read."""
 
 import json
 
@@ -25,16 +25,16 @@ CLUSTER = Cluster(
 
 
 @pytest.mark.parametrize("cluster", [CLUSTER, Cluster()])
-def test_a_cluster(cluster: Cluster) -> None:
+def test_snapshot_survives_a_json_round_trip(cluster: Cluster) -> None:
     assert cluster_of(json.loads(json.dumps(cluster, default=plain))) == cluster
 
 
-def test_a_cluster_that_was_written_without_transactions() -> None:
+def test_older_snapshot_without_transactions_is_read_with_defaults() -> None:
     found = cluster_of(["id", None, True, [], [["orders", 0, 1, 5, [1], [1], [], 0, 12, "id"]], []])
     assert (found.transactions, found.transactions_complete, found.partitions["orders", 0].last_stable) == ({}, False, None)
 
 
-def test_a_cluster_that_was_written_without_types_of_groups() -> None:
+def test_older_snapshot_without_group_types_is_read_with_defaults() -> None:
     found = cluster_of(["id", None, True, [], [], [["readers", "Empty", 1, [], []]], [], True])
     assert (found.groups["readers"].type, found.groups["readers"].epoch, found.share_groups) == ("classic", None, {})
 
@@ -48,13 +48,13 @@ def test_a_cluster_that_was_written_without_types_of_groups() -> None:
         MemberJoined("readers", MEMBER),
     ],
 )
-def test_a_change(change: Change) -> None:
+def test_change_survives_a_json_round_trip(change: Change) -> None:
     found = change_of(json.loads(json.dumps(change, default=plain)))
     assert (found, vars(found)) == (change, vars(change))
 
 
 @pytest.mark.parametrize("other", [None, [], {}, ["id", None, True, [[1]], [], []], ["Nothing", 1]])
-def test_what_is_something_else_is_refused(other: object) -> None:
+def test_json_of_another_shape_raises_value_error(other: object) -> None:
     with pytest.raises(ValueError, match="this is no cluster"):
         cluster_of(other)
     with pytest.raises(ValueError, match="this is no change"):

@@ -1,11 +1,11 @@
-"""Answers that contradict each other."""
+"""Tests how contradictory reports of two Kafka brokers are merged into one snapshot."""
 
 from tinykraft_cluster.picture import OFFSETS_TOPIC, Report, with_groups, with_offsets
 from tinykraft_cluster.queries import NO_NAMES, Coordinated, Overview
 from tinykraft_cluster.values import Partition
 
 
-def test_a_broker_that_has_hung_does_not_overwrite_its_successor() -> None:
+def test_stale_report_of_a_former_leader_does_not_override_the_current_leader() -> None:
     key = OFFSETS_TOPIC, 0
     seen = Overview("id", {}, {key: Partition(*key, 1, 2, (1, 2), (1,))})
     reports = [

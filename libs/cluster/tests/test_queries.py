@@ -1,4 +1,4 @@
-"""Answers that contradict each other, or have an error that passes."""
+"""Tests the queries of a Kafka cluster snapshot against a fake connection, with contradictory responses and retriable errors."""
 
 import asyncio
 from typing import Any
@@ -17,18 +17,18 @@ PARTITION = "orders", 0
 
 
 class FakeConnection:
-    """A broker that gives these answers, each to its query."""
+    """A connection that returns canned responses, chosen by their type."""
 
     def __init__(self, *responses: Response) -> None:
         self.cache = IdentityCache()
-        self._answers = {type(one): one for one in responses}
+        self._answers = {type(response): response for response in responses}
 
     async def ask(self, request: Request, response: type[Response], *, version_max: int | None = None) -> Response:
         return self._answers[response]
 
 
-def test_a_group_has_the_state_that_belongs_to_its_members() -> None:
-    """It begins to rebalance after it was listed."""
+def test_group_state_comes_from_the_description_if_the_list_is_older() -> None:
+    """The group starts to rebalance after it was listed."""
     connection: Any = FakeConnection(
         ListGroupsResponse(groups=[ListedGroup(group_id="readers", protocol_type="consumer", group_state="Stable")]),
         OffsetFetchResponse(groups=[OffsetFetchResponseGroup(group_id="readers")]),
@@ -38,7 +38,7 @@ def test_a_group_has_the_state_that_belongs_to_its_members() -> None:
     assert group.state == "PreparingRebalance"
 
 
-def test_an_error_that_passes_is_no_record_that_cannot_be_read() -> None:
+def test_record_times_omits_a_partition_with_an_error_and_gives_none_for_an_unreadable_record() -> None:
     def read(**response: Any) -> dict[Any, int | None]:
         topic = FetchableTopicResponse(topic="orders", partitions=[PartitionData(partition_index=0, **response)])
         connection: Any = FakeConnection(FetchResponse(responses=[topic]))

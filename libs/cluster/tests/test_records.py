@@ -1,4 +1,4 @@
-"""Browses the records of real partitions: every codec, gaps, damaged and very large batches; settings and sizes."""
+"""Tests reading records for display from a real broker, with every codec and oversized batches, and reading topic settings."""
 
 import asyncio
 import random
@@ -24,27 +24,29 @@ T = TypeVar("T")
 BY_NAME = 12
 
 
-def answer(broker: BrokerProcess, query: Query[T]) -> T:
+def run_query(broker: BrokerProcess, query: Query[T]) -> T:
     return asyncio.run(ask_once(address_of(broker.bootstrap_servers), query, TIMEOUT_SECONDS))
 
 
 def produce(broker: BrokerProcess, topic: str, *values: bytes, codec: int = NONE) -> None:
-    """In one batch, which a client does not promise, and with timestamps a millisecond apart."""
+    """Write the values as exactly one batch, which a normal client does not guarantee, with timestamps 1 ms apart."""
     written = [Record(0, 1000 + number, b"key %d" % number, value, [("h", b"1")]) for number, value in enumerate(values)]
     partition = PartitionProduceData(index=0, records=build_batch(written, codec=codec))
     request = ProduceRequest(
         acks=-1, timeout_ms=int(TIMEOUT_SECONDS * 1000), topic_data=[TopicProduceData(name=topic, partition_data=[partition])]
     )
-    found = answer(broker, lambda connection: connection.ask(request, ProduceResponse, version_max=BY_NAME))
+    found = run_query(broker, lambda connection: connection.ask(request, ProduceResponse, version_max=BY_NAME))
     assert found.responses[0].partition_responses[0].error_code == 0
 
 
 def values(found: Excerpt) -> list[bytes | None]:
-    return [one.value for one in found.records if isinstance(one, Record)]
+    return [record.value for record in found.records if isinstance(record, Record)]
 
 
 @pytest.mark.parametrize("codec", [NONE, GZIP, SNAPPY, LZ4, ZSTD])
-def test_the_last_records_before_an_offset(codec: int, kafka_broker: BrokerProcess, kafka_topic: Callable[..., str]) -> None:
+def test_before_returns_the_last_records_below_an_offset_with_every_codec(
+    codec: int, kafka_broker: BrokerProcess, kafka_topic: Callable[..., str]
+) -> None:
     topic = kafka_topic()
     written = [b"%d " % number * 50 for number in range(40)]
     produce(kafka_broker, topic, *written, codec=codec)
@@ -52,7 +54,7 @@ def test_the_last_records_before_an_offset(codec: int, kafka_broker: BrokerProce
     async def ask_all(connection: Connection) -> list[Excerpt]:
         return [await before(connection, (topic, 0), offset, 10) for offset in (None, 40, 25, 4, 0, 9999)]
 
-    newest, end, middle, start, nothing, beyond = answer(kafka_broker, ask_all)
+    newest, end, middle, start, nothing, beyond = run_query(kafka_broker, ask_all)
     assert (newest.log_start, newest.log_end, values(newest)) == (0, 40, written[30:])
     assert newest == end == beyond
     assert values(middle) == written[15:25]
@@ -63,36 +65,37 @@ def test_the_last_records_before_an_offset(codec: int, kafka_broker: BrokerProce
     assert (first.offset, first.timestamp, first.key, list(first.headers)) == (30, 1030, b"key 30", [("h", b"1")])
 
 
-def test_records_at_a_time_and_from_there_to_the_end(kafka_broker: BrokerProcess, kafka_topic: Callable[..., str]) -> None:
+def test_offset_at_finds_a_timestamp_and_since_reads_from_there_to_the_end(
+    kafka_broker: BrokerProcess, kafka_topic: Callable[..., str]
+) -> None:
     topic = kafka_topic()
     produce(kafka_broker, topic, b"a", b"b", b"c")
 
     async def ask_all(connection: Connection) -> tuple[int | None, int | None, list[bytes | None]]:
         found = await offset_at(connection, (topic, 0), 1001)
-        rest = [one.value async for one in since(connection, (topic, 0), found or 0)]
+        rest = [record.value async for record in since(connection, (topic, 0), found or 0)]
         return found, await offset_at(connection, (topic, 0), 5000), rest
 
-    assert answer(kafka_broker, ask_all) == (1, None, [b"b", b"c"])
+    assert run_query(kafka_broker, ask_all) == (1, None, [b"b", b"c"])
     # A broker that does not lead the partition knows nothing about its records.
     with pytest.raises(NoResponse):
-        answer(kafka_broker, lambda connection: offset_at(connection, (topic, 99), 1001))
+        run_query(kafka_broker, lambda connection: offset_at(connection, (topic, 99), 1001))
 
 
-def test_large_records_are_fewer(
+def test_before_returns_only_the_newest_records_that_fit_the_byte_limit(
     kafka_broker: BrokerProcess, kafka_topic: Callable[..., str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """What is read is bounded, and the newest come first."""
     monkeypatch.setattr(records, "READ_BYTES_MAX", 100_000)
     monkeypatch.setattr(records, "FETCH_BYTES", 50_000)
     topic = kafka_topic()
     written = [random.randbytes(30_000) for _ in range(12)]
     for value in written:
         produce(kafka_broker, topic, value)
-    found = values(answer(kafka_broker, lambda connection: before(connection, (topic, 0), None, 10)))
+    found = values(run_query(kafka_broker, lambda connection: before(connection, (topic, 0), None, 10)))
     assert found == written[-2:]
 
 
-def test_what_cannot_be_read_is_named(
+def test_oversized_batches_are_returned_as_unreadable_with_the_reason(
     kafka_broker: BrokerProcess, kafka_topic: Callable[..., str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     topic = kafka_topic()
@@ -101,20 +104,22 @@ def test_what_cannot_be_read_is_named(
     produce(kafka_broker, topic, b"last")
     monkeypatch.setattr(records, "BATCH_BYTES_MAX", 100_000)
     monkeypatch.setattr(records, "BATCH_RECORDS_MAX", 20)
-    found = answer(kafka_broker, lambda connection: before(connection, (topic, 0), None, 50)).records
-    assert [(one.offset, one.last) for one in found if isinstance(one, Unreadable)] == [(0, 4), (5, 34)]
-    assert [one.problem for one in found if isinstance(one, Unreadable)] == [
+    found = run_query(kafka_broker, lambda connection: before(connection, (topic, 0), None, 50)).records
+    assert [(batch.offset, batch.last) for batch in found if isinstance(batch, Unreadable)] == [(0, 4), (5, 34)]
+    assert [batch.problem for batch in found if isinstance(batch, Unreadable)] == [
         "the records are larger than 100000 bytes when decompressed",
         "30 records in one batch",
     ]
-    assert [one.value for one in found if isinstance(one, Record)] == [b"last"]
+    assert [record.value for record in found if isinstance(record, Record)] == [b"last"]
 
 
-def test_settings_and_sizes(kafka_broker: BrokerProcess, kafka_topic: Callable[..., str]) -> None:
+def test_topic_settings_list_overrides_first_and_partition_bytes_gives_sizes(
+    kafka_broker: BrokerProcess, kafka_topic: Callable[..., str]
+) -> None:
     topic = kafka_topic(partitions=2, **{"retention.ms": "1000000"})
     produce(kafka_broker, topic, b"x" * 1000)
-    settings = answer(kafka_broker, lambda connection: topic_settings(connection, topic))
-    assert [(one.name, one.value) for one in settings if one.is_own] == [("retention.ms", "1000000")]
-    assert settings[0].is_own and ("cleanup.policy", "delete") in {(one.name, one.value) for one in settings}
-    sizes = answer(kafka_broker, lambda connection: partition_bytes(connection, topic, [0, 1]))
+    settings = run_query(kafka_broker, lambda connection: topic_settings(connection, topic))
+    assert [(setting.name, setting.value) for setting in settings if setting.is_own] == [("retention.ms", "1000000")]
+    assert settings[0].is_own and ("cleanup.policy", "delete") in {(setting.name, setting.value) for setting in settings}
+    sizes = run_query(kafka_broker, lambda connection: partition_bytes(connection, topic, [0, 1]))
     assert sizes[0] > 1000 and sizes[1] == 0

@@ -1,4 +1,4 @@
-"""Looks at real brokers: a group with lag in records and seconds, and a cluster in which one broker hangs."""
+"""Takes snapshots of real brokers, and checks consumer lag, the number of requests, and brokers that hang or are unreachable."""
 
 import asyncio
 import gc
@@ -29,7 +29,7 @@ def snapshot_of(bootstrap_servers: str, answer_seconds: float = TIMEOUT_SECONDS)
 
 
 def produce(broker: BrokerProcess, topic: str, partition: int, *ages_ms: int, value: bytes = b"x") -> None:
-    """A record for each age, in a batch of its own."""
+    """Write one record for each age, each in a batch of its own."""
     producer = Producer({"bootstrap.servers": broker.bootstrap_servers, "linger.ms": 0})
     for age_ms in ages_ms:
         producer.produce(topic, value, partition=partition, timestamp=int(time.time() * 1000) - age_ms)
@@ -38,7 +38,7 @@ def produce(broker: BrokerProcess, topic: str, partition: int, *ages_ms: int, va
 
 @pytest.mark.full
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])
-def test_a_group_has_its_lag_in_records_and_seconds(
+def test_snapshot_shows_the_lag_of_a_group_in_records_and_seconds(
     kafka_broker: BrokerProcess, kafka_topic: Callable[..., str], protocol: str
 ) -> None:
     topic = kafka_topic(partitions=3)
@@ -55,22 +55,22 @@ def test_a_group_has_its_lag_in_records_and_seconds(
     assert (group.state, member.client_id, member.host, found.groups_complete) == ("Stable", "reader", "/127.0.0.1", True)
     assert (group.type, group.epoch is not None and group.epoch > 0) == (protocol, protocol == "consumer")
     assert member.assignment == tuple((topic, index) for index in range(3))
-    assert [(one.partition, one.committed, one.log_end, one.lag) for one in group.positions] == [
+    assert [(position.partition, position.committed, position.log_end, position.lag) for position in group.positions] == [
         (0, 1, 3, 2),
         (1, 1, 1, 0),
         (2, None, 0, None),
     ]
-    behind = [one.seconds_behind for one in group.positions]
+    behind = [position.seconds_behind for position in group.positions]
     assert behind[0] == pytest.approx(2 * 3600, abs=TIMEOUT_SECONDS)
     assert behind[1:] == [0.0, None]
-    assert {one.member for one in group.positions} == {member.member_id}
+    assert {position.member for position in group.positions} == {member.member_id}
     consumer.close()
 
 
-def test_several_groups_and_large_batches_have_their_seconds(
+def test_lag_in_seconds_is_found_for_several_groups_and_large_batches(
     kafka_broker: BrokerProcess, kafka_topic: Callable[..., str]
 ) -> None:
-    """One response holds neither two positions of a partition nor several batches of this size."""
+    """One Fetch response can hold neither two positions of a partition nor several batches of this size."""
     topic = kafka_topic(partitions=2)
     for partition in range(2):
         produce(kafka_broker, topic, partition, 2 * HOUR_MS, HOUR_MS, value=random.randbytes(2 * PARTITION_BYTES[0]))
@@ -79,12 +79,12 @@ def test_several_groups_and_large_batches_have_their_seconds(
         consumer.commit(offsets=[TopicPartition(topic, index, offset) for index in range(2)], asynchronous=False)
         consumer.close()
     groups = snapshot_of(kafka_broker.bootstrap_servers).groups
-    behind = [one.seconds_behind for offset in range(2) for one in groups[f"{topic}-{offset}"].positions]
+    behind = [position.seconds_behind for offset in range(2) for position in groups[f"{topic}-{offset}"].positions]
     assert behind == [pytest.approx(hours * 3600, abs=TIMEOUT_SECONDS) for hours in (2, 2, 1, 1)]
 
 
 @pytest.mark.full
-def test_many_partitions_and_groups_take_as_few_requests_as_one(
+def test_number_of_requests_does_not_grow_with_partitions_and_groups(
     kafka_broker: BrokerProcess, kafka_topic: Callable[..., str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     asked: list[str] = []
@@ -105,9 +105,9 @@ def test_many_partitions_and_groups_take_as_few_requests_as_one(
         consumer.commit(offsets=[TopicPartition(topic, index, 0) for index in range(100)], asynchronous=False)
         consumer.close()
     found = snapshot_of(kafka_broker.bootstrap_servers)
-    positions = [one for group in found.groups.values() for one in group.positions if one.topic == topic]
+    positions = [position for group in found.groups.values() for position in group.positions if position.topic == topic]
     assert len(positions) == 2000
-    assert all(one.lag == 1 and one.seconds_behind is not None for one in positions)
+    assert all(position.lag == 1 and position.seconds_behind is not None for position in positions)
     # The first records are read in several requests when other tests have left large batches.
     assert sorted(name for name in asked if name not in ("FetchRequest", "ConsumerGroupDescribeRequest")) == [
         "DescribeClusterRequest",
@@ -126,16 +126,16 @@ def test_many_partitions_and_groups_take_as_few_requests_as_one(
 
 @pytest.mark.parametrize("leads", [False, True], ids=["follower", "controller"])
 @pytest.mark.full
-def test_a_broker_that_hangs_hides_no_other(kafka_cluster: Brokers, leads: bool) -> None:
-    """Also when the others ask it for the quorum."""
+def test_other_brokers_are_shown_while_one_hangs(kafka_cluster: Brokers, leads: bool) -> None:
+    """This also holds if the hanging broker is the controller, to which the others forward the quorum query."""
     before = snapshot_of(kafka_cluster.bootstrap_servers)
     assert before.alive == (1, 2, 3)
     assert before.quorum is not None
     assert before.controller == kafka_cluster.controller_id()
     assert [voter.node_id for voter in before.quorum.voters] == [1, 2, 3]
-    hanging = next(one for one in kafka_cluster.ids if (one == before.controller) is leads)
+    hanging = next(node_id for node_id in kafka_cluster.ids if (node_id == before.controller) is leads)
     kafka_cluster.pause(hanging)
-    others, taken = tuple(one for one in before.alive if one != hanging), [before]
+    others, taken = tuple(node_id for node_id in before.alive if node_id != hanging), [before]
 
     def shows_the_others() -> bool:
         # On a busy machine another one may be late as well.
@@ -151,7 +151,9 @@ def test_a_broker_that_hangs_hides_no_other(kafka_cluster: Brokers, leads: bool)
 
 
 @pytest.mark.full
-def test_an_older_kafka_is_asked_for_its_metadata(kafka_cluster: Brokers, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_snapshot_falls_back_to_metadata_if_describe_cluster_is_unsupported(
+    kafka_cluster: Brokers, monkeypatch: pytest.MonkeyPatch
+) -> None:
     whole, ask = snapshot_of(kafka_cluster.bootstrap_servers), Connection.ask
 
     async def refused(
@@ -166,19 +168,19 @@ def test_an_older_kafka_is_asked_for_its_metadata(kafka_cluster: Brokers, monkey
     assert (found.cluster_id, found.brokers, found.partitions) == (whole.cluster_id, whole.brokers, whole.partitions)
 
 
-def test_nobody_answers() -> None:
+def test_unreachable_cluster_raises_no_response() -> None:
     with pytest.raises(NoResponse, match=r"127\.0\.0\.1:1 does not answer"):
         snapshot_of("127.0.0.1:1")
 
 
 @pytest.mark.parametrize("text", ["localhost", ":9092", "localhost:port", "localhost:0"])
-def test_a_malformed_address_is_named(text: str) -> None:
+def test_malformed_address_is_rejected_and_ipv6_is_parsed(text: str) -> None:
     with pytest.raises(ValueError, match="is not of the form host:port"):
         address_of(text)
     assert address_of("[::1]:9092") == ("::1", 9092)
 
 
-def test_brokers_that_fail_as_another_answers_log_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_failed_bootstrap_queries_leave_no_unretrieved_task_exceptions(monkeypatch: pytest.MonkeyPatch) -> None:
     complaints: list[object] = []
 
     async def ask(conversation: Conversation, query: object) -> None:
@@ -187,9 +189,9 @@ def test_brokers_that_fail_as_another_answers_log_nothing(monkeypatch: pytest.Mo
 
     async def watch() -> None:
         asyncio.get_running_loop().set_exception_handler(lambda _loop, context: complaints.append(context))
-        # Many, since their responses are read in any order.
-        async with Watch(",".join(f"broker:{port}" for port in range(1, 41))) as one:
-            await one.overview()
+        # Use many brokers, because their results are read in any order.
+        async with Watch(",".join(f"broker:{port}" for port in range(1, 41))) as cluster_watch:
+            await cluster_watch.overview()
 
     monkeypatch.setattr(Conversation, "ask", ask)
     asyncio.run(watch())

@@ -1,4 +1,4 @@
-"""What a watch asks about transactions, and coordinators that cannot tell. `tests/conformance` has what it sees."""
+"""Tests how snapshots query open Kafka transactions, mostly with a fake coordinator. `tests/conformance` checks real results."""
 
 import asyncio
 import math
@@ -14,7 +14,7 @@ from tinykraft_cluster.connection import Connection
 from tinykraft_cluster.picture import Report, has_all_transactions, with_offsets, with_transactions
 from tinykraft_cluster.queries import NO_NAMES, Overview
 from tinykraft_cluster.snapshots import TRANSACTIONS_TOPIC, Watch
-from tinykraft_cluster.transactions import NOT_TOLD, Opened, open_transactions
+from tinykraft_cluster.transactions import UNAVAILABLE, Opened, open_transactions
 from tinykraft_cluster.values import Partition, Transaction
 from tinykraft_wire.client.exchange import RequestUnsupported
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -26,7 +26,7 @@ from waiting import TIMEOUT_SECONDS
 
 
 class Coordinator:
-    """Lists these ids as open, and describes each with its state here; None is an id that has moved to another broker."""
+    """A fake coordinator that lists these ids as open, and describes each with its state. None means that the id has moved."""
 
     def __init__(self, states: dict[str, str | None], error: ErrorCode = ErrorCode.NONE) -> None:
         self.cache, self._states, self._error = IdentityCache(), states, error
@@ -36,7 +36,7 @@ class Coordinator:
             raise RequestUnsupported("the broker does not support ListTransactions")
         if isinstance(request, describing.DescribeTransactionsRequest):
             return describing.DescribeTransactionsResponse(transaction_states=list(map(self._state, request.transactional_ids)))
-        listed = [listing.TransactionState(transactional_id=one, transaction_state="Ongoing") for one in self._states]
+        listed = [listing.TransactionState(transactional_id=name, transaction_state="Ongoing") for name in self._states]
         return listing.ListTransactionsResponse(error_code=self._error, transaction_states=listed)
 
     def _state(self, name: str) -> describing.TransactionState:
@@ -45,39 +45,39 @@ class Coordinator:
         return describing.TransactionState(error_code=error, transactional_id=name, transaction_state=state or "")
 
 
-def asked(coordinator: Any) -> tuple[list[str], bool]:
+def open_ids(coordinator: Any) -> tuple[list[str], bool]:
     found = asyncio.run(open_transactions(coordinator, 1))
-    return [one.transactional_id for one in found.transactions], found.is_complete
+    return [transaction.transactional_id for transaction in found.transactions], found.is_complete
 
 
 @pytest.mark.parametrize("error", [ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.UNSUPPORTED_VERSION])
-def test_a_broker_that_loads_or_lacks_the_api_is_no_error(error: ErrorCode) -> None:
-    assert asked(Coordinator({"a": "Ongoing"}, error)) == ([], False)
+def test_coordinator_that_is_loading_or_lacks_the_api_gives_an_incomplete_result(error: ErrorCode) -> None:
+    assert open_ids(Coordinator({"a": "Ongoing"}, error)) == ([], False)
 
 
-def test_transactions_that_end_or_move_after_they_were_listed() -> None:
-    assert asked(Coordinator({"a": "CompleteCommit", "b": "PrepareAbort"})) == (["b"], True)
-    assert asked(Coordinator({"a": None, "b": "Ongoing"})) == (["b"], False)
+def test_transaction_that_ended_is_left_out_and_one_that_moved_makes_the_result_incomplete() -> None:
+    assert open_ids(Coordinator({"a": "CompleteCommit", "b": "PrepareAbort"})) == (["b"], True)
+    assert open_ids(Coordinator({"a": None, "b": "Ongoing"})) == (["b"], False)
 
 
-def test_only_so_many_are_described(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_transactions_beyond_the_limit_are_not_described(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(transactions, "TRANSACTIONS_MAX", 2)
-    assert asked(Coordinator(dict.fromkeys("cba", "Ongoing"))) == (["a", "b"], False)
+    assert open_ids(Coordinator(dict.fromkeys("cba", "Ongoing"))) == (["a", "b"], False)
 
 
-def test_only_the_present_coordinator_counts() -> None:
+def test_transactions_reported_by_a_former_coordinator_are_ignored() -> None:
     key = TRANSACTIONS_TOPIC, 0
     seen = Overview("id", {}, {key: Partition(*key, 1, 2, (1, 2), (1,))})
     hung = Report(2, {}, {key: 4}, NO_NAMES, (), None, Opened((Transaction("a", "Ongoing", 2, 7, 0, 0, 1000),)))
-    loading, loaded = (Report(1, {}, {key: 9}, NO_NAMES, (), {key: 12}, opened) for opened in (NOT_TOLD, Opened()))
+    loading, loaded = (Report(1, {}, {key: 9}, NO_NAMES, (), {key: 12}, opened) for opened in (UNAVAILABLE, Opened()))
     partitions = with_offsets(seen, loaded, hung)
     assert partitions[key].last_stable == 9
     assert with_transactions(partitions, loaded, hung) == {}
-    assert [has_all_transactions(partitions, one, hung) for one in (loading, loaded)] == [False, True]
+    assert [has_all_transactions(partitions, report, hung) for report in (loading, loaded)] == [False, True]
 
 
 @pytest.mark.full
-def test_nothing_is_asked_about_transactions_while_there_are_none(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_transaction_requests_are_sent_while_no_transaction_is_open(monkeypatch: pytest.MonkeyPatch) -> None:
     requests, ask = Counter[str](), Connection.ask
 
     def counted(self: Connection, request: Request, *arguments: Any, **options: Any) -> Awaitable[Any]:

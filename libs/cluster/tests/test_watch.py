@@ -1,4 +1,4 @@
-"""A watch: what has not changed is the same object, and a broker that dies or hangs holds nothing up."""
+"""Tests `Watch`, which takes repeated snapshots of real brokers: connection reuse, caching, and brokers that die or hang."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -40,7 +40,7 @@ def watching(bootstrap_servers: str, scenario: Callable[[Watch], Awaitable[None]
     asyncio.run(run())
 
 
-def test_connections_stay_open_and_nothing_is_made_twice(
+def test_connections_and_unchanged_values_are_reused_between_snapshots(
     kafka_broker: BrokerProcess, kafka_topic: Callable[..., str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     topic, opened = kafka_topic(partitions=2), []
@@ -61,13 +61,13 @@ def test_connections_stay_open_and_nothing_is_made_twice(
         assert producer.flush(TIMEOUT_SECONDS) == 0
         after = await poll_until(watch, lambda found: found.partitions[topic, 1].log_end == 1)
         assert after.partitions[topic, 0] == same.partitions[topic, 0]
-        # One of them for the quorum alone.
+        # The second connection is for the quorum queries.
         assert len(opened) == 2
 
     watching(kafka_broker.bootstrap_servers, scenario, TIMEOUT_SECONDS)
 
 
-def test_the_start_of_a_log_is_asked_for_when_it_is_due(
+def test_log_start_offset_is_refreshed_periodically(
     kafka_broker: BrokerProcess, kafka_topic: Callable[..., str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     topic, address = kafka_topic(partitions=1), {"bootstrap.servers": kafka_broker.bootstrap_servers}
@@ -85,14 +85,14 @@ def test_the_start_of_a_log_is_asked_for_when_it_is_due(
     watching(kafka_broker.bootstrap_servers, scenario, TIMEOUT_SECONDS)
 
 
-def test_a_broker_that_is_known_to_hang_is_not_waited_for(kafka_broker: BrokerProcess, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_broker_that_is_known_to_hang_is_not_waited_for(kafka_broker: BrokerProcess, monkeypatch: pytest.MonkeyPatch) -> None:
     async def timed_out(*arguments: object) -> None:
         raise NoResponse("silence", hangs=True)
 
     async def scenario(watch: Watch) -> None:
         for query in (timed_out, lambda *arguments: asyncio.Event().wait()):
             monkeypatch.setattr(queries, "groups", query)
-            await poll_until(watch, lambda found: all(one.hangs for one in found.brokers.values()))
+            await poll_until(watch, lambda found: all(broker.hangs for broker in found.brokers.values()))
 
     for name in ("SOFT_TIMEOUT_SECONDS", "RECENT_SECONDS"):
         monkeypatch.setattr(snapshots, name, 10 * TIMEOUT_SECONDS)
@@ -104,13 +104,13 @@ def end_of_metadata(found: Cluster) -> int:
 
 
 @pytest.mark.full
-def test_a_broker_that_hangs_holds_no_snapshot_up(kafka_cluster: Brokers) -> None:
-    """It would have the whole time of the test to answer, and others are seen to change meanwhile."""
+def test_hanging_broker_does_not_delay_snapshots(kafka_cluster: Brokers) -> None:
+    """The response timeout is longer than the test, and the other brokers' changes are seen meanwhile."""
 
     async def scenario(watch: Watch) -> None:
         before = await watch.snapshot()
         assert before.quorum is not None
-        hanging = next(one for one in kafka_cluster.ids if one != before.controller)
+        hanging = next(node_id for node_id in kafka_cluster.ids if node_id != before.controller)
         kafka_cluster.pause(hanging)
         try:
             end = end_of_metadata(before)
@@ -123,15 +123,15 @@ def test_a_broker_that_hangs_holds_no_snapshot_up(kafka_cluster: Brokers) -> Non
 
 
 @pytest.mark.full
-def test_a_broker_that_dies_is_noticed_at_once(kafka_cluster: Brokers) -> None:
+def test_dead_broker_sets_disturbed_and_is_reported_as_stopped(kafka_cluster: Brokers) -> None:
     async def scenario(watch: Watch) -> None:
         before = await poll_until(watch, lambda found: found.alive == (1, 2, 3))
         kafka_cluster.kill(2)
         await asyncio.wait_for(watch.disturbed.wait(), TIMEOUT_SECONDS)
         after = await poll_until(watch, lambda found: found.alive == (1, 3))
-        (stop,) = [one for one in changes(before, after) if isinstance(one, BrokerStopped)]
+        (stop,) = [change for change in changes(before, after) if isinstance(change, BrokerStopped)]
         assert (stop.node_id, stop.hangs) == (2, False)
-        await poll_until(watch, lambda found: all(one.leader in (1, 3) for one in found.partitions.values()))
+        await poll_until(watch, lambda found: all(partition.leader in (1, 3) for partition in found.partitions.values()))
         kafka_cluster.start(2)
         await poll_until(watch, lambda found: found.alive == (1, 2, 3))
 
@@ -139,21 +139,21 @@ def test_a_broker_that_dies_is_noticed_at_once(kafka_cluster: Brokers) -> None:
 
 
 @pytest.mark.full
-def test_the_cache_keeps_what_was_used_last() -> None:
+def test_identity_cache_evicts_the_least_recently_used_result() -> None:
     cache, made = IdentityCache(kept_max=2), []
 
     def double(part: list[int]) -> list[int]:
         made.append(part)
         return part * 2
 
-    one, two, three = [1], [2], [3]
-    first = cache.of(double, one)
-    cache.of(double, two)
-    assert cache.of(double, one) is first
-    cache.of(double, three)
-    assert cache.of(double, one) is first
-    cache.of(double, two)
-    assert made == [one, two, three, two]
+    list_1, list_2, list_3 = [1], [2], [3]
+    first = cache.of(double, list_1)
+    cache.of(double, list_2)
+    assert cache.of(double, list_1) is first
+    cache.of(double, list_3)
+    assert cache.of(double, list_1) is first
+    cache.of(double, list_2)
+    assert made == [list_1, list_2, list_3, list_2]
 
 
 @pytest.mark.full
@@ -162,7 +162,7 @@ def test_racks_a_separate_controller_and_a_reassignment_are_seen() -> None:
 
     async def scenario(watch: Watch) -> None:
         found = await poll_until(watch, lambda found: ("orders", 0) in found.partitions and found.quorum)
-        assert {one.rack for one in found.brokers.values()} == {"a", "b"} and found.controller not in found.brokers
+        assert {broker.rack for broker in found.brokers.values()} == {"a", "b"} and found.controller not in found.brokers
         topic = ReassignableTopic(name="orders", partitions=[ReassignablePartition(partition_index=0, replicas=[new])])
         request = AlterPartitionReassignmentsRequest(topics=[topic])
         address = found.brokers[old].host, found.brokers[old].port

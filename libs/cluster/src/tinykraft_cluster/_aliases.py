@@ -18,4 +18,5 @@ ALIASES = {
     "tinykraft_cluster.picture:PARTITIONS_REMEMBERED": "tinykraft_cluster.picture:PARTITIONS_CACHED",
     "tinykraft_cluster.questions": "tinykraft_cluster.queries",
     "tinykraft_cluster.snapshots:Watch.look": "snapshot",
+    "tinykraft_cluster.transactions:NOT_TOLD": "tinykraft_cluster.transactions:UNAVAILABLE",
 }

@@ -6,7 +6,7 @@ Comparing by identity is fast for large values, but it means that the arguments 
 from collections.abc import Callable
 from typing import Any, TypeVar
 
-# Results; those that were not used for the longest time go first. A snapshot uses about 20, and some are as large as the cluster.
+# A cluster snapshot uses about 20 results, and some are as large as the cluster's metadata.
 CACHED_MAX = 64
 T = TypeVar("T")
 
@@ -16,7 +16,7 @@ class IdentityCache:
 
     def __init__(self, kept_max: int = CACHED_MAX) -> None:
         self._size_max = kept_max
-        # The parts are kept as well: as long as they are, no other object has their ids.
+        # The arguments are stored with each result, so that no other object can get their ids meanwhile.
         self._results: dict[tuple[object, ...], tuple[tuple[object, ...], Any]] = {}
 
     def of(self, function: Callable[..., T], *parts: object) -> T:

@@ -1,4 +1,4 @@
-"""Compares two snapshots, and describes each difference as a value that a page or a terminal can put into words.
+"""Compares two snapshots of a Kafka cluster, and describes each difference as a value that a page or a terminal can show.
 
 Offsets and lag change all the time, so they are not reported. An older epoch in the later snapshot comes from a broker that was
 cut off, and is ignored. A group that is missing from one snapshot counts as created or deleted only if both snapshots have all
@@ -160,5 +160,5 @@ def _group(name: str, old: Group | None, new: Group | None) -> Iterator[GroupCha
         yield GroupStateChanged(name, state_before, state_after)
     earlier = {member.member_id: member for member in (old.members if old else ())}
     later = {member.member_id: member for member in (new.members if new else ())}
-    yield from (MemberLeft(name, earlier[one]) for one in sorted(earlier.keys() - later.keys()))
-    yield from (MemberJoined(name, later[one]) for one in sorted(later.keys() - earlier.keys()))
+    yield from (MemberLeft(name, earlier[member_id]) for member_id in sorted(earlier.keys() - later.keys()))
+    yield from (MemberJoined(name, later[member_id]) for member_id in sorted(later.keys() - earlier.keys()))

@@ -1,4 +1,4 @@
-"""An asyncio connection to one broker, with several requests in flight.
+"""An asyncio connection to one Kafka broker, with several requests in flight.
 
 It has no timeouts: `conversation` limits the time of a whole query. A response with the same bytes as a recent one is returned as
 the same object, so that everything computed from it can be cached by identity (`cache`).
@@ -22,11 +22,11 @@ from tinykraft_cluster.cache import IdentityCache
 CLIENT_ID = "tinykraft-cluster"
 # All queries of a snapshot to one broker go out together, in one packet.
 IN_FLIGHT_MAX = 16
-# Of each connection; larger ones are decoded each time.
+# The size of each connection's cache of decoded responses, and of the largest response that is cached.
 RESPONSES_CACHED, CACHED_RESPONSE_BYTES_MAX = 16, 1 << 20
-# The exchange wants a deadline for each request, and compares it only when its owner asks.
+# `Exchange` requires a deadline for each request, but this class never asks it to enforce one.
 NO_DEADLINE_MS = 0
-# These have secrets, and never repeat.
+# Login messages contain secrets and never repeat, so they are not cached.
 LOGIN_KEYS = (ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE)
 R = TypeVar("R", bound=Response)
 M = TypeVar("M", bound=Message)
@@ -91,7 +91,7 @@ class Connection(asyncio.Protocol):
 
         def settle(outcome: Outcome) -> None:
             if future.done():
-                # The query was given up.
+                # The caller has cancelled the request.
                 return
             if isinstance(outcome, RequestFailed):
                 future.set_exception(outcome)
@@ -103,7 +103,7 @@ class Connection(asyncio.Protocol):
         self._write_soon()
         return future
 
-    # asyncio's side.
+    # The callbacks of asyncio.Protocol.
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
@@ -124,7 +124,7 @@ class Connection(asyncio.Protocol):
         self._on_lost()
 
     def _write_soon(self) -> None:
-        """At the end of this turn of the loop, so that requests go out together."""
+        """Schedule a write for the next iteration of the event loop, so that requests go out together."""
         if not self._is_writing:
             self._is_writing = True
             asyncio.get_running_loop().call_soon(self._write)
@@ -135,7 +135,7 @@ class Connection(asyncio.Protocol):
         if output and self._transport is not None:
             self._transport.write(b"".join(output))
 
-    # Nothing is encoded or decoded twice.
+    # Cached encoding and decoding.
 
     def _encode(self, message: Message, version: int) -> list[Buffer]:
         if message.API_KEY in LOGIN_KEYS:

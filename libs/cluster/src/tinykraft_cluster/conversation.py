@@ -1,4 +1,4 @@
-"""Sends queries to one broker, with a timeout, over a connection that is reopened after a failure.
+"""Sends queries to one Kafka broker, with a timeout, over a connection that is reopened after a failure.
 
 A query is an asynchronous function that takes a `Connection`, sends one or more requests, and returns a value. The functions in
 `records` and `settings` are queries once their other arguments are bound.

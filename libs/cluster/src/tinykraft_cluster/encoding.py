@@ -1,4 +1,4 @@
-"""Converts snapshots and changes to and from JSON, so that one process can poll a cluster and others can show it.
+"""Converts Kafka cluster snapshots and changes to and from JSON, so that one process can poll and others can show them.
 
 Write with `json.dumps(value, default=plain)`, which also handles snapshots and changes inside other values. To read, pass the
 result of `json.loads` to `cluster_of` or `change_of`.
@@ -12,7 +12,7 @@ from tinykraft_cluster.changes import Change
 from tinykraft_cluster.values import Broker, Cluster, Group, Member, Partition, Position, Quorum, Transaction, Voter
 
 Json = Any
-# Most of a snapshot is as it was in the last one, and need not be made again.
+# Most of a snapshot is unchanged since the last one, so its objects are cached instead of being built again.
 _KNOWN_MAX = 10_000
 _partition = lru_cache(_KNOWN_MAX)(Partition)
 _position = lru_cache(_KNOWN_MAX)(Position)
@@ -23,7 +23,7 @@ KINDS: dict[str, type[Change]] = {kind.__name__: kind for kind in Change.__args_
 def plain(value: object) -> Json:
     """Convert a snapshot, a part of one, or a change to a tuple of its fields. A change's tuple begins with its class name."""
     if isinstance(value, Cluster):
-        maps = (tuple(one.values()) for one in (value.brokers, value.partitions, value.groups, value.transactions))
+        maps = (tuple(mapping.values()) for mapping in (value.brokers, value.partitions, value.groups, value.transactions))
         share_groups = tuple(value.share_groups.values())
         return (value.cluster_id, value.quorum, value.groups_complete, *maps, value.transactions_complete, share_groups)
     fields = tuple(vars(value).values())
@@ -34,29 +34,29 @@ def cluster_of(found: Json) -> Cluster:
     """Rebuild a snapshot from the decoded JSON that `plain` produced. Raises ValueError if it has another shape."""
     try:
         cluster_id, quorum, groups_complete, brokers, partitions, groups, *later = found
-        # Earlier releases have written nothing about transactions, or about share groups.
+        # Snapshots of earlier releases have no fields for transactions or share groups.
         transactions, transactions_complete = later[:2] or ([], False)
         (share_groups,) = later[2:] or ([],)
         return Cluster(
             cluster_id,
-            {one[0]: Broker(*one) for one in brokers},
-            None if quorum is None else Quorum(quorum[0], quorum[1], tuple(Voter(*one) for one in quorum[2])),
+            {row[0]: Broker(*row) for row in brokers},
+            None if quorum is None else Quorum(quorum[0], quorum[1], tuple(Voter(*row) for row in quorum[2])),
             {
                 (topic, index): _partition(topic, index, leader, epoch, tuple(replicas), tuple(isr), tuple(elr), *_frozen(rest))
                 for topic, index, leader, epoch, replicas, isr, elr, *rest in partitions
             },
-            {one[0]: _group(*one) for one in groups},
+            {row[0]: _group(*row) for row in groups},
             groups_complete,
-            {one[0]: Transaction(*one) for one in _frozen(transactions)},
+            {row[0]: Transaction(*row) for row in _frozen(transactions)},
             transactions_complete,
-            {one[0]: _group(*one) for one in share_groups},
+            {row[0]: _group(*row) for row in share_groups},
         )
     except (TypeError, ValueError, LookupError) as error:
         raise ValueError(f"this is no cluster: {error}") from error
 
 
 def _group(group_id: str, state: str, coordinator: int, members: Json, positions: Json, *later: Json) -> Group:
-    found = tuple(_member(*one) for one in _frozen(members)), tuple(_position(*one) for one in positions)
+    found = tuple(_member(*row) for row in _frozen(members)), tuple(_position(*row) for row in positions)
     return Group(group_id, state, coordinator, *found, *later)
 
 
@@ -73,5 +73,5 @@ def change_of(found: Json) -> Change:
 
 
 def _frozen(found: Json) -> Json:
-    """With tuples, as the values have them. Most of what is in a list is no list."""
-    return tuple([_frozen(one) if type(one) is list else one for one in found]) if type(found) is list else found
+    """Convert nested lists to tuples. The type is checked before recursing, because most elements are not lists."""
+    return tuple([_frozen(element) if type(element) is list else element for element in found]) if type(found) is list else found

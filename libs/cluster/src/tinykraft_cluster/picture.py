@@ -1,4 +1,8 @@
-"""Puts the responses of brokers together. Nothing here asks anything; each function is one for `memory`."""
+"""Merges the responses of a Kafka cluster's brokers into the partitions, groups and transactions of one snapshot.
+
+The functions are pure, so `snapshots` caches their results. `seen` is the cluster's metadata, a `Report` is what one broker knows
+beyond that, and a `Place` is a partition and an offset.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
@@ -16,7 +20,11 @@ PARTITIONS_CACHED = 4096
 
 @dataclass(frozen=True)
 class Report:
-    """What only one broker knows. `groups` is None while it loads them. `stable` is None where it is the same as `ends`."""
+    """One broker's offsets, groups and open transactions. `groups` is None while it loads them.
+
+    `starts`, `ends` and `stable` have the log start offsets, high watermarks and last stable offsets of the partitions that it
+    leads. `stable` is None if it is the same as `ends`.
+    """
 
     node_id: int
     starts: Mapping[TopicPartition, int]
@@ -28,7 +36,7 @@ class Report:
 
 
 def knows_transactions(seen: Overview) -> bool:
-    """Whether there can be any: the first transactional producer makes a cluster create this topic."""
+    """Return whether the cluster has the transaction state topic, which its first transactional producer creates."""
     return (TRANSACTIONS_TOPIC, 0) in seen.partitions
 
 
@@ -37,67 +45,72 @@ def led_by(node_id: int, seen: Overview) -> tuple[TopicPartition, ...]:
 
 
 def may_be_moving(seen: Overview) -> bool:
-    """Whether a reassignment can be in progress: it completes at the latest when all replicas are in the ISR."""
-    return not all(one.in_sync for one in seen.partitions.values())
+    """Return whether a reassignment can be in progress. It completes at the latest when all replicas are in the ISR."""
+    return not all(partition.in_sync for partition in seen.partitions.values())
 
 
 def with_reassignments(seen: Overview, reassignments: Reassignments) -> Overview:
-    """The list may be older or newer than the overview, so entries that do not fit their partition are left out."""
+    """Mark the partitions being reassigned. The list may be older or newer, so entries that do not fit are ignored."""
     moving = {
-        key: replace(one, adding=adding, removing=removing)
+        key: replace(partition, adding=adding, removing=removing)
         for key, (adding, removing) in reassignments.items()
-        if (one := seen.partitions.get(key)) is not None and not one.in_sync and {*adding, *removing} <= {*one.replicas}
+        if (partition := seen.partitions.get(key)) is not None
+        and not partition.in_sync
+        and {*adding, *removing} <= {*partition.replicas}
     }
     return replace(seen, partitions=seen.partitions | moving)
 
 
 def with_offsets(seen: Overview, *reports: Report) -> dict[TopicPartition, Partition]:
-    """Only the leader's offsets count: a broker that has hung still reports those of the partitions that it led before."""
+    """Add each leader's offsets to its partitions. A broker that has hung may still report those that it led before."""
     by_node: dict[int | None, Report] = {report.node_id: report for report in reports}
     found = {}
-    for key, one in sorted(seen.partitions.items()):
-        report = by_node.get(one.leader)
+    for key, partition in sorted(seen.partitions.items()):
+        report = by_node.get(partition.leader)
         if report is None:
-            found[key] = one
+            found[key] = partition
         else:
             stable = report.ends if report.stable is None else report.stable
-            found[key] = _with_range(one, report.starts.get(key), report.ends.get(key), stable.get(key))
+            found[key] = _with_range(partition, report.starts.get(key), report.ends.get(key), stable.get(key))
     return found
 
 
 @lru_cache(PARTITIONS_CACHED)
 def _with_range(partition: Partition, log_start: int | None, log_end: int | None, last_stable: int | None) -> Partition:
-    """Most partitions are as they were in the last snapshot. They stay the same objects, which are quick to compare."""
+    """Return the partition with these offsets. The cache keeps unchanged partitions identical, which makes comparing fast."""
     # The last stable offset was read after the end, and may have passed it since.
     last_stable = None if last_stable is None or log_end is None else min(last_stable, log_end)
     return replace(partition, log_start=log_start, log_end=log_end, last_stable=last_stable)
 
 
 def has_all_groups(partitions: Mapping[TopicPartition, Partition], *reports: Report) -> bool:
-    """Whether every coordinator has told its groups, and knew that it is one: it had an end for its partition."""
+    """Return whether every group coordinator has listed its groups, and knew that it leads its offsets partition."""
     return _is_covered(partitions, OFFSETS_TOPIC, [report for report in reports if report.groups is not None])
 
 
 def has_all_transactions(partitions: Mapping[TopicPartition, Partition], *reports: Report) -> bool:
-    """The same for the coordinators of transactions."""
+    """Return whether every transaction coordinator has listed its transactions, and knew that it leads its partition."""
     return _is_covered(partitions, TRANSACTIONS_TOPIC, [report for report in reports if report.opened.is_complete])
 
 
 def _is_covered(partitions: Mapping[TopicPartition, Partition], topic: str, reports: list[Report]) -> bool:
     ends = {report.node_id: report.ends for report in reports}
-    coordinated = {key: one.leader for key, one in partitions.items() if one.topic == topic}
+    coordinated = {key: partition.leader for key, partition in partitions.items() if partition.topic == topic}
     return all(leader in ends and key in ends[leader] for key, leader in coordinated.items())
 
 
 def with_transactions(partitions: Mapping[TopicPartition, Partition], *reports: Report) -> dict[str, Transaction]:
-    """Without those of a broker that has hung, and does not know yet that it coordinates nothing."""
-    coordinators = {one.leader for one in partitions.values() if one.topic == TRANSACTIONS_TOPIC}
-    found = [one for report in reports if report.node_id in coordinators for one in report.opened.transactions]
-    return {one.transactional_id: one for one in sorted(found, key=lambda one: one.transactional_id)}
+    """Return the open transactions by id, ignoring a broker that has hung and does not know that it was replaced."""
+    coordinators = {partition.leader for partition in partitions.values() if partition.topic == TRANSACTIONS_TOPIC}
+    found = [transaction for report in reports if report.node_id in coordinators for transaction in report.opened.transactions]
+    return {
+        transaction.transactional_id: transaction
+        for transaction in sorted(found, key=lambda transaction: transaction.transactional_id)
+    }
 
 
 def next_records(partitions: Mapping[TopicPartition, Partition], *reports: Report) -> dict[int, list[Place]]:
-    """By leader: the first uncommitted record of each position that is behind."""
+    """Return, by leader, the place of the first uncommitted record of each group and partition with lag."""
     found: dict[int, list[Place]] = {}
     for report in reports:
         for group in report.groups or ():
@@ -109,14 +122,14 @@ def next_records(partitions: Mapping[TopicPartition, Partition], *reports: Repor
 
 
 def _next_record(partition: Partition, committed: int) -> Place:
-    """Where a group reads next: records before the log's start are deleted."""
+    """Return where a group reads next: at its committed offset, or at the log's start if that offset was deleted."""
     return (partition.topic, partition.index), max(committed, partition.log_start or 0)
 
 
 def with_groups(
     partitions: Mapping[TopicPartition, Partition], ages: Mapping[Place, float], *reports: Report
 ) -> dict[str, Group]:
-    """`ages` are those of `next_records`, in seconds."""
+    """Return the consumer groups by id. `ages` has the age in seconds of the record at each place of `next_records`."""
     found = _coordinated(partitions, reports)
     return {name: _group(group, node_id, partitions, ages) for name, (group, node_id) in found if group.type != SHARE}
 
@@ -132,9 +145,9 @@ def with_share_groups(partitions: Mapping[TopicPartition, Partition], *reports: 
 def _coordinated(
     partitions: Mapping[TopicPartition, Partition], reports: tuple[Report, ...]
 ) -> list[tuple[str, tuple[Coordinated, int]]]:
-    """By name: each group, and its coordinator."""
-    coordinators = {one.leader for one in partitions.values() if one.topic == OFFSETS_TOPIC}
-    # A broker that has hung reports its former groups until it learns that they have moved. The later report counts.
+    """Return each group with the id of its coordinator, sorted by group id."""
+    coordinators = {partition.leader for partition in partitions.values() if partition.topic == OFFSETS_TOPIC}
+    # A broker that has hung reports its former groups until it learns that they have moved, so current coordinators override it.
     ordered = sorted(reports, key=lambda report: report.node_id in coordinators)
     return sorted({group.group_id: (group, report.node_id) for report in ordered for group in report.groups or ()}.items())
 
@@ -142,14 +155,14 @@ def _coordinated(
 def with_skips(
     groups: Mapping[str, Group], partitions: Mapping[TopicPartition, Partition], skips: Mapping[Place, int]
 ) -> dict[str, Group]:
-    """`skips`: for places of `next_records` with markers or aborted records, the offset after these."""
+    """Exclude markers and aborted records from the lag. `skips` maps a group's next place to the offset after them."""
 
-    def skipping(one: Position) -> Position:
-        partition = partitions.get((one.topic, one.partition))
-        if partition is None or one.committed is None or (place := _next_record(partition, one.committed)) not in skips:
-            return one
-        one = replace(one, skipped=skips[place] - place[1])
-        return replace(one, seconds_behind=0.0) if one.lag == 0 else one
+    def skipping(position: Position) -> Position:
+        partition = partitions.get((position.topic, position.partition))
+        if partition is None or position.committed is None or (place := _next_record(partition, position.committed)) not in skips:
+            return position
+        position = replace(position, skipped=skips[place] - place[1])
+        return replace(position, seconds_behind=0.0) if position.lag == 0 else position
 
     return {name: replace(group, positions=tuple(map(skipping, group.positions))) for name, group in groups.items()}
 

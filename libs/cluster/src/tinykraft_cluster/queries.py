@@ -1,4 +1,4 @@
-"""The queries that a snapshot sends to one broker, with their responses converted to values.
+"""The queries that a snapshot of a Kafka cluster sends to one broker, with their responses converted to values.
 
 One request covers all partitions or groups of a broker. A partition that has moved to another leader is missing from the result.
 A query raises KafkaError if the broker refuses the whole request, as a coordinator does while it loads its groups.
@@ -59,12 +59,12 @@ METADATA_TOPIC = "__cluster_metadata"
 LATEST, EARLIEST = -1, -2
 CONSUMER = -1
 READ_UNCOMMITTED, READ_COMMITTED = 0, 1
-# The newest version that names topics, not their ids.
+# The newest version of OffsetFetch that identifies topics by name.
 OFFSET_FETCH_VERSION = 9
 NEWER_PROTOCOL = "consumer"
-# The newest version that all releases of Apache Kafka have that this library is for (2.8 and newer).
+# The newest version of Metadata that all supported releases of Apache Kafka (2.8 and newer) have.
 METADATA_VERSION = 11
-# The same objects each time, so that they are encoded once.
+# These requests are constants, so that the connection's cache encodes them only once.
 DESCRIBE_CLUSTER = DescribeClusterRequest(include_fenced_brokers=True)
 DESCRIBE_PARTITIONS = DescribeTopicPartitionsRequest()
 DESCRIBE_QUORUM = DescribeQuorumRequest(
@@ -74,15 +74,15 @@ LIST_GROUPS = ListGroupsRequest()
 LIST_REASSIGNMENTS = ListPartitionReassignmentsRequest()
 # For each partition, the replicas that are being added and those that are being removed.
 Reassignments = dict[TopicPartition, tuple[tuple[int, ...], tuple[int, ...]]]
-# A group that was deleted or converted since it was listed, that reads a topic which this client may not see, or whose type the
-# cluster has turned off. It is shown as it was listed.
+# A group that was deleted or converted since it was listed, that reads a topic which this client may not see, or whose type is
+# disabled, cannot be described. It is shown as it was listed.
 NOT_DESCRIBED = (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.UNSUPPORTED_VERSION)
 Descriptions = DescribeGroupsResponse | ConsumerGroupDescribeResponse | ShareGroupDescribeResponse
 
 
 @dataclass(frozen=True)
 class Overview:
-    """What every broker knows of all of them."""
+    """The cluster's metadata, which every broker knows."""
 
     cluster_id: str
     brokers: dict[int, Broker]
@@ -91,7 +91,7 @@ class Overview:
 
 @dataclass(frozen=True)
 class Names:
-    """The groups of a broker: `all` that commit offsets, and those of each type."""
+    """The ids of a broker's groups by type. `all` has the classic and consumer groups, which commit offsets."""
 
     all: tuple[str, ...] = ()
     classic: tuple[str, ...] = ()
@@ -104,7 +104,7 @@ NO_NAMES = Names()
 
 @dataclass(frozen=True)
 class Coordinated:
-    """A group as its coordinator has it."""
+    """A group as its coordinator reports it."""
 
     group_id: str
     state: str
@@ -123,7 +123,7 @@ async def overview(connection: Connection) -> Overview:
 
 
 async def _described(connection: Connection) -> Overview:
-    """With fenced brokers and eligible leader replicas, which Apache Kafka tells from version 4.0 on."""
+    """Query the metadata with the APIs of Kafka 4.0, which include fenced brokers and eligible leader replicas."""
     found, page = await asyncio.gather(
         connection.ask(DESCRIBE_CLUSTER, DescribeClusterResponse),
         connection.ask(DESCRIBE_PARTITIONS, DescribeTopicPartitionsResponse),
@@ -137,49 +137,51 @@ async def _described(connection: Connection) -> Overview:
 
 
 def _from_descriptions(found: DescribeClusterResponse, *pages: DescribeTopicPartitionsResponse) -> Overview:
-    brokers = {one.broker_id: Broker(one.broker_id, one.host, one.port, one.is_fenced, rack=one.rack) for one in found.brokers}
+    brokers = {
+        node.broker_id: Broker(node.broker_id, node.host, node.port, node.is_fenced, rack=node.rack) for node in found.brokers
+    }
     partitions = [
-        _partition(topic.name or "", str(topic.topic_id), one)
+        _partition(topic.name or "", str(topic.topic_id), partition)
         for page in pages
         for topic in page.topics
-        for one in topic.partitions
+        for partition in topic.partitions
     ]
-    return Overview(found.cluster_id, brokers, {(one.topic, one.index): one for one in partitions})
+    return Overview(found.cluster_id, brokers, {(partition.topic, partition.index): partition for partition in partitions})
 
 
 def _from_metadata(found: MetadataResponse) -> Overview:
-    brokers = {one.node_id: Broker(one.node_id, one.host, one.port, fenced=False, rack=one.rack) for one in found.brokers}
+    brokers = {node.node_id: Broker(node.node_id, node.host, node.port, fenced=False, rack=node.rack) for node in found.brokers}
     partitions = {
-        (topic.name or "", one.partition_index): Partition(
+        (topic.name or "", partition.partition_index): Partition(
             topic.name or "",
-            one.partition_index,
-            one.leader_id if one.leader_id >= 0 else None,
-            one.leader_epoch,
-            tuple(one.replica_nodes),
-            tuple(sorted(one.isr_nodes)),
+            partition.partition_index,
+            partition.leader_id if partition.leader_id >= 0 else None,
+            partition.leader_epoch,
+            tuple(partition.replica_nodes),
+            tuple(sorted(partition.isr_nodes)),
             topic_id=str(topic.topic_id),
         )
         for topic in found.topics
-        for one in topic.partitions
+        for partition in topic.partitions
     }
     return Overview(found.cluster_id or "", brokers, partitions)
 
 
-def _partition(topic: str, topic_id: str, one: DescribeTopicPartitionsResponsePartition) -> Partition:
+def _partition(topic: str, topic_id: str, partition: DescribeTopicPartitionsResponsePartition) -> Partition:
     return Partition(
         topic,
-        one.partition_index,
-        one.leader_id if one.leader_id >= 0 else None,
-        one.leader_epoch,
-        tuple(one.replica_nodes),
-        tuple(sorted(one.isr_nodes)),
-        tuple(sorted(one.eligible_leader_replicas or ())),
+        partition.partition_index,
+        partition.leader_id if partition.leader_id >= 0 else None,
+        partition.leader_epoch,
+        tuple(partition.replica_nodes),
+        tuple(sorted(partition.isr_nodes)),
+        tuple(sorted(partition.eligible_leader_replicas or ())),
         topic_id=topic_id,
     )
 
 
 async def quorum(connection: Connection) -> Quorum:
-    """Brokers pass this on to the active controller, and may wait while there is none."""
+    """Describe the metadata quorum. Brokers forward this to the active controller, and may wait while there is none."""
     response = await connection.ask(DESCRIBE_QUORUM, DescribeQuorumResponse)
     _check(response.error_code)
     found = response.topics[0].partitions[0]
@@ -187,18 +189,18 @@ async def quorum(connection: Connection) -> Quorum:
     end = max((voter.log_end_offset for voter in found.current_voters if voter.replica_id == found.leader_id), default=0)
     voters = [
         Voter(
-            one.replica_id,
-            one.log_end_offset,
-            max(0, end - one.log_end_offset),
-            uuid_to_base64(one.replica_directory_id) if one.replica_directory_id.int else "",
+            voter.replica_id,
+            voter.log_end_offset,
+            max(0, end - voter.log_end_offset),
+            uuid_to_base64(voter.replica_directory_id) if voter.replica_directory_id.int else "",
         )
-        for one in found.current_voters
+        for voter in found.current_voters
     ]
     return Quorum(found.leader_id, found.leader_epoch, tuple(sorted(voters, key=lambda voter: voter.node_id)))
 
 
 async def reassignments(connection: Connection) -> Reassignments:
-    """The reassignments in progress. Brokers pass this on to the active controller, too."""
+    """List the reassignments in progress. Brokers forward this to the active controller."""
     response = await connection.ask(LIST_REASSIGNMENTS, ListPartitionReassignmentsResponse)
     _check(response.error_code)
     return connection.cache.of(_reassignments, response)
@@ -206,9 +208,9 @@ async def reassignments(connection: Connection) -> Reassignments:
 
 def _reassignments(response: ListPartitionReassignmentsResponse) -> Reassignments:
     return {
-        (topic.name, one.partition_index): (tuple(one.adding_replicas), tuple(one.removing_replicas))
+        (topic.name, partition.partition_index): (tuple(partition.adding_replicas), tuple(partition.removing_replicas))
         for topic in response.topics
-        for one in topic.partitions
+        for partition in topic.partitions
     }
 
 
@@ -235,47 +237,47 @@ def _offsets_request(partitions: Sequence[TopicPartition], timestamp: int, isola
 
 def _offsets(response: ListOffsetsResponse) -> dict[TopicPartition, int]:
     return {
-        (topic.name, one.partition_index): one.offset
+        (topic.name, partition.partition_index): partition.offset
         for topic in response.topics
-        for one in topic.partitions
-        if one.error_code == ErrorCode.NONE
+        for partition in topic.partitions
+        if partition.error_code == ErrorCode.NONE
     }
 
 
 async def groups(connection: Connection, expected: Names = NO_NAMES) -> tuple[Names, tuple[Coordinated, ...]]:
-    """The consumer groups and share groups that this broker coordinates.
+    """Return the ids and descriptions of the consumer groups and share groups that this broker coordinates.
 
-    `expected` are those of an earlier response: they are asked about without waiting for the list, which is right unless it is
-    new.
+    `expected` has the ids from the previous call. They are described without waiting for the list, which saves a round trip
+    unless the list has changed.
     """
-    listed, *about = await asyncio.gather(connection.ask(LIST_GROUPS, ListGroupsResponse), *_about(connection, expected))
+    listed, *details = await asyncio.gather(connection.ask(LIST_GROUPS, ListGroupsResponse), *_describe(connection, expected))
     _check(listed.error_code)
     names = connection.cache.of(_names, listed)
     if names != expected:
-        about = await asyncio.gather(*_about(connection, names))
-    return names, connection.cache.of(_coordinated, listed, *about) if about else ()
+        details = await asyncio.gather(*_describe(connection, names))
+    return names, connection.cache.of(_coordinated, listed, *details) if details else ()
 
 
 def _names(listed: ListGroupsResponse) -> Names:
     found = _listed(listed)
     classic, consumer, share = (
-        tuple(one.group_id for one in found if one.type == kind) for kind in (CLASSIC, NEWER_PROTOCOL, SHARE)
+        tuple(group.group_id for group in found if group.type == kind) for kind in (CLASSIC, NEWER_PROTOCOL, SHARE)
     )
     return Names((*classic, *consumer), classic, consumer, share)
 
 
 def _listed(listed: ListGroupsResponse) -> list[Coordinated]:
-    """A group that only commits offsets has no protocol, and brokers before Kafka 3.8 tell no type."""
+    """Convert the listed groups. One that only commits offsets has no protocol, and before Kafka 3.8 none has a type."""
     return [
-        Coordinated(one.group_id, one.group_state, (), {}, kind)
-        for one in listed.groups
-        if (kind := one.group_type.lower() or CLASSIC) in (NEWER_PROTOCOL, SHARE)
-        or (kind == CLASSIC and one.protocol_type in (PROTOCOL_TYPE, ""))
+        Coordinated(group.group_id, group.group_state, (), {}, kind)
+        for group in listed.groups
+        if (kind := group.group_type.lower() or CLASSIC) in (NEWER_PROTOCOL, SHARE)
+        or (kind == CLASSIC and group.protocol_type in (PROTOCOL_TYPE, ""))
     ]
 
 
-def _about(connection: Connection, names: Names) -> list[Awaitable[Any]]:
-    """Positions, then the members of each type."""
+def _describe(connection: Connection, names: Names) -> list[Awaitable[Any]]:
+    """Send the requests for the groups' offsets, and for the members of each type of group."""
     asked: list[Awaitable[Any]] = []
     if names.all:
         request: Request = connection.cache.of(_positions_request, names.all)
@@ -285,12 +287,12 @@ def _about(connection: Connection, names: Names) -> list[Awaitable[Any]]:
     if names.consumer:
         asked.append(connection.ask(connection.cache.of(_consumers_request, names.consumer), ConsumerGroupDescribeResponse))
     if names.share:
-        asked.append(connection.ask(connection.cache.of(_sharers_request, names.share), ShareGroupDescribeResponse))
+        asked.append(connection.ask(connection.cache.of(_share_groups_request, names.share), ShareGroupDescribeResponse))
     return asked
 
 
 def _positions_request(names: Iterable[str]) -> OffsetFetchRequest:
-    return OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=one, topics=None) for one in names])
+    return OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=name, topics=None) for name in names])
 
 
 def _members_request(names: Iterable[str]) -> DescribeGroupsRequest:
@@ -301,26 +303,28 @@ def _consumers_request(names: Iterable[str]) -> ConsumerGroupDescribeRequest:
     return ConsumerGroupDescribeRequest(group_ids=list(names))
 
 
-def _sharers_request(names: Iterable[str]) -> ShareGroupDescribeRequest:
+def _share_groups_request(names: Iterable[str]) -> ShareGroupDescribeRequest:
     return ShareGroupDescribeRequest(group_ids=list(names))
 
 
 def _coordinated(listed: ListGroupsResponse, *responses: OffsetFetchResponse | Descriptions) -> tuple[Coordinated, ...]:
-    # The state belongs to the members, and may have changed since the list was made.
-    found = {one.group_id: one for one in _listed(listed)}
+    # A description's state replaces the listed one, because it matches the members and may be newer.
+    found = {group.group_id: group for group in _listed(listed)}
     committed: dict[str, dict[TopicPartition, int]] = {}
     for response in responses:
         if isinstance(response, OffsetFetchResponse):
             committed = _committed(response)
         else:
-            found |= {group_id: replace(found[group_id], **told) for group_id, told in _described_groups(response)}
+            found |= {group_id: replace(found[group_id], **fields) for group_id, fields in _described_groups(response)}
     return tuple(
-        replace(one, committed=committed.get(name, {})) for name, one in found.items() if name in committed or one.type == SHARE
+        replace(group, committed=committed.get(name, {}))
+        for name, group in found.items()
+        if name in committed or group.type == SHARE
     )
 
 
 def _described_groups(response: Descriptions) -> Iterator[tuple[str, dict[str, Any]]]:
-    """Fields of `Coordinated`."""
+    """Yield the id of each described group, and the fields of `Coordinated` to update."""
     for group in response.groups:
         if group.error_code in NOT_DESCRIBED:
             continue
@@ -329,8 +333,8 @@ def _described_groups(response: Descriptions) -> Iterator[tuple[str, dict[str, A
             yield group.group_id, {"state": group.group_state, "members": tuple(map(_member, group.members))}
         else:
             members = tuple(
-                Member(one.member_id, one.client_id, one.client_host, _assigned(one.assignment.topic_partitions))
-                for one in group.members
+                Member(member.member_id, member.client_id, member.client_host, _assigned(member.assignment.topic_partitions))
+                for member in group.members
             )
             yield group.group_id, {"state": group.group_state, "members": members, "epoch": group.group_epoch}
 
@@ -339,12 +343,12 @@ def _assigned(topics: Iterable[Any]) -> tuple[TopicPartition, ...]:
     return tuple(sorted((topic.topic_name, index) for topic in topics for index in topic.partitions))
 
 
-def _member(one: DescribedGroupMember) -> Member:
+def _member(member: DescribedGroupMember) -> Member:
     assignment: list[TopicPartition] = []
-    # What a client wrote; the broker does not check it.
+    # A client wrote these bytes, and the broker does not validate them.
     with contextlib.suppress(MalformedMessage):
-        assignment = decode_assignment(one.member_assignment)
-    return Member(one.member_id, one.client_id, one.client_host, tuple(assignment))
+        assignment = decode_assignment(member.member_assignment)
+    return Member(member.member_id, member.client_id, member.client_host, tuple(assignment))
 
 
 def _committed(response: OffsetFetchResponse) -> dict[str, dict[TopicPartition, int]]:
@@ -354,10 +358,10 @@ def _committed(response: OffsetFetchResponse) -> dict[str, dict[TopicPartition, 
             continue
         _check(group.error_code)
         found[group.group_id] = {
-            (topic.name, one.partition_index): one.committed_offset
+            (topic.name, partition.partition_index): partition.committed_offset
             for topic in group.topics
-            for one in topic.partitions
-            if one.committed_offset >= 0
+            for partition in topic.partitions
+            if partition.committed_offset >= 0
         }
     return found
 

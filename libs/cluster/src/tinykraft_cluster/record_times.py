@@ -1,8 +1,8 @@
-"""When records were written: one request reads the first records at many positions of one broker.
+"""Reads the timestamps of the records at many offsets of one Kafka broker, with as few Fetch requests as possible.
 
-A request has each partition once, and a broker responds with whole batches up to a size; only the first partition always gets
-one. What is missing in a response is asked again, as long as each response has something new, and then with room for larger
-batches.
+A `Place` is a partition and an offset. A request can name each partition only once, and a broker responds with whole batches up
+to a size; only the first partition always gets one. Missing places are requested again as long as each response has something
+new, and then with a larger size limit.
 """
 
 from collections import defaultdict
@@ -19,10 +19,10 @@ from tinykraft_cluster.connection import Connection
 from tinykraft_cluster.queries import READ_UNCOMMITTED
 from tinykraft_cluster.values import TopicPartition
 
-# Most batches are small, and the largest that Kafka takes by default have 1 MiB.
+# The limits to try in turn. Most batches are small, and the largest that Kafka accepts by default have 1 MiB.
 PARTITION_BYTES = (64 << 10, 2 << 20)
 RESPONSE_BYTES = 8 << 20
-# The newest version that names topics, not their ids.
+# The newest version of Fetch that identifies topics by name.
 FETCH_VERSION = 12
 
 Place = tuple[TopicPartition, int]
@@ -40,7 +40,7 @@ async def record_times(connection: Connection, places: Iterable[Place]) -> dict[
 async def read_at(
     connection: Connection, places: Iterable[Place], find: Callable[[PartitionData, int], T | None], isolation: int
 ) -> dict[Place, T | None]:
-    """What `find` makes of the batches at each offset; where that is None, they are asked for again as the module says."""
+    """Fetch the batches at each place, and return what `find` extracts from them. While that is None, fetch again."""
     left, found = sorted(set(places)), dict[Place, T | None]()
     for partition_bytes in PARTITION_BYTES:
         before = len(left) + 1
@@ -57,21 +57,21 @@ async def _read(
     find: Callable[[PartitionData, int], T | None],
     request: FetchRequest,
 ) -> None:
-    """Move what one response has from `left` to `found`, and drop from `left` what has an error."""
-    asked = {(topic.topic, one.partition): one.fetch_offset for topic in request.topics for one in topic.partitions}
+    """Send one request, store its results in `found`, and remove answered and failed places from `left`."""
+    asked = {(topic.topic, wanted.partition): wanted.fetch_offset for topic in request.topics for wanted in topic.partitions}
     response = await connection.ask(request, FetchResponse, version_max=FETCH_VERSION)
     for topic in response.responses:
-        for one in topic.partitions:
-            partition = topic.topic, one.partition_index
+        for data in topic.partitions:
+            partition = topic.topic, data.partition_index
             place = partition, asked[partition]
             try:
-                value = find(one, place[1])
+                value = find(data, place[1])
             except KafkaError:
                 # A corrupt batch, or a codec that is not supported.
                 value = None
             if value is not None:
                 found[place] = value
-            if value is not None or one.error_code != ErrorCode.NONE:
+            if value is not None or data.error_code != ErrorCode.NONE:
                 left.remove(place)
 
 
@@ -87,12 +87,12 @@ def _request(places: list[Place], partition_bytes: int, isolation: int) -> Fetch
 
 
 def bytes_of(answer: PartitionData) -> bytes | bytearray | memoryview:
-    """The batches of a response."""
+    """Return the raw batches of a partition in a Fetch response."""
     return answer.records if isinstance(answer.records, bytes | bytearray | memoryview) else b""
 
 
 def batches_of(answer: PartitionData) -> Iterator[tuple[BatchHeader, bool]]:
-    """Of a response with READ_COMMITTED: each header, and whether its records were aborted.
+    """Yield each batch header of a READ_COMMITTED response, and whether its records were aborted.
 
     Raises KafkaError if a batch is corrupt.
     """

@@ -1,4 +1,4 @@
-"""Reads records of one partition for display: the newest ones before an offset, or those from an offset or a time on.
+"""Reads records of one Kafka partition for display: the newest ones before an offset, or those from an offset or a time on.
 
 Each function needs a `Connection` to the partition's leader; `conversation.ask_once` provides one. A scan stops after
 `READ_BYTES_MAX` bytes. A batch that is damaged, has more than `BATCH_RECORDS_MAX` records, or decompresses to more than
@@ -26,7 +26,7 @@ FETCH_BYTES = 1 << 20
 READ_BYTES_MAX = 4 << 20
 BATCH_BYTES_MAX = 16 << 20
 BATCH_RECORDS_MAX = 20_000
-# How often the range of offsets is changed: when compaction has left too few records in it, or it holds too many bytes.
+# How often the range of offsets is widened (after compaction left too few records) or narrowed (if it has too many bytes).
 RANGES_MAX = 5
 WIDER, NARROWER = 8, 5
 
@@ -103,11 +103,11 @@ async def before(
             break
         else:
             size *= WIDER
-    excerpt = Excerpt(log_start, log_end, tuple(one for one, _ in found))
+    excerpt = Excerpt(log_start, log_end, tuple(record for record, _ in found))
     if not with_transactions:
         return excerpt
     last_stable = min(log_end, await _offset(connection, partition, LATEST, READ_COMMITTED))
-    batches = {one.offset: header for one, header in found if header.is_transactional and not header.is_control}
+    batches = {record.offset: header for record, header in found if header.is_transactional and not header.is_control}
     outcomes = await _outcomes(connection, partition, set(batches.values()), range(last_stable, log_end))
     return replace(
         excerpt,
@@ -144,7 +144,7 @@ async def _range(connection: Connection, partition: TopicPartition) -> tuple[int
 
 
 async def _offset(connection: Connection, partition: TopicPartition, timestamp: int, isolation: int = READ_UNCOMMITTED) -> int:
-    """Raises KafkaError if this broker does not lead the partition."""
+    """Look up an offset with ListOffsets. Raises KafkaError if this broker does not lead the partition."""
     found = await offsets(connection, [partition], timestamp, isolation)
     if partition not in found:
         raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
@@ -154,11 +154,15 @@ async def _offset(connection: Connection, partition: TopicPartition, timestamp: 
 async def _collect(
     connection: Connection, partition: TopicPartition, wanted: range, found: _Found, *, with_markers: bool
 ) -> bool:
-    """Whether all of the range was read."""
+    """Append the records in a range of offsets to `found`, and return whether the whole range was read."""
     reached = wanted.start
     async for header, batch in _batches(connection, partition, wanted):
         if header.base_offset < wanted.stop and (with_markers or not header.is_control):
-            found.extend((one, header) for one in _open(header, batch) if wanted.start <= _last(one) and one.offset < wanted.stop)
+            found.extend(
+                (record, header)
+                for record in _open(header, batch)
+                if wanted.start <= _last(record) and record.offset < wanted.stop
+            )
         reached = header.next_offset
     return reached >= wanted.stop
 
@@ -166,7 +170,7 @@ async def _collect(
 async def _outcomes(
     connection: Connection, partition: TopicPartition, batches: set[BatchHeader], unstable: range
 ) -> dict[BatchHeader, Outcome]:
-    """Before the last stable offset the leader names the aborted transactions. After it only their markers tell."""
+    """Find each batch's outcome: from the leader's aborted list below the last stable offset, and from markers above it."""
     found: dict[BatchHeader, Outcome] = {}
     for wanted in sorted(batches):
         if wanted.base_offset < unstable.start and wanted not in found:
@@ -178,26 +182,30 @@ async def _outcomes(
     async for header, batch in _batches(connection, partition, range(reached, unstable.stop)):
         reached = header.next_offset
         if (marker := read_marker(batch, header)) is not None:
-            ended = {one for one in left if one.producer_id == header.producer_id and one.base_offset < header.base_offset}
+            ended = {
+                pending
+                for pending in left
+                if pending.producer_id == header.producer_id and pending.base_offset < header.base_offset
+            }
             found |= dict.fromkeys(ended, Outcome.COMMITTED if marker.committed else Outcome.ABORTED)
             left -= ended
         if not left:
             break
     for header in left:
-        # The transaction that holds the last stable offset is open, however far the log goes on.
+        # The transaction at the last stable offset is open, even if the scan did not reach the end of the log.
         if reached >= unstable.stop or header.base_offset == unstable.start:
             found[header] = Outcome.OPEN
     return dict.fromkeys(batches, Outcome.UNKNOWN) | found
 
 
-def _last(one: Record | Unreadable | Marker) -> int:
-    return one.last if isinstance(one, Unreadable) else one.offset
+def _last(record: Record | Unreadable | Marker) -> int:
+    return record.last if isinstance(record, Unreadable) else record.offset
 
 
 async def _batches(
     connection: Connection, partition: TopicPartition, wanted: range
 ) -> AsyncIterator[tuple[BatchHeader, memoryview]]:
-    """The batches with these offsets, until READ_BYTES_MAX are read. Where the last offsets are missing, the batch after them."""
+    """Yield the batches in a range, up to READ_BYTES_MAX. If its last offsets are missing, the next batch is included."""
     position, left = wanted.start, READ_BYTES_MAX
     while position < wanted.stop and left > 0:
         records = bytes_of(await _fetch(connection, partition, position))

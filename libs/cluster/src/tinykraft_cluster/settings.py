@@ -1,4 +1,4 @@
-"""The settings of a topic, and how large its partitions are on a broker's disk."""
+"""Queries a Kafka broker for the settings of a topic, and for the size of its partitions on the broker's disk."""
 
 from dataclasses import dataclass
 
@@ -18,7 +18,7 @@ from tinykraft_wire.protocol.messages.describe_log_dirs import (
 from tinykraft_cluster.connection import Connection
 
 TOPIC_RESOURCE = 2
-# Where a value comes from: the topic itself.
+# The config source DYNAMIC_TOPIC_CONFIG, which means that the topic itself sets the value.
 OF_THE_TOPIC = 1
 
 
@@ -38,8 +38,8 @@ async def topic_settings(connection: Connection, topic: str) -> tuple[Setting, .
     (found,) = response.results
     if found.error_code != ErrorCode.NONE:
         raise KafkaError(error_of(found.error_code), found.error_message)
-    settings = (Setting(one.name, one.value, one.config_source == OF_THE_TOPIC) for one in found.configs)
-    return tuple(sorted(settings, key=lambda one: (not one.is_own, one.name)))
+    settings = (Setting(config.name, config.value, config.config_source == OF_THE_TOPIC) for config in found.configs)
+    return tuple(sorted(settings, key=lambda setting: (not setting.is_own, setting.name)))
 
 
 async def partition_bytes(connection: Connection, topic: str, partitions: list[int]) -> dict[int, int]:
@@ -49,9 +49,9 @@ async def partition_bytes(connection: Connection, topic: str, partitions: list[i
     if response.error_code != ErrorCode.NONE:
         raise KafkaError(error_of(response.error_code))
     return {
-        one.partition_index: one.partition_size
+        partition.partition_index: partition.partition_size
         for directory in response.results
         for found in directory.topics
-        for one in found.partitions
-        if not one.is_future_key
+        for partition in found.partitions
+        if not partition.is_future_key
     }

@@ -1,7 +1,8 @@
-"""Markers and aborted records at a group's position: they have offsets, but nothing to read.
+"""Finds the transaction markers and aborted records at a consumer group's position, so that they do not count as lag.
 
 A consumer that commits the offset after its last record stays before the marker of that record's transaction, and would seem to
-be behind for ever. So the log is read there as with read_committed, once for each position, and further when it has grown.
+lag forever. So the log is read there with read_committed, once for each position, and further when it has grown. A `Place` is a
+partition and an offset.
 """
 
 import asyncio
@@ -20,14 +21,14 @@ from tinykraft_cluster.values import Partition, TopicPartition
 
 
 class Reached(NamedTuple):
-    """Up to here there is nothing to read. `is_record`: here there is."""
+    """How far a scan has come: nothing below `offset` is readable. `is_record` means that a readable record is there."""
 
     offset: int
     is_record: bool = False
 
 
 class Skips:
-    """What is known about the places at which groups are behind."""
+    """Remembers how many unreadable offsets follow each place at which a group lags."""
 
     def __init__(self) -> None:
         self._reached: dict[Place, Reached] = {}
@@ -36,7 +37,7 @@ class Skips:
     def ask(
         self, behind: Mapping[int, list[Place]], partitions: Mapping[TopicPartition, Partition], to: Callable[[int], Conversation]
     ) -> list["asyncio.Task[None]"]:
-        """`behind` is by leader; other places are forgotten. Returns what to wait for."""
+        """Start scans at the places in `behind`, which is by leader, and forget all others. Returns the tasks to wait for."""
         self._reached = {place: self._reached.get(place, Reached(place[1])) for places in behind.values() for place in places}
         asked = []
         for leader, places in behind.items():
@@ -50,23 +51,23 @@ class Skips:
         return asked
 
     def known(self) -> dict[Place, int]:
-        """The places with something to skip, each with the offset after it."""
+        """Return the places that have offsets to skip, each with the offset after them."""
         return {place: reached.offset for place, reached in self._reached.items() if reached.offset > place[1]}
 
     def close(self) -> None:
-        for one in self._asking.values():
-            one.close()
+        for query in self._asking.values():
+            query.close()
 
     async def _read(self, starts: Mapping[Place, Place], connection: Connection) -> None:
         found = await read_at(connection, starts.values(), _reach, READ_COMMITTED)
         for place, start in starts.items():
             if start in found and place in self._reached:
-                # What is too large to be fetched is no marker.
+                # A batch that is too large to fetch cannot be a marker.
                 self._reached[place] = found[start] or Reached(start[1], is_record=True)
 
 
 def _reach(response: PartitionData, offset: int) -> Reached | None:
-    """None when the response has no whole batch."""
+    """Skip the markers and aborted batches at the start of a response. Returns None if it has no whole batch."""
     reached = None
     for header, is_aborted in batches_of(response):
         if not (header.is_control or is_aborted):

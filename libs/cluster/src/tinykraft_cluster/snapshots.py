@@ -1,4 +1,4 @@
-"""Takes snapshots of a whole cluster, by querying all brokers concurrently and combining their responses.
+"""Takes snapshots of a whole Kafka cluster, by querying all brokers concurrently and combining their responses.
 
 `take_snapshot` takes one snapshot. A `Watch` takes many: it keeps its connections open, pipelines its requests, and does not
 decode a response that has not changed. A broker that does not respond within the timeout is marked in the snapshot, and the
@@ -47,12 +47,12 @@ __all__ = [
     "take_snapshot",
 ]
 
-# What is shown of a broker that hangs is as old as this.
+# The values shown for a hanging broker can be this old.
 RESPONSE_TIMEOUT_SECONDS = 1.0
-# How long a snapshot waits for a broker that has answered before, and how long for the one that describes the cluster.
+# How long a snapshot waits for a broker that has responded before, and for the broker that provides the metadata.
 SOFT_TIMEOUT_SECONDS, GUIDE_SECONDS = 0.15, 0.25
 RECENT_SECONDS = 3.0
-# The starts of logs and a healthy quorum seldom change. They are asked for this often, and whenever the metadata is new.
+# Log start offsets and a healthy quorum seldom change. They are queried this often, and whenever the metadata has changed.
 SELDOM_SECONDS = 3.0
 NO_AGES: dict[Place, float] = {}
 
@@ -104,25 +104,25 @@ class Watch:
         security: ClientSecurity = PLAINTEXT,
     ) -> None:
         self.disturbed = asyncio.Event()
-        self._bootstrap = [address_of(one) for one in bootstrap_servers.split(",")]
+        self._bootstrap = [address_of(server) for server in bootstrap_servers.split(",")]
         self._timeout_seconds = answer_seconds
         self._with_seconds = with_seconds
         self._security = security
         self._conversations: dict[Address, Conversation] = {}
-        # The one that described the cluster the last time.
-        self._guide: Conversation | None = None
+        # The broker that provided the metadata last time.
+        self._metadata_source: Conversation | None = None
         self._reports: dict[int, Newest[Report]] = defaultdict(Newest)
         self._quorum: Newest[Quorum] = Newest()
         self._reassignments: Newest[Reassignments] = Newest()
-        # The guide passes these queries on to the active controller, and answers nothing else on the same connection meanwhile.
-        self._quorum_guide: Conversation | None = None
-        # When records were written, in ms; None for those that cannot be read.
+        # A second connection to that broker, because it answers nothing else on one while it forwards a query to the controller.
+        self._quorum_source: Conversation | None = None
+        # The timestamps of records in ms, or None for those that cannot be read.
         self._times: dict[int, Newest[dict[Place, int | None]]] = defaultdict(Newest)
         self._written: dict[Place, int | None] = {}
         self._skips = Skips()
         self._cache = IdentityCache()
         self._snapshot_at = -math.inf
-        # When everything was last asked for, and the metadata of that time.
+        # When everything was last queried, and the metadata at that time.
         self._asked_all_at = -math.inf
         self._asked_all_of: Overview | None = None
         self._soft_timeout: float | None = None
@@ -132,10 +132,10 @@ class Watch:
 
     async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
         running: tuple[Newest[Any], ...] = (self._quorum, self._reassignments, *self._reports.values(), *self._times.values())
-        for one in running:
-            one.close()
+        for query in running:
+            query.close()
         self._skips.close()
-        for conversation in (*self._conversations.values(), self._quorum_guide):
+        for conversation in (*self._conversations.values(), self._quorum_source):
             if conversation is not None:
                 conversation.close()
 
@@ -146,27 +146,27 @@ class Watch:
         `SOFT_TIMEOUT_SECONDS` for each round of requests, and uses the last response of a slower broker until its request times
         out.
         """
-        # Without a recent snapshot the last responses say nothing about the present.
+        # Without a recent snapshot the last responses are outdated, so wait for new ones.
         is_recent = time.monotonic() - self._snapshot_at <= RECENT_SECONDS
         self._soft_timeout = SOFT_TIMEOUT_SECONDS if is_recent else None
-        seen = await self.overview()
-        reports = await self._ask_each(seen)
+        metadata = await self.overview()
+        reports = await self._ask_each(metadata)
         if self._reassignments.result:
-            seen = self._cache.of(picture.with_reassignments, seen, self._reassignments.result)
-        partitions = self._cache.of(picture.with_offsets, seen, *reports)
+            metadata = self._cache.of(picture.with_reassignments, metadata, self._reassignments.result)
+        partitions = self._cache.of(picture.with_offsets, metadata, *reports)
         behind = self._cache.of(picture.next_records, partitions, *reports)
-        if picture.knows_transactions(seen):
-            await self._wait(self._skips.ask(behind, partitions, lambda node_id: self._to(seen.brokers[node_id])))
+        if picture.knows_transactions(metadata):
+            await self._wait(self._skips.ask(behind, partitions, lambda node_id: self._to(metadata.brokers[node_id])))
         skips = self._skips.known()
-        ages = await self._ages(seen, partitions, behind, skips) if behind and self._with_seconds else NO_AGES
+        ages = await self._ages(metadata, partitions, behind, skips) if behind and self._with_seconds else NO_AGES
         groups = self._cache.of(picture.with_groups, partitions, ages, *reports)
         self._snapshot_at = time.monotonic()
         responded = {report.node_id for report in reports}
         return Cluster(
-            seen.cluster_id,
+            metadata.cluster_id,
             {
                 node_id: replace(broker, answers=node_id in responded, hangs=self._reports[node_id].hangs)
-                for node_id, broker in sorted(seen.brokers.items())
+                for node_id, broker in sorted(metadata.brokers.items())
             },
             self._quorum.result,
             partitions,
@@ -177,21 +177,21 @@ class Watch:
             self._cache.of(picture.with_share_groups, partitions, *reports),
         )
 
-    # Asking.
+    # Queries.
 
     async def overview(self) -> Overview:
         """Return only the brokers and partitions, without offsets or groups. Raises NoResponse if no broker responds."""
         self.disturbed.clear()
-        if self._guide is not None:
+        if self._metadata_source is not None:
             with contextlib.suppress(NoResponse, TimeoutError):
                 async with asyncio.timeout(GUIDE_SECONDS):
-                    return await self._guide.ask(queries.overview)
+                    return await self._metadata_source.ask(queries.overview)
         return await self._first_overview()
 
     async def _first_overview(self) -> Overview:
-        """Query all known brokers. The first one that responds is the guide: it gets the metadata requests from now on."""
+        """Query all known brokers. The first one that responds gets the metadata requests from now on."""
         known = [self._conversation(address) for address in {*self._bootstrap, *self._conversations}]
-        asked = {asyncio.create_task(one.ask(queries.overview)): one for one in known}
+        asked = {asyncio.create_task(conversation.ask(queries.overview)): conversation for conversation in known}
         failures: list[NoResponse] = []
         left = set(asked)
         try:
@@ -199,18 +199,18 @@ class Watch:
                 done, left = await asyncio.wait(left, return_when=asyncio.FIRST_COMPLETED)
                 for task in done:
                     try:
-                        seen = task.result()
+                        metadata = task.result()
                     except NoResponse as error:
                         failures.append(error)
                     else:
-                        self._guide = asked[task]
-                        return seen
+                        self._metadata_source = asked[task]
+                        return metadata
         finally:
             for task in left:
                 task.cancel()
-            # Also those that failed at the moment of the response: asyncio logs a failure that nobody has read.
+            # Await the finished tasks too, because asyncio logs any exception that was never retrieved.
             await asyncio.gather(*asked, return_exceptions=True)
-        self._guide = None
+        self._metadata_source = None
         raise NoResponse(
             "; ".join(map(str, failures)),
             hangs=any(error.hangs for error in failures),
@@ -225,70 +225,72 @@ class Watch:
     def _to(self, broker: Broker) -> Conversation:
         return self._conversation((broker.host, broker.port))
 
-    def _forget_others(self, seen: Overview) -> None:
-        """Brokers that have left the cluster, or have moved."""
-        addresses = {*self._bootstrap, *((broker.host, broker.port) for broker in seen.brokers.values())}
+    def _forget_others(self, metadata: Overview) -> None:
+        """Close the connections to brokers that have left the cluster or changed their address."""
+        addresses = {*self._bootstrap, *((broker.host, broker.port) for broker in metadata.brokers.values())}
         for address in self._conversations.keys() - addresses:
             self._conversations.pop(address).close()
-        for node_id in self._reports.keys() - seen.brokers.keys():
+        for node_id in self._reports.keys() - metadata.brokers.keys():
             self._reports.pop(node_id).close()
 
-    async def _ask_each(self, seen: Overview) -> list[Report]:
-        """The newest reports, in order, without those of brokers that do not respond. The quorum is asked for meanwhile."""
-        self._forget_others(seen)
-        asks_all = seen is not self._asked_all_of or time.monotonic() - self._asked_all_at >= SELDOM_SECONDS
+    async def _ask_each(self, metadata: Overview) -> list[Report]:
+        """Query all brokers and the quorum. Returns the newest report of each responding broker, by node id."""
+        self._forget_others(metadata)
+        asks_all = metadata is not self._asked_all_of or time.monotonic() - self._asked_all_at >= SELDOM_SECONDS
         if asks_all:
-            self._asked_all_at, self._asked_all_of = time.monotonic(), seen
+            self._asked_all_at, self._asked_all_of = time.monotonic(), metadata
         asked = []
         if asks_all or not self._is_healthy():
-            asked = self._quorum.ask(partial(self._about_quorum().ask, queries.quorum))
-        if self._cache.of(picture.may_be_moving, seen):
-            asked += self._reassignments.ask(partial(self._about_quorum().ask, queries.reassignments))
+            asked = self._quorum.ask(partial(self._quorum_conversation().ask, queries.quorum))
+        if self._cache.of(picture.may_be_moving, metadata):
+            asked += self._reassignments.ask(partial(self._quorum_conversation().ask, queries.reassignments))
         else:
             self._reassignments.result = None
         if self._soft_timeout is not None:
-            # It comes with the others, or for the next snapshot: nobody answers while there is no controller.
+            # Do not wait for the quorum, which nobody describes while there is no controller. The next snapshot uses the result.
             asked = []
-        for node_id, broker in seen.brokers.items():
+        for node_id, broker in metadata.brokers.items():
             newest = self._reports[node_id]
-            led = self._cache.of(picture.led_by, node_id, seen)
-            query = _report(node_id, led, newest.result, asks_all=asks_all, with_transactions=picture.knows_transactions(seen))
+            led = self._cache.of(picture.led_by, node_id, metadata)
+            query = _report(
+                node_id, led, newest.result, asks_all=asks_all, with_transactions=picture.knows_transactions(metadata)
+            )
             task = newest.ask(partial(self._to(broker).ask, query))
-            # One that is known to hang is asked again, but only a first snapshot waits for it.
+            # A broker that is known to hang is queried again, but only a first snapshot waits for it.
             if not newest.hangs or self._soft_timeout is None:
                 asked += task
         await self._wait(asked)
-        results = [self._reports[node_id].result for node_id in sorted(seen.brokers)]
+        results = [self._reports[node_id].result for node_id in sorted(metadata.brokers)]
         return [report for report in results if report is not None]
 
     def _is_healthy(self) -> bool:
-        """Whether every broker answered the last time, and no voter was behind."""
+        """Return whether every broker responded last time, and no voter was behind."""
         quorum = self._quorum.result
-        all_responded = all(one.result is not None for one in self._reports.values())
+        all_responded = all(report.result is not None for report in self._reports.values())
         return all_responded and quorum is not None and all(voter.lag <= METADATA_LAG_MAX for voter in quorum.voters)
 
-    def _about_quorum(self) -> Conversation:
-        """With the guide."""
-        assert self._guide is not None
-        if self._quorum_guide is None or self._quorum_guide.address != self._guide.address:
-            if self._quorum_guide is not None:
-                self._quorum_guide.close()
-            self._quorum_guide = Conversation(self._guide.address, self._timeout_seconds, lambda: None, self._security)
-        return self._quorum_guide
+    def _quorum_conversation(self) -> Conversation:
+        """Return the second connection to the broker that provides the metadata."""
+        assert self._metadata_source is not None
+        if self._quorum_source is None or self._quorum_source.address != self._metadata_source.address:
+            if self._quorum_source is not None:
+                self._quorum_source.close()
+            self._quorum_source = Conversation(self._metadata_source.address, self._timeout_seconds, lambda: None, self._security)
+        return self._quorum_source
 
     async def _wait(self, asked: list["asyncio.Task[None]"]) -> None:
-        """A first snapshot waits until all have answered or failed, later ones for SOFT_TIMEOUT_SECONDS."""
+        """Wait for the queries: until all have ended in a first snapshot, and for SOFT_TIMEOUT_SECONDS in later ones."""
         if asked:
             await asyncio.wait(asked, timeout=self._soft_timeout)
 
     async def _ages(
         self,
-        seen: Overview,
+        metadata: Overview,
         partitions: Mapping[TopicPartition, Partition],
         behind: dict[int, list[Place]],
         skips: Mapping[Place, int],
     ) -> dict[Place, float]:
-        """How many seconds ago the next record at each place was written. What is known already is not read again."""
+        """Return the age in seconds of the next record at each place. Known timestamps are not fetched again."""
         after_skips = {place: (place[0], skips.get(place, place[1])) for places in behind.values() for place in places}
         records = {place: record for place, record in after_skips.items() if record[1] < (partitions[record[0]].log_end or 0)}
         wanted = {leader: [records[place] for place in places if place in records] for leader, places in behind.items()}
@@ -296,7 +298,7 @@ class Watch:
         for leader, places in wanted.items():
             new = [place for place in places if place not in self._written]
             if new:
-                asked += self._times[leader].ask(partial(self._to(seen.brokers[leader]).ask, _times(new)))
+                asked += self._times[leader].ask(partial(self._to(metadata.brokers[leader]).ask, _times(new)))
         await self._wait(asked)
         for newest in self._times.values():
             self._written |= newest.result or {}
@@ -311,7 +313,7 @@ class Watch:
 def _report(
     node_id: int, led: tuple[TopicPartition, ...], last: Report | None, *, asks_all: bool, with_transactions: bool
 ) -> Query[Report]:
-    """Without `asks_all`, what can hardly have changed is taken from the last report."""
+    """Return the query for one broker's report. Without `asks_all`, it reuses the values of `last` that rarely change."""
     known = None if asks_all else last
 
     async def log_starts(connection: Connection) -> Mapping[TopicPartition, int]:
@@ -326,7 +328,7 @@ def _report(
 
     async def opened(connection: Connection, ends: Mapping[TopicPartition, int]) -> Opened:
         logs = [key for key in led if key[0] == TRANSACTIONS_TOPIC]
-        is_quiet = known is not None and known.opened is NONE_OPEN and all(known.ends.get(one) == ends.get(one) for one in logs)
+        is_quiet = known is not None and known.opened is NONE_OPEN and all(known.ends.get(key) == ends.get(key) for key in logs)
         return NONE_OPEN if is_quiet or not logs else await open_transactions(connection, node_id)
 
     async def ask(connection: Connection) -> Report:
@@ -335,7 +337,7 @@ def _report(
             queries.offsets(connection, led, LATEST),
             _groups(connection, NO_NAMES if last is None else last.names),
         )
-        # After the ends: a last stable offset from before them would seem to be held back in every log that grows.
+        # Query these after the ends: an older last stable offset would make every growing log seem to have an open transaction.
         more = await asyncio.gather(last_stable(connection, ends), opened(connection, ends)) if with_transactions else ()
         return connection.cache.of(Report, node_id, starts, ends, names, groups, *more)
 
@@ -346,7 +348,7 @@ async def _groups(connection: Connection, expected: Names) -> tuple[Names, tuple
     try:
         return await queries.groups(connection, expected)
     except KafkaError:
-        # The broker is loading them.
+        # The broker is still loading its groups.
         return NO_NAMES, None
 
 

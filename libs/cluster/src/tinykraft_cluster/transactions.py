@@ -1,4 +1,4 @@
-"""The open transactions of one coordinator (KIP-664): it lists them, and describes those that it has listed."""
+"""Queries one Kafka coordinator for its open transactions, with ListTransactions and DescribeTransactions (KIP-664)."""
 
 from dataclasses import dataclass
 
@@ -10,58 +10,58 @@ from tinykraft_wire.protocol.messages.list_transactions import ListTransactionsR
 from tinykraft_cluster.connection import Connection
 from tinykraft_cluster.values import Transaction
 
-# In the other states every marker is written.
+# In all other states, every marker of the transaction has been written.
 OPEN_STATES = ("Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence")
-# Of each coordinator, in the order of their ids.
+# At most this many transactions of a coordinator are described, in the order of their ids.
 TRANSACTIONS_MAX = 200
 LIST_OPEN = ListTransactionsRequest(state_filters=list(OPEN_STATES))
 
 
 @dataclass(frozen=True)
 class Opened:
-    """`is_complete` is False while the coordinator loads, when it lacks these APIs, and beyond TRANSACTIONS_MAX."""
+    """A coordinator's open transactions. `is_complete` is False if it is loading, lacks these APIs, or has too many."""
 
     transactions: tuple[Transaction, ...] = ()
     is_complete: bool = True
 
 
-NONE_OPEN, NOT_TOLD = Opened(), Opened(is_complete=False)
+NONE_OPEN, UNAVAILABLE = Opened(), Opened(is_complete=False)
 
 
 async def open_transactions(connection: Connection, node_id: int) -> Opened:
-    """One request when there are none, two otherwise."""
+    """Return a coordinator's open transactions. This takes one request if there are none, and two otherwise."""
     try:
         listed = await connection.ask(LIST_OPEN, ListTransactionsResponse)
         if listed.error_code != ErrorCode.NONE:
-            return NOT_TOLD
+            return UNAVAILABLE
         if not listed.transaction_states:
             return NONE_OPEN
         described = await connection.ask(connection.cache.of(_request, listed), DescribeTransactionsResponse)
     except RequestUnsupported:
-        return NOT_TOLD
+        return UNAVAILABLE
     return connection.cache.of(_opened, node_id, listed, described)
 
 
 def _request(listed: ListTransactionsResponse) -> DescribeTransactionsRequest:
-    ids = sorted(one.transactional_id for one in listed.transaction_states)
+    ids = sorted(state.transactional_id for state in listed.transaction_states)
     return DescribeTransactionsRequest(transactional_ids=ids[:TRANSACTIONS_MAX])
 
 
 def _opened(node_id: int, listed: ListTransactionsResponse, described: DescribeTransactionsResponse) -> Opened:
-    """Without those that have ended since they were listed."""
-    responded = [one for one in described.transaction_states if one.error_code == ErrorCode.NONE]
+    """Convert the descriptions, leaving out transactions that have ended since they were listed."""
+    responded = [state for state in described.transaction_states if state.error_code == ErrorCode.NONE]
     found = tuple(
         Transaction(
-            one.transactional_id,
-            one.transaction_state,
+            state.transactional_id,
+            state.transaction_state,
             node_id,
-            one.producer_id,
-            one.producer_epoch,
-            one.transaction_start_time_ms if one.transaction_start_time_ms >= 0 else None,
-            one.transaction_timeout_ms,
-            tuple(sorted((topic.topic, index) for topic in one.topics for index in topic.partitions)),
+            state.producer_id,
+            state.producer_epoch,
+            state.transaction_start_time_ms if state.transaction_start_time_ms >= 0 else None,
+            state.transaction_timeout_ms,
+            tuple(sorted((topic.topic, index) for topic in state.topics for index in topic.partitions)),
         )
-        for one in responded
-        if one.transaction_state in OPEN_STATES
+        for state in responded
+        if state.transaction_state in OPEN_STATES
     )
     return Opened(found, len(responded) == len(listed.transaction_states))

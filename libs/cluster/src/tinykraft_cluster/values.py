@@ -1,4 +1,4 @@
-"""The immutable values of a snapshot: `Cluster`, and the brokers, quorum, partitions, groups and transactions in it.
+"""The immutable values of a Kafka cluster's snapshot: `Cluster`, and its brokers, quorum, partitions, groups and transactions.
 
 A field is None when it could not be read, such as the offsets of a partition whose leader did not respond.
 """
@@ -9,9 +9,9 @@ from dataclasses import dataclass, field
 TopicPartition = tuple[str, int]
 # Types of groups, as Kafka names them.
 CLASSIC, CONSUMER, SHARE = "classic", "consumer", "share"
-# States of a group.
+# The states of a group that has no members.
 WITHOUT_MEMBERS = ("Empty", "Dead")
-# A controller that follows has all of the metadata but for what is on its way.
+# A healthy follower of the quorum lacks at most this many metadata records, which are in flight.
 METADATA_LAG_MAX = 10
 
 
@@ -148,7 +148,7 @@ def total_lag(positions: Iterable[Position]) -> int | None:
 
     Return None if no position has one, or if one of their lags is unknown.
     """
-    lags = [one.lag for one in positions if one.committed is not None]
+    lags = [position.lag for position in positions if position.committed is not None]
     return None if not lags or None in lags else sum(lag or 0 for lag in lags)
 
 
@@ -172,9 +172,7 @@ class Group:
 
     @property
     def member_count(self) -> int | None:
-        """The number of members, or None if the broker did not describe them, e.g. because this client may
-        not see their topics.
-        """
+        """The number of members, or None if the broker did not describe them, e.g. because their topics are not authorized."""
         return len(self.members) if self.members or self.state in WITHOUT_MEMBERS else None
 
 
@@ -233,7 +231,9 @@ class Cluster:
     def lag_is_known(self) -> bool:
         """Whether every group has been read, and the log end of every partition in which one has a position."""
         positions = [position for group in self.groups.values() for position in group.positions]
-        known = all(one.log_end is not None for one in positions if (one.topic, one.partition) in self.partitions)
+        known = all(
+            position.log_end is not None for position in positions if (position.topic, position.partition) in self.partitions
+        )
         return self.groups_complete and known
 
     @property
