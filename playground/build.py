@@ -1,6 +1,7 @@
-"""`./board page`: builds the page with three brokers in it, as a site (`dist/site`) and as one file (`dist/cluster.html`).
+"""The command `./board page`: builds the playground, a web page that runs three simulated Kafka brokers in the browser.
 
-Neither fetches anything from elsewhere. Not here: what the worker loads (`parts`).
+It writes a static site (`dist/site`) and a self-contained file (`dist/cluster.html`). Neither fetches anything from elsewhere.
+The Python runtime and the bytecode that the page's Web Worker loads come from `parts.py`.
 """
 
 import argparse
@@ -27,8 +28,8 @@ SCRIPTS = ("map.js", "lesson.js", "worker.js", "live.js", "replay.js", "examples
 BOARD_STYLES = ROOT / "services/web/src/board_web/pages/static/styles"
 EXAMPLES = {"en": ROOT / "docs/examples.md", "ko": ROOT / "docs/examples.ko.md"}
 EXAMPLE = re.compile(r"```python\n(.*?)```\n\n```text\n(.*?)```\n", re.DOTALL)
-# Lines of a document that are for those who read it elsewhere.
-ELSEWHERE = re.compile(r"^>.*\n", re.MULTILINE)
+# Block quotes in the examples document are notes for readers of the manual, and are left out of the page.
+BLOCK_QUOTE = re.compile(r"^>.*\n", re.MULTILINE)
 
 
 def read(name: str) -> str:
@@ -36,12 +37,12 @@ def read(name: str) -> str:
 
 
 def styles() -> str:
-    """The tokens and ground rules of the board's pages, and what this page adds."""
+    """Return the page's CSS: the board's design tokens and base rules, followed by `page.css`."""
     return "".join((BOARD_STYLES / name).read_text("utf-8") for name in ("_tokens.css", "base.css")) + read("page.css")
 
 
 def script(place: str) -> str:
-    """All scripts as one. `place`: the one that knows where the parts are."""
+    """Concatenate the page's data and scripts. `place` names the script that locates the worker's files."""
     bugs = [{"name": name, "kind": kind, "seed": seed} for name, (kind, seed) in SHOWN_IN.items()]
     values = {"TEXTS": json.loads(read("texts.json")), "BUGS": bugs, "KINDS": list(KINDS)}
     data = "".join(f"const {name} = {json.dumps(value, ensure_ascii=False)};\n" for name, value in values.items())
@@ -49,10 +50,10 @@ def script(place: str) -> str:
 
 
 def examples() -> str:
-    """The examples of the documentation, with their code to be changed and run."""
+    """Render the documentation's examples as HTML, with editable code and a button to run it."""
     markdown, sections = MarkdownIt().enable("table"), []
     for language, path in EXAMPLES.items():
-        prose, *others = EXAMPLE.split(ELSEWHERE.sub("", path.read_text("utf-8")))
+        prose, *others = EXAMPLE.split(BLOCK_QUOTE.sub("", path.read_text("utf-8")))
         section = markdown.render(prose)
         for number, (code, output, prose) in enumerate(zip(others[::3], others[1::3], others[2::3], strict=True), 1):
             section += example(code, output, number) + markdown.render(prose)
@@ -73,7 +74,7 @@ def page(head: str, scripts: str) -> str:
 
 
 def policy(scripts: str, styles: str, connections: str, workers: str) -> str:
-    """What the browser lets the page do."""
+    """Return the page's Content-Security-Policy as a `<meta>` element."""
     rules = f"script-src {scripts} 'wasm-unsafe-eval'; style-src {styles}; connect-src {connections}; worker-src {workers}"
     content = f"default-src 'none'; {rules}; base-uri 'none'; form-action 'none'"
     return f'<meta http-equiv="Content-Security-Policy" content="{content}">'
@@ -94,7 +95,7 @@ def write_site(directory: Path, found: dict[str, bytes]) -> None:
 
 
 def write_file(path: Path, found: dict[str, bytes]) -> None:
-    """Everything in one, to be opened from anywhere. The worker and Python come from its own memory: `blob:`."""
+    """Write the page as one file with everything embedded. The worker and Python are loaded from `blob:` URLs."""
     style, code = styles(), script("file.js")
     head = policy(f"{hashed(code)} blob:", hashed(style), "'none'", "blob:") + f"\n<style>{style}</style>"
     inside = [f'<script type="text/plain" id="engine">{read("engine.js")}</script>']
@@ -105,7 +106,7 @@ def write_file(path: Path, found: dict[str, bytes]) -> None:
 
 
 def hashed(text: str) -> str:
-    """For the policy: this text, and no other."""
+    """Return the Content-Security-Policy hash that allows exactly this inline script or style."""
     return f"'sha256-{base64.b64encode(hashlib.sha256(text.encode()).digest()).decode()}'"
 
 

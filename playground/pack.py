@@ -1,6 +1,7 @@
-"""Runs in Pyodide, which alone has the right bytecode: what is used of Python's library, and the cluster, as two archives.
+"""A build step of the browser playground: compiles the simulated cluster and the standard library to two archives of bytecode.
 
-Used is what was loaded once everything that the page can do has been done. `pack.mjs` starts it.
+It runs inside Pyodide, started by `pack.mjs`, because bytecode depends on the Python version. To keep the page small, it first
+exercises every feature, and then packs only the standard library modules that were imported.
 """
 
 import ast
@@ -16,7 +17,7 @@ from playground.tab import Tab
 from playground import examples, replay
 
 LIBRARY, CLUSTER = "/lib/python314.zip", "/sources.zip"
-# What Pyodide loads by name.
+# Modules that Pyodide imports dynamically, which are always packed.
 ALWAYS = ("_pyodide/", "pyodide/", *(f"encodings/{name}." for name in ("__init__", "aliases", "utf_8", "latin_1", "ascii")))
 EXAMPLE = """
 await create_topic("t")
@@ -26,7 +27,7 @@ print(await produce("t", "k", "v"), await read("t", 0))
 
 
 def do_everything() -> None:
-    """Whatever it loads is part of the page."""
+    """Exercise every feature of the page, so that all modules that it needs are imported."""
     examples.run(EXAMPLE, 1)
     examples.run("this is no Python", 1)
     tab = Tab()
@@ -39,13 +40,13 @@ def do_everything() -> None:
 
 
 def loaded() -> set[str]:
-    """Modules of the library that are loaded, by their paths in it."""
+    """Return the paths of the imported standard library modules within the library's archive."""
     origins = [getattr(getattr(module, "__spec__", None), "origin", None) or "" for module in list(sys.modules.values())]
     return {origin.removeprefix(f"{LIBRARY}/") for origin in origins if origin.startswith(f"{LIBRARY}/")}
 
 
 class WithoutHints(ast.NodeTransformer):
-    """Nobody asks functions for the types of their arguments while they run; dataclasses keep those of their fields."""
+    """Strips annotations from functions to save space. Those of dataclass fields are needed at run time, and stay."""
 
     def visit_arg(self, node: ast.arg) -> ast.arg:
         node.annotation = None
@@ -57,7 +58,7 @@ class WithoutHints(ast.NodeTransformer):
 
 
 def without_columns(tree: ast.Module) -> ast.Module:
-    """A traceback needs columns only to underline a source, which the page has not. They compress badly."""
+    """Strip column numbers, which compress badly. Tracebacks use them only to underline source, which the page lacks."""
     for node in ast.walk(tree):
         if hasattr(node, "col_offset"):
             vars(node).update(col_offset=-1, end_col_offset=-1, end_lineno=vars(node)["lineno"])
@@ -65,14 +66,14 @@ def without_columns(tree: ast.Module) -> ast.Module:
 
 
 def compiled(name: str, source: bytes) -> bytes:
-    """With a hash that nobody checks in the place of a time: the same source gives the same bytes."""
+    """Compile a module to a .pyc. It has an unchecked hash instead of a timestamp, so that builds are reproducible."""
     tree = without_columns(WithoutHints().visit(ast.parse(source, name)))
     code = compile(tree, name, "exec", dont_inherit=True, optimize=2)
     return bytes(_code_to_hash_pyc(code, b"\0" * 8, False))
 
 
 def pack(path: str, is_wanted: Callable[[str], bool] = lambda name: True) -> bytes:
-    """Bytecode instead of sources. Stored, not compressed: whoever serves or embeds it compresses it better."""
+    """Return a zip of an archive's modules as bytecode. It is uncompressed, as a web server or gzip compresses it better."""
     packed = io.BytesIO()
     with zipfile.ZipFile(path) as sources, zipfile.ZipFile(packed, "w", zipfile.ZIP_STORED) as archive:
         for name in sorted(sources.namelist()):

@@ -1,6 +1,6 @@
-"""What the page is made of: the interpreter, from the npm package `pyodide`, and bytecode of the cluster and of Python's library.
+"""Provides the files that the browser playground loads: Pyodide (from npm), and bytecode of the cluster and the standard library.
 
-The same checkout gives the same bytes. What takes long is kept in `build/` until a source changes.
+Builds are reproducible. The download and the bytecode are cached in `build/` until a source changes.
 """
 
 import hashlib
@@ -21,7 +21,7 @@ HERE, BUILD = ROOT / "playground", ROOT / "build"
 PYODIDE = "pyodide@314.0.7"
 PYODIDE_SHA256 = "66b7949e5a0cba2250b586d7e368bf12fb482800748d182c4618254b685ffaa0"
 NPM_TIMEOUT_SECONDS, PACK_TIMEOUT_SECONDS = 300, 600
-# What of the broker deals with a real machine.
+# The broker's modules that need a real operating system, which the browser cannot use.
 REAL_WORLD = (
     *("cli/", "testing/", "clock/real.py", "network/real.py", "node/runtime.py"),
     *("storage/real.py", "storage/worker.py", "storage/page_cache.py"),
@@ -29,18 +29,18 @@ REAL_WORLD = (
     *("network/tls.py", "server/connections/tls_listener.py"),
     *("server/security/certificates.py", "server/security/principal_rules.py"),
 )
-# Directories with sources, and what a browser has no use for.
+# Each source directory, and the path prefixes in it that are left out.
 SOURCES = (
     (ROOT / "broker/src", ("pytest_tinykraft", *(f"tinykraft/{name}" for name in REAL_WORLD))),
     (ROOT / "libs/wire/src", ("tinykraft_wire/tls/",)),
     (ROOT / "simulation/src", ("simulation/workers.py", "simulation/growing/commands.py")),
     (HERE / "src", ("playground/stand_ins/",)),
-    # They are found under the names of the libraries that they stand for.
+    # The stand-ins go to the top level, so that they are imported under the names of the libraries that they replace.
     (HERE / "src/playground/stand_ins", ("__init__.py",)),
 )
 FROM_PYODIDE = ("pyodide.mjs", "pyodide.asm.mjs", "pyodide.asm.wasm")
 ARCHIVES = ("library.zip", "cluster.zip")
-MOMENT = (2020, 1, 1, 0, 0, 0)
+FIXED_TIMESTAMP = (2020, 1, 1, 0, 0, 0)
 
 
 def parts() -> dict[str, bytes]:
@@ -53,7 +53,7 @@ def parts() -> dict[str, bytes]:
 
 
 def _pyodide() -> Path:
-    """The interpreter, downloaded once."""
+    """Return the directory of the Pyodide package, downloading and verifying it on first use."""
     directory = BUILD / PYODIDE
     if not (directory / "package").exists():
         directory.mkdir(parents=True, exist_ok=True)
@@ -61,7 +61,7 @@ def _pyodide() -> Path:
         found = hashlib.sha256(archive.read_bytes()).hexdigest()
         if found != PYODIDE_SHA256:
             raise CliError(f"{archive} has the SHA-256 {found}, not {PYODIDE_SHA256}; remove it and try again")
-        # In one step: what was interrupted is not taken for whole.
+        # Extract and then rename, so that an interrupted extraction is not mistaken for a complete one.
         with tarfile.open(archive) as tar, tempfile.TemporaryDirectory(dir=directory) as temporary:
             tar.extraction_filter = getattr(tarfile, "data_filter", None)  # since 3.11.4; Debian 12 has 3.11.2
             tar.extractall(temporary)
@@ -70,14 +70,14 @@ def _pyodide() -> Path:
 
 
 def _archives(interpreter: Path) -> Path:
-    """Where the bytecode is; made anew when a source has changed."""
+    """Return the directory with the bytecode archives, rebuilding them if a source has changed."""
     sources = _packed_sources()
     digest = hashlib.sha256(sources + (HERE / "pack.py").read_bytes() + PYODIDE.encode()).hexdigest()
     directory = BUILD / "page" / digest[:16]
     if not directory.exists():
         shutil.rmtree(directory.parent, ignore_errors=True)
         directory.parent.mkdir(parents=True)
-        # In one step, as above.
+        # Build and then rename, so that an interrupted build is not mistaken for a complete one.
         with tempfile.TemporaryDirectory(dir=directory.parent) as temporary:
             packed = Path(temporary) / "packed"
             packed.mkdir()
@@ -92,7 +92,7 @@ def _packed_sources() -> bytes:
     packed = io.BytesIO()
     with zipfile.ZipFile(packed, "w") as archive:
         for name, data in _sources():
-            archive.writestr(zipfile.ZipInfo(name, MOMENT), data)
+            archive.writestr(zipfile.ZipInfo(name, FIXED_TIMESTAMP), data)
     return packed.getvalue()
 
 
@@ -105,7 +105,7 @@ def _sources() -> Iterator[tuple[str, bytes]]:
 
 
 def _run(command: list[str], directory: Path, timeout_seconds: float) -> str:
-    """What it prints. Raises CliError if it is not there, or fails."""
+    """Run a command and return its output. Raises CliError if it is missing, fails or times out."""
     try:
         done = subprocess.run(command, cwd=directory, capture_output=True, text=True, timeout=timeout_seconds, check=False)
     except FileNotFoundError as error:

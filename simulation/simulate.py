@@ -1,9 +1,8 @@
-"""`./board simulate`: simulated brokers and clusters with clients under faults, seed after seed, on every core.
+"""The command `./board simulate`: runs simulated Kafka clusters under injected faults, one seed after another, on every core.
 
-It goes on where the last one ended: sums and seeds are kept in `simulation/sums.json` in the data directory, per version of the
-code. A run that fails is told by kind, seed, what was broken, the command that replays it, and the file with everything that
-happened in it; the exit status is 1 then. With `--seed` nothing is kept: that is for seeing certain runs again. Ctrl-C ends it
-at once, with the sum so far.
+Totals and used seeds are saved in `simulation/sums.json` in the data directory, so each invocation continues where the last one
+stopped. A failed run is printed with its kind, seed, violated invariant, replay command and trace file, and makes the exit status
+1. `--seed` replays runs and saves no totals. Ctrl-C stops at once and prints the totals so far.
 """
 
 import argparse
@@ -25,13 +24,13 @@ from rich.live import Live
 from simulation.scenario import KINDS
 from simulation.scripted import RANDOM_SCRIPTS, SCRIPTS
 from simulation.trace import page_link, replay_command
-from simulation.workers import Crew, Report, Task, cores, load_everything
+from simulation.workers import Report, Task, WorkerPool, cores, load_everything
 from sums import FILE, Failure, Seeds, Sum, Sums, this_version
 
 DEFAULT_DATA = Path(os.environ.get("BOARD_DATA") or ROOT / "data")
 DIRECTORY = "simulation"
 MINUTES_DEFAULT = 1.0
-# After so many, the next one would say the same.
+# Stop after this many failures, because further ones probably have the same cause.
 FAILURES_MAX = 10
 POLL_SECONDS = 0.25
 PLAIN_LINE_SECONDS = 10.0
@@ -39,21 +38,21 @@ MS_PER_HOUR = 3_600_000
 
 
 def whole(text: str) -> int:
-    """argparse type: a whole number from zero."""
+    """Parse an argument as an integer of at least 0."""
     if not text.isdecimal():
         raise argparse.ArgumentTypeError(f"{text!r} is not allowed; a whole number from 0 is")
     return int(text)
 
 
 def positive(text: str) -> int:
-    """argparse type: a whole number above zero."""
+    """Parse an argument as an integer of at least 1."""
     if not text.isdecimal() or not int(text):
         raise argparse.ArgumentTypeError(f"{text!r} is not allowed; a whole number above 0 is")
     return int(text)
 
 
 def minutes(text: str) -> float:
-    """argparse type: a time."""
+    """Parse an argument as a positive, finite number of minutes."""
     with contextlib.suppress(ValueError):
         if 0 < float(text) < float("inf"):
             return float(text)
@@ -84,12 +83,12 @@ def parse(argv: list[str]) -> argparse.Namespace:
 
 
 class Runs:
-    """The runs of one `./board simulate`: which come next, and what they came to."""
+    """Schedules the runs of one invocation, and accumulates their results."""
 
     def __init__(self, options: argparse.Namespace, sums: Sums) -> None:
         self._sums = sums
         self._traces = options.data / DIRECTORY / "traces"
-        # One certain run is looked at closely, also when it holds.
+        # A replay of one seed writes its trace even if it passes.
         self.is_replay = options.seed is not None and options.runs is None and options.minutes is None
         self._left = options.runs or (len(options.kind) if self.is_replay else None)
         limit = options.minutes or (None if self._left else MINUTES_DEFAULT)
@@ -104,7 +103,7 @@ class Runs:
         return time.monotonic() - self.began
 
     def next(self) -> Task | None:
-        """The next run; None when there is none."""
+        """Return the next run, or None once the limit of runs, time or failures is reached."""
         if self._left == 0 or time.monotonic() >= self._deadline or len(self.failures) >= FAILURES_MAX:
             return None
         if self._left is not None:
@@ -114,44 +113,41 @@ class Runs:
         self._sums.save()
         return Task(kind, seed, self._traces / f"{kind}-{seed}.txt", always_traced=self.is_replay)
 
-    def took(self, report: Report) -> Failure | None:
-        """A run has ended; the failure if it was one."""
+    def record(self, report: Report) -> Failure | None:
+        """Add a finished run to the totals, and return its failure if it failed."""
         task, outcome = report.task, report.outcome
-        one = Sum(runs=1, simulated_ms=report.simulated_ms)
+        run_sum = Sum(runs=1, simulated_ms=report.simulated_ms)
         failure = None
         if outcome is not None:
-            one.beyond_budget = int(outcome.beyond_budget)
-            one.acknowledged = outcome.acknowledged
-            one.faults, one.occurrences = outcome.struck, outcome.occurrences
+            run_sum.beyond_budget = int(outcome.beyond_budget)
+            run_sum.acknowledged = outcome.acknowledged
+            run_sum.faults, run_sum.occurrences = outcome.struck, outcome.occurrences
         else:
-            one.failures = 1
+            run_sum.failures = 1
             failure = Failure(task.kind, task.seed, report.failure, str(report.trace or "could not be written"))
             self.failures.append(failure)
             self._sums.version.failures.append(failure)
-        self.kinds[task.kind].add(one)
-        self._sums.version.add(task.kind, one)
+        self.kinds[task.kind].add(run_sum)
+        self._sums.version.add(task.kind, run_sum)
         self._sums.seeds[task.kind].ended(task.seed)
         self._sums.save()
         return failure
 
 
-# What is shown.
+# Output.
 
 
-def figures(one: Sum) -> str:
-    """A sum as half a sentence."""
-    said = (
-        f"{one.runs:,} runs, {one.simulated_ms / MS_PER_HOUR:,.2f} simulated hours, {one.acknowledged:,} records acknowledged, "
-    )
-    return f"{said}{sum(one.faults.values()):,} faults, {one.failures:,} failures"
+def format_sum(total: Sum) -> str:
+    runs = f"{total.runs:,} runs, {total.simulated_ms / MS_PER_HOUR:,.2f} simulated hours"
+    faults = sum(total.faults.values())
+    return f"{runs}, {total.acknowledged:,} records acknowledged, {faults:,} faults, {total.failures:,} failures"
 
 
-def counts(of: dict[str, int]) -> str:
+def format_counts(of: dict[str, int]) -> str:
     return ", ".join(f"{name} {count:,}" for name, count in sorted(of.items(), key=lambda item: (-item[1], item[0]))) or "none"
 
 
-def told(failure: Failure) -> list[str]:
-    """A failure in lines."""
+def failure_lines(failure: Failure) -> list[str]:
     on_a_map = f"        on a map: {page_link(failure.kind, failure.seed)} (./board page makes it)"
     return [
         f"FAILED  {failure.kind}, seed {failure.seed}: {failure.what}",
@@ -162,7 +158,7 @@ def told(failure: Failure) -> list[str]:
 
 
 class Display:
-    """Progress: renewed in place on a terminal, else a line now and then."""
+    """Shows progress: updated in place on a terminal, and otherwise as a line every few seconds."""
 
     def __init__(self, terminal: Terminal, runs: Runs) -> None:
         self._terminal = terminal
@@ -175,23 +171,23 @@ class Display:
         if not self._terminal.is_terminal:
             yield
             return
-        # As wide as the window is: what is renewed in place must know where its lines break.
+        # A console of its own has the window's real width, which `Live` needs to redraw wrapped lines.
         with Live("", console=Console(highlight=False), auto_refresh=False, transient=True) as self._live:
             yield
         self._live = None
 
     def refresh(self) -> None:
         total = Sum.of(list(self._runs.kinds.values()))
-        line = f"{self._runs.seconds:.0f} s: {figures(total)}"
+        line = f"{self._runs.seconds:.0f} s: {format_sum(total)}"
         if self._live is not None:
-            lines = [line, f"faults: {counts(total.faults)}", f"occurred: {counts(total.occurrences)}"]
+            lines = [line, f"faults: {format_counts(total.faults)}", f"occurred: {format_counts(total.occurrences)}"]
             self._live.update("\n".join(lines), refresh=True)
         elif time.monotonic() >= self._due:
             self._due = time.monotonic() + PLAIN_LINE_SECONDS
             self._terminal.say(line)
 
     def failed(self, failure: Failure) -> None:
-        for line in told(failure):
+        for line in failure_lines(failure):
             if self._live is not None:
                 self._live.console.print(line, markup=False, soft_wrap=True)
             else:
@@ -199,34 +195,40 @@ class Display:
 
 
 def show_sums(terminal: Terminal, kinds: dict[str, Sum]) -> None:
-    """A table, and what happened how often."""
+    """Print a table of the totals by kind, and the counts of faults and events."""
     table = plain_table("KIND", "RUNS", "FAILURES", "BEYOND-BUDGET", "SIMULATED-HOURS", "ACKNOWLEDGED", "FAULTS")
     total = Sum.of(list(kinds.values()))
-    for kind, one in [*kinds.items(), ("all", total)]:
-        hours, faults = one.simulated_ms / MS_PER_HOUR, sum(one.faults.values())
-        numbers = (f"{one.runs:,}", f"{one.failures:,}", f"{one.beyond_budget:,}", f"{hours:,.2f}", f"{one.acknowledged:,}")
+    for kind, kind_sum in [*kinds.items(), ("all", total)]:
+        hours, faults = kind_sum.simulated_ms / MS_PER_HOUR, sum(kind_sum.faults.values())
+        numbers = (
+            f"{kind_sum.runs:,}",
+            f"{kind_sum.failures:,}",
+            f"{kind_sum.beyond_budget:,}",
+            f"{hours:,.2f}",
+            f"{kind_sum.acknowledged:,}",
+        )
         table.add_row(kind, *numbers, f"{faults:,}")
     terminal.show(table)
-    terminal.say(f"faults: {counts(total.faults)}")
-    terminal.say(f"occurred: {counts(total.occurrences)}")
+    terminal.say(f"faults: {format_counts(total.faults)}")
+    terminal.say(f"occurred: {format_counts(total.occurrences)}")
 
 
-def show_kept(terminal: Terminal, sums: Sums) -> None:
-    """What is kept: of this version of the code, and of others."""
+def show_saved(terminal: Terminal, sums: Sums) -> None:
+    """Print the saved totals of the current version of the code, and those of other versions."""
     terminal.say(f"kept in {sums.path}:")
-    terminal.say(f"  code {sums.version}: {figures(sums.version.total)}")
+    terminal.say(f"  code {sums.version}: {format_sum(sums.version.total)}")
     for failure in sums.version.failures:
-        for line in told(failure):
+        for line in failure_lines(failure):
             terminal.say(f"    {line}")
     if sums.others:
         others = Sum.of([version.total for version in sums.others])
         several = f"{len(sums.others)} other versions of the code" if len(sums.others) > 1 else f"code {sums.others[0]}"
-        terminal.say(f"  {several}: {figures(others)}")
-        terminal.say(f"  all: {figures(Sum.of([sums.version.total, others]))}")
+        terminal.say(f"  {several}: {format_sum(others)}")
+        terminal.say(f"  all: {format_sum(Sum.of([sums.version.total, others]))}")
 
 
 def show_replay(terminal: Terminal, report: Report) -> None:
-    """A run that was asked for by its seed: all of it when it failed, else where all of it is."""
+    """Print the whole trace of a replayed run if it failed, and otherwise its digest and the path of its trace."""
     if report.outcome is None and report.trace is not None:
         terminal.say(report.trace.read_text())
     elif report.outcome is not None:
@@ -239,32 +241,32 @@ def show_replay(terminal: Terminal, report: Report) -> None:
 
 @contextlib.contextmanager
 def stop_signals() -> Iterator[list[int]]:
-    """Signals that ask for an end are put down, and end nothing by themselves."""
-    came: list[int] = []
+    """Collect SIGINT, SIGTERM and SIGHUP in the yielded list, so that the caller can stop in an orderly way."""
+    received: list[int] = []
     before = {
-        number: signal.signal(number, lambda number, frame: came.append(number))
+        number: signal.signal(number, lambda number, frame: received.append(number))
         for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
     }
     try:
-        yield came
+        yield received
     finally:
         for number, handler in before.items():
             signal.signal(number, handler)
 
 
 def run_all(options: argparse.Namespace, terminal: Terminal, sums: Sums) -> Runs:
-    """Run until it is enough, or until somebody ends it."""
+    """Hand runs to the worker processes until a limit is reached or a signal arrives."""
     load_everything()
     runs = Runs(options, sums)
     display = Display(terminal, runs)
-    with stop_signals() as came, Crew(options.processes) as crew, display.shown():
-        while not came:
-            while crew.has_room and (task := runs.next()) is not None:
-                crew.begin(task)
-            if not crew.is_busy:
+    with stop_signals() as received, WorkerPool(options.processes) as pool, display.shown():
+        while not received:
+            while pool.has_room and (task := runs.next()) is not None:
+                pool.begin(task)
+            if not pool.is_busy:
                 break
-            for report in crew.reports(POLL_SECONDS):
-                failure = runs.took(report)
+            for report in pool.reports(POLL_SECONDS):
+                failure = runs.record(report)
                 if runs.is_replay:
                     show_replay(terminal, report)
                 if failure is not None:
@@ -279,10 +281,10 @@ def run_and_show(options: argparse.Namespace, terminal: Terminal, sums: Sums) ->
         terminal.say(f"{runs.seconds:.0f} s, {options.processes} processes, code {sums.version}")
         show_sums(terminal, runs.kinds)
     if sums.path is not None:
-        show_kept(terminal, sums)
+        show_saved(terminal, sums)
     elif not runs.is_replay:
         for failure in runs.failures:
-            for line in told(failure):
+            for line in failure_lines(failure):
                 terminal.say(line)
     return 1 if runs.failures else 0
 
@@ -293,7 +295,7 @@ def simulate(options: argparse.Namespace, terminal: Terminal) -> int:
     if options.sums:
         sums = Sums.load(path, version)
         show_sums(terminal, sums.version.kinds)
-        show_kept(terminal, sums)
+        show_saved(terminal, sums)
         return 0
     if options.seed is not None:
         return run_and_show(options, terminal, Sums(None, version, seeds={kind: Seeds(options.seed) for kind in options.kind}))

@@ -1,7 +1,7 @@
-"""What many runs came to, and which seeds were run: kept in one file, so that one can end and go on where one was.
+"""Stores the totals of `./board simulate` and the seeds that it has used in a JSON file, so that it can be stopped and resumed.
 
-Sums are kept per version of the code (a digest of the sources that a run depends on), so that a sum says what it is of. Each
-seed of a kind is begun once over all versions; one that was begun and did not end is begun again. Not here: running them.
+Totals are kept per version of the code, which is a digest of the sources that a run depends on. Seeds are shared by all versions:
+each seed of a kind is run once, and a run that was interrupted is repeated.
 """
 
 import hashlib
@@ -23,7 +23,7 @@ DIGITS = 12
 
 @dataclass
 class Sum:
-    """Figures that add up. `simulated_ms`: of virtual time, failed runs as well."""
+    """The totals of some runs. `simulated_ms` is virtual time, and includes failed runs."""
 
     runs: int = 0
     failures: int = 0
@@ -43,16 +43,16 @@ class Sum:
                 setattr(self, name, getattr(self, name) + value)
 
     @classmethod
-    def of(cls, several: "list[Sum]") -> "Sum":
+    def of(cls, parts: "list[Sum]") -> "Sum":
         total = cls()
-        for one in several:
-            total.add(one)
+        for part in parts:
+            total.add(part)
         return total
 
 
 @dataclass
 class Failure:
-    """A run that broke an invariant. `trace`: the file with what happened."""
+    """A run that violated an invariant. `what` is the message, and `trace` the path of its trace file."""
 
     kind: str
     seed: int
@@ -62,7 +62,7 @@ class Failure:
 
 @dataclass
 class Version:
-    """What was run with one version of the code. `began` and `last`: dates."""
+    """The results of one version of the code. `began` and `last` are the dates of its first and latest run."""
 
     digest: str
     commit: str
@@ -75,10 +75,10 @@ class Version:
     def total(self) -> Sum:
         return Sum.of(list(self.kinds.values()))
 
-    def add(self, kind: str, one: Sum) -> None:
+    def add(self, kind: str, run_sum: Sum) -> None:
         self.last = f"{datetime.now(UTC):%Y-%m-%d}"
         self.began = self.began or self.last
-        self.kinds.setdefault(kind, Sum()).add(one)
+        self.kinds.setdefault(kind, Sum()).add(run_sum)
 
     def __str__(self) -> str:
         return f"{self.digest} (commit {self.commit})" if self.commit else self.digest
@@ -86,11 +86,11 @@ class Version:
 
 @dataclass
 class Seeds:
-    """The seeds of one kind. `next`: none from here on was begun; `begun`: those that have not ended."""
+    """Hands out the seeds of one kind of run. `next` is the first unused seed, and `begun` lists the runs in progress."""
 
     next: int = 0
     begun: list[int] = field(default_factory=list)
-    # Of an earlier incarnation, to be begun again.
+    # Seeds whose runs an earlier invocation did not finish. They are handed out first.
     again: list[int] = field(default_factory=list)
 
     def begin(self) -> int:
@@ -107,7 +107,7 @@ class Seeds:
 
 @dataclass
 class Sums:
-    """The file. Without a path nothing is kept."""
+    """The contents of the file: results by version, and seeds by kind. If `path` is None, nothing is saved."""
 
     path: Path | None
     version: Version
@@ -116,24 +116,26 @@ class Sums:
 
     @classmethod
     def load(cls, path: Path, version: Version) -> "Sums":
-        """Raises CliError if the file cannot be read, or is none that this version wrote."""
+        """Load the file, or start empty if it is missing. Raises CliError if it is unreadable or malformed."""
         try:
             raw = json.loads(path.read_text())
-            versions = [_version(one) for one in raw["versions"]]
-            seeds = {kind: Seeds(one["next"], again=[*one["begun"], *one["again"]]) for kind, one in raw["seeds"].items()}
+            versions = [_version(stored) for stored in raw["versions"]]
+            seeds = {
+                kind: Seeds(stored["next"], again=[*stored["begun"], *stored["again"]]) for kind, stored in raw["seeds"].items()
+            }
         except FileNotFoundError:
             return cls(path, version)
         except (OSError, ValueError, TypeError, KeyError, AttributeError) as error:
             raise CliError(f"{path} cannot be read ({error!r}); begin anew with ./board simulate --fresh") from error
-        same = [one for one in versions if one.digest == version.digest]
-        return cls(path, same[0] if same else version, [one for one in versions if one not in same], seeds)
+        same = [known for known in versions if known.digest == version.digest]
+        return cls(path, same[0] if same else version, [known for known in versions if known not in same], seeds)
 
     def save(self) -> None:
-        """In one step: whoever is killed leaves the file as it was, or as it is."""
+        """Replace the file atomically, so that a killed process cannot leave half of it."""
         if self.path is None:
             return
         raw = {
-            "versions": [asdict(one) for one in (*self.others, self.version) if one.kinds],
+            "versions": [asdict(known) for known in (*self.others, self.version) if known.kinds],
             "seeds": {kind: asdict(seeds) for kind, seeds in self.seeds.items()},
         }
         temporary = self.path.with_suffix(".tmp")
@@ -146,13 +148,13 @@ class Sums:
 
 
 def _version(raw: dict[str, Any]) -> Version:
-    kinds = {kind: Sum(**one) for kind, one in raw.pop("kinds").items()}
-    failures = [Failure(**one) for one in raw.pop("failures")]
+    kinds = {kind: Sum(**fields) for kind, fields in raw.pop("kinds").items()}
+    failures = [Failure(**fields) for fields in raw.pop("failures")]
     return Version(**raw, kinds=kinds, failures=failures)
 
 
 def this_version(root: Path = ROOT) -> Version:
-    """The version of the code in a checkout: a digest of what a run depends on, and the commit where there is one."""
+    """Return the version of a checkout: a digest of the sources that a run depends on, and the commit if there is one."""
     found = hashlib.sha256()
     for directory in SOURCES:
         for path in sorted((root / directory).rglob("*.py")):
@@ -165,7 +167,7 @@ def this_version(root: Path = ROOT) -> Version:
 
 
 def _git(root: Path, *arguments: str) -> str:
-    """What git says; nothing where there is none, or no repository."""
+    """Return the output of a git command, or "" if git or the repository is missing."""
     try:
         done = subprocess.run(
             ["git", *arguments], cwd=root, capture_output=True, text=True, timeout=GIT_TIMEOUT_SECONDS, check=True

@@ -1,4 +1,4 @@
-"""The examples of the documentation do what the documentation says, for everybody."""
+"""Runs the code examples of docs/examples.md as the browser playground does, and compares them with their documented output."""
 
 import re
 from pathlib import Path
@@ -15,7 +15,7 @@ def examples(name: str) -> list[tuple[str, str]]:
 
 
 @pytest.mark.parametrize("number", range(len(examples("examples.md"))))
-def test_it_prints_what_is_said(number: int) -> None:
+def test_example_prints_its_documented_output(number: int) -> None:
     code, output = examples("examples.md")[number]
     assert output.strip()
     assert run(code, str(number + 1)) == output
@@ -28,7 +28,7 @@ def test_both_languages_have_the_same_examples() -> None:
 
 @pytest.mark.full
 @pytest.mark.parametrize(
-    ("code", "said"),
+    ("code", "expected"),
     [
         ("for x", "SyntaxError"),
         ("print(1)\n1 / 0", "1\nline 2: ZeroDivisionError: division by zero\n"),
@@ -37,5 +37,5 @@ def test_both_languages_have_the_same_examples() -> None:
         ("await sleep(1000)", "It has waited for 120 simulated seconds, and nothing came.\n"),
     ],
 )
-def test_mistakes_are_told(code: str, said: str) -> None:
-    assert said in run(code, "1")
+def test_error_or_timeout_in_an_example_is_shown_in_its_output(code: str, expected: str) -> None:
+    assert expected in run(code, "1")

@@ -1,4 +1,4 @@
-"""The cluster behind the page: whatever one does to it, nothing that was acknowledged is lost, and it comes back."""
+"""Tests the browser playground's simulated cluster: it survives every user action without losing a record, and recovers."""
 
 import pytest
 from playground.live import GROUPS, PACE, PARTITIONS, TOPIC, Live
@@ -7,7 +7,7 @@ from repeats import soak_after
 
 NO_BUDGET = float("inf")
 COMMITS_RETAINED = 20
-# Two a second, for one snapshot interval and what it takes to forget the records.
+# The metadata grows by two records a second. This covers one snapshot interval and the time until records are forgotten.
 METADATA_RECORDS_MAX = 200
 
 
@@ -35,7 +35,7 @@ def now(live: Live) -> Values:
     return found
 
 
-def test_three_brokers_share_the_work(live: Live) -> None:
+def test_three_brokers_each_lead_a_partition_and_both_groups_commit(live: Live) -> None:
     snapshot = now(live)
     assert [broker["state"] for broker in snapshot["brokers"]] == ["ready"] * 3
     assert {partition["leader"] for partition in snapshot["partitions"]} == {1, 2, 3}
@@ -43,7 +43,7 @@ def test_three_brokers_share_the_work(live: Live) -> None:
     assert all(group["coordinator"] and len(group["offsets"]) == PARTITIONS for group in snapshot["groups"])
 
 
-def test_a_killed_leader_is_replaced_and_the_page_hears_when(live: Live) -> None:
+def test_killed_leader_is_replaced_and_the_update_reports_the_changes_in_order(live: Live) -> None:
     before, taken = live.cluster.leader(TOPIC, 0), now(live)["acknowledged"]
     live.do("kill", before)
     live.advance(3000, NO_BUDGET)
@@ -57,24 +57,24 @@ def test_a_killed_leader_is_replaced_and_the_page_hears_when(live: Live) -> None
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("deed", ["pause", "fill", "kill"])
-def test_each_thing_one_can_do_to_a_broker_can_be_undone(live: Live, deed: str) -> None:
+@pytest.mark.parametrize("action", ["pause", "fill", "kill"])
+def test_restore_undoes_each_broker_fault_without_losing_records(live: Live, action: str) -> None:
     for node_id in (1, 2, 3):
-        live.do(deed, node_id)
+        live.do(action, node_id)
         live.advance(4000, NO_BUDGET)
         until_whole(live)
     snapshot = now(live)
     assert (snapshot["lost"], live.broken) == (0, None)
 
 
-def test_a_cut_wire_shows_at_both_ends(live: Live) -> None:
+def test_network_cut_is_shown_on_both_brokers(live: Live) -> None:
     live.do("part", 1, 3)
     assert [broker["apart_from"] for broker in now(live)["brokers"]] == [[3], [], [1]]
     live.do("mend", 1, 3)
     assert [broker["apart_from"] for broker in now(live)["brokers"]] == [[], [], []]
 
 
-def test_a_record_is_followed_to_everybody(live: Live) -> None:
+def test_sent_record_is_traced_to_every_replica_and_group(live: Live) -> None:
     live.do("send", "minji", "hello")
     live.advance(5000, NO_BUDGET)
     journey = live.update()["journey"]
@@ -87,7 +87,7 @@ def test_a_record_is_followed_to_everybody(live: Live) -> None:
 
 
 @pytest.mark.full
-def test_a_record_that_is_sent_to_a_dead_leader_arrives(live: Live) -> None:
+def test_record_sent_after_a_leader_was_killed_is_acknowledged(live: Live) -> None:
     for index in range(PARTITIONS):
         live.do("kill", live.cluster.leader(TOPIC, index) or 1)
         live.do("send", f"key {index}", "hello")
@@ -97,8 +97,8 @@ def test_a_record_that_is_sent_to_a_dead_leader_arrives(live: Live) -> None:
 
 
 @pytest.fixture
-def brief(monkeypatch: pytest.MonkeyPatch) -> Live:
-    """Records are kept for 20 seconds, and some commits; there are more of both than usual."""
+def short_retention(monkeypatch: pytest.MonkeyPatch) -> Live:
+    """A cluster that has run for a minute, with 20 seconds of retention, few remembered commits and a faster producer."""
     monkeypatch.setattr("playground.live.RETENTION", {"segment.ms": "10000", "retention.ms": "20000"})
     monkeypatch.setattr("playground.live.PACE", PACE._replace(pause_ms_max=1000))
     monkeypatch.setattr("simulation.oracle.COMMITS_RETAINED", COMMITS_RETAINED)
@@ -109,38 +109,38 @@ def brief(monkeypatch: pytest.MonkeyPatch) -> Live:
 
 @pytest.mark.parametrize("off", soak_after(1, [3, None]))
 @pytest.mark.full
-def test_it_can_stay_open_for_hours(brief: Live, off: int | None) -> None:
-    """What retention has deleted is forgotten by everybody who checks, also while a broker is off."""
-    oracle, audit = brief.under_test.oracle, brief.under_test.oracle.audit
+def test_memory_of_the_checks_stays_bounded_as_records_expire(short_retention: Live, off: int | None) -> None:
+    """The oracle and the audit forget what retention has deleted, even while a broker is down."""
+    oracle, audit = short_retention.under_test.oracle, short_retention.under_test.oracle.audit
     if off is not None:
-        brief.do("kill", off)
-    brief.advance(60_000, NO_BUDGET)
-    assert brief.topic_id is not None
-    taken = now(brief)["acknowledged"]
+        short_retention.do("kill", off)
+    short_retention.advance(60_000, NO_BUDGET)
+    assert short_retention.topic_id is not None
+    taken = now(short_retention)["acknowledged"]
     assert taken > 1000
     for index in range(PARTITIONS):
-        key = (brief.topic_id, index)
+        key = (short_retention.topic_id, index)
         for known in (oracle.partition(*key).known, audit.committed[key], audit._batches[key]):
             assert 0 < len(known) < taken / 4
-    # The metadata log begins anew behind each snapshot.
+    # The metadata log is trimmed after each snapshot.
     assert 0 < len(audit._history) < METADATA_RECORDS_MAX
     assert all(0 < len(commits.sent) < 2 * COMMITS_RETAINED for commits in oracle.commits.values())
-    assert brief.broken is None
+    assert short_retention.broken is None
 
 
 @pytest.mark.full
-def test_groups_that_slept_while_records_expired_go_on_behind_them(brief: Live) -> None:
+def test_groups_resume_after_records_expired_while_all_brokers_were_paused(short_retention: Live) -> None:
     for node_id in (1, 2, 3):
-        brief.do("pause", node_id)
-    brief.advance(60_000, NO_BUDGET)
-    until_whole(brief)
-    brief.advance(10_000, NO_BUDGET)
-    assert brief.broken is None
-    assert all(len(member.positions) == PARTITIONS for member in brief.consumers)
+        short_retention.do("pause", node_id)
+    short_retention.advance(60_000, NO_BUDGET)
+    until_whole(short_retention)
+    short_retention.advance(10_000, NO_BUDGET)
+    assert short_retention.broken is None
+    assert all(len(member.positions) == PARTITIONS for member in short_retention.consumers)
 
 
 @pytest.mark.full
-def test_a_record_that_nobody_takes_is_given_up(live: Live) -> None:
+def test_sent_record_is_given_up_when_all_brokers_are_dead(live: Live) -> None:
     for node_id in (1, 2, 3):
         live.do("kill", node_id)
     live.do("send", "minji", "hello")

@@ -1,4 +1,4 @@
-"""What the page is made of is whole, whatever became of the build before."""
+"""Tests the build cache of the browser playground's bytecode archives (`parts.py`), with a fake in place of Node.js."""
 
 import importlib
 from pathlib import Path
@@ -8,15 +8,13 @@ import pytest
 PLAYGROUND = Path(__file__).resolve().parents[1]
 
 
-def test_a_build_that_was_interrupted_leaves_nothing_that_is_taken_for_whole(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_interrupted_build_is_not_cached_and_a_complete_one_is(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.syspath_prepend(str(PLAYGROUND))
     parts = importlib.import_module("parts")
     monkeypatch.setattr(parts, "BUILD", tmp_path)
 
     def pack(contents: bytes, *, is_interrupted: bool) -> None:
-        """Node, as far as it comes."""
+        """Replace Node.js with a fake that writes `contents` to the archives, and may then be interrupted."""
 
         def run(command: list[str], directory: Path, timeout_seconds: float) -> str:
             for name in parts.ARCHIVES:
@@ -31,7 +29,7 @@ def test_a_build_that_was_interrupted_leaves_nothing_that_is_taken_for_whole(
     with pytest.raises(KeyboardInterrupt):
         parts._archives(tmp_path)
     pack(b"whole", is_interrupted=False)
-    for _ in range(2):  # The second time it is there already.
+    for _ in range(2):  # The second call uses the cache.
         made = parts._archives(tmp_path)
         assert [(made / name).read_bytes() for name in parts.ARCHIVES] == [b"whole", b"whole"]
         pack(b"not again", is_interrupted=False)

@@ -1,4 +1,4 @@
-"""A run from its seed is that of `./board simulate`, and a planted bug shows where the page says that it does."""
+"""Tests the browser playground's replay of a simulation seed, and that each demonstrated ("planted") broker bug is detected."""
 
 import subprocess
 import sys
@@ -22,7 +22,7 @@ LAST_MS = {
 
 
 @pytest.mark.full
-def test_it_is_the_same_run() -> None:
+def test_replay_has_the_same_trace_as_the_simulation_and_ordered_snapshots() -> None:
     passed: list[int] = []
     found = replay("process", 3, None, passed.append)
     assert found["digest"] == run(3, "process").digest
@@ -34,8 +34,8 @@ def test_it_is_the_same_run() -> None:
 
 @pytest.mark.parametrize("bug", SHOWN_IN)
 @pytest.mark.full
-def test_a_planted_bug_shows_soon(bug: str) -> None:
-    """In a process of its own: the bug stays in it."""
+def test_planted_bug_violates_an_invariant_early_in_its_run(bug: str) -> None:
+    """The run needs a process of its own, because planting a bug patches the broker for good."""
     done = subprocess.run([sys.executable, "-c", PLANT_AND_RUN, bug], capture_output=True, text=True, timeout=200, check=True)
     broken, at_s, frames = done.stdout.strip().rsplit(maxsplit=2)
     assert broken != "None"
@@ -45,8 +45,8 @@ def test_a_planted_bug_shows_soon(bug: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("kind", "bug", "said"), [("earthquake", None, "there is no kind"), ("cluster", "rust", "there is no bug")]
+    ("kind", "bug", "message"), [("earthquake", None, "there is no kind"), ("cluster", "rust", "there is no bug")]
 )
-def test_what_there_is_not_is_named(kind: str, bug: str | None, said: str) -> None:
-    with pytest.raises(UnknownRun, match=said):
+def test_unknown_kind_or_bug_is_rejected(kind: str, bug: str | None, message: str) -> None:
+    with pytest.raises(UnknownRun, match=message):
         replay(kind, 1, bug, lambda now_ms: None)

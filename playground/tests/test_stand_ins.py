@@ -1,4 +1,4 @@
-"""What stands in for two libraries in a browser does as they do."""
+"""Tests the pure-Python replacements for the libraries `crc32c` and `cramjam` that the browser playground uses."""
 
 import random
 
@@ -8,11 +8,11 @@ from playground.stand_ins import cramjam, crc32c
 
 
 @pytest.mark.parametrize("data", [b"", b"123456789", bytes(range(256)) * 3, random.Random(0).randbytes(1000)])
-def test_checksums_are_those_of_the_library(data: bytes) -> None:
+def test_crc32c_replacement_gives_the_same_checksums_as_the_library(data: bytes) -> None:
     assert crc32c.crc32c(data) == library.crc32c(data)
     assert crc32c.crc32c(memoryview(data)[3:], crc32c.crc32c(data[:3])) == library.crc32c(data)
 
 
-def test_whoever_wants_compression_is_told() -> None:
+def test_cramjam_replacement_raises_when_a_codec_is_used() -> None:
     with pytest.raises(cramjam.DecompressionError, match="no gzip in a browser"):
         cramjam.gzip.compress(b"")  # type: ignore[attr-defined]

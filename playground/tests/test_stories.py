@@ -1,12 +1,12 @@
-"""The five stories: what they measure is what the page's words say of a cluster that works."""
+"""Runs the browser playground's five failure experiments ("stories") on a simulated cluster, and checks their verdicts."""
 
 import pytest
 from playground.live import Live
 from playground.stories import STORIES, Stage, Verdict
 
 NO_BUDGET = float("inf")
-TOLD_WITHIN_MS = 120_000
-# Of a broker without bugs. Each answer comes from what was measured.
+STORY_TIMEOUT_MS = 120_000
+# The answer that each story must give with a correct broker.
 ANSWERS = {
     "leader_dies": "moment",
     "follower_behind": "moment",
@@ -24,33 +24,33 @@ def live() -> Live:
     return made
 
 
-def tell(live: Live, name: str) -> Verdict:
-    told: list[Verdict] = []
+def run_story(live: Live, name: str) -> Verdict:
+    verdicts: list[Verdict] = []
 
     def script():  # type: ignore[no-untyped-def]
-        told.append((yield from STORIES[name](Stage(live))))
+        verdicts.append((yield from STORIES[name](Stage(live))))
 
     live.admin.spawn(script())
-    deadline_ms = live.simulation.clock.now_ms + TOLD_WITHIN_MS
-    while not told:
+    deadline_ms = live.simulation.clock.now_ms + STORY_TIMEOUT_MS
+    while not verdicts:
         assert live.broken is None
         assert live.simulation.clock.now_ms < deadline_ms, f"{name} does not end"
         live.advance(100, NO_BUDGET)
-    return told[0]
+    return verdicts[0]
 
 
 @pytest.mark.parametrize("name", STORIES)
 @pytest.mark.full
-def test_what_happens_is_measured(live: Live, name: str) -> None:
+def test_story_gives_the_expected_answer_loses_nothing_and_restores_the_cluster(live: Live, name: str) -> None:
     for _ in range(2):
-        verdict = tell(live, name)
+        verdict = run_story(live, name)
         assert verdict.answer == ANSWERS[name], verdict
         assert verdict.figures.get("lost", 0) == 0
         assert live.is_whole(), "everything was put back"
 
 
 @pytest.mark.full
-def test_the_answer_comes_from_what_was_measured(live: Live, monkeypatch: pytest.MonkeyPatch) -> None:
-    """With another idea of what a moment is, the same silence gets another answer."""
+def test_answer_depends_on_the_measured_interruption(live: Live, monkeypatch: pytest.MonkeyPatch) -> None:
+    """With a lower threshold for a brief interruption, the same failover counts as long."""
     monkeypatch.setattr("playground.stories.MOMENT_MS", 10)
-    assert tell(live, "leader_dies").answer == "long"
+    assert run_story(live, "leader_dies").answer == "long"

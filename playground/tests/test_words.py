@@ -1,4 +1,4 @@
-"""The words of the page: the same in both languages, none missing, and each figure that they name is measured."""
+"""Tests the browser playground's UI texts (`web/texts.json`): both languages match, and no text is missing or unused."""
 
 import json
 import re
@@ -15,13 +15,13 @@ SCRIPTS = {path.name: path.read_text("utf-8") for path in WEB.glob("*.js")}
 FIELD = re.compile(r"\{(\w+)\}")
 
 
-def test_both_languages_say_the_same() -> None:
+def test_both_languages_have_the_same_keys_and_placeholders() -> None:
     assert TEXTS["en"].keys() == TEXTS["ko"].keys()
     for name, text in TEXTS["en"].items():
         assert set(FIELD.findall(text)) == set(FIELD.findall(TEXTS["ko"][name])), name
 
 
-def test_every_text_that_is_asked_for_is_there() -> None:
+def test_every_text_that_the_page_uses_exists() -> None:
     page = (WEB / "index.html").read_text("utf-8")
     wanted = set(re.findall(r'data-(?:text|label)="([\w-]+)"', page))
     for script in SCRIPTS.values():
@@ -30,7 +30,7 @@ def test_every_text_that_is_asked_for_is_there() -> None:
     assert wanted - TEXTS["en"].keys() == set()
 
 
-def test_no_text_is_left_over() -> None:
+def test_no_text_is_unused() -> None:
     everything = (WEB / "index.html").read_text("utf-8") + "".join(SCRIPTS.values())
     prefixes = ("replica-", "broker-", "journey-", "kind-", "run-", *(f"{name}-" for name in (*SHOWN_IN, *lessons())))
     unused = [name for name in TEXTS["en"] if not name.startswith(prefixes) and f'"{name}"' not in everything]
@@ -38,13 +38,13 @@ def test_no_text_is_left_over() -> None:
 
 
 def lessons() -> dict[str, list[str]]:
-    """The lessons of the page with their answers."""
+    """Return the names of each lesson's answers, parsed from `live.js`."""
     found = re.findall(r'\{ name: "(\w+)", answers: \[(.*?)\]', SCRIPTS["live.js"])
     return {name: re.findall(r'"(\w+)"', answers) for name, answers in found}
 
 
 @pytest.mark.parametrize("name", lessons())
-def test_a_lesson_has_all_its_words(name: str) -> None:
+def test_lesson_has_three_answers_and_all_its_texts(name: str) -> None:
     answers = lessons()[name]
     assert len(answers) == 3
     parts = [
@@ -58,10 +58,10 @@ def test_a_lesson_has_all_its_words(name: str) -> None:
     assert [part for part in parts if f"{name}-{part}" not in TEXTS["en"]] == []
 
 
-def test_every_kind_of_run_is_explained() -> None:
+def test_every_kind_of_simulation_run_has_a_description() -> None:
     assert {f"kind-{kind}" for kind in KINDS} == {name for name in TEXTS["en"] if name.startswith("kind-")}
 
 
-def test_every_planted_bug_is_told_of() -> None:
+def test_every_planted_bug_has_a_run_a_title_and_a_description() -> None:
     assert SHOWN_IN.keys() == BUGS.keys()
     assert all(f"{bug}-{part}" in TEXTS["en"] for bug in BUGS for part in ("title", "text"))

@@ -1,16 +1,16 @@
-// The worker: Python, the brokers in it, and the pace of their time. It gets the files of Pyodide and of the cluster in the first
-// message: where they are, or themselves, so that the same code serves a site and a single file.
+// The playground's Web Worker: runs the simulated Kafka brokers in Pyodide, and advances their clock. Its first message has
+// either the URL of Pyodide's and the cluster's files (on a site) or the files themselves (in the single-file page).
 "use strict";
 
 const MEMORY = "https://memory.invalid/";
-const STEP_MS = 100; // waking up costs more than the few milliseconds of work that a step is
-const POLL_MS = 300; // how often the page is told when there is nothing new but records
-const BUDGET_MS = 100; // of this machine, for one step: a slow one falls behind instead of freezing
-const BEHIND_MS = 250; // a tab that was hidden goes on where it was
+const STEP_MS = 100; // between two steps; more frequent wake-ups would cost more than the steps themselves
+const POLL_MS = 300; // between two updates of the page when only records have changed
+const BUDGET_MS = 100; // real time for one step, so that a slow machine falls behind instead of freezing
+const BEHIND_MS = 250; // the most time to catch up, so that a hidden tab continues where it was
 
-const tell = (message) => self.postMessage(message);
+const post = (message) => self.postMessage(message);
 
-// `packed`: Base64 of gzip.
+// Decodes gzip data that is encoded in Base64.
 async function unpack(packed) {
   const letters = atob(packed), bytes = new Uint8Array(letters.length);
   for (let place = 0; place < letters.length; place++) bytes[place] = letters.charCodeAt(place);
@@ -18,7 +18,7 @@ async function unpack(packed) {
   return new Response(stream).arrayBuffer();
 }
 
-// Pyodide asks for its parts by address; in a single file they are answered from memory.
+// Pyodide fetches its files by URL. In the single-file page, a replacement for fetch serves them from memory.
 async function fromMemory(packed) {
   const parts = Object.fromEntries(await Promise.all(Object.entries(packed).map(async ([name, part]) => [name, await unpack(part)])));
   self.fetch = async (url) => {
@@ -30,7 +30,7 @@ async function fromMemory(packed) {
   return { home: MEMORY, script };
 }
 
-// The checksum of batches, for `stand_ins/crc32c.py`: a hundred times faster than in Python.
+// CRC-32C of record batches, for `stand_ins/crc32c.py`. It is a hundred times faster here than in Python.
 const TABLE = Uint32Array.from({ length: 256 }, (_, value) => {
   for (let bit = 0; bit < 8; bit++) value = value & 1 ? (value >>> 1) ^ 0x82f63b78 : value >>> 1;
   return value;
@@ -44,9 +44,9 @@ function crc32c(data, value) {
 
 async function startPython(files) {
   const { home, script } = typeof files === "string" ? { home: files, script: (name) => files + name } : await fromMemory(files);
-  const cluster = fetch(`${home}cluster.zip`).then((answer) => answer.arrayBuffer());
-  const info = fetch(`${home}info.json`).then((answer) => answer.json());
-  // Opened from a file, browsers give no module workers; Pyodide looks for this name to know in what it runs.
+  const cluster = fetch(`${home}cluster.zip`).then((response) => response.arrayBuffer());
+  const info = fetch(`${home}info.json`).then((response) => response.json());
+  // A page opened from a file cannot have a module worker. Hide importScripts, by which Pyodide detects a classic worker.
   self.importScripts = undefined;
   const { loadPyodide } = await import(script("pyodide.mjs"));
   const python = await loadPyodide({
@@ -61,10 +61,10 @@ async function startPython(files) {
   return python;
 }
 
-// A run from a seed: all of it at once, then the page has it.
+// Runs a whole seed of the fault simulation, and sends the result to the page.
 function replay(python, { kind, seed, bug }) {
   const run = python.pyimport("playground.replay").replay_json;
-  tell({ replay: JSON.parse(run(kind, seed, bug, (passed) => tell({ passed }))) });
+  post({ replay: JSON.parse(run(kind, seed, bug, (passed) => post({ passed }))) });
 }
 
 class Clock {
@@ -73,7 +73,7 @@ class Clock {
     this.speed = 1;
     this.due = 0;
     this.last = performance.now();
-    this.told = 0;
+    this.reportedAt = 0;
     this.since = this.last;
     this.busy = 0;
   }
@@ -82,25 +82,25 @@ class Clock {
     const now = performance.now();
     this.due += Math.min(BEHIND_MS, now - this.last) * this.speed;
     this.last = now;
-    // Whole milliseconds pass; the rest of one is kept for the next time.
+    // The simulation advances in whole milliseconds; the fraction is kept for the next tick.
     const whole = Math.floor(this.due);
     this.due -= whole;
     const hasChanged = whole > 0 && this.tab.advance(whole, BUDGET_MS);
-    if (hasChanged || now - this.told >= POLL_MS) this.report(now);
+    if (hasChanged || now - this.reportedAt >= POLL_MS) this.report(now);
     const took = performance.now() - now;
     this.busy += took;
     setTimeout(() => this.tick(), Math.max(0, STEP_MS - took));
   }
 
   report(now) {
-    this.told = now;
-    tell({ update: JSON.parse(this.tab.update()), load: this.busy / Math.max(1, now - this.since) });
+    this.reportedAt = now;
+    post({ update: JSON.parse(this.tab.update()), load: this.busy / Math.max(1, now - this.since) });
     if (now - this.since > 1000) [this.since, this.busy] = [now, 0];
   }
 
-  // What the reader has asked for is seen at once.
-  answer(deed) {
-    deed(this.tab);
+  // Applies a user's action, and updates the page at once.
+  answer(action) {
+    action(this.tab);
     this.report(performance.now());
   }
 }
@@ -108,24 +108,24 @@ class Clock {
 function serve(python) {
   const module = python.pyimport("playground.tab");
   const clock = new Clock(module.Tab());
-  const deeds = {
+  const handlers = {
     do: ({ what, about }) => clock.answer((tab) => tab.do(what, JSON.stringify(about))),
     tell: ({ story }) => clock.answer((tab) => tab.tell(story)),
     speed: ({ speed }) => (clock.speed = speed),
     step: ({ milliseconds }) => clock.answer((tab) => tab.advance(milliseconds, BUDGET_MS)),
-    example: ({ id, code, seed }) => tell({ example: id, output: module.run_example(code, seed) }),
+    example: ({ id, code, seed }) => post({ example: id, output: module.run_example(code, seed) }),
   };
-  self.onmessage = ({ data }) => deeds[data.deed](data);
-  tell({ ready: true });
+  self.onmessage = ({ data }) => handlers[data.deed](data);
+  post({ ready: true });
   clock.tick();
 }
 
 self.onmessage = async ({ data: { files, run } }) => {
   try {
     const python = await startPython(files);
-    tell({ loaded: true });
+    post({ loaded: true });
     run ? replay(python, run) : serve(python);
   } catch (error) {
-    tell({ failed: error.message });
+    post({ failed: error.message });
   }
 };

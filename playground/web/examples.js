@@ -1,4 +1,4 @@
-// Examples of the documentation, which run against three brokers in the worker. They stand in the page as the build has written them.
+// Makes the documentation's code examples, which build.py has rendered into the page, run on simulated brokers in the worker.
 "use strict";
 
 const TIMEOUT_MS = 20000;
@@ -6,7 +6,7 @@ const TIMEOUT_MS = 20000;
 function setUpExamples(say) {
   const status = (text) => ($("status").textContent = text);
   const engine = new Engine(null, {
-    // Each example has brokers of its own; those of the page have nothing to do.
+    // Each example has brokers of its own, so stop the clock of the live cluster.
     ready: () => { engine.send({ deed: "speed", speed: 0 }); status(""); },
     failed: (why) => status(say("failed", { why: lastLine(why) })),
   });
@@ -17,12 +17,12 @@ function setUpExamples(say) {
     const [original, expected] = [code.value, output.textContent];
     const same = reset.parentElement.appendChild(make("span", { class: "quiet", role: "status" }));
     run.onclick = async () => {
-      // One at a time: who waits behind one that never ends would be blamed for it.
+      // Run one example at a time, or one that is queued behind an endless loop would time out instead.
       allow(false);
       output.textContent = "…";
       same.textContent = "";
       await engine.ready;
-      // One that never ends holds the worker: it is started anew.
+      // An endless loop blocks the worker, so restart it after a timeout.
       const watch = setTimeout(() => engine.restart(), TIMEOUT_MS);
       const printed = await engine.example(number + 1, code.value, example.dataset.seed);
       clearTimeout(watch);

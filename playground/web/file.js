@@ -1,4 +1,4 @@
-// Where a single file has its parts: inside of it, packed, as texts. The worker unpacks them.
+// Locates the worker's code and files in the single-file playground, which embeds them as text. `site.js` is the alternative.
 "use strict";
 
 const engineAddress = () => URL.createObjectURL(new Blob([$("engine").textContent], { type: "text/javascript" }));

@@ -1,16 +1,16 @@
-// The frame of a lesson: predict, press, see, why. Who plays it is told from outside (`play`), so that a cluster in this tab and a
-// real one can have the same lessons. Its words are texts named `NAME-question`, `NAME-answer-…`, `NAME-press`, `NAME-so-…`, `NAME-why`.
+// The form of one playground lesson: the user predicts what a fault will do, triggers it, and sees the result and its reason. Its
+// texts have the keys `NAME-question`, `NAME-answer-…`, `NAME-press`, `NAME-so-…` and `NAME-why` in texts.json.
 "use strict";
 
 class Lesson {
-  // `answers`: their names; `play()`: resolves to { answer, figures } once it has happened.
+  // `answers` are the names of the choices. `play()` runs the experiment, and resolves to { answer, figures }. `say` translates.
   constructor({ name, answers, code, play, say }) {
     Object.assign(this, { name, answers, code, play, say });
     this.element = make("form", { class: "lesson", onsubmit: (event) => this.press(event) });
     this.choice = null;
     this.verdict = null;
     this.isPlaying = false;
-    // Another lesson is being played on the same cluster.
+    // True while another lesson runs on the same cluster.
     this.isBlocked = false;
     this.draw();
   }
@@ -31,10 +31,10 @@ class Lesson {
       this.text(`answer-${answer}`)));
     this.button = make("button", { class: "danger", disabled: this.choice === null || this.isPlaying || this.isBlocked }, this.isPlaying ? this.say("watch") : this.text("press"));
     this.element.replaceChildren(make("fieldset", {}, make("legend", {}, this.text("question")), ...options),
-      this.verdict === null ? this.button : this.told(), make("p", { class: "hidden", role: "status" }, this.isPlaying ? this.say("watch") : ""));
+      this.verdict === null ? this.button : this.verdictElement(), make("p", { class: "hidden", role: "status" }, this.isPlaying ? this.say("watch") : ""));
   }
 
-  told() {
+  verdictElement() {
     const { answer, figures } = this.verdict;
     const isRight = answer === this.choice;
     return make("div", { class: "verdict", role: "status" },
@@ -52,7 +52,7 @@ class Lesson {
     this.isPlaying = false;
     this.draw();
     this.element.scrollIntoView({ block: "nearest" });
-    // The button that was pressed is gone, and with it the place of the keyboard.
+    // The pressed button was removed, so restore the keyboard focus.
     if (document.activeElement === document.body) this.element.querySelector("button").focus({ preventScroll: true });
   }
 

@@ -1,14 +1,15 @@
-// The live cluster: the map, what just happened, what one can do to it, a record of one's own, and the lessons.
+// The playground's main view: the map of the simulated cluster, its events, the fault buttons, the record form, and the lessons.
+// `say(name, values)` returns a translated text.
 "use strict";
 
 const EVENTS_SHOWN = 12;
 const LINES_SHOWN = 60;
 const STEP_MILLISECONDS = 5;
-// Who presses twice means one broker; and a moment in which writing waits is nothing to tell of.
+// A double click kills only one broker, and writes that stall only briefly are not reported.
 const PRESS_AGAIN_MS = 1000;
 const STANDSTILL_MS = 500;
 const PAIRS = [[1, 2], [2, 3], [1, 3]];
-// The right one is what happens, not what stands here.
+// No answer is marked as correct, because the experiment's measurement decides.
 const LESSONS = [
   { name: "leader_dies", answers: ["long", "moment", "lost"], code: "controller/elections.py:changes_without" },
   { name: "follower_behind", answers: ["stops", "moment", "unnoticed"], code: "replication/isr_updates.py:IsrUpdates.propose" },
@@ -23,7 +24,7 @@ class LivePage {
     this.before = null;
     this.speed = 1;
     this.isStopped = false;
-    this.told = new Map();
+    this.verdictCallbacks = new Map();
     this.engine = new Engine(null, {
       loaded: () => this.status(say("electing")),
       ready: () => this.ready(),
@@ -36,7 +37,7 @@ class LivePage {
     $("step").onclick = () => { this.stopTime(true); this.engine.send({ deed: "step", milliseconds: STEP_MILLISECONDS }); };
     $("speed").onchange = (event) => { this.speed = Number(event.target.value); this.stopTime(false); };
     $("record").onsubmit = (event) => this.write(event);
-    this.drawDeeds();
+    this.drawActions();
     this.lessons = LESSONS.map((lesson) => this.lesson(lesson));
     $("lessons").replaceChildren(...this.lessons.map((lesson, number) =>
       make("details", { name: "lessons", open: number === 0 }, make("summary", {}, say(`${lesson.name}-title`)), lesson.element)));
@@ -63,53 +64,53 @@ class LivePage {
     this.engine.do("kill", this.now.partitions[0].leader);
   }
 
-  // What one can do to brokers and wires.
+  // The buttons that break and repair brokers and connections.
 
-  drawDeeds() {
+  drawActions() {
     const button = (text, press) => make("button", { type: "button", "data-live": true, disabled: true, onclick: press }, text);
-    this.deeds = [1, 2, 3].map((id) => {
+    this.brokerButtons = [1, 2, 3].map((id) => {
       const buttons = Object.fromEntries([["power", "kill"], ["pause", "pause"], ["disk", "fill"]].map(([what, text]) =>
         [what, button(this.say(text), () => this.toggle(id, what))]));
       $("deeds").append(make("div", { class: `deeds b${id}`, role: "group", "aria-label": `${this.say("broker")} ${id}` },
         make("b", {}, `${this.say("broker")} ${id}`), ...Object.values(buttons)));
       return buttons;
     });
-    this.wires = PAIRS.map(([one, other]) => button(this.say("cut-wire", { one, other }), () => this.engine.do(this.isCut(one, other) ? "mend" : "part", one, other)));
+    this.wires = PAIRS.map(([first, second]) => button(this.say("cut-wire", { first, second }), () => this.engine.do(this.isCut(first, second) ? "mend" : "part", first, second)));
     $("deeds").append(make("div", { class: "deeds", role: "group", "aria-label": this.say("wires") }, make("b", {}, this.say("wires")), ...this.wires));
   }
 
   toggle(id, what) {
     const broker = this.now.brokers[id - 1];
-    const deed = { power: broker.state === "off" ? "start" : "kill", pause: broker.state === "paused" ? "resume" : "pause", disk: broker.disk_is_full ? "free" : "fill" };
-    this.engine.do(deed[what], id);
+    const actions = { power: broker.state === "off" ? "start" : "kill", pause: broker.state === "paused" ? "resume" : "pause", disk: broker.disk_is_full ? "free" : "fill" };
+    this.engine.do(actions[what], id);
   }
 
-  isCut(one, other) {
-    return this.now.brokers[one - 1].apart_from.includes(other);
+  isCut(first, second) {
+    return this.now.brokers[first - 1].apart_from.includes(second);
   }
 
-  // A lesson ends with what it has measured, so nobody else breaks anything meanwhile.
-  nameDeeds(isTelling) {
+  // Updates the buttons. They are disabled during a lesson, because other faults would distort its measurements.
+  updateActions(isLessonRunning) {
     const name = (button, text) => { if (button.textContent !== text) button.textContent = text; };
     this.now.brokers.forEach((broker, place) => {
-      const { power, pause, disk } = this.deeds[place];
+      const { power, pause, disk } = this.brokerButtons[place];
       name(power, this.say(broker.state === "off" ? "start" : "kill"));
       name(pause, this.say(broker.state === "paused" ? "resume" : "pause"));
       name(disk, this.say(broker.disk_is_full ? "free" : "fill"));
-      power.disabled = disk.disabled = isTelling;
-      pause.disabled = isTelling || !["ready", "paused"].includes(broker.state);
+      power.disabled = disk.disabled = isLessonRunning;
+      pause.disabled = isLessonRunning || !["ready", "paused"].includes(broker.state);
     });
-    PAIRS.forEach(([one, other], place) => {
-      this.wires[place].disabled = isTelling;
-      name(this.wires[place], this.say(this.isCut(one, other) ? "mend-wire" : "cut-wire", { one, other }));
+    PAIRS.forEach(([first, second], place) => {
+      this.wires[place].disabled = isLessonRunning;
+      name(this.wires[place], this.say(this.isCut(first, second) ? "mend-wire" : "cut-wire", { first, second }));
     });
-    $("restore").disabled = isTelling;
+    $("restore").disabled = isLessonRunning;
     const leader = this.now.brokers.find((broker) => broker.id === this.now.partitions[0]?.leader && broker.state !== "off");
-    $("kill-leader").disabled = isTelling || !leader || performance.now() - (this.killedAt ?? -Infinity) < PRESS_AGAIN_MS;
+    $("kill-leader").disabled = isLessonRunning || !leader || performance.now() - (this.killedAt ?? -Infinity) < PRESS_AGAIN_MS;
     name($("kill-leader"), leader ? this.say("kill-leader", leader) : this.say("no-leader"));
   }
 
-  // What there is to see.
+  // Drawing.
 
   show({ now, changes, log, journey, broken, telling, told }, load) {
     this.now = now;
@@ -119,18 +120,18 @@ class LivePage {
     }
     drawMap($("map"), now, this.say);
     drawLine($("line"), now);
-    this.nameDeeds(telling !== null);
+    this.updateActions(telling !== null);
     $("promise").textContent = broken === null ? this.say("promise", now) : this.say("broken", { why: broken });
     $("promise").classList.toggle("bad", broken !== null || now.lost > 0);
-    this.tellStandstill(now);
+    this.showStandstill(now);
     $("clock").textContent = this.say("clock", { seconds: (now.at_ms / 1000).toFixed(3), percent: Math.round(load * 100) });
     if (journey) this.drawJourney(journey);
     if (log.length) this.drawLog(log);
     for (const lesson of this.lessons) lesson.block(telling !== null && telling !== lesson.name);
-    if (told) this.told.get(told.story)?.(told);
+    if (told) this.verdictCallbacks.get(told.story)?.(told);
   }
 
-  tellStandstill(now) {
+  showStandstill(now) {
     const text = standstills(now, this.say);
     if (!text) this.movedMs = now.at_ms;
     $("standstill").textContent = now.at_ms - this.movedMs > STANDSTILL_MS ? text : "";
@@ -146,7 +147,7 @@ class LivePage {
     while ($("log").childElementCount > LINES_SHOWN) $("log").lastChild.remove();
   }
 
-  // A record of one's own.
+  // The user's own record.
 
   write(event) {
     event.preventDefault();
@@ -163,7 +164,7 @@ class LivePage {
   lesson({ name, answers, code }) {
     const play = () => new Promise((resolve) => {
       this.stopTime(false);
-      this.told.set(name, resolve);
+      this.verdictCallbacks.set(name, resolve);
       this.engine.send({ deed: "tell", story: name });
       $("map").scrollIntoView({ block: "nearest" });
     });

@@ -1,11 +1,11 @@
-// The map of a cluster, and what has changed between two looks at it. Both read plain values and nothing else, so that they can show
-// a cluster in this tab, one from a seed, and a real one. `values`: see playground/values.py.
+// Draws a snapshot of a Kafka cluster as a table of partitions and brokers (the "map"), and lists the changes between two
+// snapshots. `values` is a snapshot (see playground/values.py), and `say(name, values)` returns a translated text.
 "use strict";
 
-// Groups commit now and then: so many records left is nothing to look at.
+// Groups commit only periodically, so a lag of up to this many records is not highlighted.
 const LEFT_USUAL = 50;
 
-// make("p", { class: "quiet", onclick }, "text", child): an element. Without a value an attribute is left out.
+// Creates an element: make("p", { class: "quiet", onclick }, "text", child). Attributes that are null or false are left out.
 function make(tag, attributes = {}, ...children) {
   const element = document.createElement(tag);
   for (const [name, value] of Object.entries(attributes)) {
@@ -33,7 +33,7 @@ function committed(partition, group, say) {
   const offset = group.offsets[`${partition.topic}-${partition.index}`];
   if (offset === undefined) return make("td", { class: "number" }, "–");
   const left = (partition.committed_end ?? Math.max(0, ...Object.values(partition.ends))) - offset;
-  // Beyond the end there is nothing: what the group has read was lost.
+  // An offset beyond the log's end means that records which the group has read were lost.
   const words = left === 0 ? "✓" : left > 0 ? say("left", { left }) : say("gone");
   return make("td", { class: `number ${left > LEFT_USUAL || left < 0 ? "lag" : "no-lag"}` }, `${offset} `, make("span", { class: "wide" }, words));
 }
@@ -42,7 +42,7 @@ const isAlive = (broker) => broker !== undefined && broker.state === "ready";
 
 const takesFrom = (leader, broker) => isAlive(broker) && !broker.disk_is_full && !leader.apart_from.includes(broker.id);
 
-// Why a record for this partition would have to wait now; null when it would not.
+// Returns why a write to this partition would have to wait now, or null.
 function standstill(partition, brokers) {
   const leader = brokers.find((broker) => broker.id === partition.leader);
   if (!isAlive(leader)) return { text: "stands-leader", id: partition.leader ?? "–" };
@@ -51,7 +51,7 @@ function standstill(partition, brokers) {
   return missing ? { text: "stands-follower", id: missing.id } : null;
 }
 
-// All partitions that stand still, by the reason.
+// Describes all partitions whose writes are stalled, grouped by the reason.
 function standstills({ partitions, brokers, controller }, say) {
   const found = new Map();
   for (const partition of partitions) {
@@ -89,7 +89,7 @@ function drawMap(table, values, say) {
   rows.forEach((cells, place) => redraw(body.rows[place], cells));
 }
 
-// Only what looks different is replaced: drawing is most of what a browser has to do here.
+// Replaces only the children that have changed, because rendering is most of the browser's work here.
 function redraw(parent, children) {
   children.forEach((child, place) => {
     const shown = parent.children[place];
@@ -99,12 +99,12 @@ function redraw(parent, children) {
   while (parent.childElementCount > children.length) parent.lastElementChild.remove();
 }
 
-// One colour for each broker that serves, as on the board's pages.
+// Draws the status line: one colour for each broker that is ready, as on the board's pages.
 function drawLine(line, values) {
   redraw(line, values.brokers.map((broker) => make("i", { class: broker.state === "ready" ? `b${broker.id}` : "off" })));
 }
 
-// What happened between two looks, as names of texts with their values.
+// Lists the changes between two snapshots, as names of texts with their values.
 function changesBetween(before, after) {
   const found = [];
   const add = (text, about) => found.push({ at_ms: after.at_ms, text, about });
@@ -119,16 +119,16 @@ function changesOfBrokers(before, after, add) {
     const was = before.brokers[place];
     if (broker.state !== was.state) add(`broker-${broker.state}`, { id: broker.id });
     if (broker.disk_is_full !== was.disk_is_full) add(broker.disk_is_full ? "disk-filled" : "disk-freed", { id: broker.id });
-    for (const other of broker.apart_from) if (other > broker.id && !was.apart_from.includes(other)) add("wire-cut", { one: broker.id, other });
-    for (const other of was.apart_from) if (other > broker.id && !broker.apart_from.includes(other)) add("wire-mended", { one: broker.id, other });
+    for (const other of broker.apart_from) if (other > broker.id && !was.apart_from.includes(other)) add("wire-cut", { first: broker.id, second: other });
+    for (const other of was.apart_from) if (other > broker.id && !broker.apart_from.includes(other)) add("wire-mended", { first: broker.id, second: other });
   });
 }
 
 function changesOfPartitions(before, after, add) {
-  // Most often several partitions lose or get the same broker at the same time.
+  // Group ISR changes by broker, because several partitions usually lose or regain it at the same time.
   const inSync = { "isr-left": new Map(), "isr-joined": new Map() };
   for (const partition of after.partitions) {
-    const was = before.partitions.find((one) => one.topic === partition.topic && one.index === partition.index);
+    const was = before.partitions.find((old) => old.topic === partition.topic && old.index === partition.index);
     if (!was) continue;
     const name = `${partition.topic}·${partition.index}`;
     if (partition.leader !== was.leader) {

@@ -1,4 +1,4 @@
-// The page itself: its language, which of its parts is asked for by the address, and what starts that.
+// The playground's entry point: chooses the language, selects the view by the URL's fragment, and starts it.
 "use strict";
 
 const $ = (id) => document.getElementById(id);
@@ -7,17 +7,17 @@ const LANGUAGE = "playground-language";
 
 function languageOfReader() {
   let chosen = null;
-  // Opened from a file, some browsers keep nothing.
-  try { chosen = localStorage.getItem(LANGUAGE); } catch { /* then it is the browser's */ }
+  // Some browsers deny localStorage to a page that was opened from a file.
+  try { chosen = localStorage.getItem(LANGUAGE); } catch { /* use the browser's language */ }
   return chosen in TEXTS ? chosen : navigator.language.startsWith("ko") ? "ko" : "en";
 }
 
 function switchLanguage(language) {
-  try { localStorage.setItem(LANGUAGE, language); } catch { /* it lasts as long as the page */ }
+  try { localStorage.setItem(LANGUAGE, language); } catch { /* the choice cannot be stored */ }
   location.reload();
 }
 
-function sayer(language) {
+function translator(language) {
   return (name, about = {}) => {
     const text = TEXTS[language][name] ?? name;
     return text.replace(/\{(\w+)\}/g, (_, key) => {
@@ -38,10 +38,10 @@ function fillTexts(language, say) {
   $("language").onclick = () => switchLanguage(other);
 }
 
-// "" | "bugs" | "examples" | "kind=cluster&seed=8" | "bug=NAME"
+// Parses the URL's fragment: "" | "bugs" | "examples" | "kind=cluster&seed=8" | "bug=NAME"
 function askedFor(hash) {
   const wanted = new URLSearchParams(hash.slice(1));
-  const bug = BUGS.find((one) => one.name === wanted.get("bug"));
+  const bug = BUGS.find((known) => known.name === wanted.get("bug"));
   if (bug) return { view: "run", run: { kind: bug.kind, seed: String(bug.seed), bug: bug.name } };
   if (wanted.has("bug")) return { view: "run", run: { kind: "cluster", seed: "1", bug: wanted.get("bug") } };
   if (wanted.has("seed")) return { view: "run", run: { kind: wanted.get("kind") ?? "cluster", seed: wanted.get("seed") } };
@@ -63,7 +63,7 @@ function setUpBugs(say) {
   };
 }
 
-// By the place of the key, so that they work with Hangul switched on.
+// Shortcuts use physical key codes, so that they also work with Korean input.
 const KEYS = { KeyK: "kill-leader", KeyR: "restore", KeyP: "stop-time", Period: "step", ArrowLeft: "back", ArrowRight: "forth" };
 
 function listenForKeys() {
@@ -78,7 +78,7 @@ function listenForKeys() {
 
 function start() {
   const language = languageOfReader();
-  const say = sayer(language);
+  const say = translator(language);
   const { view, run } = askedFor(location.hash);
   for (const examples of document.querySelectorAll(".examples")) if (examples.lang !== language) examples.remove();
   fillTexts(language, say);

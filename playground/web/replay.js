@@ -1,7 +1,7 @@
-// A run from its seed: the map at any moment of it, and the lines of what happened, to go back and forth in.
+// The playground's replay view: runs one seed of the fault simulation, and lets the user step through its trace and snapshots.
 "use strict";
 
-const AROUND = 9; // lines before and behind the present one
+const AROUND = 9; // trace lines shown before and after the current one
 const PLAY_EVERY_MS = 120;
 
 class ReplayPage {
@@ -9,9 +9,9 @@ class ReplayPage {
   constructor(run, say) {
     this.run = run;
     this.say = say;
-    const told = BUGS.some((bug) => bug.name === run.bug) ? run.bug : "run";
-    $("run-title").textContent = say(`${told}-title`, run);
-    $("run-text").textContent = say(`${told}-text`);
+    const textKey = BUGS.some((bug) => bug.name === run.bug) ? run.bug : "run";
+    $("run-title").textContent = say(`${textKey}-title`, run);
+    $("run-text").textContent = say(`${textKey}-text`);
     this.engine = new Engine(run, {
       loaded: () => this.status(say("running", { seconds: 0 })),
       passed: (passed) => this.status(say("running", { seconds: Math.round(passed / 1000) })),
@@ -44,8 +44,8 @@ class ReplayPage {
     this.place = Math.max(0, Math.min(place, this.found.lines.length - 1));
     $("moment").value = this.place;
     const now = this.times[this.place];
-    // The last look at the cluster that was not later than this line.
-    const frame = this.found.frames.findLast((one) => one.at_ms <= now) ?? this.found.frames[0];
+    // The latest snapshot that is not later than this line.
+    const frame = this.found.frames.findLast((snapshot) => snapshot.at_ms <= now) ?? this.found.frames[0];
     drawMap($("map"), frame, this.say);
     drawLine($("line"), frame);
     $("moment").setAttribute("aria-valuetext", seconds(now));

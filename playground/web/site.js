@@ -1,4 +1,4 @@
-// Where a site has its parts: beside it.
+// Locates the worker's code and files when the playground is served as a site. `file.js` is the alternative.
 "use strict";
 
 const engineAddress = () => "engine.js";

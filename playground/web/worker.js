@@ -1,31 +1,32 @@
-// The page's end of the worker: what was asked, and who waits for an answer. Where its parts are, `site.js` or `file.js` knows.
+// The page's client for the Web Worker (`engine.js`) that runs the simulated brokers: sends commands, and dispatches the replies.
+// `site.js` or `file.js` says where the worker's files are.
 "use strict";
 
-// Python tells of an error with all that led to it, and with the module that knows it.
+// Reduces a Python traceback to its message, without the exception's qualified name.
 const lastLine = (text) => text.trim().split("\n").at(-1).replace(/^\w+(\.\w+)+: /, "");
 
 class Engine {
-  // `run`: a run from a seed instead of a live cluster. `heard`: a function for each kind of message.
-  constructor(run, heard) {
+  // `run` is a seed to replay, or null for a live cluster. `handlers` has a function for each kind of message.
+  constructor(run, handlers) {
     this.run = run;
-    this.heard = heard;
+    this.handlers = handlers;
     this.start();
   }
 
   start() {
     this.examples = new Map();
-    // Its first message starts the worker; all others wait until it listens.
+    // The first message starts the worker; all others wait until it is ready.
     this.ready = new Promise((resolve) => (this.begin = resolve));
     this.worker = new Worker(engineAddress());
-    this.worker.onmessage = ({ data }) => this.hear(data);
-    this.worker.onerror = (event) => this.heard.failed(event.message ?? "the worker does not start");
+    this.worker.onmessage = ({ data }) => this.dispatch(data);
+    this.worker.onerror = (event) => this.handlers.failed(event.message ?? "the worker does not start");
     this.worker.postMessage({ files: partsOfPage(), run: this.run });
   }
 
-  hear(data) {
+  dispatch(data) {
     if (data.ready) this.begin();
     if (data.example) this.examples.get(data.example)?.(data.output);
-    for (const [name, told] of Object.entries(data)) this.heard[name]?.(told, data);
+    for (const [name, value] of Object.entries(data)) this.handlers[name]?.(value, data);
   }
 
   send(message) {
@@ -44,7 +45,7 @@ class Engine {
     });
   }
 
-  // Somebody's example does not end: everything begins anew.
+  // Replaces a worker that is stuck in an example. Pending examples resolve to null.
   restart() {
     this.worker.terminate();
     for (const resolve of this.examples.values()) resolve(null);

@@ -1,4 +1,4 @@
-"""Whether a script of faults brings out a bug that was planted in the broker: by an invariant that knows nothing of it."""
+"""Helpers for the tests that monkeypatch ("plant") a bug into the broker, and expect the simulation's invariants to detect it."""
 
 import re
 from collections.abc import Callable, Iterable
@@ -15,7 +15,7 @@ Plant = Callable[[pytest.MonkeyPatch], None]
 
 
 def with_seeds(bugs: Iterable[tuple[Plant, str, str]]) -> list[Any]:
-    """Parameters (plant, script, invariant, seed).
+    """Return the pytest parameters (plant, script, invariant, seed) for each bug.
 
     A further seed would test the script and not the broker, so there is only the fixed one unless BOARD_FRESH_SEEDS is set.
     """
@@ -23,7 +23,7 @@ def with_seeds(bugs: Iterable[tuple[Plant, str, str]]) -> list[Any]:
 
 
 def assert_found(script: str, seed: int, invariant: str) -> None:
-    """The run says what `invariant` (a pattern) expects, and how to see it again."""
+    """Assert that the script's run fails with a message that matches the pattern `invariant`, and gives its replay command."""
     with pytest.raises(InvariantBroken) as raised:
         run(seed, script)
     found = str(raised.value)

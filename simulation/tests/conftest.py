@@ -1,4 +1,4 @@
-"""`simulate.py` and `sums.py` are a command beside the package, not a part of it: the tests import them from there."""
+"""Makes `simulate.py` and `sums.py` importable, which are beside the package, and defines a fixture for whole simulation runs."""
 
 import gc
 import logging
@@ -14,7 +14,7 @@ sys.path.append(str(Path(__file__).parents[1]))
 
 @pytest.fixture
 def as_in_a_worker(caplog: pytest.LogCaptureFixture) -> Iterator[None]:
-    """For whole runs: the trace says what happened, not the broker's log; and cycles are searched for less often."""
+    """Speed up whole runs as the worker processes do: silence the broker's log, and collect garbage less often."""
     caplog.set_level(logging.CRITICAL, "tinykraft")
     before = gc.get_threshold()
     gc.set_threshold(GARBAGE_THRESHOLD)

@@ -1,4 +1,4 @@
-"""The seeds that each tier of the tests runs, and runs that several tests share."""
+"""Chooses the simulation seeds that each tier of the tests runs, and caches the runs that several tests share."""
 
 import os
 import random
@@ -18,7 +18,7 @@ FIXED_SEED = 0
 
 
 def seeds(name: str, *values: object, tier: str = "full", fresh_by_default: int = 1) -> list[Any]:
-    """Parameters (*values, seed): the fixed seed from `tier` on, and fresh seeds in the soak tier."""
+    """Return the pytest parameters (*values, seed): the fixed seed from `tier` on, and fresh seeds in the soak tier."""
     fresh = random.Random(f"{TEST_SEED} {name}").sample(range(FIXED_SEED + 1, 10**9), int(FRESH_SEEDS or fresh_by_default))
     tiers = {FIXED_SEED: tier, **dict.fromkeys(fresh, "soak")}
     return [pytest.param(*values, seed, id=f"{name}-{seed}", marks=getattr(pytest.mark, mark)) for seed, mark in tiers.items()]
@@ -26,7 +26,7 @@ def seeds(name: str, *values: object, tier: str = "full", fresh_by_default: int 
 
 @cache
 def outcome_of(kind: str, seed: int) -> Outcome:
-    """A run is deterministic, so a process makes it only once. Not for tests that patch the broker or the simulation."""
+    """Run a seed once per process, since runs are deterministic. Not for tests that patch the broker or the simulation."""
     return run(seed, kind)
 
 

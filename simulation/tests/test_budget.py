@@ -1,4 +1,7 @@
-"""Which deaths a cluster must bear, as seen from outside."""
+"""Tests `Budget`, which decides whether a simulated crash or disk loss leaves every partition an intact replica.
+
+A "torn" crash is a power cut that loses unsynced writes, and a "wipe" replaces a host's disk with an empty one.
+"""
 
 from uuid import UUID
 
@@ -10,11 +13,11 @@ from simulation.world import Host, Simulation
 
 
 class Lab:
-    """Three hosts that are up, and one partition."""
+    """Three ready hosts with one partition, and their budget."""
 
     def __init__(self, isr: tuple[int, ...] = IDS, elr: tuple[int, ...] = ()) -> None:
         simulation = Simulation(1)
-        self.hosts = {one: Host(simulation, f"broker-{one}", one, SETTINGS) for one in IDS}
+        self.hosts = {node_id: Host(simulation, f"broker-{node_id}", node_id, SETTINGS) for node_id in IDS}
         for host in self.hosts.values():
             host.ready = True
         self.partition = PartitionView("t", isr[0], 0, IDS, isr, elr)
@@ -22,7 +25,7 @@ class Lab:
 
 
 @pytest.mark.parametrize("victim", IDS)
-def test_any_number_of_processes_may_die(victim: int) -> None:
+def test_any_number_of_process_crashes_is_allowed(victim: int) -> None:
     lab = Lab(isr=(victim,))
     for host in lab.hosts.values():
         assert lab.budget.died(host, "process")
@@ -30,10 +33,10 @@ def test_any_number_of_processes_may_die(victim: int) -> None:
     assert lab.budget.exceeded == 0
 
 
-def test_one_disk_may_be_lost_at_a_time_whatever_was_fsynced() -> None:
+def test_only_one_disk_may_be_wiped_at_a_time_even_if_everything_is_fsynced() -> None:
     lab = Lab(isr=(1,))
     lab.budget.unlimited = True
-    assert [lab.budget.allows_wipe(lab.hosts[one]) for one in IDS] == [False, True, True]
+    assert [lab.budget.allows_wipe(lab.hosts[node_id]) for node_id in IDS] == [False, True, True]
     lab.budget.wipe(lab.hosts[2])
     assert not lab.budget.allows_wipe(lab.hosts[3])
     lab.partition.isr = IDS
@@ -41,7 +44,7 @@ def test_one_disk_may_be_lost_at_a_time_whatever_was_fsynced() -> None:
     assert (lab.budget.allows_wipe(lab.hosts[3]), lab.budget.exceeded) == (True, 0)
 
 
-def test_the_power_may_fail_while_another_may_lead() -> None:
+def test_power_cut_is_allowed_only_if_another_replica_is_in_the_isr_or_elr() -> None:
     assert Lab(isr=(1, 2)).budget.allows(Lab(isr=(1, 2)).hosts[1], "torn")
     lab = Lab(isr=(1,), elr=(3,))
     assert lab.budget.allows(lab.hosts[1], "torn")
@@ -51,7 +54,7 @@ def test_the_power_may_fail_while_another_may_lead() -> None:
     assert not lab.budget.allows(lab.hosts[1], "torn")
 
 
-def test_until_it_is_back_in_the_isr_nobody_else_may_be_lost_that_is_needed() -> None:
+def test_host_that_lost_power_counts_as_intact_only_after_rejoining_the_isr() -> None:
     lab = Lab()
     lab.budget.died(lab.hosts[1], "torn")
     lab.hosts[1].ready = False
@@ -69,7 +72,7 @@ def test_until_it_is_back_in_the_isr_nobody_else_may_be_lost_that_is_needed() ->
     assert lab.budget.allows(lab.hosts[2], "torn")
 
 
-def test_what_is_too_much_is_counted() -> None:
+def test_power_cut_of_the_last_intact_replica_is_counted_as_exceeding_the_budget() -> None:
     lab = Lab(isr=(1, 2))
     assert lab.budget.died(lab.hosts[1], "torn")
     assert not lab.budget.died(lab.hosts[2], "torn")

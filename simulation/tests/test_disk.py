@@ -1,4 +1,4 @@
-"""A broker on a disk that is full, slow or broken, told step by step: what is refused, what goes on, and what ends the node."""
+"""Tests a single simulated broker on a full, slow or failing disk: which requests fail, which continue, and when it exits."""
 
 from uuid import UUID
 
@@ -18,7 +18,7 @@ SECOND_MS = 1000
 
 
 class Lab:
-    """A broker without faults of its own accord, a topic, a producer and a consumer."""
+    """A running broker without random faults, with a topic, a producer and a consumer."""
 
     def __init__(self) -> None:
         self.simulation = Simulation("disk")
@@ -86,7 +86,7 @@ def test_a_full_disk_refuses_writes_serves_reads_and_recovers_by_itself() -> Non
 
 
 @pytest.mark.full
-def test_a_full_disk_without_a_reserve_refuses_a_topic_until_there_is_room() -> None:
+def test_full_disk_without_a_reserve_delays_topic_creation_until_space_is_free() -> None:
     lab = Lab()
     # Neither the reserve nor the files that the broker deletes make any room.
     lab.host.storage.capacity_bytes = 0
@@ -100,8 +100,8 @@ def test_a_full_disk_without_a_reserve_refuses_a_topic_until_there_is_room() -> 
 
 
 @pytest.mark.full
-def test_a_partition_without_room_is_made_when_there_is_some() -> None:
-    """The topic is agreed on, and only then is the disk full."""
+def test_partition_created_on_a_full_disk_accepts_writes_once_space_is_free() -> None:
+    """The disk fills up after the topic's metadata is written, but before its partition is created."""
     lab = Lab()
     lab.host.storage.fsync_delay_ms = 500
     lab.make_topic("comment-topic")
@@ -129,10 +129,10 @@ def test_a_partition_without_room_is_made_when_there_is_some() -> None:
 
 
 @pytest.mark.full
-def test_producers_do_not_wait_for_a_slow_fsync_and_administrators_do() -> None:
+def test_slow_fsync_delays_topic_creation_but_not_producers() -> None:
     lab = Lab()
     lab.host.storage.fsync_delay_ms = 3 * SECOND_MS
-    lab.run(4 * SECOND_MS)  # What is under way is over.
+    lab.run(4 * SECOND_MS)  # Let the operations in progress finish.
     before = lab.acknowledged
     lab.make_topic("comment-topic")
     lab.run(2 * SECOND_MS)
@@ -144,7 +144,7 @@ def test_producers_do_not_wait_for_a_slow_fsync_and_administrators_do() -> None:
     assert lab.host.incarnations == 1
 
 
-def test_a_failed_fsync_ends_the_node_and_names_the_file() -> None:
+def test_failed_fsync_stops_the_broker_with_an_error_that_names_the_file() -> None:
     lab = Lab()
     lab.host.restart_after_ms = None
     lab.host.storage.fail_fsync = True
@@ -163,7 +163,7 @@ def test_a_failed_fsync_ends_the_node_and_names_the_file() -> None:
     assert lab.acknowledged > before, "another start, on a mended disk, goes on"
 
 
-def test_a_failed_write_ends_the_node_and_names_the_file() -> None:
+def test_failed_write_stops_the_broker_with_an_error_that_names_the_file() -> None:
     lab = Lab()
     lab.host.restart_after_ms = None
     lab.host.storage.fail_writes = True

@@ -1,4 +1,4 @@
-"""The final checks notice a replica that differs from the others, also one that never leads."""
+"""Tests that the simulation's final checks detect a corrupted replica, even a follower that never becomes the leader."""
 
 from dataclasses import replace
 
@@ -10,7 +10,7 @@ from simulation.world import DATA
 pytestmark = [pytest.mark.usefixtures("as_in_a_worker"), pytest.mark.full]
 
 
-def test_other_metadata_and_other_committed_offsets_are_noticed() -> None:
+def test_final_checks_detect_a_follower_with_different_offsets_or_metadata() -> None:
     run = ScriptedCluster(lambda run: None, "cluster", 0)
     run.run()
     key = run.offsets_partition("mail")

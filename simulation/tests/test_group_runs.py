@@ -1,4 +1,7 @@
-"""Consumer groups and share groups under faults, seed by seed: everything that was promised holds (`simulation.groups`)."""
+"""Runs simulated consumer groups and share groups under random faults. A run raises if it violates an invariant.
+
+`DANGEROUS` names the rare events, as counted in `Outcome.occurrences`, that the runs must exercise to be meaningful.
+"""
 
 import pytest
 from simulation.groups.kinds import CONSUMER_GROUPS, KINDS, SHARE_GROUPS
@@ -29,11 +32,11 @@ def checked_run(kind: str, seed: int) -> Outcome:
 
 
 @pytest.mark.parametrize(("kind", "seed"), RUNS)
-def test_what_was_promised_holds(kind: str, seed: int) -> None:
+def test_groups_keep_all_invariants_under_random_faults(kind: str, seed: int) -> None:
     checked_run(kind, seed)
 
 
 @pytest.mark.soak
 @pytest.mark.timeout(900)  # on a busy machine
-def test_the_runs_meet_what_is_dangerous() -> None:
+def test_every_dangerous_event_occurs_in_some_run() -> None:
     assert never_occurred(DANGEROUS, KINDS, SEEDS_MAX, checked_run) == []

@@ -1,4 +1,7 @@
-"""Replicas move and voters change under faults, seed by seed: everything that was promised holds (`simulation.growing`)."""
+"""Runs simulated clusters with reassignments and voter changes under random faults. A run raises if it violates an invariant.
+
+`DANGEROUS` names the rare events, as counted in `Outcome.occurrences`, that the runs must exercise to be meaningful.
+"""
 
 import pytest
 from simulation.growing.kinds import KINDS, Quorum
@@ -9,7 +12,7 @@ from .seeds import never_occurred, outcome_of, seeds
 
 pytestmark = pytest.mark.usefixtures("as_in_a_worker")
 SEEDS_MAX = 10
-# Every shape, and every kind of clients.
+# The kinds of the full tier, which cover every cluster layout and every workload.
 FULL = (
     "growing-3-4",
     "growing-1-3-transactions",
@@ -38,11 +41,11 @@ def checked_run(kind: str, seed: int) -> Outcome:
 
 
 @pytest.mark.parametrize(("kind", "seed"), RUNS)
-def test_what_was_promised_holds(kind: str, seed: int) -> None:
+def test_reconfigured_cluster_keeps_all_invariants_under_random_faults(kind: str, seed: int) -> None:
     checked_run(kind, seed)
 
 
 @pytest.mark.soak
 @pytest.mark.timeout(900)  # on a busy machine
-def test_the_runs_meet_what_is_dangerous() -> None:
+def test_every_dangerous_event_occurs_in_some_run() -> None:
     assert never_occurred(DANGEROUS, (*RANDOM_SCRIPTS, *KINDS), SEEDS_MAX, checked_run) == []

@@ -1,4 +1,4 @@
-"""What the history of transactions takes for a contradiction."""
+"""Tests that `History`, the simulation's record of Kafka transactions, raises InvariantBroken on contradictory observations."""
 
 import pytest
 from simulation.oracle import InvariantBroken
@@ -14,7 +14,7 @@ def committed(history: History, offsets: range) -> Transaction:
     return transaction
 
 
-def test_a_transaction_has_one_end() -> None:
+def test_transaction_seen_as_both_committed_and_aborted_is_a_violation() -> None:
     history = History()
     transaction = committed(history, range(2))
     history.ended(transaction, committed=True, witness="a reader")
@@ -23,7 +23,7 @@ def test_a_transaction_has_one_end() -> None:
         history.ended(transaction, committed=False, witness="a replica")
 
 
-def test_an_input_may_be_aborted_often_and_committed_once() -> None:
+def test_input_in_two_committed_transactions_is_a_violation_but_aborted_ones_do_not_count() -> None:
     history = History()
     history.ended(history.begin({0: range(3)}), committed=False, witness="its worker")
     committed(history, range(3))
@@ -31,7 +31,7 @@ def test_an_input_may_be_aborted_often_and_committed_once() -> None:
         committed(history, range(2, 4))
 
 
-def test_an_output_has_one_offset() -> None:
+def test_output_stored_at_two_offsets_is_a_violation() -> None:
     history = History()
     transaction = history.begin({0: range(1)})
     value = transaction.add(PLACE, b"", "0@0").value
@@ -40,7 +40,7 @@ def test_an_output_has_one_offset() -> None:
         history.stored(value, 6)
 
 
-def test_a_fenced_producer_stores_nothing_even_if_its_response_comes_last() -> None:
+def test_write_by_a_fenced_producer_is_a_violation_even_if_its_epoch_was_reported_last() -> None:
     history = History()
     history.identified(Identity(7, 3))
     history.identified(Identity(7, 1))

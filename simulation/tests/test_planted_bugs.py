@@ -1,4 +1,8 @@
-"""The simulation bites: bugs that are planted in the broker are found, each by an invariant that knows nothing of it."""
+"""Tests that the simulation detects bugs in a single broker.
+
+Each function monkeypatches ("plants") the bug that it is named after. The test then runs a fault script that triggers the bug,
+and expects one of the simulation's general invariants to fail.
+"""
 
 from collections.abc import Callable
 from typing import Any
@@ -79,7 +83,7 @@ def recovery_point_without_fsync(patch: pytest.MonkeyPatch) -> None:
 
 
 def without_fsync(patch: pytest.MonkeyPatch, concerns: Callable[[PartitionLog], bool]) -> None:
-    """Some logs say that they are durable, and are not."""
+    """Make the logs that `concerns` selects report themselves as durable without an fsync."""
     flush = PartitionLog.flush_soon
 
     def lazy(self: PartitionLog, done: Callable[[OSError | None], None]) -> None:
@@ -105,7 +109,7 @@ def committed_offsets_are_not_read_again(patch: pytest.MonkeyPatch) -> None:
 
 
 def high_watermark_stands_still(patch: pytest.MonkeyPatch) -> None:
-    """A reader that waits is never woken, and what it is shown at a time-out is the state of when it asked."""
+    """The high watermark never advances, so consumers never see new records."""
     patch.setattr("tinykraft.replication.partition.Partition.advance", lambda self, now_ms: False)
 
 
@@ -118,7 +122,7 @@ def deleted_topics_come_back(patch: pytest.MonkeyPatch) -> None:
     patch.setitem(decisions, DeleteTopicsRequest, (deletes_nothing, decisions[DeleteTopicsRequest][1]))
 
 
-# The bug, the script of faults that brings it out, and what is said to be broken.
+# Each bug, the fault script that triggers it, and a pattern for the expected violation.
 BUGS = [
     (acknowledged_before_it_is_written, "broker-dies-after-answering", "offset|stood at|high watermark"),
     (torn_tail_stays, "broker-dies-within-a-write", "is damaged|stood at|asked|has not got|high watermark|stands at"),
@@ -138,6 +142,8 @@ BUGS = [
 
 
 @pytest.mark.parametrize(("plant", "script", "invariant", "seed"), with_seeds(BUGS))
-def test_it_is_found(plant: Plant, script: str, invariant: str, seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_planted_broker_bug_violates_an_invariant(
+    plant: Plant, script: str, invariant: str, seed: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
     plant(monkeypatch)
     assert_found(script, seed, invariant)

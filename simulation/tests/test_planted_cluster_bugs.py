@@ -1,13 +1,15 @@
-"""The simulated cluster bites: bugs that are planted in the broker are found, each by an invariant that knows nothing of it.
+"""Tests that the simulation detects bugs in replication, the quorum, coordinators and compaction.
 
-Two are planted deeper than where one would look first, because the broker has a second line of defence there:
+Each function monkeypatches ("plants") the bug that it is named after. The test then runs a fault script that triggers the bug,
+and expects one of the simulation's general invariants to fail.
 
-- A leader, or a controller, that takes requests of any leader epoch does no harm: a follower's last epoch is compared with the
-  leader's log, a response counts only in the epoch it was asked in, and the controller looks at broker epochs and members as
-  well. Planted is a leader that goes on writing in the epoch before.
-- Fetches of an earlier incarnation that count as those of the new one (KIP-903) do no harm alone: such a replica has left the ISR
-  by its registration, and its first own fetch says what it has. Planted is a controller that takes a new incarnation for the old
-  one.
+Two obvious bugs are harmless because the broker has a second line of defence, so deeper ones are planted instead:
+- Accepting requests of any leader epoch does no harm: a follower's last epoch is compared with the leader's log, a response
+  counts only in the epoch of its request, and the controller also checks broker epochs and members. The planted bug is a leader
+  that keeps writing in the previous epoch.
+- Counting fetches of an earlier incarnation as those of the new one (KIP-903) does no harm alone: such a replica has left the ISR
+  by its registration, and its first fetch reports its log end. The planted bug is a controller that mistakes a new incarnation
+  for the old one.
 """
 
 import socket
@@ -51,7 +53,7 @@ COMPACTION_STAYS = Compaction._stays
 
 
 def nothing_is_truncated(patch: pytest.MonkeyPatch) -> None:
-    """A leader gives a follower what begins at its offset, whatever came before."""
+    """A leader serves a follower from the requested offset, without checking whether their logs have diverged."""
 
     def careless(self: Partition, fetch: Any, max_bytes: int, *, at_least_one: bool) -> Any:
         self._check_range(fetch.offset)
@@ -61,7 +63,7 @@ def nothing_is_truncated(patch: pytest.MonkeyPatch) -> None:
 
 
 def fenced_replicas_count_for_the_minimum(patch: pytest.MonkeyPatch) -> None:
-    """The replicas that a partition has are compared with min.insync.replicas, whether they are in the ISR or fenced."""
+    """min.insync.replicas is compared with the number of all replicas, including fenced ones, instead of the ISR."""
 
     def counted(self: PartitionLeader, min_insync_replicas: int) -> bool:
         return len(self.image.replicas) < min_insync_replicas
@@ -70,7 +72,7 @@ def fenced_replicas_count_for_the_minimum(patch: pytest.MonkeyPatch) -> None:
 
 
 def votes_are_not_synced(patch: pytest.MonkeyPatch) -> None:
-    """`quorum-state` is written, and nobody waits for the disk: a voter whose power failed does not know how it voted."""
+    """`quorum-state` is written without an fsync, so a voter forgets its vote in a power cut."""
 
     def lazy(self: ElectionStore, state: ElectionState, done: Callable[[OSError | None], None]) -> None:
         temporary = self._path + TEMPORARY
@@ -88,14 +90,14 @@ def votes_are_not_synced(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(ElectionStore, "write_soon", lazy)
 
 
-def the_committed_isr_counts(patch: pytest.MonkeyPatch) -> None:
-    """Whoever is about to join the ISR, or may be in it by now, is not waited for."""
+def joining_replicas_are_not_waited_for(patch: pytest.MonkeyPatch) -> None:
+    """The leader does not wait for replicas that are about to join the ISR, or may have joined it by now."""
     patch.setattr(PartitionLeader, "maximal_isr", property(lambda self: self.image.isr))
     patch.setattr(PartitionLeader, "_is_about_to_join", lambda self, replica, leader_end, now_ms: False)
 
 
 def followers_forget_producers(patch: pytest.MonkeyPatch) -> None:
-    """What a follower appends leaves nothing in the state of the producers, so that a new leader knows none of them."""
+    """A follower's appends do not update the producer state, so a new leader cannot detect duplicates."""
     append = PartitionLog.append_as_follower
 
     def forgetful(self: PartitionLog, buffer: Any, **options: Any) -> Any:
@@ -111,7 +113,7 @@ def the_coordinator_answers_before_commit(patch: pytest.MonkeyPatch) -> None:
 
 
 def loading_ends_at_a_gap(patch: pytest.MonkeyPatch) -> None:
-    """A new coordinator takes what compaction has removed for the end of its log."""
+    """A new coordinator mistakes a gap left by compaction for the end of its log."""
     read = NodeCoordinatorLog.read_batches
 
     def short(self: NodeCoordinatorLog, partition: int) -> Any:
@@ -153,14 +155,14 @@ def a_new_incarnation_keeps_the_epoch_of_the_old_one(patch: pytest.MonkeyPatch) 
     patch.setitem(decisions, BrokerRegistrationRequest, (blind, *decisions[BrokerRegistrationRequest][1:]))
 
 
-def what_cannot_be_looked_up_is_dead(patch: pytest.MonkeyPatch) -> None:
-    """Any error of a probe counts as a refusal, and addresses are not cached."""
+def failed_dns_lookup_counts_as_a_dead_broker(patch: pytest.MonkeyPatch) -> None:
+    """A failed DNS lookup counts as a refused connection, and addresses are not cached."""
     patch.setattr(names, "CACHED_MAX", 0)
     patch.setattr(failure_detector, "REFUSALS", frozenset({*failure_detector.REFUSALS, socket.EAI_AGAIN, socket.EAI_NONAME}))
 
 
-def newcomers_are_refused_when_clients_are_too_many(patch: pytest.MonkeyPatch) -> None:
-    """Whoever comes last has to go, a node as well."""
+def connection_limit_also_closes_nodes(patch: pytest.MonkeyPatch) -> None:
+    """Above max.connections the newest connection is closed, even if it comes from another node."""
 
     def refuse(self: ConnectionQuotas, connections: Any, now_ms: int) -> None:
         if len(connections) > self._max:
@@ -171,7 +173,7 @@ def newcomers_are_refused_when_clients_are_too_many(patch: pytest.MonkeyPatch) -
 
 
 def a_late_fetch_takes_the_partition_from_the_live_session(patch: pytest.MonkeyPatch) -> None:
-    """Changes are told to the session that fetched last; the one before stays quiet, and is never rechecked."""
+    """Only the fetch session that fetched last is notified of changes, and the previous one is never rechecked."""
     patch.setattr(Partition, "fetched_by", lambda self, session: self.sessions.update({session.replica_id: session}))
     patch.setattr(FollowerSession, "recheck", lambda self, keys, now_ms: None)
 
@@ -181,7 +183,7 @@ def a_copy_trusts_the_addresses_in_its_metadata(patch: pytest.MonkeyPatch) -> No
 
 
 def a_topic_is_hidden_from_one_client(patch: pytest.MonkeyPatch) -> None:
-    """While brokers may lag behind, that cannot be told from a late response."""
+    """Metadata responses omit a topic. While brokers may lag behind, that looks like an outdated response."""
     original = metadata._respond
 
     def short(request: Any, context: Any, broker: Any) -> Any:
@@ -195,34 +197,34 @@ def a_topic_is_hidden_from_one_client(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(metadata, "_respond", short)
 
 
-def old_findings_fence(patch: pytest.MonkeyPatch) -> None:
-    """A new controller fences those that its node could not reach before, without another look."""
+def stale_probe_results_fence_brokers(patch: pytest.MonkeyPatch) -> None:
+    """A new controller fences the brokers that its node could not reach earlier, without probing them again."""
     patch.setattr(failure_detector.FailureDetector, "confirm", failure_detector.FailureDetector._closed)
 
 
 def the_last_known_leader_is_elected(patch: pytest.MonkeyPatch) -> None:
-    """As in Apache Kafka, whatever its log has lost."""
+    """As in Apache Kafka, the last known leader is elected regardless of what its log has lost."""
     patch.setattr(recovery, "choose", lambda context, topic, index, acceptable, wait: wait.usual)
 
 
 def nobody_waits_for_the_fsync(patch: pytest.MonkeyPatch) -> None:
-    """flush.messages begins one, and leader and followers acknowledge meanwhile."""
+    """flush.messages starts an fsync, but leader and followers acknowledge before it ends."""
     patch.setattr(Partition, "flushed_offset", property(lambda self: self.log.log_end_offset))
     patch.setattr(ReplicaFetcher, "_leave_out_unflushed", lambda self, keys: None)
 
 
 def an_empty_voter_votes_for_anybody(patch: pytest.MonkeyPatch) -> None:
-    """It compares a candidate only with its own log."""
+    """A voter with an empty disk compares a candidate only with its own log."""
     patch.setattr(OtherLogs, "allow", lambda self, candidate: True)
 
 
 def tombstones_go_at_once(patch: pytest.MonkeyPatch) -> None:
-    """The round that removes what a tombstone replaces removes the tombstone as well."""
+    """Compaction removes a tombstone in the same round as the values that it deletes."""
     patch.setattr(Compaction, "_stays", lambda self, record, expired: COMPACTION_STAYS(self, record, expired=True))
 
 
 def the_oldest_value_of_each_key_stays(patch: pytest.MonkeyPatch) -> None:
-    """Of two records with the same key in a round, compaction takes the first for the newest."""
+    """Of two records with the same key in a round, compaction keeps the first."""
     patch.setattr(NewestOffsets, "has_newer", lambda self, key, offset: offset > self._newest.get(key, offset))
 
     def first(self: NewestOffsets, header: Any, batch: Any, **options: Any) -> Any:
@@ -235,7 +237,7 @@ def the_oldest_value_of_each_key_stays(patch: pytest.MonkeyPatch) -> None:
 
 
 def the_active_segment_is_compacted(patch: pytest.MonkeyPatch) -> None:
-    """What is appended to it meanwhile is not in the segment that takes its place."""
+    """Compaction includes the active segment, and so loses the records that are appended to it meanwhile."""
     prepare, exchange = Cleaning.__init__, PartitionLog.replace
 
     def eager(self: Cleaning, files: Any, log: PartitionLog, part: DirtyPart, *rest: Any, **options: Any) -> None:
@@ -243,7 +245,7 @@ def the_active_segment_is_compacted(patch: pytest.MonkeyPatch) -> None:
         self._segments = list(log.segments)
 
     def roll_and_exchange(self: PartitionLog, old: Any, new: Any) -> None:
-        # An exchange needs a segment behind the old ones.
+        # Replacing segments requires a newer one after them.
         if old[-1] is self.active:
             self.roll(self.active.created_ms)
         exchange(self, old, new)
@@ -263,7 +265,7 @@ LOST = "|".join(
         "group .* stands at",
     )
 )
-# The bug, the script of faults that brings it out, and what is said to be broken.
+# Each bug, the fault script that triggers it, and a pattern for the expected violation.
 BUGS = [
     (nothing_is_truncated, "leader-is-cut-off", f"{LOST}|after the last fault, .* and ISR"),
     (fenced_replicas_count_for_the_minimum, "last-of-the-isr-dies", f"{LOST}|OUT_OF_ORDER_SEQUENCE_NUMBER, though no batch"),
@@ -274,15 +276,15 @@ BUGS = [
     ),
     (acknowledged_at_the_log_end_offset, "leader-is-cut-off", LOST),
     (votes_are_not_synced, "leader-loses-power-and-is-back-at-once", "has voted twice|two leaders|broker-. is not ready"),
-    (the_committed_isr_counts, "isr-grows-and-the-leader-does-not-hear", LOST),
+    (joining_replicas_are_not_waited_for, "isr-grows-and-the-leader-does-not-hear", LOST),
     (followers_cut_to_their_high_watermark, "leader-dies-before-followers-know-the-high-watermark", LOST),
     (followers_forget_producers, "leader-dies-before-answering", "and again at|OUT_OF_ORDER_SEQUENCE_NUMBER, though no batch"),
     (a_leader_goes_on_in_the_epoch_before, "leader-is-cut-off", "two replicas have different batches at .* in epoch"),
     (the_coordinator_answers_before_commit, "coordinator-dies-with-a-commit", "group .* stands at"),
     (loading_ends_at_a_gap, "coordinator-dies-after-pruning", "group .* stands at"),
     (more_is_deleted_than_was_asked_for, "records-are-deleted", "nobody has deleted so much|group .* stands at"),
-    (what_cannot_be_looked_up_is_dead, "names-fail", "was fenced, though it was alive"),
-    (newcomers_are_refused_when_clients_are_too_many, "clients-crowd-a-broker", "was fenced, though it was alive"),
+    (failed_dns_lookup_counts_as_a_dead_broker, "names-fail", "was fenced, though it was alive"),
+    (connection_limit_also_closes_nodes, "clients-crowd-a-broker", "was fenced, though it was alive"),
     (
         a_late_fetch_takes_the_partition_from_the_live_session,
         "late-fetches-reach-an-idle-partition",
@@ -290,7 +292,7 @@ BUGS = [
     ),
     (a_copy_trusts_the_addresses_in_its_metadata, "second-process-has-the-id-of-a-broker", "a copy of a broker, sends requests"),
     (a_topic_is_hidden_from_one_client, "records-are-deleted", "comment-topic .* was made, and is gone"),
-    (old_findings_fence, "all-are-cut-off", "was fenced, though it was alive"),
+    (stale_probe_results_fence_brokers, "all-are-cut-off", "was fenced, though it was alive"),
     (the_last_known_leader_is_elected, "two-lose-power-and-the-third-stops", f"{LOST}|OUT_OF_ORDER_SEQUENCE_NUMBER, though no"),
     (nobody_waits_for_the_fsync, "all-lose-power-while-they-flush", f"{LOST}|OUT_OF_ORDER_SEQUENCE_NUMBER, though no batch"),
     (
@@ -314,6 +316,8 @@ BUGS = [
 
 
 @pytest.mark.parametrize(("plant", "script", "invariant", "seed"), with_seeds(BUGS))
-def test_it_is_found(plant: Plant, script: str, invariant: str, seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_planted_cluster_bug_violates_an_invariant(
+    plant: Plant, script: str, invariant: str, seed: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
     plant(monkeypatch)
     assert_found(script, seed, invariant)

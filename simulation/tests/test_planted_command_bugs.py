@@ -1,4 +1,8 @@
-"""Bugs planted in `rebalance`, `decommission` and the moves that they start: a script that runs the commands brings out each."""
+"""Tests that the simulation detects bugs in `tinykraft rebalance`, `tinykraft decommission` and their reassignments ("moves").
+
+Each function monkeypatches ("plants") the bug that it is named after. The test then runs a fault script that triggers the bug,
+and expects one of the simulation's general invariants to fail.
+"""
 
 import contextlib
 import re
@@ -61,11 +65,11 @@ def half_copied_replicas_are_elected(patch: pytest.MonkeyPatch) -> None:
 
 
 def full_disks_have_no_reserve(patch: pytest.MonkeyPatch) -> None:
-    """The broker cannot store the metadata that tells it of the move."""
+    """Without reserved disk space, a full broker cannot store the metadata that tells it of the move."""
     patch.setattr("tinykraft.log.disk_reserve.DiskReserve.lend", lambda *arguments, **options: contextlib.nullcontext())
 
 
-# The bug, the script of faults that brings it out, and what is said to be broken.
+# Each bug, the fault script that triggers it, and a pattern for the expected violation.
 BUGS = [
     (moves_to_a_leaving_broker_are_cancelled, "broker-leaves-while-a-new-replica-leads", r"all of the ISR \[2\] was dropped"),
     (hidden_topics_are_taken_for_absent, "stopped-broker-has-a-hidden-topic", "was called empty, and has a replica of orders-0"),
@@ -78,6 +82,8 @@ BUGS = [
 
 
 @pytest.mark.parametrize(("plant", "script", "invariant", "seed"), with_seeds(BUGS))
-def test_a_planted_bug_is_found(monkeypatch: pytest.MonkeyPatch, plant: Plant, script: str, invariant: str, seed: int) -> None:
+def test_planted_command_bug_violates_an_invariant(
+    monkeypatch: pytest.MonkeyPatch, plant: Plant, script: str, invariant: str, seed: int
+) -> None:
     plant(monkeypatch)
     assert_found(script, seed, invariant)

@@ -1,4 +1,8 @@
-"""Bugs that are planted in consumer groups and share groups are found, each by an invariant that knows nothing of it."""
+"""Tests that the simulation detects bugs in the broker's consumer groups (KIP-848) and share groups (KIP-932).
+
+Each function monkeypatches ("plants") the bug that it is named after. The test then runs a fault script that triggers the bug,
+and expects one of the simulation's general invariants to fail.
+"""
 
 from dataclasses import replace
 from typing import Any
@@ -30,7 +34,7 @@ def a_partition_is_assigned_before_its_owner_has_let_go(patch: pytest.MonkeyPatc
 
 
 def a_second_process_replaces_a_static_member(patch: pytest.MonkeyPatch) -> None:
-    """As in a classic group, without waiting for it to leave."""
+    """As in a classic group, the new process takes over without waiting for the old one to leave."""
     joining = Heartbeats._joining
 
     def hasty(self: Heartbeats, group: ConsumerGroup, request: Any) -> ConsumerMember:
@@ -45,7 +49,7 @@ def a_removed_member_may_commit(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(ConsumerGroup, "check_commit", lambda *arguments, **keywords: None)
 
 
-def a_member_may_cling_for_ever(patch: pytest.MonkeyPatch) -> None:
+def revocations_have_no_timeout(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(ConsumerMembership, "_watch_revocation", lambda self, group, member: None)
 
 
@@ -122,7 +126,9 @@ def a_share_coordinator_loads_only_snapshots(patch: pytest.MonkeyPatch) -> None:
 
 def a_released_record_is_archived(patch: pytest.MonkeyPatch) -> None:
     outcome = SharePartition._outcome
-    patch.setattr(SharePartition, "_outcome", lambda *said: ARCHIVED if outcome(*said) is AVAILABLE else outcome(*said))
+    patch.setattr(
+        SharePartition, "_outcome", lambda *arguments: ARCHIVED if outcome(*arguments) is AVAILABLE else outcome(*arguments)
+    )
 
 
 def deliveries_have_no_limit(patch: pytest.MonkeyPatch) -> None:
@@ -138,12 +144,12 @@ def aborted_records_are_delivered(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(reading, "_without_aborted", lambda headers, aborted: headers)
 
 
-# The bug, the script of faults that brings it out, and what is said to be broken.
+# Each bug, the fault script that triggers it, and a pattern for the expected violation.
 BUGS = [
     (a_partition_is_assigned_before_its_owner_has_let_go, "coordinator-dies-during-a-hand-over", "has two owners"),
     (a_second_process_replaces_a_static_member, "static-member-is-started-twice", "has two owners"),
     (a_removed_member_may_commit, "member-comes-back-as-a-zombie", "commits offsets after .* has gone to"),
-    (a_member_may_cling_for_ever, "member-never-lets-go", "waited in vain .* until the successor has the partition"),
+    (revocations_have_no_timeout, "member-never-lets-go", "waited in vain .* until the successor has the partition"),
     (a_new_coordinator_starts_no_sessions, "member-dies-with-its-coordinator", "has no owner"),
     (a_load_takes_the_first_record_of_a_key, "member-never-lets-go", "__consumer_offsets-.* loads differently"),
     (new_partitions_go_unnoticed, "member-dies-with-its-coordinator", "events-3 has no owner"),
@@ -165,6 +171,8 @@ BUGS = [
 
 
 @pytest.mark.parametrize(("plant", "script", "invariant", "seed"), with_seeds(BUGS))
-def test_it_is_found(plant: Plant, script: str, invariant: str, seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_planted_group_bug_violates_an_invariant(
+    plant: Plant, script: str, invariant: str, seed: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
     plant(monkeypatch)
     assert_found(script, seed, invariant)

@@ -1,4 +1,8 @@
-"""Bugs planted in separate roles, reassignments, racks and dynamic voters: a script of faults brings out each."""
+"""Tests that the simulation detects bugs in separate roles, reassignments ("moves"), racks and dynamic voters.
+
+Each function monkeypatches ("plants") the bug that it is named after. The test then runs a fault script that triggers the bug,
+and expects one of the simulation's general invariants to fail.
+"""
 
 from dataclasses import replace
 from typing import Any
@@ -25,13 +29,13 @@ pytestmark = pytest.mark.usefixtures("as_in_a_worker")
 
 
 def only_voters_are_probed(patch: pytest.MonkeyPatch) -> None:
-    """Any other broker is fenced when its session ends."""
+    """The death of a broker that is not a voter is detected only when its session times out."""
     patch.setattr(FailureDetector, "has_reached", lambda self, node_id: False)
 
 
 def observers_count_for_the_majority(patch: pytest.MonkeyPatch) -> None:
     def committed(self: QuorumLeader, high_watermark: int) -> int:
-        ends = sorted(one.end_offset for one in (*self.voters.values(), *self.observers.values()))
+        ends = sorted(replica.end_offset for replica in (*self.voters.values(), *self.observers.values()))
         return max(high_watermark, ends[-self.majority]) if ends[-self.majority] > self.epoch_start_offset else high_watermark
 
     patch.setattr(QuorumLeader, "committed", committed)
@@ -119,7 +123,7 @@ def truncation_keeps_the_voters(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(VoterHistory, "follow_log", keeping)
 
 
-# The bug, the script of faults that brings it out, and what is said to be broken.
+# Each bug, the fault script that triggers it, and a pattern for the expected violation.
 BUGS = [
     (only_voters_are_probed, "only-controller-dies-and-then-a-leader", "which does not vote, took"),
     (observers_count_for_the_majority, "controller-is-left-with-observers", "committed without a majority"),
@@ -139,6 +143,8 @@ BUGS = [
 
 
 @pytest.mark.parametrize(("plant", "script", "invariant", "seed"), with_seeds(BUGS))
-def test_a_planted_bug_is_found(monkeypatch: pytest.MonkeyPatch, plant: Plant, script: str, invariant: str, seed: int) -> None:
+def test_planted_reconfiguration_bug_violates_an_invariant(
+    monkeypatch: pytest.MonkeyPatch, plant: Plant, script: str, invariant: str, seed: int
+) -> None:
     plant(monkeypatch)
     assert_found(script, seed, invariant)

@@ -1,7 +1,7 @@
-"""Bugs that are planted in the broker's transactions are found, each by an invariant that knows nothing of it.
+"""Tests that the simulation detects bugs in the broker's transactions.
 
-One is planted twice, because the broker has a second line of defence there: an index of aborted transactions that was not
-fsynced differs from its checksum at the next start, and is built again.
+Each function monkeypatches ("plants") the bug that it is named after. The test then runs a fault script that triggers the bug,
+and expects one of the simulation's general invariants to fail.
 """
 
 from typing import Any
@@ -28,12 +28,12 @@ def the_last_stable_offset_passes_an_unreplicated_marker(patch: pytest.MonkeyPat
 
 
 def a_write_follows_its_marker(patch: pytest.MonkeyPatch) -> None:
-    """What the coordinator has verified is appended, whatever has happened since."""
+    """A write that the coordinator has verified is appended, even if its transaction has ended since."""
     patch.setattr(Verifications, "check_guard", lambda self, producer_id, guard: None)
 
 
 def a_delayed_end_ends_the_next_transaction(patch: pytest.MonkeyPatch) -> None:
-    """The epoch before the current one is accepted, because a retry has it."""
+    """An EndTxn with the previous epoch is accepted during the next transaction, because it looks like a retry."""
     end = decisions.end_in_version_2
 
     def lenient(situation: Any, producer: Any, *, commit: bool) -> Any:
@@ -55,13 +55,13 @@ def aborted_offsets_are_loaded_as_committed(patch: pytest.MonkeyPatch) -> None:
 
 
 def the_index_is_lost_by_a_power_cut(patch: pytest.MonkeyPatch) -> None:
-    """The recovery point passes an index that was not fsynced, and the next start trusts it."""
+    """The index of aborted transactions is not fsynced. Its checksum is ignored too, or the next start would rebuild it."""
     patch.setattr(Durability, "_written_aborted", lambda self, segments: {})
     patch.setattr(AbortedCheckpoint, "differing", lambda self, segments: [])
 
 
 def a_new_coordinator_writes_no_markers(patch: pytest.MonkeyPatch) -> None:
-    """It takes a prepared transaction for complete."""
+    """A new coordinator treats a prepared transaction as complete."""
     load = TransactionShard.on_loaded
 
     def hasty(self: TransactionShard) -> Any:
@@ -84,7 +84,7 @@ def stale_metadata_is_trusted(patch: pytest.MonkeyPatch) -> None:
     patch.setattr("tinykraft.replication.fetcher.may_have_missed_tombstones", lambda partition, records, wall_ms: False)
 
 
-# The bug, the script of faults that brings it out, and what is said to be broken.
+# Each bug, the fault script that triggers it, and a pattern for the expected violation.
 BUGS = [
     (
         stale_metadata_is_trusted,
@@ -118,6 +118,8 @@ BUGS = [
 
 
 @pytest.mark.parametrize(("plant", "script", "invariant", "seed"), with_seeds(BUGS))
-def test_it_is_found(plant: Plant, script: str, invariant: str, seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_planted_transaction_bug_violates_an_invariant(
+    plant: Plant, script: str, invariant: str, seed: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
     plant(monkeypatch)
     assert_found(script, seed, invariant)

@@ -1,4 +1,4 @@
-"""The same seed is the same run, to the last line: in another process, and whatever Python's hashes are."""
+"""Tests that the simulation is deterministic: a seed gives the same trace digest in another process with other string hashes."""
 
 import os
 import subprocess
@@ -17,7 +17,7 @@ TIMEOUT_S = 250
 
 
 def digest(kind: str, seed: int, hash_seed: str) -> str:
-    """The digest of a run in a process of its own, as the command that every failure names gives it."""
+    """Run a seed in a new process, with the replay command that failures print, and return the digest of its trace."""
     environment = os.environ | {"PYTHONHASHSEED": hash_seed}
     with tempfile.TemporaryDirectory() as data:
         command = [sys.executable, "simulation/simulate.py", "--kind", kind, "--seed", str(seed), "--data", data]
@@ -32,7 +32,7 @@ def digest_of_the_beginning(kind: str, seed: int) -> str:
     return simulation.trace.digest
 
 
-def test_other_seeds_and_other_kinds_give_other_runs() -> None:
+def test_trace_depends_on_the_seed_and_the_kind() -> None:
     """Neither faults nor producers have begun yet, so only the random numbers can make a difference."""
     first = digest_of_the_beginning("process", 1)
     assert first == digest_of_the_beginning("process", 1)
@@ -47,11 +47,11 @@ def test_other_seeds_and_other_kinds_give_other_runs() -> None:
         "transactions-disk",
         "consumer-groups-disk",
         "share-groups-disk",
-        # It has the clients of the first, and the faults of the others.
+        # This kind has the clients of "everything", and the faults of the other three.
         pytest.param("cluster-disk", marks=pytest.mark.soak),
     ],
 )
-def test_a_run_is_the_same_in_every_process(kind: str) -> None:
+def test_trace_is_the_same_in_another_process_with_another_hash_seed(kind: str) -> None:
     other_hash_seed = "2" if os.environ.get("PYTHONHASHSEED") == "1" else "1"
     found = digest(kind, FIXED_SEED, other_hash_seed)
     assert len(found) == 64

@@ -1,4 +1,4 @@
-"""Logs read from disks as they are written: what came, what was cut off, what began anew."""
+"""Tests `Disk` and `LogView`, which read Kafka log segments incrementally and report appends, truncations and log restarts."""
 
 from uuid import UUID
 
@@ -16,7 +16,7 @@ DIRECTORY = "/data/t-0"
 
 
 class Lab:
-    """A disk with one partition."""
+    """A simulated disk with one partition, which the tests write to directly."""
 
     def __init__(self) -> None:
         self.storage = SimulatedStorage(SimulatedClock())
@@ -36,13 +36,13 @@ class Lab:
         self.segment(segment).append([data])
 
     def scan(self) -> list[tuple[list[int], int | None]]:
-        """Where the batches stand that came, and where it was cut."""
+        """Scan the disk, and return for each changed log the base offsets of its new batches and its truncation offset."""
         changes: list[Change] = []
         self.disk.scan(changes.append)
         return [([batch.base for batch in change.came], change.cut_to) for change in changes]
 
 
-def test_what_was_read_once_is_not_told_again() -> None:
+def test_scan_reports_each_appended_batch_once() -> None:
     lab = Lab()
     lab.append(0, 0, b"a", b"b")
     assert lab.scan() == [([0], None)]
@@ -55,7 +55,7 @@ def test_what_was_read_once_is_not_told_again() -> None:
     assert [batch.epoch for batch in log.between(0, 4)] == [0, 3, 0]
 
 
-def test_compaction_is_no_cut_and_a_cut_of_a_compacted_log_is_one(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_compaction_is_not_reported_as_truncation_but_truncating_a_compacted_log_is(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("simulation.replicas.WITH_GAPS", {"t"})
     lab = Lab()
     for segment, offset in ((0, 0), (0, 1), (0, 2), (3, 3)):
@@ -70,7 +70,7 @@ def test_compaction_is_no_cut_and_a_cut_of_a_compacted_log_is_one(monkeypatch: p
     assert lab.scan() == [([], 3)]
 
 
-def test_a_cut_is_told_also_when_as_much_was_written_again() -> None:
+def test_truncation_is_reported_even_if_the_file_has_regrown_to_its_old_size() -> None:
     lab = Lab()
     lab.append(0, 0, b"a")
     size = lab.segment(0).size
@@ -82,8 +82,7 @@ def test_a_cut_is_told_also_when_as_much_was_written_again() -> None:
     assert lab.disk.logs[KEY].records == {0: b"a", 1: b"B"}
 
 
-def test_a_segment_is_found_whatever_else_is_in_the_directory() -> None:
-    """As many files as before, and another one among them."""
+def test_new_segment_is_found_even_if_the_number_of_files_is_unchanged() -> None:
     lab = Lab()
     lab.storage.open(f"{DIRECTORY}/00000000000000000000.index")
     assert lab.scan() == []
@@ -97,7 +96,7 @@ def test_a_segment_is_found_whatever_else_is_in_the_directory() -> None:
     assert lab.scan() == [([1], None)]
 
 
-def test_a_torn_tail_is_no_part_of_a_log() -> None:
+def test_garbage_after_the_last_batch_is_ignored() -> None:
     lab = Lab()
     lab.append(0, 0, b"a")
     lab.segment(0).append([bytes(200)])
@@ -105,7 +104,7 @@ def test_a_torn_tail_is_no_part_of_a_log() -> None:
     assert lab.disk.logs[KEY].end == 1
 
 
-def test_a_log_that_begins_anew_and_one_that_loses_its_beginning() -> None:
+def test_deleted_first_segment_advances_the_start_and_an_offset_gap_counts_as_a_restart() -> None:
     lab = Lab()
     lab.append(0, 0, b"a")
     lab.append(1, 1, b"b")
@@ -120,7 +119,7 @@ def test_a_log_that_begins_anew_and_one_that_loses_its_beginning() -> None:
     assert (log.start, log.end, log.restarts) == (9, 10, 1)
 
 
-def test_a_topic_that_is_made_again_has_a_log_of_its_own() -> None:
+def test_recreated_topic_replaces_the_old_log_with_an_empty_one() -> None:
     lab = Lab()
     lab.append(0, 0, b"a")
     lab.scan()
@@ -131,7 +130,7 @@ def test_a_topic_that_is_made_again_has_a_log_of_its_own() -> None:
 
 
 @pytest.mark.parametrize(("marker_offset", "ended"), [(1, [(0, 0, False)]), (9, [])])
-def test_a_marker_ends_no_transaction_from_before_a_restart_of_the_log(marker_offset, ended):
+def test_marker_does_not_end_a_transaction_from_before_a_log_restart(marker_offset, ended):
     lab = Lab()
     producer = {"producer_id": 5, "producer_epoch": 0, "transactional": True, "leader_epoch": 0}
     lab.segment(0).append([build_batch([(None, b"a")], 1000, **producer)])

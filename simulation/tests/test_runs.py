@@ -1,4 +1,4 @@
-"""A whole broker with clients under faults, seed by seed: everything that was promised holds (`oracle`)."""
+"""Runs a single simulated broker with clients under random faults. A run raises if it violates an invariant of `oracle`."""
 
 import pytest
 from simulation.faults import MACHINE_DEATHS
@@ -13,16 +13,16 @@ RUNS = [case for kind, tier in TIERS.items() for case in seeds(kind, kind, tier=
 
 
 @pytest.mark.parametrize(("kind", "seed"), RUNS)
-def test_what_was_promised_holds(kind: str, seed: int) -> None:
+def test_single_broker_keeps_all_invariants_under_random_faults(kind: str, seed: int) -> None:
     outcome = run(seed, kind)
     assert outcome.acknowledged + outcome.lost >= 200
     if not set(outcome.struck) & set(MACHINE_DEATHS):
         assert outcome.lost == 0
-    # It was a run worth the name; a fresh seed may happen to be a quiet one.
+    # Check that the run exercised enough. A fresh seed may happen to give a quiet run.
     if seed == FIXED_SEED:
         assert sum(outcome.struck.values()) >= 4
-        assert outcome.lives >= 3
+        assert outcome.incarnations >= 3
         assert outcome.acknowledged >= 200
         assert outcome.commits >= 20
-        assert outcome.looks >= 4
+        assert outcome.checks >= 4
         assert outcome.topics >= 3

@@ -1,4 +1,4 @@
-"""Without a planted bug every script of faults ends well, and what is dangerous has happened in it, whatever the seed."""
+"""Runs every fault script against the unmodified broker: no invariant may fail, and the script's dangerous events must occur."""
 
 import pytest
 from simulation.oracle import InvariantBroken
@@ -8,7 +8,7 @@ from simulation.scripted.scenario import ScriptedScenario
 from .seeds import seeds
 
 pytestmark = pytest.mark.usefixtures("as_in_a_worker")
-# What is not seen is not tested. By the script that brings it about.
+# The events that each script must cause, as counted in `Outcome.occurrences`. Without them it would test nothing.
 OCCURRENCES = {
     "leader-is-cut-off": ("truncation by epoch",),
     "leader-dies-before-answering": ("duplicate answered as one",),
@@ -57,18 +57,18 @@ OCCURRENCES = {
     "commands-meet-a-throttle-set-by-hand": ("rebalance failed", "decommission was interrupted"),
     "power-fails-after-a-decommission": ("durable records moved",),
 }
-# Power cuts of all replicas lose what was acknowledged: the run says so, and ends in order all the same.
+# A power cut of all replicas loses acknowledged records. The run reports that, and still passes.
 BEYOND_BUDGET = "all-lose-power"
-# A single broker promises only what it has fsynced.
+# A single broker guarantees only what it has fsynced.
 MAY_LOSE = "power-fails"
 QUICK = "leader-is-cut-off"
-# test_growing_runs.py has the others.
+# The scripts with random faults are run by test_growing_runs.py.
 FIXED = [name for name in SCRIPTS if name not in RANDOM_SCRIPTS]
 RUNS = [case for name in FIXED for case in seeds(name, name, tier="quick" if name == QUICK else "full")]
 
 
 @pytest.mark.parametrize(("script", "seed"), RUNS)
-def test_what_was_promised_holds(script: str, seed: int) -> None:
+def test_script_keeps_all_invariants_and_causes_its_expected_events(script: str, seed: int) -> None:
     outcome = run(seed, script)
     assert [name for name in OCCURRENCES.get(script, ()) if not outcome.occurrences.get(name)] == []
     assert outcome.beyond_budget == (script == BEYOND_BUDGET)
@@ -76,11 +76,11 @@ def test_what_was_promised_holds(script: str, seed: int) -> None:
         assert bool(outcome.lost) == outcome.beyond_budget
 
 
-def test_the_scripts_that_are_named_here_exist() -> None:
+def test_script_names_in_this_file_exist() -> None:
     assert {*OCCURRENCES, BEYOND_BUDGET, MAY_LOSE, QUICK} <= SCRIPTS.keys()
 
 
-def test_a_script_that_waits_in_vain_fails_and_says_how_to_replay_it(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_script_that_times_out_fails_with_its_replay_command(monkeypatch: pytest.MonkeyPatch) -> None:
     def hopeless(scenario: ScriptedScenario) -> None:
         monkeypatch.setattr("simulation.scripted.scenario.WAIT_MS_MAX", 100)
         scenario.wait_until("pigs fly", lambda: False)

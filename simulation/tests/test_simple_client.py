@@ -1,4 +1,4 @@
-"""A few lines against three brokers, without an oracle."""
+"""Tests `SimpleClient`, the client for short examples, against three simulated brokers."""
 
 from simulation.cluster import Cluster
 from simulation.script import Script
@@ -8,7 +8,7 @@ from simulation.world import Simulation
 TIMEOUT_MS = 60_000
 
 
-def test_it_writes_and_reads_though_a_leader_dies() -> None:
+def test_client_writes_and_reads_across_a_leader_crash() -> None:
     simulation = Simulation(1)
     cluster = Cluster(simulation, "cluster")
     client = SimpleClient(simulation, "somebody", cluster.brokers)
@@ -29,4 +29,4 @@ def test_it_writes_and_reads_though_a_leader_dies() -> None:
     client.spawn(script())
     assert simulation.run_until(2 * TIMEOUT_MS, lambda: len(seen) == 4), client.doing
     assert seen == [Written(0, 0), Written(0, 1), ["coffee", "tea"], ["tea"]]
-    assert not cluster.oracle.partitions  # Nobody has told it anything.
+    assert not cluster.oracle.partitions  # This client does not report to the oracle.

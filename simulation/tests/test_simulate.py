@@ -1,4 +1,4 @@
-"""`./board simulate`: what it counts and keeps, what it says of a failure, and that one can end it at any time."""
+"""Tests the command `./board simulate`: its saved totals ("sums"), failure reports, options, and stopping and resuming."""
 
 import os
 import re
@@ -27,7 +27,7 @@ SHORTEST_KINDS = ("consumer-groups-alone", "share-groups-alone")
 FAILED = r"^FAILED  process, seed (\d+): (group .* stands at .*)\n +replay it: (.*)\n +what happened: (.*)$"
 
 
-def kept(data: Path) -> Sums:
+def saved_sums(data: Path) -> Sums:
     return Sums.load(data / "simulation" / "sums.json", this_version())
 
 
@@ -43,8 +43,8 @@ def start(data: Path, *arguments: str) -> "subprocess.Popen[str]":
 
 
 @pytest.fixture
-def brief(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Runs that take no time; the seed 3 of the kind disk fails, and every seed from 100 on."""
+def fake_runs(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Replace the simulation with instant fake runs. Seed 3 of the kind "disk" fails, and so does every seed from 100 on."""
 
     def planted(seed: int, kind: str, prepare: object) -> Outcome:
         if (kind, seed) == ("disk", 3) or seed >= 100:
@@ -57,12 +57,14 @@ def brief(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.full
-def test_a_planted_bug_gives_seed_command_and_trace(
+def test_failure_is_reported_with_its_seed_trace_and_a_working_replay_command(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     data = ["--data", str(tmp_path)]
     with monkeypatch.context() as patch:
-        patch.setattr(NodeCoordinatorLog, "read_batches", lambda self, partition: iter(()))  # it forgets what groups committed
+        patch.setattr(
+            NodeCoordinatorLog, "read_batches", lambda self, partition: iter(())
+        )  # The broker forgets committed offsets.
         assert simulate.main(["--kind", "process", "--runs", str(SEEDS_MAX), *data]) == 1
         out = capsys.readouterr().out
         failed = re.search(
@@ -71,8 +73,8 @@ def test_a_planted_bug_gives_seed_command_and_trace(
         assert failed is not None, out
         seed, what, command, trace = failed.groups()
         assert Path(trace).read_text().splitlines()[-1] == what
-        assert int(seed) in {failure.seed for failure in kept(tmp_path).version.failures}
-        # The command shows the same, with every line.
+        assert int(seed) in {failure.seed for failure in saved_sums(tmp_path).version.failures}
+        # The replay command gives the same failure, with the whole trace.
         words = shlex.split(command)
         assert words[:2] == ["./board", "simulate"]
         assert simulate.main([*words[2:], *data]) == 1
@@ -85,13 +87,13 @@ def test_a_planted_bug_gives_seed_command_and_trace(
 
 
 @pytest.mark.full
-@pytest.mark.usefixtures("brief")
-def test_sums_are_kept_and_seeds_go_on(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+@pytest.mark.usefixtures("fake_runs")
+def test_totals_and_seeds_continue_across_invocations_until_fresh(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     arguments = ["--kind", "process", "machine", "--data", str(tmp_path)]
     assert simulate.main(["--runs", "4", *arguments]) == 0
     assert simulate.main(["--runs", "5", *arguments]) == 0
-    sums = kept(tmp_path)
-    assert {kind: one.runs for kind, one in sums.version.kinds.items()} == {"process": 5, "machine": 4}
+    sums = saved_sums(tmp_path)
+    assert {kind: total.runs for kind, total in sums.version.kinds.items()} == {"process": 5, "machine": 4}
     assert {kind: seeds.next for kind, seeds in sums.seeds.items()} == {"process": 5, "machine": 4}
     total = sums.version.total
     assert (total.acknowledged, total.beyond_budget, total.faults, total.occurrences) == (63, 4, {"kill": 18}, {"election": 9})
@@ -102,11 +104,11 @@ def test_sums_are_kept_and_seeds_go_on(tmp_path: Path, capsys: pytest.CaptureFix
     assert re.search(r"^machine +4 +0 +4 +0.00 +28 +8 *$", out, re.M)
     assert "faults: kill 18\noccurred: election 9\n" in out
     assert simulate.main(["--fresh", "--runs", "1", *arguments]) == 0
-    assert kept(tmp_path).version.total.runs == 1
+    assert saved_sums(tmp_path).version.total.runs == 1
 
 
-@pytest.mark.usefixtures("brief")
-def test_other_versions_are_counted_apart(
+@pytest.mark.usefixtures("fake_runs")
+def test_totals_are_shown_separately_for_each_version_of_the_code(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     arguments = ["--runs", "3", "--kind", "process", "--data", str(tmp_path)]
@@ -117,31 +119,31 @@ def test_other_versions_are_counted_apart(
     assert "  code new (commit 1a2b3c4): 3 runs, " in out
     assert "  2 other versions of the code: 6 runs, " in out
     assert "  all: 9 runs, " in out
-    assert kept(tmp_path).seeds["process"].next == 9
+    assert saved_sums(tmp_path).seeds["process"].next == 9
 
 
 @pytest.mark.full
-@pytest.mark.usefixtures("brief")
-def test_one_failure_does_not_end_it_and_many_do(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+@pytest.mark.usefixtures("fake_runs")
+def test_command_continues_after_one_failure_and_stops_after_many(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert simulate.main(["--kind", "disk", "--runs", "8", "--data", str(tmp_path)]) == 1
-    assert kept(tmp_path).version.total.runs == 8
+    assert saved_sums(tmp_path).version.total.runs == 8
     assert capsys.readouterr().out.count("replay it: ./board simulate --kind disk --seed 3\n") == 2, "at once, and at the end"
     assert simulate.main(["--kind", "disk", "--seed", "100", "--minutes", "5", "--data", str(tmp_path)]) == 1
     out = capsys.readouterr().out
     assert simulate.FAILURES_MAX <= out.count("FAILED") / 2 <= simulate.FAILURES_MAX + workers.cores()
-    assert kept(tmp_path).version.total.runs == 8, "a seed that was asked for is not kept"
+    assert saved_sums(tmp_path).version.total.runs == 8, "a seed that was asked for is not kept"
 
 
 @pytest.mark.full
-@pytest.mark.usefixtures("brief")
-def test_without_a_kind_it_is_all_of_them(tmp_path: Path) -> None:
+@pytest.mark.usefixtures("fake_runs")
+def test_all_kinds_are_run_by_default(tmp_path: Path) -> None:
     kinds = [*KINDS, *RANDOM_SCRIPTS]
     assert simulate.main(["--runs", str(len(kinds) * 2), "--data", str(tmp_path)]) == 0
-    assert {kind: one.runs for kind, one in kept(tmp_path).version.kinds.items()} == dict.fromkeys(kinds, 2)
+    assert {kind: total.runs for kind, total in saved_sums(tmp_path).version.kinds.items()} == dict.fromkeys(kinds, 2)
 
 
-@pytest.mark.usefixtures("brief")
-def test_it_tells_on_a_terminal_and_now_and_then_elsewhere(
+@pytest.mark.usefixtures("fake_runs")
+def test_progress_is_redrawn_on_a_terminal_and_printed_as_lines_elsewhere(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(simulate, "PLAIN_LINE_SECONDS", 0.0)
@@ -157,7 +159,7 @@ def test_it_tells_on_a_terminal_and_now_and_then_elsewhere(
     assert "\x1b[" in out, "lines are renewed in place"
 
 
-def test_two_at_once_are_one_too_many(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_second_invocation_on_the_same_data_directory_is_rejected(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     held = lock.take(tmp_path / "simulation" / "lock")
     try:
         assert simulate.main(["--runs", "1", "--data", str(tmp_path)]) == 1
@@ -167,7 +169,7 @@ def test_two_at_once_are_one_too_many(tmp_path: Path, capsys: pytest.CaptureFixt
 
 
 @pytest.mark.parametrize(
-    ("arguments", "said"),
+    ("arguments", "message"),
     [
         (["--runs", "0"], "argument --runs: '0' is not allowed; a whole number above 0 is"),
         (["--seed", "-1"], "argument --seed: '-1' is not allowed; a whole number from 0 is"),
@@ -176,14 +178,16 @@ def test_two_at_once_are_one_too_many(tmp_path: Path, capsys: pytest.CaptureFixt
         (["--kind", "earthquake"], "argument --kind: invalid choice: 'earthquake'"),
     ],
 )
-def test_bad_values_are_named_with_what_is_allowed(arguments: list[str], said: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_invalid_option_is_rejected_with_the_allowed_values(
+    arguments: list[str], message: str, capsys: pytest.CaptureFixture[str]
+) -> None:
     with pytest.raises(SystemExit) as raised:
         simulate.main(arguments)
     assert raised.value.code == 2
-    assert said in capsys.readouterr().err
+    assert message in capsys.readouterr().err
 
 
-def test_a_place_that_cannot_be_used_is_named(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_unusable_data_directory_is_named_in_the_error(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (tmp_path / "file").write_text("")
     assert simulate.main(["--runs", "1", "--data", str(tmp_path / "file")]) == 1
     assert capsys.readouterr().err == (
@@ -193,21 +197,21 @@ def test_a_place_that_cannot_be_used_is_named(tmp_path: Path, capsys: pytest.Cap
 
 @pytest.mark.full
 @pytest.mark.parametrize("number", [signal.SIGINT, pytest.param(signal.SIGTERM, marks=pytest.mark.soak)])
-def test_it_ends_at_once_when_asked_and_goes_on_where_it_was(tmp_path: Path, number: signal.Signals) -> None:
+def test_signal_stops_the_command_promptly_and_the_next_invocation_resumes(tmp_path: Path, number: signal.Signals) -> None:
     process = start(tmp_path, "--minutes", "10", "--kind", *SHORTEST_KINDS)
-    wait_until(lambda: process.poll() is not None or kept(tmp_path).version.total.runs >= 2, "two runs")
+    wait_until(lambda: process.poll() is not None or saved_sums(tmp_path).version.total.runs >= 2, "two runs")
     asked = time.monotonic()
-    os.killpg(process.pid, number)  # as Ctrl-C does: all of its processes
+    os.killpg(process.pid, number)  # Like Ctrl-C, signal the whole process group.
     out, error = process.communicate(timeout=60)
     assert (process.returncode, error) == (0, "")
     assert time.monotonic() - asked < 30
-    before = kept(tmp_path).version.total.runs
+    before = saved_sums(tmp_path).version.total.runs
     assert re.search(rf"^all +{before} +0 ", out, re.M)
     assert f": {before} runs, " in out.splitlines()[-1]
     done = start(tmp_path, "--runs", "3", "--kind", *SHORTEST_KINDS)
     out, error = done.communicate(timeout=250)
     assert (done.returncode, error) == (0, "")
-    sums = kept(tmp_path)
+    sums = saved_sums(tmp_path)
     assert f": {before + 3} runs, " in out.splitlines()[-1]
     left = sum(len(seeds.again) for seeds in sums.seeds.values())
     assert sum(seeds.next for seeds in sums.seeds.values()) == sums.version.total.runs + left, "each seed once"

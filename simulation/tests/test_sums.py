@@ -1,4 +1,4 @@
-"""Sums add up, are kept per version of the code, and no seed is counted twice or forgotten."""
+"""Tests `sums.py`, which stores the totals of `./board simulate` per version of the code, and hands out each seed once."""
 
 import json
 import subprocess
@@ -14,7 +14,7 @@ def a_sum(failures: int = 0) -> Sum:
     return Sum(1, failures, simulated_ms=60_000, acknowledged=500, faults=faults, occurrences=occurrences)
 
 
-def test_figures_add_up_by_name() -> None:
+def test_sums_add_counters_and_merge_counts_by_name() -> None:
     total = Sum.of([a_sum(), a_sum(1), Sum(runs=1, beyond_budget=1, faults={"kill": 5})])
     assert (total.runs, total.failures, total.beyond_budget) == (3, 1, 1)
     assert (total.simulated_ms, total.acknowledged) == (120_000, 1000)
@@ -22,7 +22,7 @@ def test_figures_add_up_by_name() -> None:
     assert total.occurrences == {"election": 6}
 
 
-def test_what_was_saved_is_loaded(tmp_path: Path) -> None:
+def test_saved_sums_are_loaded_unchanged(tmp_path: Path) -> None:
     path = tmp_path / "deep" / "sums.json"
     sums = Sums.load(path, Version("aaa", "1"))
     sums.version.add("process", a_sum(1))
@@ -35,7 +35,7 @@ def test_what_was_saved_is_loaded(tmp_path: Path) -> None:
     assert again.version.began == again.version.last != ""
 
 
-def test_versions_of_the_code_are_counted_apart_and_seeds_go_on(tmp_path: Path) -> None:
+def test_totals_are_kept_per_version_and_seeds_are_shared(tmp_path: Path) -> None:
     path = tmp_path / "sums.json"
     for digest in ("aaa", "bbb", "aaa"):
         sums = Sums.load(path, Version(digest, ""))
@@ -44,11 +44,11 @@ def test_versions_of_the_code_are_counted_apart_and_seeds_go_on(tmp_path: Path) 
         seeds.ended(seeds.begin())
         sums.save()
     assert sums.version.total.runs == 2
-    assert [(one.digest, one.total.runs) for one in sums.others] == [("bbb", 1)]
+    assert [(version.digest, version.total.runs) for version in sums.others] == [("bbb", 1)]
     assert Sums.load(path, Version("ccc", "")).seeds["process"].begin() == 3
 
 
-def test_a_seed_that_did_not_end_is_begun_again(tmp_path: Path) -> None:
+def test_unfinished_seeds_are_handed_out_again_after_loading(tmp_path: Path) -> None:
     path = tmp_path / "sums.json"
     sums = Sums(path, Version("aaa", ""), seeds={"process": Seeds()})
     assert [sums.seeds["process"].begin() for _ in range(4)] == [0, 1, 2, 3]
@@ -59,24 +59,24 @@ def test_a_seed_that_did_not_end_is_begun_again(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("text", ["", "[]", "{}", '{"versions": [{}], "seeds": {}}', '{"versions": [], "seeds": {"x": 3}}'])
-def test_a_file_that_is_none_of_ours_is_named(tmp_path: Path, text: str) -> None:
+def test_malformed_file_raises_an_error_that_suggests_fresh(tmp_path: Path, text: str) -> None:
     path = tmp_path / "sums.json"
     path.write_text(text)
     with pytest.raises(CliError, match=r"sums.json cannot be read .*; begin anew with ./board simulate --fresh"):
         Sums.load(path, Version("aaa", ""))
 
 
-def test_a_file_that_cannot_be_written_is_named(tmp_path: Path) -> None:
+def test_unwritable_path_raises_an_error_that_suggests_another_directory(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     with pytest.raises(CliError, match=r"cannot be written: .*; choose another place with --data DIR"):
         Sums(tmp_path / "file" / "sums.json", Version("aaa", "")).save()
 
 
-def test_without_a_place_nothing_is_kept() -> None:
+def test_saving_without_a_path_does_nothing() -> None:
     Sums(None, Version("aaa", "")).save()
 
 
-def test_a_version_is_what_a_run_depends_on(tmp_path: Path) -> None:
+def test_version_digest_changes_with_source_files_but_not_with_tests_or_docs(tmp_path: Path) -> None:
     broker, simulation = tmp_path / "broker/src/tinykraft", tmp_path / "simulation/src/simulation"
     for directory in (broker / "log", simulation):
         directory.mkdir(parents=True)
@@ -92,7 +92,7 @@ def test_a_version_is_what_a_run_depends_on(tmp_path: Path) -> None:
     assert len({first.digest, second.digest, this_version(tmp_path).digest}) == 3
 
 
-def test_a_version_names_its_commit_and_changes(tmp_path: Path) -> None:
+def test_version_names_its_commit_and_marks_uncommitted_changes(tmp_path: Path) -> None:
     source = tmp_path / "broker/src/tinykraft/core.py"
     source.parent.mkdir(parents=True)
     (tmp_path / "simulation/src/simulation").mkdir(parents=True)
@@ -107,7 +107,7 @@ def test_a_version_names_its_commit_and_changes(tmp_path: Path) -> None:
     assert this_version(tmp_path).commit == f"{clean.commit} with changes"
 
 
-def test_the_file_is_text_that_one_can_read(tmp_path: Path) -> None:
+def test_saved_file_is_plain_json(tmp_path: Path) -> None:
     sums = Sums(tmp_path / "sums.json", Version("aaa", "1"), seeds={"process": Seeds(1)})
     sums.version.add("process", a_sum())
     sums.save()

@@ -1,4 +1,4 @@
-"""An exactly-once application under faults, seed by seed: everything that was promised holds (`transactions.history`)."""
+"""Runs a simulated exactly-once application under random faults. A run raises if it violates an invariant of transactions."""
 
 import pytest
 from simulation.scenario import Outcome
@@ -12,7 +12,7 @@ RUNS = [case for kind in KINDS for case in seeds(kind, kind, tier=TIERS.get(kind
 # Runs on five nodes take three times as long. In the full tier a script has transactions on them.
 SHORT_KINDS = [kind for kind in KINDS if TIERS.get(kind) != "soak"]
 SEEDS_MAX = 50
-# What a few runs have for certain, and what many have.
+# Events that the runs must exercise, as counted in `Outcome.occurrences`. USUAL ones take a few runs, and RARE ones many.
 USUAL = (
     *(f"{end} in {protocol}" for end in ("commit", "abort") for protocol in ("the older protocol", "version 2")),
     *("a reader is held back", "a reader drops an aborted record", "late Produce refused", "worker fenced"),
@@ -34,7 +34,7 @@ def checked_run(kind: str, seed: int) -> Outcome:
 
 
 @pytest.mark.parametrize(("kind", "seed"), RUNS)
-def test_what_was_promised_holds(kind: str, seed: int) -> None:
+def test_transactions_keep_all_invariants_under_random_faults(kind: str, seed: int) -> None:
     checked_run(kind, seed)
 
 
@@ -42,6 +42,6 @@ def test_what_was_promised_holds(kind: str, seed: int) -> None:
 @pytest.mark.parametrize(
     "wanted", [pytest.param(USUAL, marks=pytest.mark.full, id="usual"), pytest.param(RARE, marks=pytest.mark.soak, id="rare")]
 )
-def test_the_runs_meet_what_is_dangerous(wanted: tuple[str, ...]) -> None:
-    """Each change of the broker changes the runs, so no seed is named."""
+def test_every_dangerous_event_occurs_in_some_run(wanted: tuple[str, ...]) -> None:
+    """Seeds are searched instead of listed, because each change of the broker changes what a seed does."""
     assert never_occurred(wanted, SHORT_KINDS, 2 if wanted == USUAL else SEEDS_MAX, checked_run) == []

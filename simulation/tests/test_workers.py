@@ -1,4 +1,4 @@
-"""Runs in processes: each comes back as a report, whatever happens within it."""
+"""Tests the process pool of `./board simulate`: every run returns a report, even if it raises, hangs or kills its worker."""
 
 import contextlib
 import os
@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 from simulation.oracle import InvariantBroken
 from simulation.scenario import Outcome, Scenario
-from simulation.workers import Crew, Report, Task
+from simulation.workers import Report, Task, WorkerPool
 from waiting import wait_until
 
 from simulation import workers
@@ -28,23 +28,23 @@ def outcome(seed: int) -> Outcome:
 
 
 def reports(directory: Path, seeds: list[int], count: int = 2) -> dict[int, Report]:
-    """What a crew says of these seeds, by the seed."""
+    """Run these seeds in a pool of `count` workers, and return the reports by seed."""
     found: dict[int, Report] = {}
     left = list(seeds)
     deadline = time.monotonic() + TIMEOUT_SECONDS
-    with Crew(count) as crew:
+    with WorkerPool(count) as pool:
         while len(found) < len(seeds):
             assert time.monotonic() < deadline
-            while left and crew.has_room:
+            while left and pool.has_room:
                 seed = left.pop(0)
-                crew.begin(Task("process", seed, directory / f"{seed}.txt"))
-            found |= {report.task.seed: report for report in crew.reports(1)}
-        assert not crew.is_busy
+                pool.begin(Task("process", seed, directory / f"{seed}.txt"))
+            found |= {report.task.seed: report for report in pool.reports(1)}
+        assert not pool.is_busy
     return found
 
 
 def plant(monkeypatch: pytest.MonkeyPatch, behaviour: Callable[[int, Prepare], Outcome]) -> None:
-    """What a run does instead; forks take it over."""
+    """Replace the simulation run with `behaviour`. Forked workers inherit the replacement."""
 
     def planted(seed: int, kind: str, prepare: Prepare) -> Outcome:
         return behaviour(seed, prepare)
@@ -52,7 +52,7 @@ def plant(monkeypatch: pytest.MonkeyPatch, behaviour: Callable[[int, Prepare], O
     monkeypatch.setattr(workers, "run", planted)
 
 
-def test_every_seed_comes_back_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_every_seed_gets_its_report_and_passing_runs_write_no_trace(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     plant(monkeypatch, lambda seed, prepare: outcome(seed))
     found = reports(tmp_path, list(range(20)), count=3)
     assert {seed: report.outcome for seed, report in found.items()} == {seed: outcome(seed) for seed in range(20)}
@@ -60,14 +60,15 @@ def test_every_seed_comes_back_once(tmp_path: Path, monkeypatch: pytest.MonkeyPa
 
 
 @pytest.mark.full
-def test_a_run_in_a_worker_is_the_run_of_its_seed(tmp_path: Path) -> None:
-    """Also when the worker has run others before."""
+def test_reused_worker_gives_the_same_outcome_as_a_direct_run(tmp_path: Path) -> None:
     found = reports(tmp_path, [1, 0], count=1)
     assert found[0].outcome == outcome_of("process", 0)
     assert found[0].simulated_ms == found[0].outcome.simulated_ms > 18_000
 
 
-def test_a_broken_invariant_is_told_in_one_line_and_traced_whole(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_violation_is_reported_in_one_line_and_its_whole_trace_is_written(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def behaviour(seed: int, prepare: Prepare) -> Outcome:
         scenario = Scenario(seed)
         prepare(scenario)
@@ -85,7 +86,9 @@ def test_a_broken_invariant_is_told_in_one_line_and_traced_whole(tmp_path: Path,
     assert lines[-1] == "it does not fit"
 
 
-def test_an_error_nobody_expects_is_a_failure_with_its_traceback(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unexpected_exception_is_a_failure_with_its_traceback_in_the_trace(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def behaviour(seed: int, prepare: Prepare) -> Outcome:
         if seed == 1:
             raise KeyError("partition")
@@ -110,7 +113,7 @@ def test_a_worker_that_dies_is_a_failed_run_and_is_replaced(tmp_path: Path, monk
     assert [found[seed].failure for seed in (0, 2, 3)] == ["", "", ""]
 
 
-def test_a_run_without_an_end_is_ended_whatever_it_catches(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_endless_run_times_out_even_if_it_catches_exceptions(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def behaviour(seed: int, prepare: Prepare) -> Outcome:
         while True:
             with contextlib.suppress(Exception):  # as a handler of the broker may
@@ -121,7 +124,7 @@ def test_a_run_without_an_end_is_ended_whatever_it_catches(tmp_path: Path, monke
     assert reports(tmp_path, [0])[0].failure == "the run has not ended within 0.3 s of processor time"
 
 
-def test_a_trace_without_room_fails_nothing_else(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_failure_is_reported_even_if_its_trace_cannot_be_written(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def behaviour(seed: int, prepare: Prepare) -> Outcome:
         raise InvariantBroken("it does not fit")
 
@@ -132,11 +135,10 @@ def test_a_trace_without_room_fails_nothing_else(tmp_path: Path, monkeypatch: py
 
 
 @pytest.mark.full
-def test_workers_do_not_outlive_the_process_of_their_crew() -> None:
-    """It is killed, and can say nothing to them."""
+def test_workers_exit_when_their_parent_process_is_killed() -> None:
     code = (
-        "import time; from simulation.workers import Crew; crew = Crew(2);"
-        "print(*(worker.process.pid for worker in crew._free), flush=True); time.sleep(1000)"
+        "import time; from simulation.workers import WorkerPool; pool = WorkerPool(2);"
+        "print(*(worker.process.pid for worker in pool._free), flush=True); time.sleep(1000)"
     )
     environment = os.environ | {"PYTHONPATH": str(Path(workers.__file__).parents[1])}
     with subprocess.Popen([sys.executable, "-c", code], stdout=subprocess.PIPE, text=True, env=environment) as process:
@@ -148,23 +150,23 @@ def test_workers_do_not_outlive_the_process_of_their_crew() -> None:
 
 
 def is_running(pid: int) -> bool:
-    """Whether a process is there; one that nobody has waited for yet is none any more."""
+    """Return whether a process exists and is not a zombie."""
     try:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
     except OSError:
         return False
 
 
-def test_a_crew_ends_with_its_runs_unfinished(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_leaving_the_pool_kills_workers_with_unfinished_runs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def behaviour(seed: int, prepare: Prepare) -> Outcome:
         time.sleep(1000)
         raise AssertionError
 
     plant(monkeypatch, behaviour)
-    crew: Any = Crew(2)
-    with crew:
-        crew.begin(Task("process", 0, tmp_path / "0.txt"))
-        assert crew.reports(0) == []
-        processes = [worker.process for worker in (*crew._free, *crew._busy.values())]
+    pool: Any = WorkerPool(2)
+    with pool:
+        pool.begin(Task("process", 0, tmp_path / "0.txt"))
+        assert pool.reports(0) == []
+        processes = [worker.process for worker in (*pool._free, *pool._busy.values())]
         assert len(processes) == 2
     assert not any(process.is_alive() for process in processes)

@@ -1,4 +1,7 @@
-"""The world the simulations are made of: several hosts with disks, addresses and clocks of their own, deaths and returns."""
+"""Tests the simulation's core: hosts with their own disks, addresses and clocks, crashes and restarts, steps, and the trace.
+
+A "torn" crash is a power cut, and a "process" crash ends only the broker's process.
+"""
 
 import logging
 from collections.abc import Callable
@@ -19,7 +22,7 @@ def quiet(caplog: pytest.LogCaptureFixture) -> None:
 
 
 class Witness:
-    """Notes what hosts do."""
+    """A watcher that records each start, stop and crash of a host."""
 
     def __init__(self) -> None:
         self.seen: list[tuple[str, str]] = []
@@ -44,7 +47,7 @@ def two_hosts() -> tuple[Simulation, Witness, Host, Host]:
     return simulation, witness, first, second
 
 
-def test_hosts_live_and_die_by_themselves() -> None:
+def test_hosts_crash_stop_and_restart_independently() -> None:
     simulation, witness, first, second = two_hosts()
     assert witness.seen == [("broker-1", "started"), ("broker-2", "started")]
     first.restart_after_ms = None
@@ -60,7 +63,7 @@ def test_hosts_live_and_die_by_themselves() -> None:
     assert first.storage.files().keys() & second.storage.files().keys()
 
 
-def test_a_death_within_an_operation_is_that_of_its_host() -> None:
+def test_crash_during_a_disk_operation_affects_only_its_host() -> None:
     simulation, witness, first, second = two_hosts()
     second.die_within(0, "torn")
     simulation.later(1, second.stop)
@@ -80,7 +83,7 @@ def test_hosts_have_wall_clocks_of_their_own() -> None:
     assert first.clock.monotonic_ms() == second.clock.monotonic_ms() == simulation.clock.now_ms
 
 
-def test_a_host_that_does_not_start_says_why_and_tries_again() -> None:
+def test_broker_that_fails_to_start_records_the_error_and_is_restarted() -> None:
     simulation, _, first, second = two_hosts()
     first.stop()
     simulation.run_until(1200)
@@ -96,7 +99,7 @@ def test_a_host_that_does_not_start_says_why_and_tries_again() -> None:
     assert second.incarnations == 1
 
 
-def test_clients_talk_to_the_host_they_mean() -> None:
+def test_each_client_reaches_the_host_that_it_names() -> None:
     simulation, _, _, second = two_hosts()
     oracle = Oracle(simulation.note)
     made = []
@@ -113,7 +116,7 @@ def test_clients_talk_to_the_host_they_mean() -> None:
     assert set(second.broker.metadata.image.topics) == {"topic-2"}
 
 
-def test_a_condition_ends_a_run() -> None:
+def test_run_until_stops_when_the_condition_holds_or_at_the_deadline() -> None:
     simulation = Simulation(1)
     ran: list[int] = []
     for when in (10, 20, 30):
@@ -134,7 +137,7 @@ def test_all_of_gives_the_outcomes_in_their_order() -> None:
     assert found == [["first", "second", "third"]]
 
 
-def test_every_line_counts_and_the_last_are_shown() -> None:
+def test_trace_digest_covers_every_line_and_only_the_last_lines_are_kept() -> None:
     first, second, third = Trace(), Trace(), Trace()
     second.keep_all()
     for number in range(LINES_SHOWN * 2):

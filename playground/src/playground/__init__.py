@@ -1,4 +1,4 @@
-"""The brokers of a browser tab: what is behind its page. Nothing here draws, and nothing here is fetched."""
+"""The Python side of the browser playground: simulated Kafka brokers that run in Pyodide. The JavaScript in `web/` draws them."""
 
 from tinykraft_wire.aliases import install
 

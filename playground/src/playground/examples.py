@@ -1,6 +1,7 @@
-"""Examples of the documentation, run against three brokers of their own: the same lines, the same output, for every reader.
+"""Runs a code example of the documentation against three fresh simulated brokers, and returns its output.
 
-An example is a few lines of Python with `await` at the top, and the names of `Names`. Time is simulated, so that nobody waits.
+An example is a few lines of Python that may use top-level `await` and the methods of `Names` as global functions. Time is
+simulated and the seed is fixed, so nobody waits and every reader gets the same output.
 """
 
 import ast
@@ -20,13 +21,13 @@ from simulation.world import Simulation
 
 from playground.values import Cluster
 
-# A longer wait would never end.
+# An example that waits longer than this in simulated time is considered stuck.
 TIMEOUT_MS = 120_000
 NAME = "<example>"
 
 
 class Waits(Awaitable[Any]):
-    """A script of the simulation, for `await`."""
+    """Makes one of the simulation's generator-based scripts awaitable."""
 
     def __init__(self, script: Generator[Step, Any, Any]) -> None:
         self._script = script
@@ -36,25 +37,25 @@ class Waits(Awaitable[Any]):
 
 
 class Names:
-    """What an example may use."""
+    """The functions that an example may call."""
 
-    def __init__(self, simulation: Simulation, house: ClusterUnderTest) -> None:
+    def __init__(self, simulation: Simulation, under_test: ClusterUnderTest) -> None:
         self._simulation = simulation
-        self._under_test = house
-        self._cluster = Cluster(simulation, house.hosts, house.oracle, ())
-        self._client = SimpleClient(simulation, "example", house.brokers)
+        self._under_test = under_test
+        self._cluster = Cluster(simulation, under_test.hosts, under_test.oracle, ())
+        self._client = SimpleClient(simulation, "example", under_test.brokers)
 
     def all(self) -> dict[str, Any]:
         return {name: getattr(self, name) for name in dir(self) if not name.startswith("_") and name != "all"}
 
-    # What is waited for.
+    # Functions to await.
 
     def create_topic(self, name: str, partitions: int = 3) -> Awaitable[UUID]:
-        """A topic with three replicas of each partition."""
+        """Create a topic with three replicas of each partition."""
         return Waits(self._client.create_topic(name, partitions))
 
     def produce(self, topic: str, key: str, value: str, acks: int | str = "all") -> Awaitable[Written]:
-        """Write a record, again and again until it is taken; where it stands."""
+        """Write a record, retrying until it is acknowledged, and return its partition and offset."""
         if acks not in ACKS:
             raise ValueError(f"acks={acks!r} is not allowed; {' or '.join(map(repr, ACKS))} is")
         return Waits(self._client.produce(topic, key, value, acks))
@@ -68,10 +69,10 @@ class Names:
 
         return Waits(script())
 
-    # What is done or seen at once.
+    # Functions that return at once.
 
     def kill(self, broker: int) -> None:
-        """As `kill -9` does."""
+        """Kill a broker, as `kill -9` does."""
         self._under_test.nodes[broker].crash()
 
     def start(self, broker: int) -> None:
@@ -81,7 +82,7 @@ class Names:
         return self._cluster.leader(topic, partition)
 
     def isr(self, topic: str, partition: int) -> list[int]:
-        """Whose logs are complete."""
+        """Return the ids of a partition's in-sync replicas."""
         return sorted(self._cluster.isr(topic, partition))
 
     def partition_of(self, topic: str, key: str) -> int:
@@ -89,7 +90,7 @@ class Names:
 
 
 def run(code: str, seed: int | str) -> str:
-    """What an example prints, or what is wrong with it."""
+    """Run an example, and return what it printed, followed by its error if it failed."""
     simulation = Simulation(f"example {seed}")
     under_test = ClusterUnderTest(simulation, "cluster")
     under_test.start()
@@ -101,13 +102,13 @@ def run(code: str, seed: int | str) -> str:
 
     async def example() -> None:
         try:
-            made = eval(compile(code, NAME, "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT), names.all())
-            if made is not None:
-                await made
+            coroutine = eval(compile(code, NAME, "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT), names.all())
+            if coroutine is not None:
+                await coroutine
         except InvariantBroken:
             raise
-        except (Exception, SystemExit) as error:  # noqa: BLE001 - the reader's own
-            output.write(_told(error))
+        except (Exception, SystemExit) as error:  # noqa: BLE001 - any error in the user's code is shown to them
+            output.write(_format_error(error))
         ended.append(True)
 
     with redirect_stdout(output), _silent_brokers():
@@ -121,7 +122,7 @@ def run(code: str, seed: int | str) -> str:
 
 @contextmanager
 def _silent_brokers() -> Iterator[None]:
-    """What they write into their logs is no output of the example."""
+    """Silence the brokers' log, which is not part of the example's output."""
     logger = logging.getLogger("tinykraft")
     level = logger.level
     logger.setLevel(logging.CRITICAL)
@@ -131,8 +132,8 @@ def _silent_brokers() -> Iterator[None]:
         logger.setLevel(level)
 
 
-def _told(error: BaseException) -> str:
-    """An error without the lines of this module."""
+def _format_error(error: BaseException) -> str:
+    """Format an exception with its line in the example, instead of a traceback."""
     frames = [frame for frame in traceback.extract_tb(error.__traceback__) if frame.filename == NAME]
     where = f"line {frames[-1].lineno}: " if frames else ""
     return where + "".join(traceback.format_exception_only(error))

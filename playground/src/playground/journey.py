@@ -1,4 +1,4 @@
-"""One record on its way: to the partition of its key, to the leader, to the followers, acknowledged, and read by every group."""
+"""Sends one record from the browser playground, and times its path: to the leader, the followers and every consumer group."""
 
 from typing import NamedTuple
 from uuid import UUID
@@ -16,15 +16,15 @@ from playground.values import Cluster, Values
 
 ACKS_ALL = -1
 TIMEOUT_MS = 10_000
-# Most happens soon.
+# Poll every millisecond during the first SOON_MS, in which most steps happen, and less often afterwards.
 POLL_MS, SOON_MS, POLL_LATER_MS = 1, 100, 20
-# The wait ends here for replicas that lack it.
+# Stop following the record after this time, even if some replicas still lack it.
 FOLLOWED_MS = 60_000
 CLIENT = "you"
 
 
 class Topic(NamedTuple):
-    """Where the record goes."""
+    """The topic that the record is sent to."""
 
     name: str
     topic_id: UUID
@@ -32,30 +32,29 @@ class Topic(NamedTuple):
 
 
 class Journey(CheckedClient):
-    """Follows one record from its producer through the replicas to every consumer group.
+    """Writes and follows one record. `number` makes the client's name unique, and `record` is the key and the value."""
 
-    `number`: of the record; `record`: key and value.
-    """
-
-    def __init__(self, house: ClusterUnderTest, cluster: Cluster, topic: Topic, number: int, record: tuple[str, str]) -> None:
-        simulation = house.simulation
-        super().__init__(simulation, house.oracle, f"{CLIENT}-{number}", house.brokers)
+    def __init__(
+        self, under_test: ClusterUnderTest, cluster: Cluster, topic: Topic, number: int, record: tuple[str, str]
+    ) -> None:
+        simulation = under_test.simulation
+        super().__init__(simulation, under_test.oracle, f"{CLIENT}-{number}", under_test.brokers)
         self._cluster = cluster
-        self._nodes = {host.name: node_id for node_id, host in house.nodes.items()}
+        self._nodes = {host.name: node_id for node_id, host in under_test.nodes.items()}
         self._topic, self._topic_id, partitions = topic
         self._key, self._text = record
         self._began_ms = simulation.clock.now_ms
         self._partition = partition_for_key(self._key.encode(), partitions)
         self._offset: int | None = None
-        # When each log became longer, by broker, until it is known which record ours is.
-        self._ends: dict[int, list[tuple[int, int]]] = {node_id: [] for node_id in house.nodes}
+        # By broker, the times at which its log grew. They are evaluated once the record's offset is known.
+        self._ends: dict[int, list[tuple[int, int]]] = {node_id: [] for node_id in under_test.nodes}
         self._steps: dict[tuple[str, str], int] = {}
         self.spawn(self._write())
         self._poll()
 
     def values(self) -> Values:
-        """Where it has been, in the order of the times; each step with the broker or the group it is about."""
-        # The leader first where several had it within the same millisecond.
+        """Return the record and its steps so far in time order, each with the broker or group that it concerns."""
+        # If several replicas got the record within the same millisecond, list the leader first.
         leader = next((who for what, who in reversed(self._steps) if what == "sent"), None)
         ordered = sorted(self._steps.items(), key=lambda step: (step[1], step[0][0] == "has" and step[0][1] != leader))
         return {
@@ -104,9 +103,11 @@ class Journey(CheckedClient):
         self._note("acknowledged", "")
 
     def _poll(self) -> None:
-        """Until everybody has it."""
+        """Note which replicas and groups have the record by now, and poll again until all do."""
         snapshot = self._cluster.snapshot()
-        (partition,) = [one for one in snapshot["partitions"] if (one["topic"], one["index"]) == (self._topic, self._partition)]
+        (partition,) = [
+            state for state in snapshot["partitions"] if (state["topic"], state["index"]) == (self._topic, self._partition)
+        ]
         for node_id, ends in self._ends.items():
             end = partition["ends"][str(node_id)]
             if end is None:

@@ -1,7 +1,7 @@
-"""The cluster that lives as long as the page: three brokers, somebody who writes, two groups that read, and what a person may do
-to them. What was promised is checked all the time (`simulation.audit`, `simulation.cluster_oracle`).
+"""The simulated cluster that runs while the browser playground is open: three brokers, a producer and two consumer groups.
 
-`advance` is the only thing that lets time pass. Not here: stories (`stories`), runs from a seed (`replay`).
+`Live.do` applies the user's actions, such as killing a broker, and simulated time passes only in `Live.advance`. The simulation's
+invariants are checked all the time (`simulation.audit`, `simulation.cluster_oracle`).
 """
 
 import logging
@@ -33,7 +33,7 @@ RETENTION = {"segment.ms": "60000", "retention.ms": "300000"}
 BROKERS = {
     "log.retention.check.interval.ms": "10000",
     "offsets.topic.segment.bytes": "1048576",
-    # Each request costs the reader's machine something, so idle brokers ask less often.
+    # Each request costs CPU time in the browser, so idle brokers poll less often.
     "replica.fetch.wait.max.ms": "2000",
     "metadata.max.idle.interval.ms": "5000",
     "metadata.log.segment.ms": "60000",
@@ -42,17 +42,17 @@ BROKERS = {
     "offsets.load.buffer.size": "500000",
 }
 FORGET_EVERY_MS = 10_000
-# Until everything is in sync again.
+# The interval and the number of polls with which `restore` waits for all replicas to be in sync.
 BALANCE_MS, BALANCE_TRIES = 100, 300
 PREFERRED = 0
-# What a person may do, by the names of the methods.
-DEEDS = frozenset({"kill", "start", "pause", "resume", "part", "mend", "fill", "free", "restore", "send"})
+# The names of the methods that the user may call through `do`.
+ACTIONS = frozenset({"kill", "start", "pause", "resume", "part", "mend", "fill", "free", "restore", "send"})
 ROOM_LEFT_BYTES = 100
 LINES_MAX = 200
 
 
 class Lines(logging.Handler):
-    """What the brokers write into their logs, with the time of the simulation."""
+    """Keeps the brokers' latest log messages, each with the simulated time."""
 
     def __init__(self, now_ms: Callable[[], int]) -> None:
         super().__init__(logging.INFO)
@@ -73,7 +73,7 @@ class Live:
         self.admin = Admin(self.simulation, self.under_test.oracle, "admin", self.under_test.brokers)
         self.topic_id: UUID | None = None
         self.consumers: list[Consumer] = []
-        # What was promised and does not hold; then time stands still.
+        # The message of a violated invariant. Once it is set, simulated time stops.
         self.broken: str | None = None
         self._watch = Watch(self.simulation, self.cluster)
         self._journey: Journey | None = None
@@ -90,7 +90,7 @@ class Live:
         self.simulation.later(FORGET_EVERY_MS, self._forget)
 
     def _set_up(self) -> Script:
-        # One that is ready before the others would lead everything.
+        # Wait for all brokers, because one that is ready before the others would lead every partition.
         while not all(host.ready for host in self.under_test.hosts):
             yield self.admin.sleep(20)
         self.topic_id = yield from self.admin.create_topic(TOPIC, PARTITIONS, dict(RETENTION))
@@ -101,7 +101,7 @@ class Live:
             self.consumers.append(member)
 
     def writer(self, name: str, pace: Pace) -> Producer:
-        """Somebody who writes to every partition, with acks=all."""
+        """Start a producer that writes to every partition with acks=all."""
         assert self.topic_id is not None, "the topic is there when the page is"
         return Producer(
             self.simulation,
@@ -123,11 +123,11 @@ class Live:
 
     @property
     def is_ready(self) -> bool:
-        """Whether a record was acknowledged."""
+        """Whether the first record has been acknowledged."""
         return any(partition.acknowledged for partition in self.under_test.oracle.partitions.values())
 
     def advance(self, by_ms: int, budget_ms: float) -> int:
-        """Let so much time pass, unless that takes longer than `budget_ms` of the reader's machine; how much has passed."""
+        """Simulate up to `by_ms`, but stop after `budget_ms` of real time. Returns the simulated milliseconds."""
         began_ms = self.simulation.clock.now_ms
         stop = time.perf_counter() + budget_ms / 1000
         try:
@@ -139,11 +139,11 @@ class Live:
 
     @property
     def has_changed(self) -> bool:
-        """Whether there is more to tell than new records."""
+        """Whether brokers, network or metadata have changed since the last `update`."""
         return bool(self._watch.changes)
 
     def update(self) -> Values:
-        """How everything looks, and what has changed since somebody asked."""
+        """Return the current snapshot, and the changes and log messages since the last call."""
         changes, lines = list(self._watch.changes), list(self._log.lines)
         self._watch.changes.clear()
         self._log.lines.clear()
@@ -155,11 +155,11 @@ class Live:
             "broken": self.broken,
         }
 
-    # What a person may do.
+    # The user's actions.
 
     def do(self, what: str, *arguments: Any) -> None:
-        """One of DEEDS."""
-        assert what in DEEDS, f"nobody can {what}"
+        """Call one of the methods in ACTIONS."""
+        assert what in ACTIONS, f"nobody can {what}"
         getattr(self, what)(*arguments)
 
     def host(self, node_id: int) -> Host:
@@ -179,17 +179,17 @@ class Live:
     def resume(self, node_id: int) -> None:
         self.host(node_id).resume()
 
-    def part(self, one: int, other: int) -> None:
-        """Cut the wire between two brokers; their clients still reach both."""
-        for source, target in ((one, other), (other, one)):
+    def part(self, node_id: int, other: int) -> None:
+        """Cut the network between two brokers. Their clients still reach both."""
+        for source, target in ((node_id, other), (other, node_id)):
             self.simulation.wires.part(self.host(source).name, self.host(target).name)
 
-    def mend(self, one: int, other: int) -> None:
-        for source, target in ((one, other), (other, one)):
+    def mend(self, node_id: int, other: int) -> None:
+        for source, target in ((node_id, other), (other, node_id)):
             self.simulation.wires.mend(self.host(source).name, self.host(target).name)
 
     def fill(self, node_id: int) -> None:
-        """Nearly nothing is left on its disk."""
+        """Fill a broker's disk almost completely."""
         storage = self.host(node_id).storage
         storage.capacity_bytes = storage.used_bytes + ROOM_LEFT_BYTES
 
@@ -197,7 +197,7 @@ class Live:
         self.host(node_id).storage.capacity_bytes = None
 
     def restore(self) -> None:
-        """Mend everything, start what is off, and give each partition back to its first leader."""
+        """Repair all faults, start stopped brokers, and return each partition to its preferred leader."""
         self.simulation.wires.heal()
         for node_id in self.under_test.nodes:
             self.resume(node_id)
@@ -213,7 +213,7 @@ class Live:
             yield self.admin.sleep(BALANCE_MS)
 
     def is_whole(self) -> bool:
-        """Whether every replica is in sync again."""
+        """Return whether every broker is ready and every replica is in sync."""
         return all(host.ready for host in self.under_test.hosts) and all(
             len(self.cluster.isr(TOPIC, index)) == len(cluster.IDS) for index in range(PARTITIONS)
         )

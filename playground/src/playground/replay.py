@@ -1,6 +1,6 @@
-"""A run from its seed, with every fault and every client, as it looked at each moment: to go back and forth in.
+"""Replays a seed of the fault simulation for the browser playground, and records snapshots that the user can step through.
 
-It is the run of `./board simulate --kind KIND --seed SEED`, line by line. It ends when something that was promised does not hold.
+The run is the same, line by line, as `./board simulate --kind KIND --seed SEED`. It ends early if an invariant is violated.
 """
 
 import json
@@ -16,27 +16,27 @@ from simulation.scripted import SCRIPTS
 
 from playground.values import Cluster, Values, Watch
 
-# Runs that show what a planted bug does, soon and plainly: kind or script, and seed. The first needs no fault.
+# For each planted bug, the kind or script and the seed of a run that shows it early. The first needs no fault.
 SHOWN_IN = {
     "acknowledged-at-the-log-end-offset": ("cluster", 1),
     "followers-cut-to-their-high-watermark": ("leader-dies-before-followers-know-the-high-watermark", 0),
     "elections-take-whoever-is-alive": ("leader-dies-while-a-follower-lags", 0),
 }
-TOLD_EVERY_MS = 1000
-# The map of a moment is at most so old.
+PROGRESS_EVERY_MS = 1000
+# The longest interval between two snapshots.
 FRAME_MS = 50
-# Values as the invariants show them: bytes, with a filler behind the number.
+# Matches a record's value in a violation message, to remove its quotes and padding.
 VALUE = re.compile(r"b'([^'|]*)[^']*'")
-# Lines of the wires say what was sent, not what it was.
+# Marks the trace lines of the network, which are not shown.
 WIRES = " wires: "
 
 
 class UnknownRun(Exception):
-    """There is no such run; the message says what there is."""
+    """Raised for an unknown kind or bug, or an invalid seed. The message says what is allowed."""
 
 
 def replay(kind: str, seed: int, bug: str | None, tell: Callable[[int], Any]) -> Values:
-    """The whole run. `tell` hears how far it is, in simulated milliseconds. Raises UnknownRun if the arguments name no run."""
+    """Run a seed, and return its snapshots and trace. `tell` gets the progress in simulated ms. Raises UnknownRun."""
     if kind not in KINDS and kind not in SCRIPTS:
         raise UnknownRun(f"there is no kind {kind!r}; there are {', '.join(KINDS)}")
     if bug is not None and bug not in BUGS:
@@ -52,7 +52,7 @@ def replay(kind: str, seed: int, bug: str | None, tell: Callable[[int], Any]) ->
 
     def progress() -> None:
         tell(simulation.clock.now_ms)
-        simulation.later(TOLD_EVERY_MS, progress)
+        simulation.later(PROGRESS_EVERY_MS, progress)
 
     progress()
     broken = None
@@ -72,7 +72,7 @@ def replay(kind: str, seed: int, bug: str | None, tell: Callable[[int], Any]) ->
 
 
 def replay_json(kind: str, seed: str, bug: str | None, tell: Callable[[int], Any]) -> str:
-    """For the page's worker."""
+    """Call `replay` with the arguments of the page's worker, and return the result as JSON."""
     if not seed.isdecimal():
         raise UnknownRun(f"{seed!r} is no seed; a whole number from 0 is")
     return json.dumps(replay(kind, int(seed), bug, tell), ensure_ascii=False)

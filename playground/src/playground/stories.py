@@ -1,7 +1,8 @@
-"""Five stories: something is broken, and what came of it is measured. The answer to a story's question is what happened.
+"""The five failure experiments ("stories") of the browser playground's lessons.
 
-A story is a script of the simulation: it does what its button says, looks, puts everything back, and ends with a `Verdict`. The
-words are the page's, so that lessons on a real cluster can have the same frame: a question, answers, a button, a verdict.
+In a lesson the user predicts what a fault will do. The story then injects the fault into the live simulated cluster, measures the
+effect, repairs everything, and returns a `Verdict` with the answer that came true. Stories are generators that yield the steps
+they wait for. Their texts are in `web/texts.json`.
 """
 
 from collections.abc import Callable, Generator
@@ -19,22 +20,22 @@ from tinykraft_wire.record.records import Record
 from playground.live import GROUPS, PARTITIONS, TOPIC, Live
 
 POLL_MS = 5
-# Somebody who writes without a pause shows how long nothing is taken.
+# A producer that writes almost continuously shows how long writes are interrupted.
 EAGER = Pace(records_max=1, pause_ms_max=60, long_every=2, filler_max=10, filler_long=10)
-# Shorter is no interruption that anybody would notice, longer is one.
+# An interruption shorter than this counts as brief.
 MOMENT_MS = 1000
 AT_ONCE_MS = 100
 WATCHED_MS = 3000
 AWAY_MS = 6000
-# Until everything is in sync again; the shipped time-outs are longer than those here.
+# The longest wait for the cluster to recover.
 BACK_MS = 30_000
 
 
 @dataclass
 class Verdict:
-    """`answer`: the right one, by its name; `figures`: what the sentences about it have to say.
+    """The result of a story: the name of the correct answer, and the measured values that the page's texts quote.
 
-    "lost" comes from the invariants, which end any story in which something acknowledged is lost (`tab.Tab.update`).
+    No story returns the answer "lost". `tab.Tab.update` gives it when an invariant is violated.
     """
 
     answer: str
@@ -45,14 +46,14 @@ Story = Generator[Step, Any, Verdict]
 
 
 class Stage:
-    """What stories have in common: a writer without pauses, and what it met."""
+    """Helpers for stories. `silences_ms` has each partition's longest gap between two acknowledgements."""
 
     def __init__(self, live: Live) -> None:
         self.live = live
         self.simulation = live.simulation
         self._writer: Producer | None = None
         self._counts = [0] * PARTITIONS
-        self._heard_ms = [0] * PARTITIONS
+        self._last_ack_ms = [0] * PARTITIONS
         self.silences_ms = [0] * PARTITIONS
         self._began = 0
 
@@ -64,7 +65,7 @@ class Stage:
         return lambda resume: self.simulation.later(duration_ms, lambda: resume(None))
 
     def until(self, holds: Callable[[], object], within_ms: int = BACK_MS) -> Generator[Step, Any, int]:
-        """Wait until it holds, or for so long; how long that was."""
+        """Wait until the condition holds or `within_ms` have passed, and return the time waited."""
         began_ms = self.now_ms
         while not holds() and self.now_ms - began_ms < within_ms:
             yield self.sleep(POLL_MS)
@@ -78,35 +79,35 @@ class Stage:
         return len(partition.acknowledged) + partition.expired
 
     def write(self) -> None:
-        """Somebody writes to every partition from now on, and does not stop."""
+        """Start a producer that writes continuously to every partition."""
         self._writer = self.live.writer(f"eager-{self.now_ms}", EAGER)
         self._began = sum(map(self._acknowledged, range(PARTITIONS)))
         self.measure()
-        self._listen()
+        self._track_gaps()
 
     def measure(self) -> None:
-        """Silences count from now on."""
-        self._heard_ms, self.silences_ms = [self.now_ms] * PARTITIONS, [0] * PARTITIONS
+        """Reset the measured gaps between acknowledgements."""
+        self._last_ack_ms, self.silences_ms = [self.now_ms] * PARTITIONS, [0] * PARTITIONS
 
-    def _listen(self) -> None:
+    def _track_gaps(self) -> None:
         assert self._writer is not None
         for index in range(PARTITIONS):
             count = self._acknowledged(index)
             if count != self._counts[index]:
-                self._counts[index], self._heard_ms[index] = count, self.now_ms
-            self.silences_ms[index] = max(self.silences_ms[index], self.now_ms - self._heard_ms[index])
+                self._counts[index], self._last_ack_ms[index] = count, self.now_ms
+            self.silences_ms[index] = max(self.silences_ms[index], self.now_ms - self._last_ack_ms[index])
         if not self._writer.stopping:
-            self.simulation.later(POLL_MS, self._listen)
+            self.simulation.later(POLL_MS, self._track_gaps)
 
     def written(self) -> dict[str, int]:
-        """The writer stops; what it wrote, and what was lost of it."""
+        """Stop the producer, and return the numbers of records that were acknowledged and lost."""
         assert self._writer is not None
         self._writer.stopping = True
         snapshot = self.live.cluster.snapshot()
         return {"written": sum(map(self._acknowledged, range(PARTITIONS))) - self._began, "lost": snapshot["lost"]}
 
     def put_back(self) -> Generator[Step, Any, int]:
-        """Everything is mended and in sync again, and led by whom it was made for; how long it took to be in sync."""
+        """Repair all faults and restore the preferred leaders. Returns how long the replicas took to be in sync."""
         self.live.restore()
         took_ms = yield from self.until(self.live.is_whole)
         yield from self.until(self.live.is_balanced)
@@ -117,7 +118,7 @@ class Stage:
 
 
 def leader_dies(stage: Stage) -> Story:
-    """The broker that leads partition 0 is killed while somebody writes to it."""
+    """Kill the leader of partition 0 while a producer writes to it."""
     live = stage.live
     stage.write()
     yield stage.sleep(500)
@@ -136,15 +137,15 @@ def leader_dies(stage: Stage) -> Story:
 
 
 def follower_behind(stage: Stage) -> Story:
-    """The wire between a leader and one of its followers is cut; neither is the controller, which would take it for dead."""
+    """Cut the network between a leader and a follower. Neither is the controller, which would fence the other."""
     live = stage.live
     stage.write()
     yield stage.sleep(500)
     controller = live.cluster.controller()
-    index = next(one for one in range(PARTITIONS) if live.cluster.leader(TOPIC, one) != controller)
+    index = next(number for number in range(PARTITIONS) if live.cluster.leader(TOPIC, number) != controller)
     leader = live.cluster.leader(TOPIC, index)
     assert leader is not None, "everything was put back before"
-    follower = next(one for one in live.under_test.nodes if one not in (leader, controller))
+    follower = next(node_id for node_id in live.under_test.nodes if node_id not in (leader, controller))
     stage.measure()
     live.part(leader, follower)
     yield from stage.until(lambda: follower not in live.cluster.isr(TOPIC, index))
@@ -158,7 +159,7 @@ def follower_behind(stage: Stage) -> Story:
 
 
 def no_majority(stage: Stage) -> Story:
-    """Two of three brokers die, and later one of them comes back."""
+    """Kill two of the three brokers, and later restart one of them."""
     live = stage.live
     stage.write()
     yield stage.sleep(500)
@@ -166,7 +167,7 @@ def no_majority(stage: Stage) -> Story:
     for node_id in live.under_test.nodes:
         if node_id != last:
             live.kill(node_id)
-    yield stage.sleep(MOMENT_MS)  # answers that were under way
+    yield stage.sleep(MOMENT_MS)  # Let the responses in flight arrive.
     taken = live.cluster.snapshot()["acknowledged"]
     yield stage.sleep(AWAY_MS)
     taken = live.cluster.snapshot()["acknowledged"] - taken
@@ -183,9 +184,9 @@ def no_majority(stage: Stage) -> Story:
 
 
 def coordinator_dies(stage: Stage) -> Story:
-    """The broker that keeps the offsets of a group is killed."""
+    """Kill the coordinator of a consumer group."""
     live, group = stage.live, GROUPS[0]
-    member = next(one for one in live.consumers if one.group == group)
+    member = next(consumer for consumer in live.consumers if consumer.group == group)
     yield from stage.until(lambda: member.positions and live.cluster.coordinator(group))
     before = live.cluster.coordinator(group)
     assert before is not None, "everything was put back before"
@@ -207,12 +208,12 @@ def coordinator_dies(stage: Stage) -> Story:
 
 
 def acks(stage: Stage) -> Story:
-    """One follower hangs; three records are written, and each waits for somebody else."""
+    """Pause one follower, and time three writes with acks=0, acks=1 and acks=all."""
     live = stage.live
     leader = live.cluster.leader(TOPIC, 0)
     assert leader is not None, "everything was put back before"
     controller = live.cluster.controller()
-    hanging = next(one for one in live.under_test.nodes if one not in (leader, controller))
+    hanging = next(node_id for node_id in live.under_test.nodes if node_id not in (leader, controller))
     live.pause(hanging)
     yield stage.sleep(AT_ONCE_MS)
     began_ms, answered_ms = stage.now_ms, {0: 0}
@@ -228,7 +229,7 @@ def acks(stage: Stage) -> Story:
 
 
 def _write_with(stage: Stage, leader: int, number: int, answered_ms: dict[int, int]) -> ClientConnection:
-    """One record with these acks; nobody answers one with 0."""
+    """Send one record with acks=`number`, and store its latency in `answered_ms`. With 0 there is no response."""
     live, began_ms = stage.live, stage.now_ms
     assert live.topic_id is not None
     value = f"acks={'all' if number < 0 else number}".encode()

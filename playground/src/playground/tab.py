@@ -1,4 +1,7 @@
-"""What the page's worker calls: plain arguments go in, JSON comes out."""
+"""The interface between the browser playground's JavaScript worker (`web/engine.js`) and the simulated cluster.
+
+It takes plain arguments, and returns JSON. A "story" is one of the lessons' failure experiments (see `stories`).
+"""
 
 import json
 from collections.abc import Generator
@@ -14,46 +17,49 @@ START_STEP_MS = 5
 
 
 class Tab:
-    """The live cluster and the stories that are told on it."""
+    """The live cluster of one browser tab, and the story that is running on it, if any."""
 
     def __init__(self) -> None:
         self._live = Live()
-        self._told: dict[str, Any] | None = None
-        self._telling: str | None = None
+        self._verdict: dict[str, Any] | None = None
+        self._running_story: str | None = None
         while not self._live.is_ready and self._live.broken is None:
             self._live.advance(START_STEP_MS, float("inf"))
 
     def advance(self, by_ms: int, budget_ms: float) -> bool:
-        """See `Live.advance`; whether anything happened that the page should show at once."""
+        """Let simulated time pass (see `Live.advance`). Returns whether the page should be updated at once."""
         self._live.advance(by_ms, budget_ms)
-        return self._live.has_changed or self._told is not None
+        return self._live.has_changed or self._verdict is not None
 
     def do(self, what: str, arguments: str) -> None:
-        """While a story is told, nobody breaks or mends anything else: it ends with what it has measured."""
-        if self._telling is None or what == "send":
+        """Apply a user's action. During a story only "send" is allowed, because faults would distort its measurements."""
+        if self._running_story is None or what == "send":
             self._live.do(what, *json.loads(arguments))
 
     def tell(self, name: str) -> None:
-        """Begin a story, unless another one is being told."""
-        if self._telling is None:
-            self._telling = name
-            self._live.admin.spawn(self._tell(name))
+        """Start a story, unless another one is running."""
+        if self._running_story is None:
+            self._running_story = name
+            self._live.admin.spawn(self._run_story(name))
 
-    def _tell(self, name: str) -> Generator[Step, Any, None]:
+    def _run_story(self, name: str) -> Generator[Step, Any, None]:
         stage = Stage(self._live)
         yield from stage.put_back()
         verdict = yield from STORIES[name](stage)
-        self._told = {"story": name, "answer": verdict.answer, "figures": verdict.figures}
-        self._telling = None
+        self._verdict = {"story": name, "answer": verdict.answer, "figures": verdict.figures}
+        self._running_story = None
 
     def update(self) -> str:
-        """See `Live.update`; with the verdict of a story once it has ended."""
-        if self._telling is not None and self._live.broken is not None:
-            self._told, self._telling = {"story": self._telling, "answer": "lost", "figures": {"why": self._live.broken}}, None
-        told, self._told = self._told, None
-        return json.dumps({**self._live.update(), "telling": self._telling, "told": told}, ensure_ascii=False)
+        """Return `Live.update` as JSON, with the running story's name and, once, the verdict of a finished one."""
+        if self._running_story is not None and self._live.broken is not None:
+            self._verdict, self._running_story = (
+                {"story": self._running_story, "answer": "lost", "figures": {"why": self._live.broken}},
+                None,
+            )
+        verdict, self._verdict = self._verdict, None
+        return json.dumps({**self._live.update(), "telling": self._running_story, "told": verdict}, ensure_ascii=False)
 
 
 def run_example(code: str, seed: str) -> str:
-    """What it prints."""
+    """Run one of the documentation's examples, and return its output."""
     return examples.run(code, seed)

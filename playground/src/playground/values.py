@@ -1,7 +1,6 @@
-"""What a simulated cluster looks like, as plain values: all that the page's map knows, and all that it needs of a real one.
+"""Takes snapshots of a simulated Kafka cluster as JSON-ready values, which the browser playground draws as a map.
 
-What is off looks as it did when it was seen last. `Watch` notes how the cluster looked whenever something about its brokers and
-leaders changed, with the time.
+A stopped broker's logs are shown as they were last seen. `Watch` collects a snapshot whenever brokers or metadata change.
 """
 
 from collections import deque
@@ -17,25 +16,25 @@ from tinykraft.metadata.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 
 Values = dict[str, Any]
 WATCH_MS = 10
-# So many changes wait for a page that does not ask; the oldest are given up.
+# At most this many snapshots wait for the page to fetch them; the oldest are dropped.
 CHANGES_MAX = 1000
 NOBODY = -1
 
 
 class Cluster:
-    """The hosts of a simulation, seen from outside. `groups`: those to tell of."""
+    """Reads the state of a simulation's hosts. `groups` names the consumer groups to include."""
 
-    def __init__(self, simulation: Simulation, hosts: Sequence[Host], ledger: Oracle, groups: Sequence[str]) -> None:
+    def __init__(self, simulation: Simulation, hosts: Sequence[Host], oracle: Oracle, groups: Sequence[str]) -> None:
         self._simulation = simulation
         self._hosts = {host.config.node_id: host for host in hosts}
-        self._oracle = ledger
+        self._oracle = oracle
         self._groups = groups
-        # What was seen last, of brokers and of the metadata that they had.
+        # The last known metadata and log end offsets, which are shown while brokers are down.
         self._seen: MetadataImage | None = None
         self._ends: dict[tuple[int, str, int], int] = {}
 
     def snapshot(self) -> Values:
-        """Everything, as it is now."""
+        """Return the current brokers, partitions and groups, and the counts of acknowledged and lost records."""
         image = self._image()
         topics = sorted(image.topics.items()) if image is not None else []
         shown = [(name, topic) for name, topic in topics if name not in (CONSUMER_OFFSETS, TRANSACTION_STATE)]
@@ -49,12 +48,12 @@ class Cluster:
                 for index, partition in sorted(topic.partitions.items())
             ],
             "groups": [self._group(group, image) for group in self._groups],
-            "acknowledged": sum(len(one.acknowledged) + one.expired for one in self._oracle.partitions.values()),
-            "lost": sum(len(one.lost) for one in self._oracle.partitions.values()),
+            "acknowledged": sum(len(known.acknowledged) + known.expired for known in self._oracle.partitions.values()),
+            "lost": sum(len(known.lost) for known in self._oracle.partitions.values()),
         }
 
     def signature(self) -> object:
-        """Differs when the brokers, their wires or what was agreed on differ: cheap to ask for, and often."""
+        """Return a cheap value that changes whenever the brokers, the network or the metadata change."""
         wires = self._simulation.wires
         hosts = [(host.broker is None, host.ready, host.paused, host.storage.capacity_bytes) for host in self._hosts.values()]
         image = self._image()
@@ -90,7 +89,7 @@ class Cluster:
         return self.leader(CONSUMER_OFFSETS, partition_of(group, len(found.partitions))) if found is not None else None
 
     def end(self, node_id: int, topic: str, index: int) -> int | None:
-        """Where a broker's log of a partition ends, or ended when the broker was seen last; None when it never was."""
+        """Return the end offset of a broker's replica, now or when it was last seen, or None if it never was."""
         broker = self._hosts[node_id].broker
         services = getattr(broker, "services", None)
         found = services.replicas.partitions.get((topic, index)) if services is not None else None
@@ -106,9 +105,11 @@ class Cluster:
 
     def _broker(self, node_id: int, host: Host) -> Values:
         state = "off" if host.broker is None else "paused" if host.paused else "ready" if host.ready else "starting"
-        wires, others = self._simulation.wires, [one for one in self._hosts.values() if one is not host]
+        wires, others = self._simulation.wires, [other for other in self._hosts.values() if other is not host]
         apart = [
-            one.config.node_id for one in others if not wires.passes(one.name, host.name) or not wires.passes(host.name, one.name)
+            other.config.node_id
+            for other in others
+            if not wires.passes(other.name, host.name) or not wires.passes(host.name, other.name)
         ]
         values = {"id": node_id, "state": state, "disk_is_full": host.storage.capacity_bytes is not None, "apart_from": apart}
         return values if host.config.is_broker else values | {"controller_only": True}
@@ -124,7 +125,7 @@ class Cluster:
             "epoch": partition.leader_epoch,
             "replicas": list(partition.replicas),
             "isr": list(partition.isr),
-            "ends": {str(one): self.end(one, topic, index) for one in partition.replicas},
+            "ends": {str(node_id): self.end(node_id, topic, index) for node_id in partition.replicas},
             "committed_end": led.high_watermark if led is not None else None,
         }
 

@@ -1,4 +1,4 @@
-"""Whole clusters in one thread, on a virtual clock, with simulated disks and wires: the same history from the same seed."""
+"""Deterministic simulation of tinykraft clusters in one thread, with a virtual clock and simulated disks and network."""
 
 from tinykraft_wire.aliases import install
 

@@ -1,4 +1,8 @@
-"""Administrators: one creates, changes and deletes topics, others check that acknowledged changes persist."""
+"""Simulated Kafka admin clients: `Admin` changes topics, and `Observer` checks that acknowledged changes persist.
+
+Both report to the oracle, which records what the brokers have acknowledged. Their methods are generators that yield the steps
+they wait for (see `script`), and raise InvariantBroken for a response that a correct broker never gives.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 from uuid import UUID
@@ -28,12 +32,12 @@ from simulation.world import Simulation
 
 TOPIC_RESOURCE = 2
 SET = 0
-# UNKNOWN_TOPIC_OR_PARTITION and similar errors are final results here, not retriable.
+# The last version of OffsetFetch that identifies topics by name.
 NAMED_UNTIL = 9
 
 
 class Admin(CheckedClient):
-    """Creates topics and changes them as `plan` says; records acknowledged changes in the oracle."""
+    """Creates, changes and deletes topics, retrying until the broker acknowledges, and records each change in the oracle."""
 
     def create_topic(self, name: str, partitions: int = 3, settings: Mapping[str, str] | None = None) -> Script:
         try:
@@ -45,7 +49,7 @@ class Admin(CheckedClient):
         return topic_id
 
     def id_of(self, name: str) -> Script:
-        """The id of a topic; a broker that lags behind may return that of an earlier one with this name, which is ignored."""
+        """Return a topic's id. A lagging broker may return the id of a deleted topic of that name; then ask again."""
         while True:
             topic_id = yield from super().id_of(name)
             if not self.oracle.responses_lag or topic_id not in self.oracle.doomed:
@@ -151,12 +155,12 @@ class Admin(CheckedClient):
 
 
 class Observer(CheckedClient):
-    """Checks topics, settings and groups periodically."""
+    """Periodically reads topics, settings and committed offsets, and checks them against the oracle."""
 
     def __init__(
-        self, simulation: Simulation, ledger: Oracle, name: str, brokers: str | Sequence[str], groups: list[str]
+        self, simulation: Simulation, oracle: Oracle, name: str, brokers: str | Sequence[str], groups: list[str]
     ) -> None:
-        super().__init__(simulation, ledger, name, brokers)
+        super().__init__(simulation, oracle, name, brokers)
         self.groups = groups
         self.checks = 0
         self.spawn(self._run())
@@ -205,7 +209,7 @@ class Observer(CheckedClient):
         response = yield self.asked(request, version_max=NAMED_UNTIL, host=host)
         if not isinstance(response, OffsetFetchResponse) or response.groups[0].error_code:
             return
-        # What the response leaves out, the group does not have. Offsets go with their topic.
+        # A partition missing from the response has no committed offset. Deleting a topic also deletes its offsets.
         doomed = {topic.name for topic_id, topic in self.oracle.topics.items() if topic_id in self.oracle.doomed}
         offsets = {name: NO_OFFSET for name in before if name[0] == group and name[1] not in doomed}
         for topic in response.groups[0].topics:

@@ -1,4 +1,4 @@
-"""A single broker: its settings, the kinds of runs, and the conditions of full recovery."""
+"""Sets up simulation runs with a single broker: its settings, the faults of each kind of run, and the final checks."""
 
 from collections.abc import Mapping
 
@@ -11,7 +11,7 @@ BROKER = "broker-1"
 FAULTS_UNTIL_MS = 18_000
 # A dead member is detected after 6 s, a rebalance takes 5, a lost response 15: all of it twice.
 SERVED_WITHIN_MS = 60_000
-# Only records that were acknowledged with acks=all are promised: a run with few of them proves little.
+# Only records acknowledged with acks=all are guaranteed, so a run with few of them proves little.
 ACKNOWLEDGED_MIN = 200
 SETTINGS = {
     "offsets.topic.num.partitions": "2",
@@ -22,7 +22,7 @@ SETTINGS = {
     "replica.high.watermark.checkpoint.interval.ms": "1000",
     "auto.create.topics.enable": "false",
 }
-# Faults by the kind of a run.
+# The names of the faults that each kind of run draws from (see `faults`).
 KINDS = {
     "process": (*faults.PROCESS_DEATHS, *faults.CLEAN_STOPS, *faults.NETWORK_FAULTS),
     "pipelined": (*faults.PROCESS_DEATHS, *faults.NETWORK_FAULTS),
@@ -38,8 +38,8 @@ KINDS = {
 }
 
 
-class Alone:
-    """A single broker as the cluster under test."""
+class SingleBroker:
+    """A single broker as the system under test. It has the same interface as `cluster.Cluster`."""
 
     kinds: Mapping[str, tuple[str, ...]] = KINDS
     faults_until_ms = FAULTS_UNTIL_MS
@@ -64,11 +64,11 @@ class Alone:
         self.host.start()
 
     def waits_for(self) -> str | None:
-        """The first unfinished condition."""
+        """Describe what has not yet recovered from the faults, or return None."""
         return None if self.host.ready else "the broker is not ready"
 
     def check_end(self) -> None:
-        """The broker had no unexpected errors, and now stops and starts cleanly."""
+        """Check that the broker had no unexpected errors, and that it stops and restarts cleanly."""
         if self.host.fatal:
             raise InvariantBroken(f"the broker gave up: {self.host.fatal[0]}")
         if self.host.not_started and not set(faults.DISK_FAULTS) & set(self.kinds[self.kind]):

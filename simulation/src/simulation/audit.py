@@ -1,14 +1,12 @@
-"""A cluster seen from outside: its disks and committed metadata, and whether they agree with the responses to clients.
+"""Checks the replication invariants of a simulated cluster by reading its brokers' disks and committed metadata.
 
-`look` reads new data on the disks of all running brokers. What must always hold:
-
+`Audit.scan` reads new data on the disks of all running brokers. These invariants always hold:
 - offset and epoch identify a batch: no two replicas have different batches with the same ones (partitions and metadata)
 - the quorum has one leader in an epoch, and each voter votes once in an epoch
 - there is one history of committed metadata: what one broker considers committed is in the log of every other broker that has
   reached that offset; brokers that have applied the metadata up to the same offset have the same image
 
-And, as long as the disk budget (`budget`) is kept:
-
+These hold as long as power cuts have left each partition an intact replica (see `budget`):
 - records acknowledged with acks=all, or read by a consumer, are in the log of every member of the ISR
 - below the high watermarks that two replicas have written to disk, their logs are equal
 - a batch of a transaction is committed on all replicas or aborted on all, whatever each has compacted
@@ -43,17 +41,17 @@ NOBODY = -1
 
 
 def is_clean(host: Host) -> bool:
-    """Whether a broker has stopped cleanly and has not been started since: everything is durable."""
+    """Return whether a broker has stopped cleanly and not started since, so that all its data is durable."""
     return CLEAN_MARKER in host.storage.inside(DATA)
 
 
 def _comparable(image: MetadataImage) -> MetadataImage:
-    """Without the offsets of registrations, which a snapshot does not keep."""
-    return replace(image, brokers={node_id: replace(one, registered_at=-1) for node_id, one in image.brokers.items()})
+    """Return the image without the offsets of broker registrations, which a snapshot does not keep."""
+    return replace(image, brokers={node_id: replace(broker, registered_at=-1) for node_id, broker in image.brokers.items()})
 
 
 class Audit:
-    """Checks the disks and the committed metadata of a cluster from outside. `hosts` by node id."""
+    """Checks the disks and the committed metadata of a cluster. `hosts` maps node ids to hosts."""
 
     def __init__(self, simulation: Simulation, hosts: Mapping[int, Host]) -> None:
         self.simulation = simulation
@@ -91,7 +89,7 @@ class Audit:
         self._unfenced_deaths: dict[int, tuple[int, bool]] = {}
         self.quorum_epoch = 0
         self._metadata_key: Key | None = None
-        # For further checks: a batch of the metadata is in a node's log, such a batch is committed, and a node has voted.
+        # Hooks for further checks, called when a node appends a metadata batch, when one is committed, and when a node votes.
         self.on_appended: Callable[[Batch], None] = lambda batch: None
         self.on_committed: Callable[[Batch], None] = lambda batch: None
         self.on_voted: Callable[[int], None] = lambda node_id: None
@@ -154,7 +152,7 @@ class Audit:
         self.recheck(change.key)
 
     def _read_starts(self, node_id: int) -> None:
-        """A partition may begin within a segment; only its broker knows where."""
+        """Ask the broker for its log start offsets. They may lie within a segment, so the disk does not show them."""
         broker = self.hosts[node_id].broker
         if broker is None:
             return
@@ -189,7 +187,7 @@ class Audit:
             self._led(leader, epoch)
 
     def _forget_unfinished_vote(self, node_id: int) -> None:
-        """A node that still waits for its vote to be durable has told nobody, so a power cut may take the vote back."""
+        """Forget a vote that is not durable yet. The node has not sent it, so a power cut may undo it."""
         storage = self.hosts[node_id].storage
         if node_id in self._new_votes and (storage.is_interrupted or storage.fsyncs(Lane.QUORUM).waiting):
             directory = storage.inside(DATA)[METADATA_DIRECTORY.rpartition("/")[2]]
@@ -197,7 +195,7 @@ class Audit:
                 del self._votes[node_id, self._new_votes.pop(node_id)], self._quorum_files[node_id]
 
     def _check_high_watermarks(self, node_id: int) -> None:
-        """Below its high watermark a replica considers its log committed: there all logs must be equal."""
+        """Check that all replicas have equal logs below the high watermarks that they have checkpointed."""
         file: Any = self.hosts[node_id].storage.inside(DATA).get(HIGH_WATERMARKS)
         if file is None or file is self._checkpoints.get(node_id) or self.budget.exceeded:
             return
@@ -220,7 +218,7 @@ class Audit:
     def high_watermarks(self, key: Key) -> set[int]:
         """The high watermarks that the replicas of a partition have written to disk."""
         partition = self.view.partitions[key]
-        return {self._noted_high_watermarks(one).get((partition.topic, key[1]), 0) for one in partition.replicas}
+        return {self._noted_high_watermarks(node_id).get((partition.topic, key[1]), 0) for node_id in partition.replicas}
 
     # Metadata.
 
@@ -307,7 +305,7 @@ class Audit:
     # Committed records.
 
     def learn(self, key: Key, offset: int, value: bytes) -> None:
-        """A client has learned that this record is committed."""
+        """Record that a client knows this record to be committed; the next scan looks for it on every ISR member."""
         committed = self.committed.setdefault(key, {})
         if offset not in committed:
             committed[offset] = value
@@ -375,13 +373,13 @@ class Audit:
         return next(node_id for node_id, known in self.hosts.items() if known is host)
 
     def started(self, host: Host) -> None:
-        """A broker is ready: its logs are checked from now on."""
+        """Resume checking the logs of a broker that has become ready."""
         self._unrecovered.discard(self._id_of(host))
         self.scan()
         self.compare_images()
 
     def stopped(self, host: Host) -> None:
-        """Nothing to record."""
+        """Do nothing: a clean stop loses no data."""
 
     def crashes(self, host: Host, mode: CrashMode) -> None:
         """Record the crash of a process or a machine."""
@@ -408,7 +406,7 @@ class Audit:
         self.occurred["disk replaced"] += 1
 
     def _forget_disk(self, node_id: int) -> None:
-        """The disk may have lost anything that was read before."""
+        """Discard what was read from a disk, because it may have lost any of it."""
         self._unrecovered.add(node_id)
         self.disks[node_id] = Disk(self.hosts[node_id].storage)
         self._restarts.pop(node_id, None)

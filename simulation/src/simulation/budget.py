@@ -1,12 +1,12 @@
-"""How much a cluster may lose and still keep its promises, judged from outside.
+"""Decides whether a simulated power cut or disk loss is one that replication must survive. That limit is the "disk budget".
 
 Any number of processes may die, at any time. A host may lose power, and with it data that was not fsynced, if each of its
-partitions has another replica with all committed records, running or not: one in the ISR or the ELR that is not *torn*. A
-replica is torn from a power cut until its host is back in all its ISRs. A power failure after a clean stop costs nothing, and
-neither does any when every record is fsynced before it is acknowledged.
+partitions has another replica with all committed records, running or not: one in the ISR or the ELR (eligible leader replicas)
+that is not *torn*. A replica is torn from a power cut until its host is back in all its ISRs. A power cut after a clean stop
+loses nothing, and neither does any when every record is fsynced before it is acknowledged.
 
-A host may lose its whole disk under the same condition, whatever was fsynced, and only when the last host that did is back in all
-its ISRs: the quorum has to keep a copy of the committed metadata too.
+A host may lose its whole disk (be *wiped*) under the same condition, regardless of fsyncs, and only once the previously wiped
+host is back in all its ISRs, because the quorum must also keep a copy of the committed metadata.
 """
 
 from collections.abc import Mapping
@@ -18,7 +18,7 @@ from simulation.world import Host
 
 
 class Budget:
-    """Decides how much data a cluster may lose and still be held to its guarantees. `hosts` by node id."""
+    """Tracks the hosts that have lost data, and counts in `exceeded` the losses that were too many. `hosts` is by node id."""
 
     def __init__(self, view: MetadataView, hosts: Mapping[int, Host]) -> None:
         self._view = view
@@ -29,17 +29,17 @@ class Budget:
         # Those of them that have lost their whole disk.
         self.wiped: set[int] = set()
         self.exceeded = 0
-        # flush.messages=1: a power cut may take nothing that was promised.
+        # True with flush.messages=1, where no power cut may lose an acknowledged record.
         self.unlimited = False
 
     def allows(self, host: Host, mode: CrashMode) -> bool:
-        """Whether every partition still has an intact replica after this death."""
+        """Return whether every partition would still have an intact replica after this crash."""
         if mode != "torn" or self.unlimited:
             return True
         return self._has_other_copies(host)
 
     def allows_wipe(self, host: Host) -> bool:
-        """Whether every partition and the metadata survive the loss of this host's disk."""
+        """Return whether every partition and the metadata would survive the loss of this host's disk."""
         return self.wiped <= {self._ids[host.name]} and self._has_other_copies(host)
 
     def wipe(self, host: Host) -> None:
@@ -57,7 +57,7 @@ class Budget:
         return dying not in partition.replicas or bool(complete - {dying})
 
     def died(self, host: Host, mode: CrashMode) -> bool:
-        """Record a death; returns whether it was within the budget."""
+        """Record a crash, and return whether it was within the budget."""
         allowed = self.allows(host, mode)
         self.exceeded += not allowed
         if mode == "torn" and not self.unlimited:
@@ -65,11 +65,11 @@ class Budget:
         return allowed
 
     def settle(self) -> list[int]:
-        """Remove hosts that are back in all their ISRs; returns them."""
+        """Count hosts that are back in all their ISRs as intact again, and return their node ids."""
         back = []
         for node_id in list(self.torn):
-            mine = [one for one in self._view.partitions.values() if node_id in one.replicas]
-            if self._hosts[node_id].ready and all(node_id in one.isr for one in mine):
+            hosted = [partition for partition in self._view.partitions.values() if node_id in partition.replicas]
+            if self._hosts[node_id].ready and all(node_id in partition.isr for partition in hosted):
                 del self.torn[node_id]
                 self.wiped.discard(node_id)
                 back.append(node_id)

@@ -1,8 +1,8 @@
-"""A broker that is alive and reachable is not fenced.
+"""Checks in a simulated cluster that the controller never fences (declares dead) a broker that is alive and reachable.
 
-That is judged from outside: all machines run, and none has been slow, partitioned or broken for long enough that earlier faults
-have no effect. Full listeners and failing name look-ups are no excuse. Neither is a network partition that had healed before the
-controller was elected, however short a time ago.
+A fencing is a violation if all machines run, and none has been slow, partitioned or broken for long enough that earlier faults
+have no effect. Full listeners and failing DNS lookups do not justify it. Neither does a network partition that had healed before
+the controller was elected, however recently.
 """
 
 from collections.abc import Sequence
@@ -12,11 +12,11 @@ from simulation.metadata_view import BrokerView, MetadataView
 from simulation.oracle import broken
 from simulation.world import Host, Simulation
 
-# A session (3 s), and the time until a fencing is committed and seen.
+# How long a fault may still cause a fencing: a broker session (3 s), plus the time to commit and observe it.
 FORGOTTEN_MS = 5000
 
 
-class Calm:
+class FencingCheck:
     """Checks that no broker is fenced while it is alive and reachable."""
 
     def __init__(self, simulation: Simulation, hosts: Sequence[Host], view: MetadataView) -> None:
@@ -25,19 +25,19 @@ class Calm:
         self._view = view
         self._usual_delay_ms = simulation.wires.delay_ms_max
         self._since_ms = 0
-        # Since when all machines are well, and the epoch of the quorum when the network was first seen in order again.
-        self._well_since_ms = 0
+        # Since when all machines have been healthy, and the quorum's epoch when the network was first seen healed.
+        self._healthy_since_ms = 0
         self._healed_in: int | None = None
-        # Each broker's epoch at the last check, and how often it had been fenced: a fence may be over before the next.
+        # Each broker's epoch and number of fencings at the last check. A fencing may begin and end between two checks.
         self._seen: dict[int, tuple[int, int]] = {}
 
     def check(self) -> None:
         """Raises InvariantBroken if a broker was fenced without a reason."""
         now = self._simulation.clock.now_ms
-        if not self._is_calm():
+        if not self._is_fault_free():
             self._since_ms = now
-        if not all(self._is_well(host) for host in self._hosts):
-            self._well_since_ms = now
+        if not all(self._is_healthy(host) for host in self._hosts):
+            self._healthy_since_ms = now
         if self._since_ms == now or self._simulation.wires.full:
             self._healed_in = None
         elif self._healed_in is None:
@@ -52,13 +52,13 @@ class Calm:
         if now_ms - self._since_ms > FORGOTTEN_MS:
             return False
         by_a_later_controller = self._healed_in is not None and broker.fenced_in > self._healed_in
-        return not by_a_later_controller or now_ms - self._well_since_ms <= FORGOTTEN_MS
+        return not by_a_later_controller or now_ms - self._healthy_since_ms <= FORGOTTEN_MS
 
-    def _is_calm(self) -> bool:
+    def _is_fault_free(self) -> bool:
         wires = self._simulation.wires
         quiet = wires.delay_ms_max <= self._usual_delay_ms and wires.is_whole
-        return quiet and all(self._is_well(host) for host in self._hosts)
+        return quiet and all(self._is_healthy(host) for host in self._hosts)
 
-    def _is_well(self, host: Host) -> bool:
+    def _is_healthy(self, host: Host) -> bool:
         storage = host.storage
         return host.ready and not host.paused and storage.fsync_delay_ms <= USUAL_FSYNC_MS and storage.capacity_bytes is None

@@ -1,6 +1,6 @@
-"""Three or five brokers in one simulation: their settings, the kinds of runs, and the conditions of full recovery.
+"""Sets up simulation runs with three or five brokers: their settings, the faults of each kind of run, and the final checks.
 
-Each is broker and controller, on a host of its own. Time-outs are shorter than the defaults, so that a minute is enough.
+Each node is broker and controller, on a host of its own. Timeouts are shorter than the defaults, so that a minute is enough.
 """
 
 from collections import Counter
@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from simulation import cluster_faults as faults
 from simulation import disk_faults, impostors, network_faults
 from simulation.audit import Audit
-from simulation.calm import Calm
+from simulation.calm import FencingCheck
 from simulation.cluster_faults import ClusterFaultPlan
 from simulation.cluster_oracle import ClusterOracle
 from simulation.disk_view import Key
@@ -23,7 +23,7 @@ FIVE_IDS = (1, 2, 3, 4, 5)
 
 
 def _voters(ids: tuple[int, ...]) -> str:
-    return ",".join(f"{one}@broker-{one}:{PORT + 1}" for one in ids)
+    return ",".join(f"{node_id}@broker-{node_id}:{PORT + 1}" for node_id in ids)
 
 
 SETTINGS = {
@@ -52,7 +52,7 @@ SETTINGS = {
     # Roughly the number that the clients of a run need.
     "max.connections": "40",
 }
-# Of the kinds whose names end with FIVE. Topics keep three replicas; coordinators go on with two of their four replicas away.
+# Kinds whose names end with FIVE have five nodes. Topics keep three replicas; coordinators survive losing two of their four.
 FIVE = "-five"
 FIVE_SETTINGS = {
     "controller.quorum.voters": _voters(FIVE_IDS),
@@ -62,11 +62,11 @@ FIVE_SETTINGS = {
 }
 FAULTS_UNTIL_MS = 48_000
 RUN_MS = 61_000
-# Only records that were acknowledged with acks=all are promised: a run with few of them proves little.
+# Only records acknowledged with acks=all are guaranteed, so a run with few of them proves little.
 ACKNOWLEDGED_MIN = 500
-# A lost request is given up after 4 s, a session after 3, a connection attempt to a silent host after 10: all of it twice.
+# Twice the timeouts of a request (4 s), a session (3 s) and a connection attempt to a silent host (10 s).
 SERVED_WITHIN_MS = 35_000
-# A member that still commits keeps one replica ahead, and high watermarks are written every 2 s.
+# Time for replicas to converge: a consumer that still commits keeps one ahead, and high watermarks are written every 2 s.
 PEACE_MS = 5000
 CHECK_EVERY_MS = 100
 _PROCESSES = (
@@ -92,7 +92,7 @@ KINDS = {
 }
 # Runs in which every record is fsynced before it is acknowledged: no power cut may lose one.
 FLUSHED = {"cluster-flushed": {"log.flush.interval.messages": "1"}}
-# Runs in which the power fails regardless of the budget.
+# Runs with unlimited power cuts, which may lose more than replication can survive (see `budget`).
 BEYOND_BUDGET = frozenset({"cluster-beyond"})
 
 
@@ -121,7 +121,7 @@ class Cluster:
 
     def _add_hosts(self, settings: Mapping[str, str]) -> dict[int, Host]:
         ids = FIVE_IDS if self.kind.endswith(FIVE) else IDS
-        return {one: self.simulation.add_host(f"broker-{one}", one, settings) for one in ids}
+        return {node_id: self.simulation.add_host(f"broker-{node_id}", node_id, settings) for node_id in ids}
 
     def plan(self, *, random_faults: bool = True) -> ClusterFaultPlan:
         names = self.kinds[self.kind] if random_faults else ()
@@ -130,25 +130,25 @@ class Cluster:
         )
 
     def start(self) -> None:
-        self._calm = Calm(self.simulation, self.hosts, self.audit.view)
+        self._fencing_check = FencingCheck(self.simulation, self.hosts, self.audit.view)
         for host in self.hosts:
             host.start()
         self.simulation.later(CHECK_EVERY_MS, self._check_periodically)
 
     def check(self) -> None:
-        """The checks that apply at any time. Raises InvariantBroken if an invariant is violated."""
+        """Run the checks that apply at any time. Raises InvariantBroken if an invariant is violated."""
         self.audit.scan()
         self.oracle.check_starts()
-        self._calm.check()
+        self._fencing_check.check()
 
     def _check_periodically(self) -> None:
         self.check()
         self.simulation.later(CHECK_EVERY_MS, self._check_periodically)
 
-    # The end.
+    # Final checks.
 
     def waits_for(self) -> str | None:
-        """The first unfinished condition: every broker ready, every replica in sync, equal high watermarks."""
+        """Describe what has not recovered yet (a broker, an ISR, log ends or high watermarks), or return None."""
         for host in self.hosts:
             if not host.ready:
                 return f"{host.name} is not ready"
@@ -166,11 +166,11 @@ class Cluster:
 
     def _ends(self, key: Key) -> set[int]:
         """The log end offsets of the replicas."""
-        logs = [self.audit.disks[one].logs.get(key) for one in self.audit.view.partitions[key].replicas]
+        logs = [self.audit.disks[node_id].logs.get(key) for node_id in self.audit.view.partitions[key].replicas]
         return {log.end if log is not None else -1 for log in logs}
 
     def check_end(self) -> None:
-        """The checks after all faults have ended."""
+        """Check, after all faults have ended, that no broker had an unexpected error and that all replicas converge."""
         for host in self.hosts:
             fatal = [reason for reason in host.fatal if not disk_faults.is_excused(reason)]
             not_started = [reason for reason in host.not_started if not disk_faults.is_excused(reason)]

@@ -1,8 +1,11 @@
-"""The faults of a cluster: those of a single broker (`faults`), of several at once, and in dangerous orders.
+"""Injects random faults into a simulated cluster: into one broker, into several at once, and in dangerous sequences.
 
-A power cut that the disk budget does not allow now only ends the process; kinds beyond the budget allow all of them. TCP hides
-loss and duplication of packets except for the delay; an application only sees connections that close with requests or responses
-in flight, so that a client repeats requests that were already served (`cut`).
+In the names of faults, "tear" is a power cut that loses unsynced writes, "within" means during a disk operation, "cut" closes
+connections, "part" is a network partition, and "wipe" replaces a disk with an empty one.
+
+A power cut that would leave a partition without an intact replica (see `budget`) only kills the process, unless the plan is
+`beyond_budget`. Packets are not lost or duplicated, because TCP hides that except for the delay. An application only sees
+connections that close with requests or responses in flight, so that a client repeats requests that were already served.
 """
 
 from collections.abc import Callable, Sequence
@@ -17,7 +20,7 @@ from simulation.impostors import Impostors
 from simulation.network_faults import NetworkFaults
 from simulation.world import PORT, Host, Simulation
 
-# Of one broker.
+# Faults of one broker.
 DEATHS = ("kill", "cut-kill", "kill-within", "kill-within", "kill-long")
 POWER_CUTS = ("tear", "tear-within", "stop-tear")
 POWER_CUTS_TOGETHER = ("tear-two", "tear-all")
@@ -25,7 +28,7 @@ RESTARTS = ("stop", "roll")
 NETWORK = ("cut", "isolate", "isolate-one-way", "isolate-all", "part", "lag")
 DISKS = ("slow-fsync", "disk-full")
 PAUSES = ("pause-short", "pause-long")
-# Of several, or in an order that is dangerous.
+# Faults of several brokers, at once or in a dangerous sequence.
 TOGETHER = ("kill-two", "kill-all", "pause-two")
 ORDERS = (
     "back-while-fenced",
@@ -45,12 +48,12 @@ PAUSE_MS = (800, 4500)
 LONG_AWAY_MS = 7000
 # Replacing a disk takes longer than a leader of the quorum needs to notice that it has lost its majority.
 REPLACEMENT_MS = (2000, 4000)
-# Long enough for a replica to remove transaction markers from the logs of coordinators, if it thinks that it may.
+# Long enough for a replica with stale metadata to remove transaction markers from the coordinators' logs.
 CUT_OFF_MS = 16_000
 
 
 class ClusterFaultPlan(FaultPlan):
-    """Injects the faults of a cluster: of one broker, of several at once, and in dangerous orders."""
+    """Extends the single broker's `FaultPlan` with the faults of a cluster."""
 
     def __init__(
         self, simulation: Simulation, audit: Audit, faults: Sequence[str], until_ms: int, *, beyond_budget: bool = False
@@ -73,35 +76,35 @@ class ClusterFaultPlan(FaultPlan):
         return others | {
             "kill": self._die,
             "cut-kill": self._cut_and_kill,
-            "kill-within": lambda one: self._die_within(one, "process"),
-            "kill-long": lambda one: self._die(one, LONG_AWAY_MS),
-            "tear": lambda one: self._die(one, mode="torn"),
-            "tear-within": lambda one: self._die_within(one, "torn"),
-            "roll": lambda one: self._roll(),
-            "isolate": lambda one: self._isolate(one, both=True),
-            "isolate-one-way": lambda one: self._isolate(one, both=False),
-            "lag": lambda one: self._lag(),
-            "pause-short": lambda one: self._pause(one, self._rng.randint(50, 1500)),
-            "pause-long": lambda one: self._pause(one, self._rng.randint(3000, 6000)),
-            "kill-two": lambda one: self._kill_some(2),
-            "kill-all": lambda one: self._kill_some(len(self._hosts)),
-            "tear-two": lambda one: self._kill_some(2, "torn"),
-            "tear-all": lambda one: self._kill_some(len(self._hosts), "torn"),
-            "isolate-all": lambda one: self._isolate_all(),
+            "kill-within": lambda host: self._die_within(host, "process"),
+            "kill-long": lambda host: self._die(host, LONG_AWAY_MS),
+            "tear": lambda host: self._die(host, mode="torn"),
+            "tear-within": lambda host: self._die_within(host, "torn"),
+            "roll": lambda host: self._roll(),
+            "isolate": lambda host: self._isolate(host, both=True),
+            "isolate-one-way": lambda host: self._isolate(host, both=False),
+            "lag": lambda host: self._lag(),
+            "pause-short": lambda host: self._pause(host, self._rng.randint(50, 1500)),
+            "pause-long": lambda host: self._pause(host, self._rng.randint(3000, 6000)),
+            "kill-two": lambda host: self._kill_some(2),
+            "kill-all": lambda host: self._kill_some(len(self._hosts)),
+            "tear-two": lambda host: self._kill_some(2, "torn"),
+            "tear-all": lambda host: self._kill_some(len(self._hosts), "torn"),
+            "isolate-all": lambda host: self._isolate_all(),
             "pause-two": self._pause_two,
-            "back-while-fenced": lambda one: self._die(one, self._rng.randint(0, 450)),
+            "back-while-fenced": lambda host: self._die(host, self._rng.randint(0, 450)),
             "controller-cannot-reach-it": self._hide_from_controller,
-            "controller-dies": lambda one: self._die(self._controller()),
-            "controller-pauses": lambda one: self._pause(self._controller(), self._rng.randint(500, 5000)),
+            "controller-dies": lambda host: self._die(self._controller()),
+            "controller-pauses": lambda host: self._pause(self._controller(), self._rng.randint(500, 5000)),
             "controller-dies-while-fencing": self._die_while_fencing,
             "last-of-the-ISR": self._last_of_the_isr,
-            "followers-lag": lambda one: self._followers_lag(),
+            "followers-lag": lambda host: self._followers_lag(),
             "leader-dies-while-one-lags": self._die_while_one_lags,
-            "ISR-grows-unheard": lambda one: self._grow_unheard(),
+            "ISR-grows-unheard": lambda host: self._grow_unheard(),
             "wipe": self._wipe,
             "wipe-while-one-lags": self._wipe_while_one_lags,
-            "quorum-cut": lambda one: self._cut_off_from_quorum(one, self._rng.randint(500, CUT_OFF_MS)),
-            "quorum-cut-while-one-is-away": lambda one: self._cut_off_while_one_is_away(),
+            "quorum-cut": lambda host: self._cut_off_from_quorum(host, self._rng.randint(500, CUT_OFF_MS)),
+            "quorum-cut-while-one-is-away": lambda host: self._cut_off_while_one_is_away(),
             **disk_faults.strikes(self._simulation, self._rng),
         }
 
@@ -114,7 +117,7 @@ class ClusterFaultPlan(FaultPlan):
     def _rest(self, *hosts: Host) -> list[Host]:
         return [host for host in self._hosts if host not in hosts]
 
-    # Deaths.
+    # Crashes.
 
     def _die(self, host: Host, away_ms: int | None = None, mode: CrashMode = "process") -> None:
         """Kill a broker now, if it runs. The power fails only if the budget allows it (`Simulation.may_tear`)."""
@@ -132,7 +135,7 @@ class ClusterFaultPlan(FaultPlan):
         host.die_within(self._rng.randrange(OPERATIONS_MAX), mode)
 
     def _kill_some(self, count: int, mode: CrashMode = "process") -> None:
-        """Kill some at once or in quick succession, each with its own restart time."""
+        """Kill `count` brokers at once or in quick succession, each with its own restart time."""
         for host in self._rng.sample(self._hosts, count):
             away_ms = self._rng.randint(*RESTART_MS)
             self._simulation.later(self._rng.choice((0, 0, 30, 300)), lambda host=host, away=away_ms: self._die(host, away, mode))  # type: ignore[misc]
@@ -154,16 +157,16 @@ class ClusterFaultPlan(FaultPlan):
             self._audit.replace_disk(host)
 
     def _wipe_while_one_lags(self, host: Host) -> None:
-        """Let a minority miss some metadata. Then one of the others loses its disk, and the rest return after it."""
+        """Let a minority miss some metadata. Then one of the others loses its disk, and the rest restart after it."""
         others = self._rng.sample(self._rest(host), len(self._hosts) - 1)
         lagging, complete = others[: len(others) // 2], others[len(others) // 2 :]
-        for one in lagging:
-            self._die(one, 3000)
+        for other in lagging:
+            self._die(other, 3000)
 
         def strike() -> None:
             self._wipe(host)
-            for one in complete:
-                self._die(one, LONG_AWAY_MS)
+            for other in complete:
+                self._die(other, LONG_AWAY_MS)
 
         self._simulation.later(self._rng.randint(1000, 2900), strike)
 
@@ -182,7 +185,7 @@ class ClusterFaultPlan(FaultPlan):
             host.stop()
 
     def _last_of_the_isr(self, host: Host) -> None:
-        """Stop two cleanly, so that one is left in the ISR and they are in the ELR; kill it before they rejoin."""
+        """Stop two brokers cleanly, which moves them from the ISR to the ELR, and kill the third before they rejoin."""
         last, *others = self._rng.sample(self._hosts, 3)
         for other in others:
             self._stop(other, self._rng.randint(1500, 2500))
@@ -194,11 +197,11 @@ class ClusterFaultPlan(FaultPlan):
         wires = self._simulation.wires
         for source, target in pairs:
             wires.part(source, target)
-            self._simulation.later(duration_ms, lambda one=source, other=target: wires.mend(one, other))  # type: ignore[misc]
+            self._simulation.later(duration_ms, lambda source=source, target=target: wires.mend(source, target))  # type: ignore[misc]
 
     def _isolate(self, host: Host, *, both: bool) -> None:
         """Cut a host off from the other brokers, or also from clients; in both directions, or in one."""
-        others = self._others(host) if self._rng.randrange(2) else [one.name for one in self._rest(host)]
+        others = self._others(host) if self._rng.randrange(2) else [peer.name for peer in self._rest(host)]
         outward = [(host.name, other) for other in others]
         inward = [(other, host.name) for other in others]
         pairs = outward + inward if both else self._rng.choice((outward, inward))
@@ -206,35 +209,37 @@ class ClusterFaultPlan(FaultPlan):
 
     def _isolate_all(self) -> None:
         """Cut all brokers off from each other; each of them finds the others silent."""
-        pairs = [(one.name, other.name) for one in self._hosts for other in self._rest(one)]
+        pairs = [(host.name, other.name) for host in self._hosts for other in self._rest(host)]
         self._part_for(pairs, self._rng.randint(500, 6000))
 
     def _part(self, host: Host) -> None:
         """Cut some of a host's routes."""
-        ways = [(host.name, other) for other in self._others(host)] + [(other, host.name) for other in self._others(host)]
-        self._part_for([way for way in ways if self._rng.randrange(3) == 0], self._rng.randint(200, 4000))
+        routes = [(host.name, other) for other in self._others(host)] + [(other, host.name) for other in self._others(host)]
+        self._part_for([route for route in routes if self._rng.randrange(3) == 0], self._rng.randint(200, 4000))
 
     def _hide_from_controller(self, host: Host) -> None:
         """Cut only the route from the controller to a broker, or from the broker to the controller, or both."""
         controller = self._controller()
-        one = self._rng.choice(self._rest(controller))
-        ways = [(one.name, controller.name), (controller.name, one.name)]
-        self._part_for(self._rng.choice((ways, ways[:1], ways[1:])), self._rng.randint(1000, 6000))
+        broker = self._rng.choice(self._rest(controller))
+        routes = [(broker.name, controller.name), (controller.name, broker.name)]
+        self._part_for(self._rng.choice((routes, routes[:1], routes[1:])), self._rng.randint(1000, 6000))
 
     def _cut_off_from_quorum(self, host: Host, duration_ms: int) -> None:
-        """Its metadata goes stale, while it still reaches the leaders of its partitions and its clients."""
+        """Block a host's quorum traffic, so that its metadata goes stale while replication and clients continue."""
         wires = self._simulation.wires
         wires.cut_off(host.name, PORT + 1)
         self._simulation.later(duration_ms, lambda: wires.let_in(host.name, PORT + 1))
 
     def _cut_off_while_one_is_away(self) -> None:
-        """One follower of a group coordinator does not learn that another has died, and is next to lead when that returns."""
-        partitions = [one for one in self._audit.view.partitions.values() if one.topic == CONSUMER_OFFSETS and one.leader >= 0]
+        """Let a follower of a group coordinator miss the death of another, and become the leader when that one returns."""
+        partitions = [
+            state for state in self._audit.view.partitions.values() if state.topic == CONSUMER_OFFSETS and state.leader >= 0
+        ]
         if not partitions:
             return
         partition, hosts = self._rng.choice(partitions), self._audit.hosts
         leader = hosts[partition.leader]
-        stale, *_, away = (hosts[one] for one in partition.replicas if one != partition.leader)
+        stale, *_, away = (hosts[node_id] for node_id in partition.replicas if node_id != partition.leader)
         self._cut_off_from_quorum(stale, CUT_OFF_MS)
         self._die(away, CUT_OFF_MS + 3000)
         self._simulation.later(CUT_OFF_MS + 2000, lambda: self._die(leader, self._rng.randint(*RESTART_MS)))
@@ -242,8 +247,8 @@ class ClusterFaultPlan(FaultPlan):
     def _followers_lag(self) -> None:
         """Cut followers off from a leader that clients still reach: ISRs shrink while it appends."""
         leader = self._rng.choice(self._hosts)
-        ways = [(other.name, leader.name) for other in self._rest(leader)]
-        chosen = ways if self._rng.randrange(2) else ways[:1]
+        routes = [(other.name, leader.name) for other in self._rest(leader)]
+        chosen = routes if self._rng.randrange(2) else routes[:1]
         self._part_for([*chosen, *((target, source) for source, target in chosen)], self._rng.randint(1500, 3500))
 
     def _die_while_one_lags(self, host: Host) -> None:
@@ -260,8 +265,8 @@ class ClusterFaultPlan(FaultPlan):
         wires.delay_ms_max = 200
         self._simulation.later(4500, lambda: setattr(wires, "delay_ms_max", usual))
         for at_ms in (800, 1600, 2400, 3200):
-            ways = [(leader.name, follower.name)]
-            self._simulation.later(at_ms + self._rng.randint(0, 200), lambda ways=ways: self._part_for(ways, 600))  # type: ignore[misc]
+            routes = [(leader.name, follower.name)]
+            self._simulation.later(at_ms + self._rng.randint(0, 200), lambda routes=routes: self._part_for(routes, 600))  # type: ignore[misc]
 
     def _lag(self) -> None:
         """Slow the whole network down for a while."""
@@ -281,8 +286,8 @@ class ClusterFaultPlan(FaultPlan):
         )
 
     def _pause_two(self, host: Host) -> None:
-        for one in self._rng.sample(self._hosts, 2):
-            self._pause(one, self._rng.randint(500, 4000))
+        for victim in self._rng.sample(self._hosts, 2):
+            self._pause(victim, self._rng.randint(500, 4000))
 
     def mend(self) -> None:
         super().mend()

@@ -1,13 +1,12 @@
-"""What clients of a cluster were promised, compared with the cluster's disks (`audit`).
+"""The test oracle of a simulated cluster: checks the responses that clients received against the brokers' disks (`audit`).
 
-As in `oracle`, with these differences:
-
-- only records acknowledged with acks=all, or read by a consumer, are promised; those acknowledged by the leader alone are
+It checks the same invariants as the single broker's `oracle`, with these differences:
+- only records acknowledged with acks=all, or read by a consumer, are guaranteed; those acknowledged by the leader alone are
   counted, as are the lost ones among them
 - an isolated broker may respond with old metadata: high watermarks are compared within a leader epoch, and a group's offset only
   when the answering broker led the partition of that group, both at the request and at the response
 - all brokers name the same leader for a partition and epoch
-- when the disk budget is exceeded, lost records are counted, and everything else is still checked
+- after more power cuts than replication can survive (`budget`), lost records are counted, and everything else is still checked
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -24,7 +23,7 @@ from simulation.oracle import NO_OFFSET, Commits, InvariantBroken, Oracle, Topic
 from simulation.replicas import COMPACTED
 from simulation.world import Host
 
-# No idempotent producer writes more to a partition between two checks.
+# This many leading bytes of a record's value contain the name of its producer.
 VALUE_HEAD = 64
 
 
@@ -49,7 +48,7 @@ class ClusterOracle(Oracle):
 
     @property
     def forgiving(self) -> bool:
-        """Whether the cluster has lost more than replication can survive."""
+        """Whether lost records are tolerated, because the cluster has lost more than replication can survive."""
         return self.audit.budget.exceeded > 0
 
     def acknowledged(self, topic_id: UUID, index: int, base_offset: int, values: Iterable[bytes], acks: int = -1) -> None:
@@ -110,7 +109,7 @@ class ClusterOracle(Oracle):
         return self._coordinates(host, key, topic) is not None
 
     def _coordinates(self, host: str, key: str, topic: str = OFFSETS_TOPIC) -> int | None:
-        """The epoch in which the broker on a host leads the key's partition; None when it does not."""
+        """Return the epoch in which the broker on a host leads the key's partition, or None if it does not."""
         index = partition_of(key, self._offsets_partitions)
         for (_, number), partition in self.audit.view.partitions.items():
             if partition.topic == topic and number == index and partition.leader >= 0:
@@ -155,14 +154,14 @@ class ClusterOracle(Oracle):
             raise broken(f"topic {self.topics[topic_id].name} ({topic_id}) was deleted, and is in the committed metadata")
 
     def described(self, found: Mapping[UUID, tuple[str, int]], made: Mapping[UUID, int], deleted: set[UUID]) -> None:
-        """A broker may lag behind: only the responses after all faults have ended are checked."""
+        """Check a Metadata response, but only after all faults have ended, because until then a broker may lag behind."""
         if not self.responses_lag:
             super().described(found, made, deleted)
 
     # Retention.
 
     def check_starts(self) -> None:
-        """Without retention, no log loses records at its start that no client has deleted."""
+        """Check that, without retention, no log starts beyond the offset up to which a client has deleted records."""
         for node_id, disk in self.audit.disks.items() if not self.expires else ():
             for key, log in disk.logs.items():
                 if key in self.partitions and log.start > self.deletable.get((log.topic, key[1]), 0):
@@ -199,10 +198,10 @@ class ClusterOracle(Oracle):
     def started(self, host: Host) -> None:
         self.audit.started(host)
 
-    # The end.
+    # Final checks.
 
     def missed(self, group: str, topics: Iterable[UUID]) -> list[str]:
-        """As in `oracle`; called when all replicas are in sync, so that losses beyond the budget are known by now."""
+        """Return the acknowledged records that a group has not received. All replicas must be in sync, so losses are known."""
         if self.forgiving:
             self.audit.scan()
             for key, partition in self.audit.view.partitions.items():
@@ -214,7 +213,7 @@ class ClusterOracle(Oracle):
         return super().missed(group, topics)
 
     def finish(self) -> None:
-        """After the faults, with every replica in sync: all disks are equal and have all promised records."""
+        """Check that all replicas are equal and have all guaranteed records. Call it after the faults, with full ISRs."""
         for key, partition in self.audit.view.partitions.items():
             if partition.topic == COMPACTED:
                 continue
@@ -232,7 +231,7 @@ class ClusterOracle(Oracle):
                 self._finish(key, first.records, first.start)
 
     def compare_states(self, topic: str, index: int, replicas: tuple[int, ...], prefix: bytes = b"") -> None:
-        """Whichever replica became the coordinator, it would load the same committed offsets, groups and transactions.
+        """Check that every replica would load the same committed offsets, groups and transactions if it became the coordinator.
 
         Only the keys that begin with `prefix` are compared. Raises InvariantBroken if their values differ.
         """
@@ -254,7 +253,7 @@ class ClusterOracle(Oracle):
             self.check_places(where, records)
 
     def weak_lost(self) -> int:
-        """How many records that only the leader acknowledged are lost at the end."""
+        """Return how many records acknowledged with acks=1 are lost at the end."""
         lost = 0
         for key, values in self.weak.items():
             partition = self.audit.view.partitions.get(key)

@@ -1,8 +1,8 @@
-"""A compacted topic in a cluster under faults: a client writes to it, and repeatedly reads it from the start.
+"""A simulated client that tests log compaction: it writes to a compacted topic, and repeatedly reads it from the start.
 
-A client that reads from the start to the end in less than `delete.retention.ms` gets the newest acknowledged value of every key,
-and none of a deleted key. That is all a compacted topic promises, so `audit` does not compare its replicas: each compacts its own
-copy at its own time.
+A client that reads from the start to the end in less than `delete.retention.ms` must get the newest acknowledged value of every
+key, and none of a deleted key. That is all a compacted topic guarantees, so `audit` does not compare its replicas: each compacts
+its own copy at its own time.
 """
 
 from collections.abc import Sequence
@@ -33,27 +33,24 @@ TOPIC_SETTINGS = {
 }
 KEYS = 10
 WRITE_PAUSE_MS, READ_PAUSE_MS = 400, 300
-# Several batches, so that reading takes a while.
+# A fetch returns only a few batches, so that reading takes a while.
 FETCH_BYTES = 400
 Found = dict[bytes | None, Record]
 
 
 class CompactedTopic(CheckedClient):
-    """A client that writes to a compacted topic, and repeatedly reads it from the start.
-
-    The topic has one partition. `deletes`: whether the writer draws tombstones as well.
-    """
+    """Writes to and checks a compacted topic with one partition. With `deletes`, it also writes tombstones."""
 
     def __init__(
-        self, simulation: Simulation, ledger: Oracle, brokers: str | Sequence[str], topic_id: UUID, *, deletes: bool = True
+        self, simulation: Simulation, oracle: Oracle, brokers: str | Sequence[str], topic_id: UUID, *, deletes: bool = True
     ) -> None:
-        super().__init__(simulation, ledger, COMPACTED, brokers)
+        super().__init__(simulation, oracle, COMPACTED, brokers)
         self._topic_id = topic_id
         self._deletes = deletes
         # The newest acknowledged record of each key, and the keys whose records are in flight.
         self._newest: dict[bytes, Record] = {}
-        self._under_way: set[bytes] = set()
-        # What the reader has of its current reading; while it `hesitates`, it does not fetch more.
+        self._in_flight: set[bytes] = set()
+        # The records of the current pass. While `hesitates` is set, the reader fetches no more.
         self.found: Found = {}
         self.hesitates = False
         self._writes = True
@@ -75,12 +72,12 @@ class CompactedTopic(CheckedClient):
         self._writes = False
 
     def write(self, key: bytes, value: bytes | None) -> Script:
-        """Write a value, or a tombstone; returns its offset. One write of a key at a time."""
-        self._under_way.add(key)
+        """Write a value, or a tombstone for None, and return its offset. Only one write per key may be in flight."""
+        self._in_flight.add(key)
         offset = yield from self._send(key, value)
         if key not in self._newest or self._newest[key].offset < offset:
             self._newest[key] = Record(offset, 0, key, value)
-        self._under_way.remove(key)
+        self._in_flight.remove(key)
         return offset
 
     def _send(self, key: bytes, value: bytes | None) -> Script:
@@ -112,7 +109,7 @@ class CompactedTopic(CheckedClient):
             self.found = {}
 
     def _read_all(self, host: str) -> Script:
-        """Read from the start to the end from one replica; False when it moved or took too long."""
+        """Read and check the whole topic from one replica. Returns False if the leader changed or the pass took too long."""
         position, deadline_ms = 0, self.simulation.clock.now_ms + DELETE_RETENTION_MS
         while position <= max((record.offset for record in self._newest.values()), default=-1):
             wanted = FetchPartition(partition=0, fetch_offset=position, partition_max_bytes=FETCH_BYTES)
@@ -135,7 +132,7 @@ class CompactedTopic(CheckedClient):
     def _check(self, found: Found) -> None:
         for key, newest in self._newest.items():
             read = found.get(key)
-            if key in self._under_way or (read is not None and read.offset >= newest.offset):
+            if key in self._in_flight or (read is not None and read.offset >= newest.offset):
                 continue
             if newest.value is not None:
                 raise broken(f"{COMPACTED}: {newest.value!r} of {key!r} was acknowledged at {newest.offset}, a reader has {read}")

@@ -1,7 +1,8 @@
-"""A member of a classic consumer group: joins, gets partitions, reads, commits its offsets, joins again.
+"""A simulated Kafka consumer with the classic group protocol: it joins, reads its partitions, commits offsets, and rejoins.
 
-It reads and commits over separate connections, as Kafka's clients do; in a cluster it reads from the leaders, and finds the
-group's coordinator again when that has moved, without rejoining. Partitions without a committed offset are read from the start.
+It reports every response to the oracle, which checks it. The methods are generators that yield the steps they wait for (see
+`script`). Like Kafka's clients, it reads and commits over separate connections, reads from the leaders, and finds a coordinator
+that has moved without rejoining. Partitions without a committed offset are read from the start.
 """
 
 from collections.abc import Sequence
@@ -42,7 +43,7 @@ from simulation.world import Simulation
 
 
 class Timeouts(NamedTuple):
-    """How long a member waits, in milliseconds."""
+    """A consumer's timeouts and intervals, in milliseconds."""
 
     session_ms: int
     rebalance_ms: int
@@ -52,7 +53,7 @@ class Timeouts(NamedTuple):
 
 ALONE = Timeouts(6_000, 5_000, 1_500, 300)
 IN_CLUSTER = Timeouts(3_000, 3_000, 1_000, 500)
-EPOCHS_SINCE = 9  # Fetch has the expected leader epoch.
+EPOCHS_SINCE = 9  # From this version on, Fetch carries the expected leader epoch.
 NAMED_UNTIL = 9  # OffsetCommit and OffsetFetch name topics up to this version.
 # Errors after which a member joins again.
 REJOIN = frozenset(
@@ -68,26 +69,23 @@ REJOIN = frozenset(
 
 
 class Rejoin(Exception):
-    """The generation has ended for this member."""
+    """Raised when the member's generation has ended, so that it must join the group again."""
 
 
 class Consumer(CheckedClient):
-    """A member of a classic consumer group, which joins, reads and commits its offsets.
-
-    `topics`: id and partition count by name.
-    """
+    """A member of a classic consumer group. `topics` maps each topic's name to its id and partition count."""
 
     def __init__(
         self,
         simulation: Simulation,
-        ledger: Oracle,
+        oracle: Oracle,
         name: str,
         brokers: str | Sequence[str],
         *,
         group: str,
         topics: dict[str, tuple[UUID, int]],
     ) -> None:
-        super().__init__(simulation, ledger, name, brokers)
+        super().__init__(simulation, oracle, name, brokers)
         self.group = group
         self.topics = topics
         self.timeouts = ALONE if self.is_alone else IN_CLUSTER
@@ -99,7 +97,7 @@ class Consumer(CheckedClient):
         self.generation = -1
         self.positions: dict[tuple[str, int], int] = {}
         self._uncommitted: set[tuple[str, int]] = set()
-        self._heard_ms = 0
+        self._last_heartbeat_ms = 0
         self.spawn(self._run())
 
     def _run(self) -> Script:
@@ -132,7 +130,7 @@ class Consumer(CheckedClient):
             self.coordinator = None
 
     def _check(self, code: int, what: str, *, passing: bool = False) -> bool:
-        """Whether there is no error. `passing`: an error that another coordinator may not have does not end the generation."""
+        """Return whether `code` is a success, or raise Rejoin. With `passing`, a retriable error in a cluster returns False."""
         error = error_of(code)
         if error is ErrorCode.NONE:
             return True
@@ -180,7 +178,7 @@ class Consumer(CheckedClient):
         if synced is None:
             raise Rejoin("no answer to SyncGroup")
         self._check(synced.error_code, "SyncGroup")
-        self._heard_ms = self.simulation.clock.now_ms
+        self._last_heartbeat_ms = self.simulation.clock.now_ms
         assigned = decode_assignment(bytes(synced.assignment))
         self.note(f"generation {self.generation}: {', '.join(f'{t}-{p}' for t, p in assigned)}")
         yield from self._find_positions(assigned)
@@ -225,8 +223,8 @@ class Consumer(CheckedClient):
                 yield self.sleep(self.timeouts.fetch_wait_ms)
             if self._uncommitted and self.rng.randrange(3) == 0:
                 yield from self._commit()
-            if self.simulation.clock.now_ms - self._heard_ms >= self.timeouts.heartbeat_ms:
-                yield from self._beat()
+            if self.simulation.clock.now_ms - self._last_heartbeat_ms >= self.timeouts.heartbeat_ms:
+                yield from self._send_heartbeat()
         if self._uncommitted:
             yield from self._commit()
 
@@ -242,7 +240,7 @@ class Consumer(CheckedClient):
             return
         self.doing = "records"
         floors = {
-            key: self.oracle.high_watermark(self.topics[key[0]][0], key[1], self._epoch_said_of(leader))
+            key: self.oracle.high_watermark(self.topics[key[0]][0], key[1], self._request_epoch(leader))
             for leaders in wanted.values()
             for key, leader in leaders.items()
         }
@@ -274,12 +272,12 @@ class Consumer(CheckedClient):
             data = FetchPartition(
                 partition=index, fetch_offset=self.positions[name, index], partition_max_bytes=self.rng.choice((500, 1 << 20))
             )
-            data.current_leader_epoch = self._epoch_said_of(leader)
+            data.current_leader_epoch = self._request_epoch(leader)
             topic.partitions.append(data)
         return FetchRequest(max_wait_ms=self.timeouts.fetch_wait_ms, min_bytes=1, max_bytes=1 << 20, topics=list(topics.values()))
 
-    def _epoch_said_of(self, leader: Leader) -> int:
-        """The leader epoch that requests carry; without one, the leader of another epoch may respond."""
+    def _request_epoch(self, leader: Leader) -> int:
+        """Return the leader epoch to send in a fetch. Old versions send none, so the leader of another epoch may respond."""
         return leader.epoch if self.version_max is None or self.version_max >= EPOCHS_SINCE else NO_EPOCH
 
     def _take(self, name: str, data: PartitionData, floor: int, leader: Leader) -> None:
@@ -304,7 +302,7 @@ class Consumer(CheckedClient):
             if code not in RETRIABLE:
                 raise broken(f"{self.name}: a fetch from {name}-{key[1]} ended in {code.name}")
             if code in STALE_METADATA:
-                self._follow(name, data)
+                self._update_leader(name, data)
             return
         records: list[Record] = []
         try:
@@ -315,7 +313,7 @@ class Consumer(CheckedClient):
             raise broken(
                 f"{self.name}: what was read from {name}-{key[1]} at {self.positions[key]} is damaged: {error}"
             ) from error
-        epoch = self._epoch_said_of(leader)
+        epoch = self._request_epoch(leader)
         self.oracle.fetched(
             self.group, self.topics[name][0], key[1], records, high_watermark=data.high_watermark, floor=floor, epoch=epoch
         )
@@ -327,8 +325,8 @@ class Consumer(CheckedClient):
             self._uncommitted.add(key)
             self.note(f"{name}-{key[1]}: read up to {self.positions[key]} of {data.high_watermark}")
 
-    def _follow(self, name: str, data: PartitionData) -> None:
-        """The leader has changed: the response may name the new one (KIP-951)."""
+    def _update_leader(self, name: str, data: PartitionData) -> None:
+        """Update the routes after a leader change. The response may name the new leader (KIP-951)."""
         topic_id, leader = self.topics[name][0], data.current_leader
         self.routes.doubt(topic_id, data.partition_index)
         if leader.leader_id >= 0:
@@ -366,10 +364,10 @@ class Consumer(CheckedClient):
                 self._uncommitted.discard(key)
                 self.note(f"committed {self.oracle.commits[self.group, *key].sent[numbers[key]]} of {key[0]}-{key[1]}")
 
-    def _beat(self) -> Script:
+    def _send_heartbeat(self) -> Script:
         request = HeartbeatRequest(group_id=self.group, generation_id=self.generation, member_id=self.member_id)
         response = yield from self._ask("a heartbeat", request)
-        self._heard_ms = self.simulation.clock.now_ms
+        self._last_heartbeat_ms = self.simulation.clock.now_ms
         if response is None:
             return
         if response.error_code == ErrorCode.REBALANCE_IN_PROGRESS and self._uncommitted:

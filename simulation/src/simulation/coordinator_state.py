@@ -1,6 +1,6 @@
-"""What a coordinator would load from one replica of its partition, read from the disk without the broker's code.
+"""Computes the state that a Kafka coordinator would load from one replica of its partition, without the broker's loading code.
 
-Replicas compact at different times, so their logs differ. The state that follows from them must not.
+Replicas compact at different times, so their logs differ. The simulation checks that this state is still the same on all.
 """
 
 from tinykraft.storage.simulated_nodes import Inode
@@ -12,7 +12,7 @@ from simulation.world import DATA, Host
 
 
 def stored_state(host: Host, topic: str, index: int) -> dict[bytes, bytes]:
-    """The newest value of each key, such as a group's committed offset. Records in a transaction count once it is committed."""
+    """Return the newest value of each key, such as a group's offset. Transactional records count only once committed."""
     counted: list[Record] = []
     pending: dict[int, list[Record]] = {}
     for name, file in sorted(host.storage.inside(f"{DATA}/{topic}-{index}").items()):

@@ -1,11 +1,11 @@
-"""Faults of a disk and of a process's descriptors that concern one host for a while, in every kind of cluster run.
+"""Temporary faults of one host's disk and file descriptors, which every kind of simulated cluster run injects.
 
 - `unreadable`: bad sectors in a segment, of a partition or of the metadata
 - `busy-disk`: the fsyncs of many partitions are queued before the next one
 - `cold-disk`: the page cache is empty, and reads from disk are slow
 - `few-descriptors`: connections have used up almost all descriptors of the process
 
-`occurrences` counts their effects: a fault that no broker has noticed does not count.
+`occurrences` counts how often a broker actually ran into one of them.
 """
 
 import random
@@ -24,7 +24,7 @@ SPARE_DESCRIPTORS_MAX = 4
 
 
 def strikes(simulation: Simulation, rng: random.Random) -> dict[str, Callable[[Host], None]]:
-    """Fault names -> their effects on a host."""
+    """Return the function that injects each fault into a host, by the fault's name."""
 
     def for_a_while(end: Callable[[], None]) -> None:
         simulation.later(rng.randint(*LASTS_MS), end)
@@ -65,7 +65,7 @@ def _led(host: Host) -> set[str]:
 
 
 def _logs(host: Host) -> dict[str, list[tuple[str, Inode]]]:
-    """By directory: the segments that are not empty, with their paths; the newest one last."""
+    """Return the paths and files of the non-empty segments by directory, oldest first."""
     found = {}
     for name, directory in sorted(host.storage.inside(DATA).items()):
         if isinstance(directory, Directory):
@@ -85,7 +85,7 @@ def mend(host: Host) -> None:
 
 
 def is_excused(reason: str) -> bool:
-    """Whether a broker may give up for this reason: it cannot read the committed metadata."""
+    """Return whether a broker may exit for this reason, which is only the case if it cannot read the committed metadata."""
     return "simulated read error" in reason and CLUSTER_METADATA in reason
 
 

@@ -1,7 +1,7 @@
-"""The contents of a broker's disk, read from outside: only Kafka's file format, none of the broker's own state.
+"""Parses a simulated broker's disk in Kafka's file format, so that checks do not depend on the broker's own state.
 
-Files are given as contents by path. A partition's records are read from its segments in order, up to the first batch that
-is not whole, has a wrong checksum, or does not follow.
+Files are given as contents by path. A partition's records are read from its segments in order, up to the first batch that is
+incomplete, has a wrong checksum, or does not continue the offsets.
 """
 
 import contextlib
@@ -24,7 +24,7 @@ Key = tuple[UUID, int]
 
 
 class Contents(NamedTuple):
-    """The records of one partition by offset, and the offset behind the last batch."""
+    """The records of one partition by offset, with its log start and end offsets."""
 
     topic: str
     start: int
@@ -33,7 +33,7 @@ class Contents(NamedTuple):
 
 
 def read_partitions(files: Mapping[str, bytes], data: str) -> dict[Key, Contents]:
-    """All partitions that have an id, by topic id and index; without directories of other names (deleted ones)."""
+    """Read every partition that has a topic id, by topic id and index. Directories renamed for deletion are skipped."""
     found: dict[Key, Contents] = {}
     directories: dict[str, dict[str, bytes]] = {}
     for path, content in files.items():
@@ -62,7 +62,7 @@ def _contents(topic: str, inside: Mapping[str, bytes]) -> Contents:
         if base != end and not with_gaps:
             break
         whole = 0
-        # A torn tail may have any bytes: the log ends where they are no batch.
+        # A torn write may leave any bytes, so the log ends at the first ones that are not a valid batch.
         with contextlib.suppress(KafkaError):
             for header, batch in iter_batches(content):
                 if not follows(header, end, with_gaps=with_gaps) or not crc_is_right(batch, header):
@@ -97,6 +97,6 @@ def committed_offsets(partitions: Mapping[Key, Contents]) -> dict[tuple[str, str
 
 
 def checkpoint(files: Mapping[str, bytes], path: str) -> dict[tuple[str, int], int]:
-    """The offsets in one of Kafka's checkpoint files; none when it is absent or incomplete."""
+    """Return the offsets in one of Kafka's checkpoint files by topic and partition; empty if the file is missing."""
     lines = files.get(path, b"").decode().splitlines()[2:]
     return {(topic, int(index)): int(offset) for topic, index, offset in (line.split() for line in lines)}

@@ -1,7 +1,8 @@
-"""The faults of a simulation and their times, all drawn from one source of randomness.
+"""Injects random faults into simulated brokers until a deadline, and then repairs everything.
 
-A `FaultPlan` injects faults until a given time, then repairs everything. Faults are chosen by name, so that a test can select
-them. A plan without faults does nothing until `mend` is called.
+Faults are chosen by name, so that a test can select them. In the names, "tear" is a power cut that loses unsynced writes,
+"within" means during a disk operation, "cut" closes connections, and "part" is a network partition. To "strike" is to inject a
+fault. An *aimed* fault is held back until a client reaches a critical step, such as a commit.
 """
 
 import random
@@ -18,12 +19,12 @@ PAUSE_MS = (200, 4000)
 RESTART_MS = (50, 2000)
 OPERATIONS_MAX = 60
 USUAL_FSYNC_MS = 2
-# An aimed fault waits at most so long for its moment, and follows it within so many delays of the network.
+# An aimed fault waits at most AIM_MS for a critical step, and follows it within AIM_DELAYS network delays.
 AIM_MS, AIM_DELAYS, AIM_DELAY_MS_MAX = 700, 8, 200
 
 
 class FaultPlan:
-    """Draws the faults of a simulation and their times from one source of randomness."""
+    """Draws faults and their times from the simulation's seed. `struck` counts the injected faults by name."""
 
     def __init__(self, simulation: Simulation, hosts: Sequence[Host], faults: Sequence[str], until_ms: int) -> None:
         self._simulation = simulation
@@ -41,7 +42,7 @@ class FaultPlan:
             self.begin(faults)
 
     def begin(self, faults: Sequence[str], until_ms: int | None = None) -> None:
-        """Strike from now on; for a plan that was made without faults."""
+        """Start injecting faults. This is for a plan that was created without any."""
         self._faults, self._until_ms = faults, until_ms or self._until_ms
         self._next()
 
@@ -54,7 +55,7 @@ class FaultPlan:
         self._simulation.later(AIM_MS, self.strike_if_aimed)
 
     def strike_if_aimed(self) -> None:
-        """A client is about to do something delicate."""
+        """Inject the aimed fault soon, if one is waiting. Clients call this before a critical step."""
         if self._is_aimed:
             self._is_aimed = False
             within_ms = min(AIM_DELAYS * self._simulation.wires.delay_ms_max, AIM_DELAY_MS_MAX)
@@ -77,15 +78,15 @@ class FaultPlan:
         self._next()
 
     def _strikes(self) -> dict[str, Callable[[Host], None]]:
-        """Fault names -> their effects on a host."""
+        """Return the function that injects each fault into a host, by the fault's name."""
         return {
             "kill": self._kill,
             "cut-kill": self._cut_and_kill,
-            "kill-within": lambda one: one.die_within(self._rng.randrange(OPERATIONS_MAX)),
-            "stop": lambda one: one.stop(),
-            "tear": lambda one: one.crash("torn") if one.broker is not None else None,
-            "stop-tear": lambda one: one.stop(then="torn"),
-            "tear-within": lambda one: one.die_within(self._rng.randrange(OPERATIONS_MAX), "torn"),
+            "kill-within": lambda host: host.die_within(self._rng.randrange(OPERATIONS_MAX)),
+            "stop": lambda host: host.stop(),
+            "tear": lambda host: host.crash("torn") if host.broker is not None else None,
+            "stop-tear": lambda host: host.stop(then="torn"),
+            "tear-within": lambda host: host.die_within(self._rng.randrange(OPERATIONS_MAX), "torn"),
             "cut": self._cut,
             "part": self._part,
             "slow-fsync": self._slow,
@@ -97,7 +98,7 @@ class FaultPlan:
             host.crash("process")
 
     def _cut_and_kill(self, host: Host) -> None:
-        """Close the connections and kill the process: written records stay unacknowledged, and no client can retry before."""
+        """Close the connections and kill the process, so that written records stay unacknowledged and no retry comes first."""
         for other in self._others(host):
             self._simulation.wires.cut_connections(other, host.name)
         self._kill(host)
@@ -128,7 +129,7 @@ class FaultPlan:
         self._simulation.later(self._rng.randint(500, 5000), lambda: setattr(host.storage, "capacity_bytes", None))
 
     def mend(self) -> None:
-        """End all faults, and start every broker."""
+        """End all faults, and let crashed brokers restart quickly from now on."""
         self.over = True
         self._simulation.note("faults", "no more")
         self._simulation.wires.heal()

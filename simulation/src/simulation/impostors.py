@@ -1,7 +1,7 @@
-"""Faults in which somebody else speaks in a broker's name: its own requests of earlier connections, and a second process.
+"""Simulated faults in which something impersonates a broker: its own delayed requests, or a second process on a copy of its disk.
 
-Not done at random: a second process that gets into the quorum, where it counts as the voter, and the registration of an earlier
-incarnation, which counts as an unclean stop. Both exceed what replication survives (`budget`), in Apache Kafka as well.
+Two cases are never injected at random: a second process that reaches the quorum, where it counts as the voter, and the
+registration of an earlier incarnation, which counts as an unclean stop. Replication does not survive them in Apache Kafka either.
 """
 
 import asyncio
@@ -32,7 +32,7 @@ from simulation.world import CLUSTER_ID, DATA, PORT, Host, Simulation
 
 FAULTS = ("late-requests", "fetch-in-its-name", "second-process")
 PORTS = (PORT, PORT + 1)
-# An envelope has a client's request, and clients repeat their own.
+# These requests are never replayed. An Envelope contains a client's request, and clients retry their own.
 NOT_REPEATED = frozenset({ApiKey.API_VERSIONS, ApiKey.ENVELOPE, ApiKey.BROKER_REGISTRATION})
 CONNECTIONS_RETAINED = 100
 REPEATED_MAX = 8
@@ -42,7 +42,7 @@ COPY = "/copy"
 
 
 def _has_old_marker(parts: Sequence[Buffer]) -> bool:
-    """Whether a request has a marker of the older protocol, which would end the producer's next transaction (KIP-1228)."""
+    """Return whether a request has a marker of the older protocol, which would end the next transaction (KIP-1228)."""
     if int.from_bytes(parts[0][4:6]) != ApiKey.WRITE_TXN_MARKERS:
         return False
     request = codec.decode(WriteTxnMarkersRequest, int.from_bytes(parts[0][6:8]), b"".join(parts[1:]))
@@ -50,7 +50,7 @@ def _has_old_marker(parts: Sequence[Buffer]) -> bool:
 
 
 class _Repeater(asyncio.BufferedProtocol):
-    """A connection on which old bytes arrive; nobody looks at the response."""
+    """A connection that sends a recorded request again, and ignores the response."""
 
     def __init__(self, data: bytes) -> None:
         self._data = data
@@ -62,11 +62,11 @@ class _Repeater(asyncio.BufferedProtocol):
         return memoryview(bytearray(1 << 16))
 
     def buffer_updated(self, nbytes: int) -> None:
-        """The sender has given this connection up."""
+        """Discard the response."""
 
 
 class Impostors:
-    """Injects replayed requests and second processes that speak in a broker's name."""
+    """Injects replayed requests, and second processes with a broker's node id."""
 
     def __init__(self, simulation: Simulation, audit: Audit, rng: random.Random) -> None:
         self._simulation = simulation
@@ -74,41 +74,41 @@ class Impostors:
         self._rng = rng
         # The first and the last request of the latest connections between brokers, by their two ends.
         self._sent: dict[tuple[Address, Address], tuple[bytes, bytes]] = {}
-        # What ends each impostor, by the name of its machine; and those that have no business with the cluster.
-        self._endings: dict[str, Callable[[], None]] = {}
-        self._apart: set[str] = set()
+        # The function that stops each impostor, by host name; and the impostors that must never contact the cluster.
+        self._stoppers: dict[str, Callable[[], None]] = {}
+        self._must_stay_silent: set[str] = set()
         self._count = 0
-        simulation.wires.tap = self._overhear
+        simulation.wires.tap = self._record_request
 
     def strikes(self) -> dict[str, Callable[[Host], None]]:
-        """Fault names -> their effects on a host."""
+        """Return the function that injects each fault into a host, by the fault's name."""
         return {
             "late-requests": self.repeat_requests,
             "fetch-in-its-name": self._fetch_at_random,
-            "second-process": lambda one: self.start_copy(one, alone=self._rng.randrange(4) > 0),
+            "second-process": lambda host: self.start_copy(host, alone=self._rng.randrange(4) > 0),
         }
 
     def mend(self) -> None:
         """End all impostors."""
-        for name in list(self._endings):
+        for name in list(self._stoppers):
             self._end(name)
 
     def _machine(self, kind: str, lasts_ms: int) -> SimulatedNetwork:
         self._count += 1
         network = SimulatedNetwork(self._simulation.wires, f"{kind}-{self._count}")
-        self._endings[network.host] = network.crash
+        self._stoppers[network.host] = network.crash
         self._simulation.later(lasts_ms, lambda: self._end(network.host))
         return network
 
     def _end(self, name: str) -> None:
-        if name in self._endings:
-            self._endings.pop(name)()
+        if name in self._stoppers:
+            self._stoppers.pop(name)()
 
-    def _overhear(self, transport: SimulatedTransport, parts: Sequence[Buffer]) -> None:
+    def _record_request(self, transport: SimulatedTransport, parts: Sequence[Buffer]) -> None:
         source, (target, port) = transport.local[0], transport.remote
         if port not in PORTS or target not in self._simulation.hosts:
             return
-        if source in self._apart:
+        if source in self._must_stay_silent:
             raise broken(f"{source}, a copy of a broker, sends requests to {target}")
         if source in self._simulation.hosts and int.from_bytes(parts[0][4:6]) not in NOT_REPEATED and not _has_old_marker(parts):
             ends, data = (transport.local, transport.remote), b"".join(parts)
@@ -120,14 +120,14 @@ class Impostors:
     # Late requests.
 
     def repeat_requests(self, host: Host) -> None:
-        """Requests that other brokers have sent to this one arrive again, each on a connection that ends sooner or later."""
+        """Replay requests that other brokers have sent to this one, each on a new connection that closes later."""
         sent = [(remote, data) for (_, remote), both in self._sent.items() if remote[0] == host.name for data in both]
         for remote, data in self._rng.sample(sent, min(len(sent), REPEATED_MAX)):
             network = self._machine("late", self._rng.randint(20, WAIT_MS))
             network.connect(*remote, lambda data=data: _Repeater(data), lambda error: None)  # type: ignore[misc]
 
     def _fetch_at_random(self, host: Host) -> None:
-        """For each partition that the host follows in sync. Without a broker epoch a leader may believe it, so it never lies."""
+        """Send fetches in the name of an in-sync follower. Their offsets are true, since a leader may believe such a fetch."""
         self._audit.scan()
         node_id = host.config.node_id
         for key, partition in self._audit.view.partitions.items():
@@ -138,7 +138,7 @@ class Impostors:
                 self.fetch_as(host, key, offset, self._rng.choice((4, 12, 17)), lasts_ms=self._rng.randint(20, 2 * WAIT_MS))
 
     def fetch_as(self, follower: Host, key: Key, offset: int, version: int, *, lasts_ms: int = 2 * WAIT_MS) -> None:
-        """Send the leader of a partition one Fetch with the id of a follower, on a connection that lasts so long."""
+        """Send a partition's leader one Fetch with the id of a follower, on a connection that closes after `lasts_ms`."""
         partition, node_id = self._audit.view.partitions[key], follower.config.node_id
         topic = FetchTopic(topic_id=key[0]) if version >= TOPIC_IDS_SINCE else FetchTopic(topic=partition.topic)
         topic.partitions = [FetchPartition(partition=key[1], fetch_offset=offset, partition_max_bytes=1 << 16)]
@@ -154,9 +154,10 @@ class Impostors:
     # A second process.
 
     def start_copy(self, host: Host, *, alone: bool, disguised: bool = False, lasts_ms: int = 2 * WAIT_MS) -> None:
-        """Start a broker on a copy of the host's disk, on another machine.
+        """Start a broker on another machine, with a copy of the host's disk.
 
-        `alone`: as a quorum of one, or else with the cluster's voters. `disguised`: without the file that shows it to be a copy.
+        With `alone` it is a quorum of one, and otherwise has the cluster's voters. `disguised` omits the file that reveals a
+        copy.
         """
         clock, network = NodeClock(self._simulation.clock), self._machine("copy", lasts_ms)
         name, storage = network.host, SimulatedStorage(clock)
@@ -169,7 +170,7 @@ class Impostors:
         if alone:
             own["controller.quorum.voters"] = f"{host.config.node_id}@{name}:{PORT + 1}"
         if not disguised:
-            self._apart.add(name)
+            self._must_stay_silent.add(name)
 
         def die() -> None:
             clock.crash()
@@ -179,7 +180,7 @@ class Impostors:
             self._simulation.note(name, f"gave up: {reason}")
             self._simulation.later(0, lambda: self._end(name))
 
-        self._endings[name] = die
+        self._stoppers[name] = die
         world = World(clock, Randomness(f"{self._simulation.seed} {name}"), storage, network)
         try:
             broker = Broker(BrokerConfig(host.settings | own), world, give_up, CLUSTER_ID)

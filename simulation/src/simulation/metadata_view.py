@@ -1,6 +1,6 @@
-"""The committed metadata of a cluster, replayed from the records of `__cluster_metadata` without the broker's code.
+"""Replays the committed records of `__cluster_metadata` without the broker's state machine, for the simulation's checks.
 
-Only what the checks need: leaders and epochs, replicas, ISRs and ELRs, fenced brokers, settings. `occurred` counts events.
+It keeps only leaders and epochs, replicas, ISRs, ELRs, fenced brokers and settings. `occurred` counts notable events.
 """
 
 from collections import Counter
@@ -41,7 +41,7 @@ class PartitionView:
     elr: tuple[int, ...] = ()
     # When this epoch began, by the clock of the simulation.
     since_ms: int = 0
-    # Of a reassignment in progress.
+    # The replicas that a reassignment in progress adds and removes.
     adding: tuple[int, ...] = ()
     removing: tuple[int, ...] = ()
 
@@ -77,7 +77,7 @@ class MetadataView:
     fenced: list[int] = field(default_factory=list)
     # The latest epoch of the quorum that is known to have a leader, committed or not.
     quorum_epoch: int = 0
-    _going: set[int] = field(default_factory=set)
+    _changing_brokers: set[int] = field(default_factory=set)
     # Called with a partition's state before and after each of its records; a new one has no state before.
     on_partition: Callable[[Key, PartitionView | None, PartitionView], None] = lambda key, before, after: None
     # By the type and name of a resource, and the name of the setting.
@@ -86,7 +86,7 @@ class MetadataView:
     def apply(self, values: Sequence[bytes], now_ms: int) -> None:
         """Apply the record values of one batch. A broker that it fences leaves the ISRs in the same batch, before that record."""
         records = [decode_record(value) for value in values]
-        self._going = {
+        self._changing_brokers = {
             record.broker_id
             for record in records
             if isinstance(record, BrokerRegistrationChangeRecord | RegisterBrokerRecord | UnregisterBrokerRecord)
@@ -145,9 +145,12 @@ class MetadataView:
         if record.leader not in (NO_LEADER_CHANGE, partition.leader) and record.leader != NOBODY:
             self._elected(partition, record.leader)
         elif record.leader == NO_LEADER_CHANGE and partition.leader in isr:
-            lost = set(partition.isr) - set(isr) - self._going
+            lost = set(partition.isr) - set(isr) - self._changing_brokers
             # The controller removes brokers that are fenced or stopping; a leader removes followers that lag.
-            if any(one in self.brokers and not self.brokers[one].fenced and not self.brokers[one].leaving for one in lost):
+            if any(
+                node_id in self.brokers and not self.brokers[node_id].fenced and not self.brokers[node_id].leaving
+                for node_id in lost
+            ):
                 self.occurred["ISR shrink"] += 1
             if set(isr) - set(partition.isr):
                 self.occurred["ISR expand"] += 1

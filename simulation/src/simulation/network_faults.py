@@ -1,7 +1,7 @@
-"""Faults between nodes that are alive and reachable: crowded ports, and slow or failing name look-ups.
+"""Simulated network faults between nodes that stay alive and reachable: connection floods, and slow or failing DNS lookups.
 
-None of them is a reason to fence a broker (`calm`). They have an effect only when nodes connect, so existing connections are
-closed meanwhile.
+None of them justifies fencing a broker, which `calm` checks. They have an effect only when nodes connect, so existing connections
+are closed meanwhile.
 """
 
 import asyncio
@@ -18,7 +18,7 @@ PORTS = (PORT, PORT + 1)
 # An application opens connections at this interval, and never closes one.
 LEAK_EVERY_MS = 2
 CUT_EVERY_MS = 1000
-# Of three cuts within this time, the last two may end both probes at a node, which then is not reachable (docs/adr/0010).
+# Three disconnections within this time may end both of a peer's probes, so that the node counts as unreachable (ADR 0010).
 PROBES_MS = 400
 ERRORS = (
     socket.gaierror(socket.EAI_AGAIN, "Temporary failure in name resolution"),
@@ -26,7 +26,7 @@ ERRORS = (
 )
 
 
-class Forgotten(asyncio.BufferedProtocol):
+class IdleConnection(asyncio.BufferedProtocol):
     """A connection that its client never uses."""
 
     def get_buffer(self, sizehint: int) -> memoryview:
@@ -34,7 +34,7 @@ class Forgotten(asyncio.BufferedProtocol):
 
 
 class NetworkFaults:
-    """Injects crowded ports and slow or failing name lookups between healthy nodes."""
+    """Injects connection leaks, full backlogs, clients that stop reading, and DNS faults."""
 
     def __init__(self, simulation: Simulation, rng: random.Random) -> None:
         self._simulation = simulation
@@ -42,18 +42,18 @@ class NetworkFaults:
         self._leaks = 0
         # When connections were cut the last two times.
         self._cuts_ms = (-PROBES_MS, -PROBES_MS)
-        # Clients that do not read, or did not for a while.
+        # Clients that were made to stop reading at some time.
         self._stopped: set[str] = set()
         self._over = False
 
     def strikes(self) -> dict[str, Callable[[Host], None]]:
-        """Fault names -> their effects on a host."""
+        """Return the function that injects each fault into a host, by the fault's name."""
         return {
             "clients-leak": self._leak,
             "client-stops-reading": self._stop_reading,
             "backlog-full": self._fill_backlog,
-            "names-slow": lambda one: self._spoil_names(one, self._rng.randint(100, 8000), None),
-            "names-fail": lambda one: self._spoil_names(one, self._rng.choice((0, 20, 3000)), self._rng.choice(ERRORS)),
+            "names-slow": lambda host: self._break_dns(host, self._rng.randint(100, 8000), None),
+            "names-fail": lambda host: self._break_dns(host, self._rng.choice((0, 20, 3000)), self._rng.choice(ERRORS)),
         }
 
     def mend(self) -> None:
@@ -75,7 +75,7 @@ class NetworkFaults:
 
         def leak() -> None:
             if self._simulation.clock.now_ms < until_ms and not self._over:
-                application.connect(host.name, port, Forgotten, lambda error: None)
+                application.connect(host.name, port, IdleConnection, lambda error: None)
                 self._simulation.later(LEAK_EVERY_MS, leak)
             else:
                 self._simulation.later(self._rng.randint(0, 3000), application.crash)
@@ -94,13 +94,13 @@ class NetworkFaults:
             self._simulation.later(self._rng.randint(100, 8000), lambda: wires.resume(client))
 
     def _fill_backlog(self, host: Host) -> None:
-        """Leave new connections unanswered, for less time than nodes wait."""
+        """Leave new connections unanswered, for less than the nodes' connection timeout."""
         address = host.name, self._rng.choice(PORTS)
         self._simulation.wires.full.add(address)
         self._simulation.later(self._rng.randint(100, 900), lambda: self._simulation.wires.full.discard(address))
         self._cut(host)
 
-    def _spoil_names(self, host: Host, lookup_ms: int, error: socket.gaierror | None) -> None:
+    def _break_dns(self, host: Host, lookup_ms: int, error: socket.gaierror | None) -> None:
         """Make the resolver of one machine slow or failing."""
         network = host.network
         network.lookup_ms, network.lookup_error = lookup_ms, error
@@ -114,7 +114,7 @@ class NetworkFaults:
         self._cut_during(duration_ms, host)
 
     def _cut(self, host: Host) -> None:
-        """Close its connections with other nodes; its clients stay, and take the free places."""
+        """Close a host's connections with other nodes. Its clients stay connected, and take the freed slots."""
         now = self._simulation.clock.now_ms
         if now - self._cuts_ms[0] < PROBES_MS:
             return
@@ -124,6 +124,6 @@ class NetworkFaults:
                 self._simulation.wires.cut_connections(other, host.name)
 
     def _cut_during(self, duration_ms: int, host: Host) -> None:
-        """Close its connections now and then."""
+        """Close a host's connections with other nodes repeatedly."""
         for at_ms in range(0, duration_ms, CUT_EVERY_MS):
             self._simulation.later(at_ms, lambda: self._cut(host))

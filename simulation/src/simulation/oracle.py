@@ -1,8 +1,7 @@
-"""What clients were promised and what they read, and whether it is consistent.
+"""The simulation's test oracle: records what brokers have acknowledged and what clients have read, and checks that they agree.
 
-Everything is seen from outside the broker: the responses and records that clients received, and the contents of the disk when a
-broker has started (`disk_view`). What must hold:
-
+It uses only the responses that clients received, and the disk's contents when a broker has started (`disk_view`). Clients and
+hosts call its methods, which raise InvariantBroken unless these invariants hold:
 - an acknowledged or consumed record keeps its offset and its content: through any crash of the process; through a crash of the
   machine when it was fsynced, was below the recovery point on disk, or was written before a clean stop. Only a suffix is lost
 - an idempotent producer's record has one offset
@@ -24,7 +23,7 @@ from simulation.world import DATA, Host
 
 NO_OFFSET = -1
 NO_EPOCH = -1
-# Per group and partition, in a simulation that runs for hours: no broker responds with an older one.
+# How many commits are remembered per group and partition in a long run. No broker responds with an older one.
 COMMITS_RETAINED = 1000
 CLEAN_MARKER = f"{DATA}/.kafka_cleanshutdown"
 RECOVERY_POINTS = f"{DATA}/recovery-point-offset-checkpoint"
@@ -67,7 +66,7 @@ class Commits:
     sent: dict[int, int] = field(default_factory=dict)
     count: int = 0
     settled: int = -1
-    # How many were sent before the machine last died: their responses may still be in flight, and promise nothing.
+    # How many were sent before the machine last died. Their responses may still be in flight, and guarantee nothing.
     sent_before_death: int = 0
     # Commits without a response, with their generations.
     doubted: dict[int, int] = field(default_factory=dict)
@@ -95,7 +94,7 @@ class Topic:
 
 @dataclass
 class Oracle:
-    """Records what clients were promised and what they read, and checks that the two agree. `note` writes into the trace."""
+    """The oracle for a single broker; `ClusterOracle` extends it. `note` writes a line into the trace."""
 
     note: Callable[[str, str], None]
     partitions: dict[Key, Partition] = field(default_factory=dict)
@@ -127,11 +126,11 @@ class Oracle:
     # Records.
 
     def claim(self, key: Key, offset: int, value: bytes) -> None:
-        """A response to a client says that a record is at an offset."""
+        """Record that a response has placed a value at an offset, and check that no other value was there."""
         self.partition(*key).claim(self.where(*key), offset, value)
 
     def acknowledged(self, topic_id: UUID, index: int, base_offset: int, values: Iterable[bytes], acks: int = -1) -> None:
-        """A response to a producer gives the offset of its first record. `acks` is that of the request.
+        """Record a produce response, which gives the offset of the first value. `acks` is that of the request.
 
         A producer names its topic, which may by now be another one of that name, so topics to be deleted are not checked.
         """
@@ -145,7 +144,7 @@ class Oracle:
             partition.acknowledged.add(offset)
 
     def high_watermark(self, topic_id: UUID, index: int, epoch: int = NO_EPOCH) -> int:
-        """The highest that consumers have seen: responses to later fetches from the leader must not show less."""
+        """Return the highest high watermark that consumers have seen. Later fetches from the leader must not show less."""
         if self.new_leaders_catch_up:
             return self.high_watermarks_by_epoch.get((topic_id, index, epoch), 0)
         return self.partition(topic_id, index).high_watermark
@@ -161,7 +160,7 @@ class Oracle:
         floor: int,
         epoch: int = NO_EPOCH,
     ) -> None:
-        """A consumer received records. `floor`: the high watermark known when it sent the request; `epoch`: of the leader."""
+        """Record and check a fetch response. `floor` is the high watermark known at the request, and `epoch` the leader's."""
         partition, where = self.partition(topic_id, index), self.where(topic_id, index)
         if high_watermark < floor:
             raise broken(f"{where}: the high watermark went back from {floor} to {high_watermark}")
@@ -181,7 +180,7 @@ class Oracle:
         return None
 
     def start_of(self, topic_id: UUID, index: int) -> int:
-        """A consumer below this offset has missed expired records; here none expire."""
+        """Return the offset below which retention may have deleted records. With a single broker, none expire."""
         return 0
 
     def leads(self, topic_id: UUID, index: int, host: str) -> bool:
@@ -189,17 +188,17 @@ class Oracle:
         return True
 
     def coordinates(self, host: str, topic: str, key: str) -> bool:
-        """As `leads`, for the partition of an internal topic that has a group or a transactional id."""
+        """Return whether the broker on a host coordinates a group or transactional id (`key`) of an internal topic."""
         return True
 
     def records_doomed(self, topic: str, index: int, offset: int) -> None:
-        """An administrator requests the deletion of records below an offset. It may affect a later topic of that name."""
+        """Record a request to delete records below an offset. It may affect a later topic of the same name."""
         self.deletable[topic, index] = max(self.deletable.get((topic, index), 0), offset)
 
     # Offsets of groups.
 
     def asks(self, host: str, group: str) -> int | None:
-        """A client requests a group's offsets from the broker on a host; returns what `committed` takes as `asked`."""
+        """Record that a client requests a group's offsets from a host. Pass the result to `committed` as `asked`."""
         return None
 
     def commit_sent(self, group: str, topic: str, index: int, offset: int) -> int:
@@ -217,7 +216,7 @@ class Oracle:
         commits.doubted = {doubt: within for doubt, within in commits.doubted.items() if within >= generation}
 
     def commit_doubted(self, group: str, topic: str, index: int, number: int, generation: int) -> None:
-        """The outcome of a commit is unknown: it may still take effect until its generation ends."""
+        """Record a commit with an unknown outcome, which may still take effect until its generation ends."""
         self.commits[group, topic, index].doubted[number] = generation
 
     def settled(self, group: str, topic: str, index: int) -> int:
@@ -228,7 +227,7 @@ class Oracle:
     def committed(
         self, group: str, topic: str, index: int, offset: int, *, since: int, host: str = "", asked: int | None = None
     ) -> None:
-        """The broker on a host returns a group's offset. `since`: the last acknowledged commit when the request was sent."""
+        """Check an offset that a broker returned for a group. `since` is the last commit acknowledged before the request."""
         commits = self.commits.setdefault((group, topic, index), Commits())
         allowed = commits.allowed(since)
         if offset not in allowed:
@@ -237,19 +236,16 @@ class Oracle:
     # Topics.
 
     def topic_made(self, topic_id: UUID, topic: Topic) -> None:
-        """The creation of a topic was acknowledged."""
         self.topics[topic_id] = topic
 
     def topic_deleted(self, topic_id: UUID) -> None:
-        """The deletion of a topic was acknowledged."""
         self.deleted.add(topic_id)
 
     def told_leader(self, topic_id: UUID, index: int, node_id: int, epoch: int) -> None:
-        """A broker named the leader of a partition in an epoch; with a single broker there is nothing to compare."""
+        """Record that a broker named a partition's leader in an epoch. With a single broker there is nothing to compare."""
 
     def described(self, found: Mapping[UUID, tuple[str, int]], made: Mapping[UUID, int], deleted: set[UUID]) -> None:
-        """The broker returns all topics. `made` (with partition counts) and `deleted`: what was acknowledged when the request
-        was sent."""
+        """Check the topics in a Metadata response against the creations and deletions acknowledged before the request."""
         for topic_id, count in made.items():
             if topic_id in self.doomed:
                 continue
@@ -264,7 +260,7 @@ class Oracle:
     # The disk.
 
     def crashes(self, host: Host, mode: CrashMode) -> None:
-        """Before a machine dies, note what must survive it."""
+        """Before a power cut, record which data must survive it."""
         if mode == "process":
             return
         self.machine_died = True
@@ -282,30 +278,30 @@ class Oracle:
             partition.high_watermark = min(partition.high_watermark, partition.durable_end)
         offsets = committed_offsets(durable)
         for name, commits in self.commits.items():
-            stands = offsets.get(name, NO_OFFSET)
-            commits.settled = next((number for number, offset in commits.sent.items() if offset == stands), -1)
+            stored = offsets.get(name, NO_OFFSET)
+            commits.settled = next((number for number, offset in commits.sent.items() if offset == stored), -1)
             commits.sent_before_death = commits.count
 
     def stopped(self, host: Host) -> None:
-        """A clean stop makes everything durable; if a full disk prevented that, there is no marker and no promise."""
+        """Record that a clean stop has made everything durable, unless a full disk prevented the clean shutdown marker."""
         if CLEAN_MARKER not in host.storage.files():
             return
         for partition in self.partitions.values():
             partition.durable_end = max(partition.known, default=-1) + 1
 
     def started(self, host: Host) -> None:
-        """A broker is ready: check that its disk has everything it must have kept."""
+        """Check that the disk of a broker that has just started has everything that it must have kept."""
         found = read_partitions(host.storage.files(), DATA)
         for key, partition in self.partitions.items():
             if key[0] in self.doomed:
                 continue
             contents = found.get(key, Contents("", 0, 0, {}))
             self._check_kept(self.where(*key), partition, contents)
-            self.check_places(self.where(*key), {offset: one.value or b"" for offset, one in contents.records.items()})
+            self.check_places(self.where(*key), {offset: record.value or b"" for offset, record in contents.records.items()})
         self.machine_died = False
 
     def _check_kept(self, where: str, partition: Partition, contents: Contents) -> None:
-        """The log has all known records, or, after a machine died, a prefix with all durable ones."""
+        """Check that the log has all known records, or, after a power cut, a prefix with all durable ones."""
         end = contents.end
         if end < partition.durable_end:
             raise broken(f"{where}: it ends at {end}, everything below {partition.durable_end} was durable")
@@ -331,7 +327,7 @@ class Oracle:
         partition.high_watermark = min(partition.high_watermark, end)
 
     def check_places(self, where: str, records: Mapping[int, bytes]) -> None:
-        """No record of an idempotent producer occurs twice, and every producer's records are in order."""
+        """Check that no record of an idempotent producer occurs twice, and that every producer's records are in order."""
         places: dict[bytes, int] = {}
         latest: dict[str, int] = {}
         for offset, value in sorted(records.items()):
@@ -347,7 +343,7 @@ class Oracle:
                 raise broken(f"{where}: {value[:32]!r} stands behind number {latest[producer]} of the same producer")
             latest[producer] = int(number)
 
-    # The end.
+    # Final checks.
 
     def missed(self, group: str, topics: Iterable[UUID]) -> list[str]:
         """Acknowledged records that a group has not received."""

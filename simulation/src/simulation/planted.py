@@ -1,6 +1,6 @@
-"""Bugs to plant in the broker: the tests see whether they are found, and readers what they do.
+"""Deliberate bugs that are monkeypatched into the broker, to show that the simulation detects them.
 
-The product has no switch for them. Most bugs are planted by the tests alone; here are those that are told of as stories.
+The broker itself has no switch for them. The browser playground demonstrates these three; the others are in the tests.
 """
 
 from collections.abc import Callable
@@ -13,13 +13,13 @@ from tinykraft_wire.protocol.errors import ErrorCode
 
 
 class Patch(Protocol):
-    """Whatever can replace an attribute; pytest's `monkeypatch` also puts it back."""
+    """An object that can replace an attribute, such as pytest's `monkeypatch`."""
 
     def setattr(self, target: Any, name: str, value: object, /) -> None: ...
 
 
 class Planted:
-    """A patch that stays: for a process that ends with the run."""
+    """A `Patch` that is never undone, for a process that ends with the run."""
 
     def setattr(self, target: Any, name: str, value: object, /) -> None:
         setattr(target, name, value)
@@ -35,7 +35,7 @@ def acknowledged_at_the_log_end_offset(patch: Patch) -> None:
 
 
 def followers_cut_to_their_high_watermark(patch: Patch) -> None:
-    """As Kafka did before KIP-101."""
+    """On a leader change, followers truncate to their high watermark, as Kafka did before KIP-101."""
     follow = Partition.follow
 
     def old(self: Partition, image: Any) -> None:
@@ -48,7 +48,7 @@ def followers_cut_to_their_high_watermark(patch: Patch) -> None:
 
 
 def elections_take_whoever_is_alive(patch: Patch) -> None:
-    """In the order of the replicas, in the ISR or not."""
+    """The controller elects the first live replica, whether it is in the ISR or not."""
 
     def first_alive(self: PartitionChange) -> tuple[int, bool]:
         for replica in (self._before.leader, *self._before.replicas):

@@ -1,8 +1,8 @@
-"""A producer: sends batches to the partitions of a topic, and retries until they are acknowledged, as Kafka's clients do.
+"""A simulated Kafka producer: sends batches to a topic's partitions, retries them, and reports acknowledgements to the oracle.
 
-One lane per partition, with a producer id of its own when it is idempotent; all lanes share the connection, so that several
-batches are in flight. `depth`: how many batches of one lane are in flight at a time. A refused batch is sent again together
-with all that followed it, in order. A value is `producer/number|filler`.
+Each partition is written by a `Lane`, which has its own producer id if it is idempotent. All lanes share the connection, and each
+has up to `depth` batches in flight. A rejected batch is sent again together with all that followed it, in order. A record's value
+is `producer/number|filler`. Methods that return a `Script` are generators that yield the steps they wait for.
 """
 
 from collections.abc import Sequence
@@ -34,7 +34,7 @@ LOST_STATE = frozenset({ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode.UNKNOW
 
 
 class Pace(NamedTuple):
-    """The write load of a lane. `filler_max`: letters in most values; one in `long_every` has `filler_long`."""
+    """The write load of a lane. Most values have up to `filler_max` bytes of padding; one in `long_every` has `filler_long`."""
 
     records_max: int
     pause_ms_max: int
@@ -44,7 +44,7 @@ class Pace(NamedTuple):
 
 
 class Batch:
-    """Records that are sent together; their sequence numbers stay."""
+    """Records that are sent together, and keep their sequence numbers when they are retried."""
 
     def __init__(self, sequence: int, records: list[tuple[bytes, bytes]]) -> None:
         self.sequence = sequence
@@ -58,7 +58,7 @@ class Batch:
 
 
 class Lane:
-    """One partition of a producer's topic."""
+    """Writes to one partition of a producer's topic."""
 
     def __init__(self, producer: "Producer", index: int) -> None:
         self.producer = producer
@@ -75,7 +75,7 @@ class Lane:
     def run(self) -> Script:
         producer = self.producer
         if producer.idempotent:
-            yield from self._identify()
+            yield from self._get_producer_id()
         while not (producer.stopping or producer.is_abandoned()):
             # A leader without state of a producer accepts any first sequence number, so the first batch is sent alone.
             depth = producer.depth if self.next_sequence or producer.is_alone else 1
@@ -91,7 +91,7 @@ class Lane:
                     yield producer.sleep(*RETRY_MS)
             yield producer.sleep(0, producer.pace.pause_ms_max)
 
-    def _identify(self) -> Script:
+    def _get_producer_id(self) -> Script:
         request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=60_000)
         response, code = yield from self.producer.retried(f"{self.name} wants an id", lambda: request, lambda r: r.error_code)
         if code is not ErrorCode.NONE:
@@ -121,14 +121,14 @@ class Lane:
         steps = [producer.asked(self._request(batch), version_max=producer.version_max, host=leader.host) for batch in window]
         outcomes = yield all_of(steps)
         for position, (batch, outcome) in enumerate(zip(window, outcomes, strict=True)):
-            code = self._judge(batch, outcome)
+            code = self._check_response(batch, outcome)
             if code is ErrorCode.NONE:
                 continue
             if code in LOST_STATE and position == 0:
                 if not producer.oracle.machine_deaths:
                     raise broken(f"{self.name}: {code.name}, though no batch before this one was lost")
                 producer.note(f"{self.name}: {code.name}, a new identity")
-                yield from self._begin_anew(window)
+                yield from self._restart_sequences(window)
             self._find_again(window[position:])
             return window[position:]
         return []
@@ -138,8 +138,8 @@ class Lane:
         for batch in window:
             batch.stood_at = self.producer.oracle.place_of(self.producer.topic_id, self.index, batch.values[0])
 
-    def _begin_anew(self, window: Sequence[Batch]) -> Script:
-        yield from self._identify()
+    def _restart_sequences(self, window: Sequence[Batch]) -> Script:
+        yield from self._get_producer_id()
         for batch in window:
             batch.sequence = self.next_sequence
             self.next_sequence += len(batch.records)
@@ -160,8 +160,8 @@ class Lane:
             topic.name = self.producer.topic
         return ProduceRequest(transactional_id=None, acks=self.producer.acks, timeout_ms=10_000, topic_data=[topic])
 
-    def _judge(self, batch: Batch, outcome: Any) -> ErrorCode:
-        """The error of a batch. Raises InvariantBroken for one that a healthy broker never returns."""
+    def _check_response(self, batch: Batch, outcome: Any) -> ErrorCode:
+        """Record a batch's response, and return its error code. Raises InvariantBroken for one that no correct broker returns."""
         producer = self.producer
         if not isinstance(outcome, ProduceResponse):
             producer.routes.doubt(producer.topic_id, self.index)
@@ -169,7 +169,7 @@ class Lane:
         response = outcome.responses[0].partition_responses[0]
         code = error_of(response.error_code)
         if code in STALE_METADATA:
-            self._follow(response)
+            self._update_leader(response)
         if code is ErrorCode.NONE:
             producer.note(f"{self.name}: {len(batch.records)} records at {response.base_offset}")
             producer.written += len(batch.records)
@@ -183,8 +183,8 @@ class Lane:
             producer.refused[code] = producer.refused.get(code, 0) + 1
         return code
 
-    def _follow(self, response: PartitionProduceResponse) -> None:
-        """The leader has changed: the response may name the new one (KIP-951)."""
+    def _update_leader(self, response: PartitionProduceResponse) -> None:
+        """Update the routes after a leader change. The response may name the new leader (KIP-951)."""
         routes, topic_id = self.producer.routes, self.producer.topic_id
         routes.doubt(topic_id, self.index)
         if response.current_leader.leader_id >= 0:
@@ -198,7 +198,7 @@ class Producer(CheckedClient):
     def __init__(
         self,
         simulation: Simulation,
-        ledger: Oracle,
+        oracle: Oracle,
         name: str,
         brokers: str | Sequence[str],
         *,
@@ -209,7 +209,7 @@ class Producer(CheckedClient):
         depth: int = 1,
         pace: Pace | None = None,
     ) -> None:
-        super().__init__(simulation, ledger, name, brokers)
+        super().__init__(simulation, oracle, name, brokers)
         self.topic = topic
         self.topic_id = topic_id
         self.partitions = partitions
@@ -235,7 +235,7 @@ class Producer(CheckedClient):
             self.spawn(lane.run())
 
     def add_partition(self) -> None:
-        """The topic has got one more."""
+        """Start writing to a partition that was added to the topic."""
         self.lanes.append(Lane(self, self.partitions))
         self.partitions += 1
         self.spawn(self.lanes[-1].run())
@@ -246,5 +246,5 @@ class Producer(CheckedClient):
 
     @property
     def unanswered(self) -> int:
-        """Batches without an acknowledgement."""
+        """The number of batches that are not acknowledged yet."""
         return sum(lane.waiting for lane in self.lanes)

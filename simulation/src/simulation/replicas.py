@@ -1,8 +1,8 @@
-"""The logs of a cluster, read incrementally from its disks in Kafka's file format.
+"""Reads the logs on a simulated cluster's disks incrementally, in Kafka's file format, for the checks in `audit`.
 
-A `LogView` is one replica of one partition; batches are read once, unless the log was truncated. `Disk.look` reports new and
-removed batches. A torn tail is no part of a log; a disk is read only while a broker runs on it, which removed such tails when it
-started. Of a compacted log the view has the batches that compaction has left as they were.
+A `LogView` is one replica of one partition; batches are read once, unless the log was truncated. `Disk.scan` reports new and
+removed batches. A partly written last batch is ignored; a disk is read only while a broker runs on it, which removed such batches
+when it started. Of a compacted log, the view has only the batches that compaction has left unchanged.
 """
 
 import contextlib
@@ -23,7 +23,7 @@ from tinykraft_wire.record.records import iter_records
 from simulation.disk_view import IDENTITY, PARTITION_DIRECTORY, Key, follows
 from simulation.world import DATA
 
-# This topic is not read here (`compacted`).
+# This topic is not read here, because the module `compacted` checks it.
 COMPACTED = "compacted"
 # The compacted topic that transactions write to.
 LATEST = "latest"
@@ -46,7 +46,7 @@ class Batch(NamedTuple):
 
 @lru_cache(maxsize=DECODED_MAX)
 def _decoded(header: BatchHeader, data: bytes) -> Batch:
-    """The replicas of a partition have the same bytes, which are decoded once."""
+    """Decode a batch. The result is cached, because all replicas of a partition have the same bytes."""
     records = list(iter_records(data, header))
     values = tuple(record.value or b"" for record in records)
     types = tuple(int.from_bytes((record.key or b"")[2:]) for record in records if header.is_control)
@@ -104,7 +104,7 @@ class LogView:
         return self.topic in WITH_GAPS
 
     def scan(self, inside: Mapping[str, Any]) -> tuple[list[Batch], int | None]:
-        """The batches appended since the last call, and the offset of the first truncated one, or None."""
+        """Read new data. Returns the batches appended since the last call, and the offset of the first truncated one or None."""
         if self._is_read(inside):
             return [], None
         self._files = dict(inside)
@@ -133,7 +133,7 @@ class LogView:
         return [batch for batch in came if before.get(batch.base) != batch], min(gone, default=None)
 
     def begin_at(self, start: int) -> None:
-        """Records below this offset were deleted, though they may still be on disk."""
+        """Forget the records below a new log start offset, although they may still be on disk."""
         if start > self.start:
             start = next((batch.base for batch in self.batches.values() if batch.base < start < batch.end), start)
             self.batches = {base: batch for base, batch in self.batches.items() if base >= start}
@@ -144,7 +144,10 @@ class LogView:
         """Whether the files are the known ones, and the segments completely read."""
         if inside != self._files:
             return False
-        return all(one.position == len(one.file.content) and one.cuts == one.file.cuts for one in self._segments.values())
+        return all(
+            segment.position == len(segment.file.content) and segment.cuts == segment.file.cuts
+            for segment in self._segments.values()
+        )
 
     def _forget(self, files: Mapping[int, Any]) -> dict[int, Batch]:
         """Forget replaced or truncated segments, which are then read again from the start; returns their batches."""
@@ -160,7 +163,7 @@ class LogView:
         before = {base: batch for base, batch in self.batches.items() if base >= lowest}
         self.batches = {base: batch for base, batch in self.batches.items() if base < lowest}
         self.records = {offset: value for offset, value in self.records.items() if offset < lowest}
-        self._open = {producer: [one for one in batches if one[0] < lowest] for producer, batches in self._open.items()}
+        self._open = {producer: [place for place in batches if place[0] < lowest] for producer, batches in self._open.items()}
         self.end = min(lowest, self.end)
         return before
 
@@ -177,7 +180,7 @@ class LogView:
         content = segment.file.content
         if segment.position == len(content):
             return
-        # A torn tail may have any bytes: the log ends where they are no batch.
+        # A torn write may leave any bytes, so the log ends at the first ones that are not a valid batch.
         with contextlib.suppress(KafkaError):
             for header, data in iter_batches(bytes(content[segment.position :])):
                 if not follows(header, self.end, with_gaps=self.has_gaps) or not crc_is_right(data, header):
@@ -202,7 +205,7 @@ class LogView:
 
 
 class Change(NamedTuple):
-    """The changes in one log since the last read."""
+    """The changes in one log since the last read. `came` lists the appended batches."""
 
     key: Key
     log: LogView
@@ -228,7 +231,7 @@ class Disk:
         self._scanned_at = -1
 
     def scan(self, on_change: Callable[[Change], None], only: str | None = None) -> None:
-        """Read new data, and report every log that changed. `only`: the topic to read."""
+        """Read new data, and call `on_change` for every log that changed. `only` limits the scan to one topic."""
         if self._scanned_at == self._storage.changes:
             return
         self._scanned_at = self._storage.changes if only is None else -1

@@ -1,4 +1,4 @@
-"""One client's metadata: the hosts of the brokers, and the leader and epoch of each partition.
+"""The metadata cache of a simulated Kafka client: the hosts of the brokers, and the leader and epoch of each partition.
 
 Metadata with an older epoch than the known one is ignored, as by Kafka's clients (KIP-320).
 """
@@ -24,12 +24,9 @@ class Leader(NamedTuple):
 
 
 class Routes:
-    """One client's metadata: the brokers' hosts, and the leader and epoch of each partition.
+    """One client's metadata. `told_leader(topic_id, index, node_id, epoch)` is called for every leader that a broker names."""
 
-    `told_leader` is called for every leader that a broker names, with partition, leader and epoch.
-    """
-
-    def __init__(self, told_leader: Callable[[UUID, int, int, int], None] = lambda *told: None) -> None:
+    def __init__(self, told_leader: Callable[[UUID, int, int, int], None] = lambda *arguments: None) -> None:
         self._told_leader = told_leader
         self._hosts: dict[int, str] = {}
         self._leaders: dict[Key, tuple[int, int]] = {}
@@ -46,11 +43,11 @@ class Routes:
         return Leader(host, epoch) if host is not None and key not in self._stale else None
 
     def doubt(self, topic_id: UUID, index: int) -> None:
-        """The known leader does not respond, or does not lead the partition."""
+        """Mark a partition's cached leader as stale, because it did not respond or no longer leads."""
         self._stale.add((topic_id, index))
 
     def learn(self, answer: MetadataResponse) -> None:
-        """Take over a Metadata response."""
+        """Update the cache from a Metadata response."""
         for broker in answer.brokers:
             self._hosts[broker.node_id] = broker.host
         for topic in answer.topics:
@@ -59,9 +56,9 @@ class Routes:
                     self.hear(topic.topic_id, partition.partition_index, partition.leader_id, partition.leader_epoch)
 
     def hear(self, topic_id: UUID, index: int, node_id: int, epoch: int, *, by_id: bool = True) -> None:
-        """A broker names a leader, in a Metadata response or as a hint with an error (KIP-951).
+        """Cache a leader that a broker has named, in a Metadata response or as a hint with an error (KIP-951).
 
-        When the request named the topic, the broker may have meant another topic of that name.
+        `by_id` is False if the request named the topic, since the broker may then have meant another topic of that name.
         """
         key = (topic_id, index)
         if node_id != NOBODY and by_id:

@@ -1,6 +1,7 @@
-"""One run: a broker or a cluster, clients, faults from a seed, then a time without faults, and the final checks.
+"""One complete simulation run: starts brokers and clients, injects faults from a seed, lets all recover, and runs the checks.
 
-`run(seed, kind)` raises InvariantBroken, with the command that replays it.
+The *kind* of a run selects its cluster, clients and faults. `run(seed, kind)` returns an `Outcome`, or raises InvariantBroken
+with the command that replays the run.
 """
 
 from collections.abc import Callable
@@ -31,9 +32,9 @@ from simulation.world import Simulation
 CHECK_EVERY_MS = 200
 # The longest network delay: within a building, between two towns, between countries.
 DELAYS_MS = (2, 20, 60)
-# Faults by the kind of a run.
+# The names of the faults that each kind of run draws from.
 KINDS = alone.KINDS | cluster.KINDS | transaction_kinds.KINDS | group_kinds.KINDS | growing_kinds.KINDS
-# Kinds whose clients take the place of the usual producers and groups.
+# Kinds whose own workload (a transactional application, or a group's `Team`) replaces the usual producers and consumers.
 SPECIAL = transaction_kinds.KINDS.keys() | group_kinds.KINDS.keys()
 PIPELINED = frozenset({"pipelined", "cluster-pipelined"})
 GROUPS = {"mail": ("article-topic", "comment-topic"), "search": ("article-topic",)}
@@ -41,23 +42,23 @@ GROUPS = {"mail": ("article-topic", "comment-topic"), "search": ("article-topic"
 
 @dataclass
 class Outcome:
-    """The result of a run.
+    """The statistics of a run that passed.
 
-    `acknowledged`: records acknowledged by all in-sync replicas; `written`: also those acknowledged by the leader alone.
-    `occurrences`: counts of the events that a suite must have seen, by name (errors by the name of their code).
-    `beyond_budget`: more unsynced data was lost at once than replication can survive; such runs are counted separately.
+    `acknowledged` counts records acknowledged by all in-sync replicas, and `written` also those acknowledged by the leader alone.
+    `struck` counts the injected faults, and `occurrences` notable events and error codes, by name. `checks` counts the observer's
+    rounds. `beyond_budget` means that more unsynced data was lost at once than replication can survive.
     """
 
     digest: str
     lines: int = 0
     simulated_ms: int = 0
-    lives: int = 0
+    incarnations: int = 0
     acknowledged: int = 0
     written: int = 0
     lost: int = 0
     struck: dict[str, int] = field(default_factory=dict)
     commits: int = 0
-    looks: int = 0
+    checks: int = 0
     topics: int = 0
     occurrences: dict[str, int] = field(default_factory=dict)
     beyond_budget: bool = False
@@ -67,7 +68,7 @@ class Scenario:
     """One simulation run: clients under faults from a seed, then a time without faults, then the final checks."""
 
     random_faults = True
-    # What the seed chooses from; without a pace, each producer draws its own.
+    # The values that the seed chooses from. If `pace` is None, each producer draws its own.
     delays_ms: tuple[int, ...] = DELAYS_MS
     segments_ms: tuple[int, ...] = (1500, 5000, 10**9)
     pace: Pace | None = None
@@ -103,7 +104,7 @@ class Scenario:
             self.admin.spawn(self._set_up_team(self.team))
         else:
             self.admin.spawn(self._set_up() if self.application is None else self._set_up_application(self.application))
-        self._special = self.application or self.team
+        self._own_workload = self.application or self.team
 
     # Clients.
 
@@ -214,13 +215,13 @@ class Scenario:
             digest=self.simulation.trace.digest,
             lines=self.simulation.trace.count,
             simulated_ms=self.simulation.clock.now_ms,
-            lives=sum(host.incarnations for host in self.hosts),
+            incarnations=sum(host.incarnations for host in self.hosts),
             acknowledged=self.acknowledged,
             written=sum(producer.written for producer in self.producers),
             lost=sum(len(partition.lost) for partition in known),
             struck=self.plan.struck,
             commits=sum(commits.count for commits in self.oracle.commits.values()),
-            looks=self.observer.checks,
+            checks=self.observer.checks,
             topics=len(self.oracle.topics),
             occurrences=occurrences,
             beyond_budget=self.under_test.beyond_budget,
@@ -229,7 +230,7 @@ class Scenario:
     def _run(self) -> None:
         simulation, under_test = self.simulation, self.under_test
         simulation.run_until(under_test.faults_until_ms + faults.PAUSE_MS[1], lambda: self.plan.over)
-        # Faults may have kept the ISRs too small for most of the time: then the producers go on after them.
+        # Faults may have kept the ISRs too small for most of the time, so the producers continue until they have written enough.
         deadline_ms = simulation.clock.now_ms + 2 * under_test.served_within_ms
         simulation.run_until(deadline_ms, self._has_enough)
         self._finish()
@@ -244,13 +245,13 @@ class Scenario:
     def _finish(self) -> None:
         """Stop the producers, wait until everything is served, and check the end."""
         simulation = self.simulation
-        # A team stops its own.
+        # A group's `Team` stops its producer itself.
         for producer in self.producers if self.team is None else ():
             producer.stopping = True
         if self.compacted is not None:
             self.compacted.stopping = True
-        if self._special is not None:
-            self._special.finish()
+        if self._own_workload is not None:
+            self._own_workload.finish()
         # Fsyncs that were queued on a slow disk stay slow, so that fault ends with the last of them.
         mended_ms = simulation.clock.now_ms + max(host.storage.queued_fsyncs_ms for host in self.hosts)
         deadline_ms = mended_ms + self.under_test.served_within_ms
@@ -258,17 +259,17 @@ class Scenario:
             if simulation.clock.now_ms >= deadline_ms:
                 raise InvariantBroken(f"{self.under_test.served_within_ms} ms after the last fault, {missing}")
             simulation.run_until(simulation.clock.now_ms + CHECK_EVERY_MS)
-        # The last check. A team has made its own.
+        # Wait for a last round of the observer. A group's `Team` has done its own final check.
         if self.team is None:
             if self.oracle.responses_lag:
                 self._wait_for_current_responses()
             self._wait_for_checks(2)
         self.under_test.check_end()
-        if self._special is not None:
-            self._special.check_end()
+        if self._own_workload is not None:
+            self._own_workload.check_end()
 
     def _wait_for_current_responses(self) -> None:
-        """Topics and settings change no more: once all brokers know that much, the observer checks their responses too."""
+        """Wait until all brokers have the final metadata, and then let the observer check their responses strictly."""
 
         def offsets() -> list[int]:
             return [host.broker.metadata.image.offset if host.broker is not None else -1 for host in self.hosts]
@@ -276,7 +277,7 @@ class Scenario:
         newest, limit_ms = max(offsets()), self.under_test.served_within_ms
         if not self.simulation.run_until(self.simulation.clock.now_ms + limit_ms, lambda: min(offsets()) >= newest):
             raise InvariantBroken(f"in peace, the brokers' metadata stays at the offsets {offsets()} for {limit_ms} ms")
-        # A response from before may be on its way.
+        # An older response may still be in flight.
         self._wait_for_checks(1)
         self.oracle.responses_lag = False
 
@@ -285,8 +286,8 @@ class Scenario:
         self.simulation.run_until(deadline_ms, lambda: self.observer.checks >= wanted)
 
     def waits_for(self) -> str | None:
-        """The first thing that is not finished yet."""
-        # While a team is at work its logs grow.
+        """Describe the first thing that has not finished or recovered yet, or return None."""
+        # The replicas cannot converge while a group's workload still writes.
         if self.team is not None and not self.team.is_done:
             return self.team.doing
         if (missing := self.under_test.waits_for()) is not None:
@@ -296,8 +297,8 @@ class Scenario:
         for producer in self.producers:
             if producer.unanswered and producer.topic_id not in self.oracle.doomed:
                 return f"{producer.name} has {producer.unanswered} batches without an answer"
-        if self._special is not None:
-            return None if self._special.is_done else self._special.doing
+        if self._own_workload is not None:
+            return None if self._own_workload.is_done else self._own_workload.doing
         return self._unread()
 
     def _unread(self) -> str | None:
@@ -312,7 +313,7 @@ class Scenario:
 
 
 def run(seed: int | str, kind: str = "process", prepare: Callable[[Scenario], None] = lambda scenario: None) -> Outcome:
-    """One run; `prepare` may change the world before it begins."""
+    """Run one seed of a kind. `prepare` may change the scenario before it starts."""
     scenario = Scenario(seed, kind)
     prepare(scenario)
     return scenario.run()

@@ -1,6 +1,7 @@
-"""Clients as scripts: generators that yield the steps they wait for, run on the virtual clock without an event loop.
+"""The base of the simulation's Kafka clients, whose logic is written as generators ("scripts") that run on the virtual clock.
 
-A `Step` is a function that takes a callback and calls it once, later, with the outcome. `yield step` returns the outcome.
+A script yields the steps that it waits for, much like `await`. A `Step` is a function that takes a callback and calls it once,
+later, with the outcome; `yield step` evaluates to that outcome. No asyncio event loop is involved.
 """
 
 from collections.abc import Callable, Generator, Mapping, Sequence
@@ -24,18 +25,18 @@ from simulation.world import PORT, Simulation
 Step = Callable[[Callable[[Any], None]], None]
 Script = Generator[Step, Any, Any]
 REQUEST_TIMEOUT_MS = 15_000
-# Errors after which another broker may succeed.
+# The request timeout in a cluster is shorter, because another broker may succeed.
 CLUSTER_TIMEOUT_MS = 4_000
 CONNECT_MS = 10_000
 RETRY_MS = (20, 200)
-# What FindCoordinator asks for.
+# The key types of FindCoordinator.
 GROUP_KEY, TRANSACTION_KEY = 0, 1
-# A stopping broker gets no new partitions; it will restart.
+# A stopping broker gets no new partitions, which causes this error until it has restarted.
 STOPPING = frozenset({ErrorCode.INVALID_REPLICATION_FACTOR})
 
 
 def all_of(steps: Sequence[Step]) -> Step:
-    """The outcomes of all, in their order."""
+    """Return a step that runs all steps concurrently, and gives the list of their outcomes in order."""
 
     def start(resume: Callable[[Any], None]) -> None:
         outcomes: list[Any] = [None] * len(steps)
@@ -55,10 +56,7 @@ def all_of(steps: Sequence[Step]) -> Step:
 
 
 class Client:
-    """One client on a host of its own, with connections to brokers and a source of randomness.
-
-    `brokers`: the only broker, or those of a cluster, any of which can name the others.
-    """
+    """A client on a host of its own. `brokers` names the only broker, or the bootstrap brokers of a cluster."""
 
     def __init__(self, simulation: Simulation, name: str, brokers: str | Sequence[str]) -> None:
         self.simulation = simulation
@@ -110,7 +108,7 @@ class Client:
         return self.simulation.clock.wall_ms()
 
     def spawn(self, script: Script) -> None:
-        """Run a script to its end."""
+        """Start a script, which then runs concurrently with the others."""
         clock = self.simulation.clock
 
         def advance(outcome: Any) -> None:
@@ -125,12 +123,12 @@ class Client:
     # Steps.
 
     def sleep(self, first_ms: int, last_ms: int | None = None) -> Step:
-        """Wait for a random time between the two."""
+        """Return a step that waits for `first_ms`, or for a random time up to `last_ms`."""
         duration = self.rng.randint(first_ms, last_ms if last_ms is not None else first_ms)
         return lambda resume: self.simulation.later(duration, lambda: resume(None))
 
     def asked(self, request: Request, *, version_max: int | None = None, host: str | None = None, purpose: str = "") -> Step:
-        """Send a request; the outcome is the response, or a RequestFailed."""
+        """Return a step that sends a request. Its outcome is the response, or a RequestFailed."""
         through = self.to(host or self.host, purpose)
 
         def start(resume: Callable[[Any], None]) -> None:
@@ -228,15 +226,15 @@ class Client:
 
 
 class CheckedClient(Client):
-    """A client that records all responses in an oracle, which detects broken promises."""
+    """A client that reports its responses to the oracle, which checks them against the broker's guarantees."""
 
-    def __init__(self, simulation: Simulation, ledger: Oracle, name: str, brokers: str | Sequence[str]) -> None:
+    def __init__(self, simulation: Simulation, oracle: Oracle, name: str, brokers: str | Sequence[str]) -> None:
         super().__init__(simulation, name, brokers)
-        self.oracle = ledger
-        self.routes = Routes(ledger.told_leader)
+        self.oracle = oracle
+        self.routes = Routes(oracle.told_leader)
 
     def asked(self, request: Request, *, version_max: int | None = None, host: str | None = None, purpose: str = "") -> Step:
-        """A response that was still in flight when the machine died promises nothing, so it counts as lost."""
+        """Return a step that sends a request. A response in flight during a power cut guarantees nothing, and counts as lost."""
         step = super().asked(request, version_max=version_max, host=host, purpose=purpose)
 
         def start(resume: Callable[[Any], None]) -> None:

@@ -1,7 +1,7 @@
-"""A client for short examples with simulated brokers: creates topics, writes and reads records, and checks nothing.
+"""A minimal Kafka client for short examples with simulated brokers: it creates topics, and writes and reads records.
 
-All methods are scripts (`script`). Failed requests are retried until they succeed. Not here: clients under faults, whose
-responses are checked (`producer`, `consumer`, `admin`).
+Its requests are generators, to be called with `yield from` (see `script`), and are retried until they succeed. Unlike the clients
+in `producer`, `consumer` and `admin`, it does not check the responses.
 """
 
 from collections.abc import Callable, Mapping
@@ -26,17 +26,14 @@ FETCH_BYTES_MAX = 1 << 20
 
 
 class Written(NamedTuple):
-    """The place of a record."""
+    """The partition and offset of a written record."""
 
     partition: int
     offset: int
 
 
 class SimpleClient(Client):
-    """A client for short examples, which creates topics, writes and reads, and checks nothing.
-
-    It knows the topics that it has created, by name.
-    """
+    """A client for short examples. It can use only the topics that it has created itself."""
 
     def __init__(self, *arguments: Any) -> None:
         super().__init__(*arguments)

@@ -1,4 +1,4 @@
-"""The events of a simulation: a readable line for each, a digest of all, and the command that replays them."""
+"""The event log of a simulation run: a readable line for each event, a digest of all lines, and the command that replays it."""
 
 import hashlib
 import re
@@ -15,12 +15,12 @@ def replay_command(kind: str, seed: int | str) -> str:
 
 
 def page_link(kind: str, seed: int | str) -> str:
-    """The link that shows a run on a map, at any of its moments; `./board page` creates the file."""
+    """Return the link that shows a run in the browser playground. `./board page` creates the file."""
     return f"dist/cluster.html#kind={kind}&seed={seed}"
 
 
 class Trace:
-    """Every line is part of the digest; the last ones are kept for messages, or all of them after `keep_all`."""
+    """Hashes every line into a digest. It keeps the last lines for error messages, or all of them after `keep_all`."""
 
     def __init__(self) -> None:
         self._hash = hashlib.sha256()
@@ -40,7 +40,6 @@ class Trace:
 
     @property
     def tail(self) -> str:
-        """The last lines."""
         return "\n".join(list(self.lines)[-LINES_SHOWN:])
 
     @property

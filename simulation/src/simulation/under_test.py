@@ -1,7 +1,7 @@
-"""Builds the cluster under test for a kind of run: one broker or several, with the settings that the kind needs."""
+"""Builds the simulated cluster for a kind of run: one broker or several, with the settings and faults that the kind needs."""
 
 from simulation import cluster, compacted
-from simulation.alone import Alone
+from simulation.alone import SingleBroker
 from simulation.cluster import Cluster
 from simulation.groups import kinds as groups
 from simulation.growing.cluster import GrowingCluster
@@ -30,7 +30,7 @@ class GroupsCluster(Cluster):
         super().__init__(simulation, kind, groups.SETTINGS | (FLUSHED if kind.endswith("-flushed") else {}))
 
 
-class _FlushedAlone(Alone):
+class _FlushedSingleBroker(SingleBroker):
     """One broker that fsyncs every record. Otherwise a power cut would undo what its coordinators have acknowledged."""
 
     _settings: dict[str, str]
@@ -40,23 +40,23 @@ class _FlushedAlone(Alone):
         self.oracle.new_leaders_catch_up = True
 
 
-class TransactionsAlone(_FlushedAlone):
+class TransactionsAlone(_FlushedSingleBroker):
     """One broker for a run with transactions."""
 
     kinds, faults_until_ms, _settings = transactions.ALONE_KINDS, transactions.FAULTS_UNTIL_MS, transactions.SETTINGS
 
 
-class GroupsAlone(_FlushedAlone):
+class GroupsAlone(_FlushedSingleBroker):
     """One broker for a run with a consumer group or a share group."""
 
     kinds, faults_until_ms, _settings = groups.ALONE_KINDS, groups.FAULTS_UNTIL_MS, groups.SETTINGS
 
 
-def cluster_of(simulation: Simulation, kind: str, *, random_faults: bool = True) -> Cluster | Alone:
+def cluster_of(simulation: Simulation, kind: str, *, random_faults: bool = True) -> Cluster | SingleBroker:
     if kind in GrowingCluster.kinds:
         return GrowingCluster(simulation, kind, random_faults=random_faults)
     for special in (TransactionsCluster, TransactionsAlone, GroupsCluster, GroupsAlone):
         if kind in special.kinds:
             return special(simulation, kind)
     settings = compacted.SETTINGS if kind in compacted.KINDS else None
-    return Cluster(simulation, kind, settings) if kind in cluster.KINDS else Alone(simulation, kind)
+    return Cluster(simulation, kind, settings) if kind in cluster.KINDS else SingleBroker(simulation, kind)

@@ -1,7 +1,7 @@
-"""Runs of the simulation in worker processes, one at a time in each; the result of each run is a `Report`.
+"""Executes simulation runs in a pool of worker processes, one run at a time in each, and returns a `Report` for each run.
 
-A worker is a fork: it keeps the code from the start, whatever is edited meanwhile. A worker that dies, or that takes more
-processor time than any run should, is a failed run. Not here: which seeds are run, and which results are kept.
+Workers are forked, so they keep the code that was loaded at the start even if it is edited meanwhile. A worker that dies or
+exceeds its CPU time counts as a failed run. `simulate.py` chooses the seeds and stores the results.
 """
 
 import gc
@@ -26,13 +26,13 @@ from simulation.scenario import Outcome, Scenario
 from simulation.scripted import run
 from simulation.trace import replay_command
 
-# Processor time for one run: some hundred times the usual.
+# The limit of CPU time for one run, which is a few hundred times the usual.
 RUN_SECONDS_MAX = 600
-# Modules of the broker that a simulated one never loads.
 GARBAGE_THRESHOLD = 200_000
+# Modules of the broker that a simulated one never loads.
 NOT_SIMULATED = ("tinykraft.cli", "tinykraft.testing", "tinykraft.sasl.oauthbearer")
-# How often an idle worker checks that its crew's process is alive.
-CREW_SECONDS = 1.0
+# How often an idle worker checks that its parent process is alive.
+PARENT_POLL_SECONDS = 1.0
 CONTEXT = multiprocessing.get_context("fork")
 
 
@@ -42,7 +42,7 @@ class TookTooLong(BaseException):
 
 @dataclass(frozen=True)
 class Task:
-    """One run. `trace`: where its trace is written when it fails, or always."""
+    """One run. Its trace is written to `trace` if it fails, or in any case with `always_traced`."""
 
     kind: str
     seed: int
@@ -107,23 +107,23 @@ def write_trace(task: Task, lines: Iterable[str], failure: str, details: str) ->
     return task.trace
 
 
-def _work(connection: Connection, crew_pid: int) -> None:
-    """Receive tasks and send reports until the connection is closed, or the crew's process has ended.
+def _work(connection: Connection, parent_pid: int) -> None:
+    """Receive tasks and send reports until the connection is closed, or the parent process has ended.
 
     The latter must be checked, because workers that were forked later hold the other end of the connection as well.
     """
-    # Ctrl-C and signals to the group reach every process; the first process ends the others and their runs.
+    # Ctrl-C and signals to the group reach every process. The parent handles them, and kills the workers.
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.SIG_IGN)
     signal.signal(signal.SIGPROF, _out_of_time)
     logging.getLogger("tinykraft").setLevel(logging.CRITICAL)
-    # A run creates many objects and few cycles; searching for them as often as Python does takes an eighth of the time.
+    # A run creates many objects and few cycles. With Python's default threshold, garbage collection takes an eighth of the time.
     gc.freeze()
     gc.set_threshold(GARBAGE_THRESHOLD)
     while True:
         try:
-            while not connection.poll(CREW_SECONDS):
-                if os.getppid() != crew_pid:
+            while not connection.poll(PARENT_POLL_SECONDS):
+                if os.getppid() != parent_pid:
                     return
             connection.send(do(connection.recv()))
         except (EOFError, BrokenPipeError):
@@ -134,21 +134,21 @@ def _out_of_time(number: int, frame: FrameType | None) -> None:
     raise TookTooLong
 
 
-class Crew:
-    """Several workers. A context manager: they end with it, even during a run."""
+class WorkerPool:
+    """A pool of worker processes. As a context manager it kills them on exit, even during a run."""
 
     def __init__(self, count: int) -> None:
         self._free = [_Worker() for _ in range(count)]
         self._busy: dict[Connection, _Worker] = {}
 
-    def __enter__(self) -> "Crew":
+    def __enter__(self) -> "WorkerPool":
         return self
 
     def __exit__(self, *_: object) -> None:
-        everybody = [*self._free, *self._busy.values()]
-        for worker in everybody:
+        workers = [*self._free, *self._busy.values()]
+        for worker in workers:
             worker.process.kill()
-        for worker in everybody:
+        for worker in workers:
             worker.process.join()
             worker.connection.close()
 
@@ -168,8 +168,10 @@ class Crew:
         self._busy[worker.connection] = worker
 
     def reports(self, timeout_seconds: float) -> list[Report]:
-        """The available reports, or the next one; none after the time-out."""
-        return [self._take(self._busy[one]) for one in wait(list(self._busy), timeout_seconds) if isinstance(one, Connection)]
+        """Return the reports that are ready, waiting for the first one. The list is empty after the timeout."""
+        return [
+            self._take(self._busy[ready]) for ready in wait(list(self._busy), timeout_seconds) if isinstance(ready, Connection)
+        ]
 
     def _take(self, worker: "_Worker") -> Report:
         del self._busy[worker.connection]
@@ -193,10 +195,10 @@ class _Worker:
 
     def __init__(self) -> None:
         self.task: Task | None = None
-        self.connection, theirs = CONTEXT.Pipe()
-        self.process: ForkProcess = CONTEXT.Process(target=_work, args=(theirs, os.getpid()), daemon=True)
+        self.connection, child_end = CONTEXT.Pipe()
+        self.process: ForkProcess = CONTEXT.Process(target=_work, args=(child_end, os.getpid()), daemon=True)
         self.process.start()
-        theirs.close()
+        child_end.close()
 
 
 def cores() -> int:

@@ -1,7 +1,7 @@
-"""A simulated world: one virtual clock, the wires, and hosts that run brokers. One thread, one seed.
+"""The core of the deterministic simulation: a virtual clock, a simulated network (`wires`), and hosts that run real brokers.
 
-A `Host` is a machine: its own disk, its own end of the network, its own wall clock, which outlive the broker that runs on
-it. Nothing here knows the checks; `watchers` are notified of starts, stops and crashes.
+A `Host` is a machine whose disk, network endpoint and wall clock outlive the broker's process. A "torn" crash is a power cut,
+which may lose unsynced writes. The checks are elsewhere; they register as `watchers` of starts, stops and crashes.
 """
 
 import random
@@ -28,13 +28,13 @@ class Watcher(Protocol):
     """An observer of hosts."""
 
     def started(self, host: "Host") -> None:
-        """The host's broker is ready; no client has connected yet."""
+        """Called when the host's broker is ready, before any client has connected."""
 
     def stopped(self, host: "Host") -> None:
-        """The host's broker has stopped cleanly."""
+        """Called when the host's broker has stopped cleanly."""
 
     def crashes(self, host: "Host", mode: CrashMode) -> None:
-        """The host is about to crash; its disk is unchanged so far."""
+        """Called before the host crashes, while its disk is still unchanged."""
 
 
 class Simulation:
@@ -51,7 +51,7 @@ class Simulation:
         self.may_tear: Callable[[Host], bool] = lambda host: True
 
     def rng(self, purpose: str) -> random.Random:
-        """A separate source for each purpose, so that another draw for one does not change the others."""
+        """Return a separate random generator for each purpose, so that an extra draw for one does not change the others."""
         return random.Random(f"{self.seed} {purpose}")
 
     def note(self, who: str, what: str) -> None:
@@ -79,7 +79,7 @@ class Simulation:
 
 
 class Host:
-    """One machine. `restart_after_ms`: how long after a death its broker is started again, None for never."""
+    """One machine. After a crash its broker restarts in `restart_after_ms`, or never if that is None."""
 
     def __init__(self, simulation: Simulation, name: str, node_id: int, settings: Mapping[str, str]) -> None:
         self.simulation = simulation
@@ -107,7 +107,7 @@ class Host:
         self.restart_after_ms: int | None = 500
         # The kind of the next crash within an operation: of the process, or of the machine.
         self.death: CrashMode = "process"
-        # The reasons why the broker gave up: while starting, and while serving.
+        # The fatal errors of the broker while it was starting, and while it was serving.
         self.not_started: list[str] = []
         self.fatal: list[str] = []
         self._rng = simulation.rng(name)

@@ -1,1 +1,1 @@
-"""Modules for a browser, in the place of two libraries that have none: each is found there under its own name."""
+"""Replacements for two native libraries that Pyodide lacks. In the browser, each is imported under the library's name."""

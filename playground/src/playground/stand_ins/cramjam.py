@@ -1,10 +1,10 @@
-"""No compression: nobody who writes in the page asks for it."""
+"""Replaces the compression library `cramjam` in the browser playground, where no client compresses. Any use of it raises."""
 
 from typing import NoReturn
 
 
 class DecompressionError(Exception):
-    """As the library's."""
+    """Has the name of the library's exception, which the broker catches."""
 
 
 def __getattr__(name: str) -> NoReturn:

@@ -1,4 +1,4 @@
-"""CRC-32C without the library: short data in Python, longer ones by the page's worker, which is far faster (`engine.js`)."""
+"""Replaces the library `crc32c` in the browser playground. Long data goes to the much faster JavaScript in `engine.js`."""
 
 try:
     from checksums import crc32c as _by_worker
@@ -8,7 +8,7 @@ except ImportError:  # under Node, where the page is built, and in tests
 
 POLYNOMIAL = 0x82F63B78
 MASK = 0xFFFFFFFF
-# A call of the worker takes as long as so many bytes do here.
+# A call into JavaScript takes as long as computing this many bytes in Python.
 SHORT_BYTES = 50
 
 
@@ -22,7 +22,7 @@ TABLE = [_entry(value) for value in range(256)]
 
 
 def crc32c(data: bytes | bytearray | memoryview, value: int = 0) -> int:
-    """As the library of this name: `value` is the sum of what came before."""
+    """Return the CRC-32C of `data`. `value` is the checksum of the data before it."""
     if _by_worker is not None and len(data) > SHORT_BYTES:
         return int(_by_worker(to_js(bytes(data)), value))
     found, table = value ^ MASK, TABLE

@@ -1,6 +1,6 @@
-"""A consumer group at work: members of both protocols that come and go, and topics that come, grow and go.
+"""The simulation's workload for a consumer group: members of both protocols join and leave, and topics are added and deleted.
 
-When the faults have ended, every partition that a member subscribes to gets one owner, and every record is read.
+After the faults, every subscribed partition must get exactly one owner, and every record must be read.
 """
 
 import re
@@ -9,7 +9,7 @@ from uuid import UUID
 
 from simulation.admin import Admin
 from simulation.disk_view import Key
-from simulation.groups.members import GROUP, Circle, ClassicMember, ConsumerMember, Member, Subscription
+from simulation.groups.members import GROUP, ClassicMember, ConsumerMember, GroupContext, Member, Subscription
 from simulation.groups.ownership import Ownership
 from simulation.groups.team import PLACES, Team
 from simulation.producer import Pace
@@ -18,19 +18,16 @@ from simulation.world import Host
 
 EVENTS, LATER_EVENTS = "events", "events-later"
 SUBSCRIPTIONS = (Subscription((EVENTS, LATER_EVENTS)), Subscription((EVENTS,)), Subscription(regex="events(-.+)?"))
-# The chances that a new member is a classic one, one of these drawn for a run; and that a place has a static member.
+# Probabilities that a new member uses the classic protocol (one is drawn per run), and that a slot has a static member.
 CLASSIC, STATIC = (0, 0.3, 0.6), 0.4
-# How long a member goes on beside its successor.
+# How long a replaced member keeps running beside its successor.
 OVERLAP_MS = (0, 2500)
-# A run whose faults have left it with fewer goes on.
+# A run continues after the faults until it has written this many records.
 RECORDS_MIN = 30
 
 
 class ConsumerTeam(Team[Member]):
-    """The workload of a consumer group whose members and topics come and go.
-
-    `classic`: the chance that the next member speaks the classic protocol.
-    """
+    """Runs the members of one consumer group. `classic` is the probability that the next one uses the classic protocol."""
 
     group, topic, partitions, partitions_max = GROUP, EVENTS, 3, 4
     pace = Pace(records_max=4, pause_ms_max=2000, long_every=10**9, filler_max=0)
@@ -41,22 +38,22 @@ class ConsumerTeam(Team[Member]):
         self.classic: float = self.rng.choice(CLASSIC)
         self.instance_ids = [f"instance-{place}" if self.rng.random() < STATIC else None for place in range(PLACES)]
         self.subscriptions: Sequence[Subscription] = SUBSCRIPTIONS
-        self._circle = Circle(self, {}, self.ownership, self.occurred, lambda: self.on_delicate())  # noqa: PLW0108
+        self._context = GroupContext(self, {}, self.ownership, self.occurred, lambda: self.on_delicate())  # noqa: PLW0108
         # A topic that only the regular expression matches, and that is deleted again.
-        self._brief: UUID | None = None
+        self._temporary_topic: UUID | None = None
 
     def _prepare(self) -> Script:
-        self._circle.topics[EVENTS] = self.topic_id, self.partitions
+        self._context.topics[EVENTS] = self.topic_id, self.partitions
         yield from ()
 
     def _make(self, name: str, place: int) -> Member:
         is_classic, instance_id = self.rng.random() < self.classic, self.instance_ids[place]
-        # Where a classic member is involved, a static member is replaced at once, and its lease does not count.
-        if any(one.instance_id == instance_id and (is_classic or isinstance(one, ClassicMember)) for one in self.living):
+        # With a classic member involved, a static member is replaced at once, before its lease ends. So avoid sharing the id.
+        if any(other.instance_id == instance_id and (is_classic or isinstance(other, ClassicMember)) for other in self.living):
             instance_id = None
         if is_classic:
-            return ClassicMember(self._circle, name, instance_id)
-        return ConsumerMember(self._circle, name, instance_id, self.rng.choice(self.subscriptions))
+            return ClassicMember(self._context, name, instance_id)
+        return ConsumerMember(self._context, name, instance_id, self.rng.choice(self.subscriptions))
 
     # Faults.
 
@@ -64,7 +61,7 @@ class ConsumerTeam(Team[Member]):
         return {
             "member-is-replaced": self._overlap,
             "subscription-changes": self._resubscribe,
-            "topics-change": lambda place: self.have_done(self._change_topics()),
+            "topics-change": lambda place: self.queue_admin_job(self._change_topics()),
             "protocol-changes": lambda place: self._change_protocol(),
         }
 
@@ -78,26 +75,26 @@ class ConsumerTeam(Team[Member]):
             member.subscribe(self.rng.choice(self.subscriptions))
 
     def _change_protocol(self) -> None:
-        """A rolling restart into the protocol that fewer members speak."""
+        """Begin a rolling restart into the protocol that fewer members use."""
         self.classic = int(sum(isinstance(member, ClassicMember) for member in self.members) * 2 < PLACES)
         for member in self.members:
             if isinstance(member, ClassicMember) != self.classic:
                 self.simulation.later(self.rng.randint(*OVERLAP_MS), lambda member=member: setattr(member, "leaving", True))  # type: ignore[misc]
 
     def _change_topics(self) -> Script:
-        if LATER_EVENTS not in self._circle.topics and self.rng.randrange(2):
-            self._circle.topics[LATER_EVENTS] = (yield from self.admin.create_topic(LATER_EVENTS, 1)), 1
-        elif self._brief is None:
-            self._brief = yield from self.admin.create_topic(f"{EVENTS}-{len(self.oracle.topics)}", 1)
+        if LATER_EVENTS not in self._context.topics and self.rng.randrange(2):
+            self._context.topics[LATER_EVENTS] = (yield from self.admin.create_topic(LATER_EVENTS, 1)), 1
+        elif self._temporary_topic is None:
+            self._temporary_topic = yield from self.admin.create_topic(f"{EVENTS}-{len(self.oracle.topics)}", 1)
         else:
-            yield from self.admin.delete_topic(self._brief)
-            self._brief = None
+            yield from self.admin.delete_topic(self._temporary_topic)
+            self._temporary_topic = None
 
     def grow(self) -> Script:
         yield from super().grow()
-        self._circle.topics[EVENTS] = self.topic_id, self.partitions
+        self._context.topics[EVENTS] = self.topic_id, self.partitions
 
-    # The end.
+    # Final checks.
 
     @property
     def has_enough(self) -> bool:
@@ -112,7 +109,7 @@ class ConsumerTeam(Team[Member]):
         yield from self.wait_for(lambda: self.unsettled() or self._unread())
 
     def unsettled(self) -> str | None:
-        """Why the partitions are not yet shared out among the members that run."""
+        """Describe why the partitions are not yet distributed among the running members, or return None."""
         owned: set[Key] = set()
         wanted: set[Key] = set()
         for member in (*self.members, *self.living):
@@ -128,7 +125,7 @@ class ConsumerTeam(Team[Member]):
         return f"{self.oracle.where(*min(wanted - owned))} has no owner" if wanted - owned else None
 
     def _partitions_of(self, subscription: Subscription) -> set[Key]:
-        """By a broker's metadata: a request that the admin had given up may have made a deleted topic again."""
+        """List the subscribed partitions by a broker's metadata: a timed-out request may have recreated a deleted topic."""
         images = [host.broker.metadata.image for host in self.hosts if host.broker is not None]
         topics = max(images, key=lambda image: image.offset).topics if images else {}
         return {

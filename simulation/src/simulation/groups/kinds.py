@@ -1,4 +1,4 @@
-"""The kinds of runs with consumer groups and share groups, and their broker settings. The runs are short and dense."""
+"""Defines the kinds of simulation runs with consumer groups and share groups: their broker settings and their faults."""
 
 from simulation import alone, cluster
 
@@ -17,7 +17,7 @@ SETTINGS = {
     "share.coordinator.snapshot.update.records.per.snapshot": "5",
     "share.coordinator.state.topic.prune.interval.ms": "2000",
     "share.coordinator.cold.partition.snapshot.interval.ms": "5000",
-    # The runs choose when.
+    # The runs trigger leader elections themselves.
     "auto.leader.rebalance.enable": "false",
     "transaction.state.log.num.partitions": "1",
     "transaction.abort.timed.out.transaction.cleanup.interval.ms": "500",

@@ -1,6 +1,6 @@
-"""The faults of a group's members, drawn from the seed: they die, leave, stand still and lose responses, and their topic grows.
+"""Injects random faults into the members of a simulated group: they die, leave, stall and lose responses, and their topic grows.
 
-Faults of the brokers begin when the members do, and are aimed at hand-overs and acknowledgements.
+It also starts the brokers' faults, and times half of them to hit a hand-over of partitions or an acknowledgement.
 """
 
 from collections.abc import Callable, Sequence
@@ -11,15 +11,15 @@ from simulation.groups.kinds import SESSION_MS
 from simulation.groups.process import Process
 from simulation.groups.team import Team
 
-# Between two faults of members, and of brokers.
+# The intervals between two faults of members, and between two faults of brokers.
 PAUSE_MS, BROKERS_PAUSE_MS = (200, 1400), (500, 2000)
 LASTS_MS = (200, 2 * SESSION_MS)
-# Chances: for a response of a member that loses some, and for a fault of the brokers.
+# Probabilities that a lossy member loses a response, and that a broker's fault is timed to hit a critical step.
 LOSES, AIMED = 0.3, 1 / 2
 
 
 class MemberFaults:
-    """Injects faults into the members of a group. They end with those of `plan`, and are counted there."""
+    """Injects faults into the members of `team` until `plan` is over, and counts them in `plan`. A "place" is a member's slot."""
 
     def __init__(self, team: Team[Any], plan: FaultPlan, of_brokers: Sequence[str]) -> None:
         self._team = team
@@ -31,8 +31,8 @@ class MemberFaults:
             "member-leaves": lambda place: setattr(team.members[place], "leaving", True),
             "member-stalls": lambda place: self._for_a_while(team.members[place], "is_stalled", value=True),
             "member-loses-responses": lambda place: self._for_a_while(team.members[place], "loses", value=LOSES),
-            "topic-grows": lambda place: team.have_done(team.grow()),
-            "leaders-are-elected": lambda place: team.have_done(team.elect_preferred()),
+            "topic-grows": lambda place: team.queue_admin_job(team.grow()),
+            "leaders-are-elected": lambda place: team.queue_admin_job(team.elect_preferred()),
             **team.strikes(),
         }
         team.on_delicate = plan.strike_if_aimed

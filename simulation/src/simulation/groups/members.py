@@ -1,7 +1,8 @@
-"""Members of a consumer group in either protocol. They read and commit as every `Consumer`, and report to `ownership`.
+"""Simulated members of a consumer group, with the classic protocol or that of KIP-848.
 
-A `ConsumerMember` follows Java's client: heartbeats run beside the reading, carry only what has changed, and everything after
-an error. A `ClassicMember` gives up all its partitions before it joins.
+They read and commit like every `Consumer`, and report their partitions to `ownership`, which checks that none has two owners. A
+`ConsumerMember` imitates Java's client: heartbeats run concurrently with reading, and carry only the changed fields, or all
+fields after an error. A `ClassicMember` gives up all its partitions before it joins.
 """
 
 import contextlib
@@ -31,20 +32,20 @@ from simulation.script import RETRY_MS, CheckedClient, Script
 GROUP = "readers"
 TIMEOUTS = Timeouts(session_ms=SESSION_MS, rebalance_ms=SESSION_MS, heartbeat_ms=HEARTBEAT_MS, fetch_wait_ms=400)
 IDLE_MS = 100
-# The chance that an unreliable member is slow to give up partitions, and for how long.
+# The probability that an unreliable member is slow to give up revoked partitions, and for how long.
 CLINGS, CLINGS_MS = 0.15, (0, 2 * TIMEOUTS.rebalance_ms)
 
 
 class Subscription(NamedTuple):
-    """Names of topics, or a regular expression. Both are sent, so that one replaces the other."""
+    """Topic names or a regular expression. Heartbeats send both fields, so that one replaces the other."""
 
     names: tuple[str, ...] = ()
     regex: str = ""
 
 
 @dataclass
-class Circle:
-    """What all members share. `topics`: id and partition count of those that are read, by name."""
+class GroupContext:
+    """The state that all members share. `topics` maps the name of each topic that they read to its id and partition count."""
 
     team: CheckedClient
     topics: dict[str, tuple[UUID, int]]
@@ -56,18 +57,18 @@ class Circle:
 
 
 class Member(Process, Consumer):
-    """What both protocols have in common. With an `instance_id` it is a static member."""
+    """The base of both protocols' members. With an `instance_id` it is a static member."""
 
     subscription: Subscription
 
-    def __init__(self, circle: Circle, name: str, instance_id: str | None) -> None:
-        team = circle.team
-        super().__init__(team.simulation, team.oracle, name, team.brokers, group=GROUP, topics=circle.topics)
-        self.timeouts, self.coordinator, self.occurred = TIMEOUTS, None, circle.occurred
+    def __init__(self, context: GroupContext, name: str, instance_id: str | None) -> None:
+        team = context.team
+        super().__init__(team.simulation, team.oracle, name, team.brokers, group=GROUP, topics=context.topics)
+        self.timeouts, self.coordinator, self.occurred = TIMEOUTS, None, context.occurred
         self.instance_id = instance_id
         self.belief = Belief(name)
-        self._circle = circle
-        circle.ownership.beliefs.append(self.belief)
+        self._context = context
+        context.ownership.beliefs.append(self.belief)
 
     def end(self, why: str = "dies") -> None:
         self.belief.let_go()
@@ -82,7 +83,7 @@ class Member(Process, Consumer):
         if superseded is None or response is None:
             return response
         if isinstance(request, OffsetCommitRequest):
-            if any(not one.error_code for topic in response.topics for one in topic.partitions):
+            if any(not partition.error_code for topic in response.topics for partition in topic.partitions):
                 raise broken(f"{self.name} commits offsets after {superseded}")
             self.occurred["a superseded member's commit is refused"] += 1
         elif isinstance(request, HeartbeatRequest | ConsumerGroupHeartbeatRequest) and not response.error_code:
@@ -91,21 +92,18 @@ class Member(Process, Consumer):
 
     def _confirm(self, sent_ms: int, lease_ms: int) -> None:
         self.lease_ms = lease_ms
-        self._circle.ownership.confirmed(self.belief, sent_ms=sent_ms, now_ms=self.now_ms, lease_ms=lease_ms)
+        self._context.ownership.confirmed(self.belief, sent_ms=sent_ms, now_ms=self.now_ms, lease_ms=lease_ms)
 
 
 class ClassicMember(Member):
-    """A group member that uses the classic rebalance protocol.
-
-    It subscribes to all topics that are read, and joins again when they change.
-    """
+    """A member with the classic rebalance protocol. It subscribes to all topics, and rejoins when they change."""
 
     _has_stale_assignment = False
 
     def _join(self) -> Script:
         self.belief.let_go()
         self.lease_ms = 0
-        self.topics = dict(self._circle.topics)
+        self.topics = dict(self._context.topics)
         self.subscription = Subscription(tuple(self.topics))
         self._has_stale_assignment = False
         yield from super()._join()
@@ -113,8 +111,8 @@ class ClassicMember(Member):
     def _assign(self, joined: Any) -> list[SyncGroupRequestAssignment]:
         """A static member that replaces the leader causes no rebalance (KIP-814), even if the topics have changed meanwhile."""
         if not joined.skip_assignment:
-            self._circle.assigned[self.generation] = self.topics
-        self._has_stale_assignment = self._circle.assigned.get(self.generation, self.topics) != self.topics
+            self._context.assigned[self.generation] = self.topics
+        self._has_stale_assignment = self._context.assigned.get(self.generation, self.topics) != self.topics
         return super()._assign(joined)
 
     def _ask(self, what: str, request: Request, *, version_max: int | None = None) -> Script:
@@ -140,9 +138,9 @@ class ClassicMember(Member):
         self.occurred["classic member assigned"] += 1
         yield from super()._find_positions(assigned)
 
-    def _beat(self) -> Script:
-        yield from super()._beat()
-        if self.topics != self._circle.topics or self._has_stale_assignment:
+    def _send_heartbeat(self) -> Script:
+        yield from super()._send_heartbeat()
+        if self.topics != self._context.topics or self._has_stale_assignment:
             raise Rejoin("the topics have changed")
 
     def _leave(self) -> Script:
@@ -151,29 +149,26 @@ class ClassicMember(Member):
 
 
 class ConsumerMember(Member):
-    """A group member that uses the consumer protocol of KIP-848.
+    """A member with the protocol of KIP-848. `generation` is its member epoch. In version 0 the coordinator chooses its id."""
 
-    `generation` is its member epoch. In version 0 the coordinator chooses its id.
-    """
-
-    def __init__(self, circle: Circle, name: str, instance_id: str | None, subscription: Subscription) -> None:
-        super().__init__(circle, name, instance_id)
+    def __init__(self, context: GroupContext, name: str, instance_id: str | None, subscription: Subscription) -> None:
+        super().__init__(context, name, instance_id)
         self.subscription = subscription
         self.generation = JOIN_EPOCH
-        # What the coordinator has assigned to it. It owns more until it has given the rest up.
+        # The coordinator's latest assignment. The member owns more than this until it has given up the revoked partitions.
         self.assigned: set[Key] = set()
-        # It gives up nothing until this is changed.
+        # While this is set, the member does not give up revoked partitions.
         self.clings = False
-        # A static member inherits the pattern of the one before it, which version 0 cannot take back.
+        # A static member inherits its predecessor's regular expression, which version 0 cannot clear.
         self._version = 1 if subscription.regex or self.rng.randrange(4) or instance_id else 0
         self.member_id = f"{name}-id" if self._version else ""
         self._assignor = self.rng.choice((None, "uniform", "range"))
-        # What the coordinator knows, as far as the member can tell.
-        self._told_subscription: Subscription | None = None
-        self._told_owned: set[Key] | None = None
-        # When it sent the last heartbeat whose response left it all that it owned then. What it gives up while a heartbeat
-        # is on its way, the coordinator still waits for.
-        self._at_ease_ms = 0
+        # The values last sent to the coordinator.
+        self._sent_subscription: Subscription | None = None
+        self._sent_owned: set[Key] | None = None
+        # When it sent the last heartbeat whose response revoked nothing that it owned then. The coordinator still waits for
+        # partitions that the member gives up while a heartbeat is in flight.
+        self._last_unrevoked_ms = 0
         self._has_stopped_reading = False
 
     def subscribe(self, subscription: Subscription) -> None:
@@ -185,7 +180,7 @@ class ConsumerMember(Member):
     def _run(self) -> Script:
         self.spawn(self._read())
         while not self._has_stopped_reading:
-            pause_ms = yield from self._beat()
+            pause_ms = yield from self._send_heartbeat()
             until_ms = self.now_ms + pause_ms
             yield self.sleep(min(pause_ms, STANDING_MS))
             while self.now_ms < until_ms and not self._has_update():
@@ -199,7 +194,7 @@ class ConsumerMember(Member):
 
     def _has_update(self) -> bool:
         is_reconciled = self.belief.owned == self.assigned
-        return self._has_stopped_reading or (is_reconciled and not self.is_unsure and self._told_owned != self.assigned)
+        return self._has_stopped_reading or (is_reconciled and not self.is_unsure and self._sent_owned != self.assigned)
 
     def _heartbeat(self) -> ConsumerGroupHeartbeatRequest:
         request = ConsumerGroupHeartbeatRequest(
@@ -208,22 +203,22 @@ class ConsumerMember(Member):
         is_full, owned = self.is_unsure or self.generation == JOIN_EPOCH, self.belief.owned
         if is_full:
             request.rebalance_timeout_ms, request.server_assignor = TIMEOUTS.rebalance_ms, self._assignor
-        if is_full or self._told_subscription != self.subscription:
+        if is_full or self._sent_subscription != self.subscription:
             request.subscribed_topic_names = list(self.subscription.names)
-            # Even in a join: without it the coordinator keeps the pattern that this member or its instance id had.
+            # Send it even when joining, or the coordinator keeps the regular expression that this member or instance id had.
             if self._version:
                 request.subscribed_topic_regex = self.subscription.regex
-        if is_full or (self._told_owned != owned and owned == self.assigned):
+        if is_full or (self._sent_owned != owned and owned == self.assigned):
             request.topic_partitions = [
-                TopicPartitions(topic_id=topic_id, partitions=sorted(index for one, index in owned if one == topic_id))
+                TopicPartitions(topic_id=topic_id, partitions=sorted(index for owned_id, index in owned if owned_id == topic_id))
                 for topic_id in sorted({topic_id for topic_id, _ in owned})
             ]
-            self._told_owned = set(owned)
-        self._told_subscription = self.subscription
+            self._sent_owned = set(owned)
+        self._sent_subscription = self.subscription
         return request
 
-    def _beat(self) -> Script:
-        """One heartbeat; returns the time until the next."""
+    def _send_heartbeat(self) -> Script:
+        """Send one heartbeat, and return the milliseconds until the next."""
         sent_ms, owned_then, request = self.now_ms, set(self.belief.owned), self._heartbeat()
         response = yield from self._ask("a heartbeat", request, version_max=self._version)
         if response is not None and not response.error_code:
@@ -245,14 +240,14 @@ class ConsumerMember(Member):
             raise broken(f"{self.name}: a full heartbeat is answered without an assignment")
         self.member_id, self.generation, self.is_unsure = response.member_id or self.member_id, response.member_epoch, False
         if response.assignment is not None:
-            assigned = {(one.topic_id, index) for one in response.assignment.topic_partitions for index in one.partitions}
+            assigned = {(topic.topic_id, index) for topic in response.assignment.topic_partitions for index in topic.partitions}
             if assigned != self.assigned:
                 self.note(f"epoch {self.generation}: {', '.join(self.oracle.where(*key) for key in sorted(assigned))}")
-                self.assigned, self._told_owned = assigned, None
+                self.assigned, self._sent_owned = assigned, None
                 self.belief.owned |= assigned
         if owned_then <= self.assigned:
-            self._at_ease_ms = sent_ms
-        self._confirm(sent_ms, min(sent_ms + SESSION_MS, self._at_ease_ms + TIMEOUTS.rebalance_ms))
+            self._last_unrevoked_ms = sent_ms
+        self._confirm(sent_ms, min(sent_ms + SESSION_MS, self._last_unrevoked_ms + TIMEOUTS.rebalance_ms))
 
     # Reading.
 
@@ -264,7 +259,7 @@ class ConsumerMember(Member):
                 if self.rng.randrange(3) == 0:
                     yield from self._commit_owned()
             except Rejoin:
-                # Only a heartbeat says whether it is still a member.
+                # Only a heartbeat can tell whether it is still a member, so it does not rejoin here.
                 yield self.sleep(*RETRY_MS)
         self._has_stopped_reading = True
 
@@ -277,33 +272,33 @@ class ConsumerMember(Member):
                 yield self.sleep(*CLINGS_MS)
             while self.clings:
                 yield self.sleep(STANDING_MS)
-            self._circle.on_delicate()
+            self._context.on_delicate()
             try:
                 yield from self._commit_owned()
             finally:
                 self.occurred["partitions revoked"] += 1
                 self.belief.owned &= self.assigned
-        kept = {place: self.positions[place] for place in self._places() if place in self.positions}
+        kept = {place: self.positions[place] for place in self._readable_partitions() if place in self.positions}
         self.positions = kept
-        if new := [place for place in self._places() if place not in kept]:
+        if new := [place for place in self._readable_partitions() if place not in kept]:
             try:
                 yield from self._find_positions(new)
             finally:
                 self.positions |= kept
 
-    def _places(self) -> list[tuple[str, int]]:
-        """What it owns of the topics that are read."""
+    def _readable_partitions(self) -> list[tuple[str, int]]:
+        """Return the topic name and index of each owned partition that it reads."""
         owned = sorted(self.belief.owned)
-        return [(name, index) for name, (topic_id, _) in self.topics.items() for one, index in owned if one == topic_id]
+        return [(name, index) for name, (topic_id, _) in self.topics.items() for owned_id, index in owned if owned_id == topic_id]
 
     def commit_everything(self) -> Script:
-        """Commit its positions now, whether they have moved or not."""
+        """Commit all positions now, whether they have moved or not."""
         self._uncommitted |= self.positions.keys()
         with contextlib.suppress(Rejoin):
             yield from self._commit_owned()
 
     def _commit_owned(self) -> Script:
-        self._uncommitted &= self.positions.keys() & self._places()
+        self._uncommitted &= self.positions.keys() & self._readable_partitions()
         if self._uncommitted:
             yield from self._commit()
 

@@ -1,10 +1,9 @@
-"""Who owns the partitions of a consumer group, by what its members were told. What must hold: no partition has two owners.
+"""Checks that no partition of a simulated consumer group has two owners, judging by the responses that its members received.
 
-A member owns a partition from the response that assigns it until it lets go, which it does before it says so. A member that has
-stalled or is cut off goes on believing that, and may go on reading, after the coordinator has removed it. So exactly this holds:
-
-- no two members own a partition while both have a *lease*. A lease ends a session time-out after the member sent its last
-  successful heartbeat, or a rebalance time-out after the last one that asked it to give up nothing, if that is earlier
+A member owns a partition from the response that assigns it until it lets go, which it does before it tells the coordinator. A
+member that is stalled or cut off may keep reading after the coordinator has removed it. So the exact invariants are:
+- no two members own a partition while both have a *lease*. A lease ends a session timeout after the member sent its last
+  successful heartbeat, or a rebalance timeout after the last one that revoked nothing, if that is earlier
 - a member whose partition has gone to another is *superseded*: none of its heartbeats and commits succeeds until it has let go
 """
 
@@ -16,13 +15,13 @@ from simulation.oracle import Oracle, broken
 
 @dataclass(eq=False)
 class Belief:
-    """What one member takes for its own. `heard_ms`: when that was last confirmed."""
+    """The partitions that one member believes it owns. `heard_ms` is when the coordinator last confirmed them."""
 
     name: str
     owned: set[Key] = field(default_factory=set)
     lease_ms: int = 0
     heard_ms: int = 0
-    # What has happened to it behind its back.
+    # Describes which partition has gone to another member without this one knowing, if any.
     superseded: str | None = None
 
     def let_go(self) -> None:
@@ -32,14 +31,14 @@ class Belief:
 class Ownership:
     """Checks that no partition of a consumer group has two owners."""
 
-    def __init__(self, ledger: Oracle) -> None:
-        self._oracle = ledger
+    def __init__(self, oracle: Oracle) -> None:
+        self._oracle = oracle
         self.beliefs: list[Belief] = []
         self._last_owners: dict[Key, Belief] = {}
         self.hand_overs = self.supersessions = 0
 
     def confirmed(self, belief: Belief, *, sent_ms: int, now_ms: int, lease_ms: int) -> None:
-        """The coordinator has accepted a member's request of `sent_ms`, and the member has taken what was assigned to it."""
+        """Record that the coordinator accepted a member's request of `sent_ms`, and check its partitions against all others."""
         belief.lease_ms, belief.heard_ms = lease_ms, now_ms
         for other in self.beliefs:
             if other is belief or not (both := belief.owned & other.owned):

@@ -1,8 +1,8 @@
-"""A member of a group as a process: it can die, stand still and lose responses, and it talks to its coordinator.
+"""The base of simulated group members: a client process that can die, stall and lose responses, and talks to its coordinator.
 
-Left out is what the protocols do not withstand, with Apache Kafka either. A request that a member has given up never arrives: it
-would report partitions as free that the member has got since. And a member ignores a coordinator that was replaced and does not
-know it, which would confirm an assignment that is over.
+Two cases are left out, because the protocols do not withstand them in Apache Kafka either. A request that a member has timed out
+never arrives later, where it would report partitions as free that the member has been assigned since. And a member ignores a
+coordinator that was replaced and does not know it, which would confirm an outdated assignment.
 """
 
 from collections import Counter
@@ -25,20 +25,17 @@ REMOVED = frozenset({ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.GROUP_ID_NOT_FOUND, 
 
 
 class Process(CheckedClient):
-    """A group member as a process that can die, pause and lose responses.
-
-    A subclass sets `group` and `occurred`, which counts events.
-    """
+    """A group member's process. A subclass sets `group`, and `occurred`, which counts notable events."""
 
     group: str
     occurred: Counter[str]
     coordinator: str | None = None
-    # It is to leave its group; it has ended; it does nothing for now.
+    # Whether it was asked to leave its group, has ended, or is stalled.
     leaving = left = is_stalled = False
-    # Whether it misbehaves by itself now and then, and the chance that a response does not reach it.
+    # Whether it misbehaves at random, and the probability that it loses a response.
     is_unreliable = False
     loses = 0.0
-    # Until when its coordinator cannot have removed it, whatever has happened since its last heartbeat.
+    # Until this time the coordinator cannot have removed it, whatever has happened since its last heartbeat.
     lease_ms = 0
     # Whether a heartbeat has had no response since the last one that succeeded.
     is_unsure = False
@@ -87,7 +84,7 @@ class Process(CheckedClient):
         return start
 
     def ask_coordinator(self, request: Request, version_max: int | None = None) -> Script:
-        """The response, or None without one that counts."""
+        """Send a request to the coordinator. Returns the response, or None if it failed or came from a replaced coordinator."""
         host = self.coordinator = self.coordinator or (yield from self.coordinator_of(self.group))
         if host is None:
             return None
@@ -101,7 +98,7 @@ class Process(CheckedClient):
         return None
 
     def must_join_again(self, code: ErrorCode) -> bool:
-        """After a heartbeat that was refused. Raises InvariantBroken if the member has given no cause."""
+        """Return whether a heartbeat's error requires rejoining. Raises InvariantBroken if the error is unjustified."""
         self.note(f"heartbeat: {code.name}")
         self.occurred[code.name] += 1
         if code in RETRIABLE:

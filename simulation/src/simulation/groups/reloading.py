@@ -1,7 +1,7 @@
-"""A coordinator that loads has the state of the one that wrote.
+"""Checks that a group or share coordinator that loaded its log now would get the same state as the running one.
 
 Each coordinator's log is replayed from its disk into a new state machine, which writes nothing, and the two are compared. This is
-the one check of groups that looks into a broker. Classic groups are left out: they are ahead of their records.
+the only check of groups that inspects a broker's memory. Classic groups are left out, because their state is ahead of their log.
 """
 
 from collections.abc import Iterator, Sequence
@@ -18,7 +18,7 @@ from tinykraft_wire.record.records import Record, iter_records
 from simulation.oracle import broken
 from simulation.world import Host
 
-# What consumer groups, share groups or both keep in records.
+# The attributes of consumer groups and share groups that are stored in records.
 STORED = (
     *("type", "epoch", "metadata_hash", "assignment_epoch", "members", "targets", "subscriptions"),
     *("static_members", "resolved_regexes", "partitions"),
@@ -57,7 +57,7 @@ def _closed_journal(host: Host, runtime: CoordinatorRuntime[Any], index: int) ->
 
 
 def _records(host: Host, topic: str, index: int) -> Iterator[Record]:
-    """Past the faults of the disk. These runs commit no offsets in transactions."""
+    """Yield a log's records directly from its files, bypassing disk faults. These runs commit no offsets in transactions."""
     assert host.broker is not None, "only a broker that runs coordinates"
     log = host.broker.logs.logs[topic, index]
     for name, file in sorted(host.storage.inside(log.directory).items()):

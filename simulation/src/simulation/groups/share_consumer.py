@@ -1,7 +1,8 @@
-"""A member of a share group: its heartbeats, and a share session with each leader of its partitions, as Java's client has them.
+"""A simulated member of a share group (KIP-932). Like Java's client, it sends heartbeats and has a session with each leader.
 
-It speaks version 1 like librdkafka, or version 2, in either acquire mode. An unreliable one also releases and rejects records,
-keeps them beyond their locks, renews those, forgets records, and closes its connection. Some records it can never process.
+It uses version 1 like librdkafka, or version 2, in either acquire mode. An unreliable member also releases and rejects records,
+keeps them beyond their locks, renews locks, forgets records, and closes its connection. It can never process certain "poison"
+records. A "verdict" is the type of an acknowledgement, and a `Hold` is one delivery of a record.
 """
 
 from collections.abc import Sequence
@@ -14,37 +15,34 @@ from tinykraft_wire.protocol.messages.share_group_heartbeat import ShareGroupHea
 from simulation.groups.deliveries import Hold
 from simulation.groups.kinds import LOCK_MS, SESSION_MS
 from simulation.groups.process import JOIN_EPOCH, LEAVE_EPOCH, STANDING_MS, Process
-from simulation.groups.share_session import GROUP, JOBS, Office, ShareSession
+from simulation.groups.share_session import GROUP, JOBS, ShareContext, ShareSession
 from simulation.oracle import broken
 from simulation.script import RETRY_MS, Script
 
 WORK_MS = (1, 60)
 IDLE_MS = 150
-# What an unreliable member does with the records of a fetch, and says of each; and which records always fail.
+# An unreliable member draws a behaviour for each fetch and a verdict for each record. Every 13th record always fails.
 HABITS = (*("works",) * 6, "renews", "renews", "dawdles", "forgets", "puts off", "hangs up", "closes")
 VERDICTS = (*(AcknowledgeType.ACCEPT,) * 5, AcknowledgeType.RELEASE, AcknowledgeType.RELEASE, AcknowledgeType.REJECT)
 POISON_EVERY = 13
 
 
 class ShareConsumer(Process):
-    """A member of a share group, with a share session at each leader of its partitions.
+    """A member of a share group. `assigned` lists the indexes of its partitions."""
 
-    `assigned`: indexes of the topic's partitions.
-    """
-
-    def __init__(self, office: Office, name: str, version: int) -> None:
-        super().__init__(office.team.simulation, office.team.oracle, name, office.team.brokers)
-        self.group, self.occurred = GROUP, office.occurred
+    def __init__(self, context: ShareContext, name: str, version: int) -> None:
+        super().__init__(context.team.simulation, context.team.oracle, name, context.team.brokers)
+        self.group, self.occurred = GROUP, context.occurred
         self.member_id = f"{name}-id"
         self.epoch = JOIN_EPOCH
         self.assigned: list[int] = []
         self.version = version
         self.mode = self.rng.choice(list(ShareAcquireMode)) if self.version > 1 else ShareAcquireMode.BATCH_OPTIMIZED
-        # For scripts: it keeps what it has fetched, renews the locks meanwhile, and has one verdict for all records.
+        # Scripts set these to make the member keep its records, renew their locks, or give all records the same verdict.
         self.keeps = self.renews = False
         self.verdict: AcknowledgeType | None = None
         self.sessions: dict[str, ShareSession] = {}
-        self._office = office
+        self._context = context
         self.spawn(self._run())
         for host in self.brokers:
             self.spawn(self._fetch_from(host))
@@ -57,14 +55,14 @@ class ShareConsumer(Process):
 
     def _run(self) -> Script:
         while not self.leaving or self.sessions:
-            yield self.sleep((yield from self._beat()))
+            yield self.sleep((yield from self._send_heartbeat()))
         yield from self.ask_coordinator(
             ShareGroupHeartbeatRequest(group_id=GROUP, member_id=self.member_id, member_epoch=LEAVE_EPOCH)
         )
         self.end("has left")
 
-    def _beat(self) -> Script:
-        """One heartbeat; returns the time until the next."""
+    def _send_heartbeat(self) -> Script:
+        """Send one heartbeat, and return the milliseconds until the next."""
         request = ShareGroupHeartbeatRequest(group_id=GROUP, member_id=self.member_id, member_epoch=self.epoch)
         if self.is_unsure or self.epoch == JOIN_EPOCH:
             request.subscribed_topic_names = [JOBS]
@@ -77,7 +75,7 @@ class ShareConsumer(Process):
                 raise broken(f"{self.name}: after epoch {self.epoch} it is given {response.member_epoch}")
             self.epoch, self.lease_ms, self.is_unsure = response.member_epoch, sent_ms + SESSION_MS, False
             if response.assignment is not None:
-                self.assigned = sorted(index for one in response.assignment.topic_partitions for index in one.partitions)
+                self.assigned = sorted(index for topic in response.assignment.topic_partitions for index in topic.partitions)
                 self.note(f"epoch {self.epoch}: partitions {self.assigned}")
             return response.heartbeat_interval_ms
         elif self.must_join_again(error_of(response.error_code)):
@@ -92,7 +90,7 @@ class ShareConsumer(Process):
                 yield self.sleep(IDLE_MS)
                 continue
             session = self.sessions[host] = ShareSession(
-                self, self._office, host, member_id=self.member_id, version=self.version, mode=self.mode
+                self, self._context, host, member_id=self.member_id, version=self.version, mode=self.mode
             )
             while session.is_open:
                 yield from self._poll(session, host)
@@ -109,34 +107,34 @@ class ShareConsumer(Process):
     def _led_by(self, host: str) -> Script:
         indexes = []
         for index in self.assigned:
-            leader = yield from self.leader_of(self._office.topic_id, index)
+            leader = yield from self.leader_of(self._context.topic_id, index)
             if leader is not None and leader.host == host:
                 indexes.append(index)
         return indexes
 
     def _work(self, session: ShareSession) -> Script:
-        habit = self.rng.choice(HABITS) if self.is_unreliable else "works"
+        behaviour = self.rng.choice(HABITS) if self.is_unreliable else "works"
         yield self.sleep(*WORK_MS)
         yield from self._keep(session)
-        if habit == "hangs up":
+        if behaviour == "hangs up":
             session.hang_up()
             return
-        if habit == "renews" and self.version > 1:
+        if behaviour == "renews" and self.version > 1:
             yield self.sleep(LOCK_MS // 3)
             yield from session.renew()
-        if habit in ("renews", "dawdles"):
+        if behaviour in ("renews", "dawdles"):
             yield self.sleep(LOCK_MS // 2, LOCK_MS * 5 // 4)
-        self._judge(session, [one for one in session.held.values() if habit == "works" or self.rng.randrange(3)])
-        if habit == "forgets":
+        self._choose_verdicts(session, [hold for hold in session.held.values() if behaviour == "works" or self.rng.randrange(3)])
+        if behaviour == "forgets":
             session.forget_the_rest()
-        self._office.on_delicate()
-        if habit == "closes":
+        self._context.on_delicate()
+        if behaviour == "closes":
             yield from session.close()
         elif self.rng.randrange(2):
             yield from session.acknowledge()
-        # The next fetch takes the verdicts along; one without records does not come back here.
-        if habit != "puts off" or self.rng.randrange(2):
-            self._judge(session, list(session.held.values()))
+        # The next fetch carries these verdicts. If it returns no records, this method does not run again.
+        if behaviour != "puts off" or self.rng.randrange(2):
+            self._choose_verdicts(session, list(session.held.values()))
 
     def _keep(self, session: ShareSession) -> Script:
         renewed_ms = self.now_ms
@@ -146,7 +144,7 @@ class ShareConsumer(Process):
                 renewed_ms = self.now_ms
                 yield from session.renew()
 
-    def _judge(self, session: ShareSession, holds: Sequence[Hold]) -> None:
+    def _choose_verdicts(self, session: ShareSession, holds: Sequence[Hold]) -> None:
         for hold in holds:
             verdict = self.verdict or AcknowledgeType.ACCEPT
             if hold.written_ms is None:

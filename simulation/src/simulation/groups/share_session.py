@@ -1,6 +1,7 @@
-"""A share session of one member with one broker: its requests, one at a time, and what they mean for the `deliveries`.
+"""The client side of one simulated share session (KIP-932): sends ShareFetch and ShareAcknowledge requests, one at a time.
 
-It ends with the first request that has no response. As in Java's client, what was not acknowledged by then is dropped.
+It reports each delivered record (a `Hold`) and each acknowledgement type (a "verdict") to `deliveries`, which checks them. The
+session ends with the first request that gets no response. As in Java's client, pending acknowledgements are then dropped.
 """
 
 import math
@@ -41,16 +42,16 @@ GROUP, JOBS = "workers", "jobs"
 WAIT_MS = 500
 RECORDS_MAX = (1, 3, 500)
 BYTES_MAX = (100, 1 << 20, 1 << 20)
-# The acknowledgement names a record that the member does not hold.
+# These errors mean that an acknowledgement names a record that the member does not hold.
 NOT_HELD = frozenset({ErrorCode.INVALID_RECORD_STATE, ErrorCode.INVALID_REQUEST})
 
 
 @dataclass
-class Office:
-    """What all members share.
+class ShareContext:
+    """The state and callbacks that all members of a share group share.
 
-    `epoch_at(host, index)`: the leader epoch of a partition as that broker knows it, None while it is down.
-    `on_record(member, index, record)` hears of every record that is delivered.
+    `epoch_at(host, index)` returns a partition's leader epoch as that broker knows it, or None while it is down.
+    `on_record(member, index, record)` is called for every delivery, and `on_delicate()` before a member acknowledges.
     """
 
     team: CheckedClient
@@ -63,21 +64,18 @@ class Office:
     hosts: Sequence[str] = ()
 
     def is_replaced(self, hold: Hold) -> bool:
-        """Whether a broker knows of a later leader. The share coordinator may then fence the one that has given the record."""
+        """Return whether any broker knows of a later leader. The share coordinator may then fence the one that delivered."""
         return hold.epoch is not None and any((self.epoch_at(host, hold.index) or 0) > hold.epoch for host in self.hosts)
 
 
 class ShareSession:
-    """The share session of one member at one broker, with one request at a time.
-
-    `held`: by partition and offset; `verdicts`: those that the next request carries.
-    """
+    """One member's session with one broker. `held` is by partition and offset, and `verdicts` go with the next request."""
 
     def __init__(
-        self, member: Process, office: Office, host: str, *, member_id: str, version: int, mode: ShareAcquireMode
+        self, member: Process, context: ShareContext, host: str, *, member_id: str, version: int, mode: ShareAcquireMode
     ) -> None:
         self._member = member
-        self._office = office
+        self._context = context
         self._host = host
         self._member_id = member_id
         self._version = version
@@ -89,34 +87,34 @@ class ShareSession:
         self.verdicts: dict[Hold, AcknowledgeType] = {}
 
     def fetch(self, indexes: Sequence[int]) -> Script:
-        """Acknowledge and fetch; returns whether records have come."""
-        member, office, rng = self._member, self._office, self._member.rng
-        most = rng.choice(RECORDS_MAX)
+        """Send the pending acknowledgements and fetch. Returns whether any records were acquired."""
+        member, context, rng = self._member, self._context, self._member.rng
+        records_max = rng.choice(RECORDS_MAX)
         request = self._fetch_request(set(indexes))
         request.max_wait_ms, request.min_bytes, request.max_bytes = WAIT_MS, 1, rng.choice(BYTES_MAX)
-        request.max_records, request.batch_size, request.share_acquire_mode = most, most, self._mode
-        epochs = {index: office.epoch_at(self._host, index) for index in self._indexes}
+        request.max_records, request.batch_size, request.share_acquire_mode = records_max, records_max, self._mode
+        epochs = {index: context.epoch_at(self._host, index) for index in self._indexes}
         fetch = Fetch(frozenset(self._indexes), member.now_ms)
-        office.deliveries.unanswered.append(fetch)
+        context.deliveries.unanswered.append(fetch)
         response = yield from self._exchange(request)
         if response is None:
-            if all(epoch is None for epoch in epochs.values()) and office.epoch_at(self._host, indexes[0]) is None:
-                office.deliveries.unanswered.remove(fetch)
+            if all(epoch is None for epoch in epochs.values()) and context.epoch_at(self._host, indexes[0]) is None:
+                context.deliveries.unanswered.remove(fetch)
             return False
         parts = [data for topic in response.responses for data in topic.partitions]
         taken = sum(self._take(data, fetch, epochs.get(data.partition_index)) for data in parts)
-        office.deliveries.unanswered.remove(fetch)
+        context.deliveries.unanswered.remove(fetch)
         if taken and response.acquisition_lock_timeout_ms != LOCK_MS:
             raise broken(f"{member.name} is told that locks last {response.acquisition_lock_timeout_ms} ms")
-        if self._mode is ShareAcquireMode.RECORD_LIMIT and taken > most:
-            raise broken(f"{member.name} has asked for at most {most} records, and has got {taken}")
+        if self._mode is ShareAcquireMode.RECORD_LIMIT and taken > records_max:
+            raise broken(f"{member.name} has asked for at most {records_max} records, and has got {taken}")
         if not taken and any(data.error_code for data in parts):
             yield member.sleep(*RETRY_MS)
         return taken > 0
 
     def _fetch_request(self, wanted: set[int]) -> ShareFetchRequest:
-        """A partition stays in the session while it has something to acknowledge."""
-        batches, topic_id = self._batches(), self._office.topic_id
+        """Build a ShareFetch request. A partition stays in the session while it has something to acknowledge."""
+        batches, topic_id = self._batches(), self._context.topic_id
         wanted |= batches.keys()
         named = [
             FetchPartition(partition_index=index, acknowledgement_batches=batches.get(index, []))
@@ -130,16 +128,16 @@ class ShareSession:
         )
 
     def _take(self, data: Any, fetch: Fetch, epoch: int | None) -> int:
-        """Returns how many offsets of the partition were acquired."""
-        member, office, index = self._member, self._office, data.partition_index
+        """Record the deliveries of one partition, and return how many offsets were acquired."""
+        member, context, index = self._member, self._context, data.partition_index
         if data.error_code:
-            self._follow("ShareFetch", index, error_of(data.error_code))
+            self._handle_error("ShareFetch", index, error_of(data.error_code))
         records: dict[int, Record] = {}
         for header, batch in iter_batches(data.records or b""):
             check_crc(batch, header)
             if not header.is_control:
                 records |= {record.offset: record for record in iter_records(batch, header)}
-        epoch = epoch if office.epoch_at(self._host, index) in (epoch, None) else None
+        epoch = epoch if context.epoch_at(self._host, index) in (epoch, None) else None
         start_ms = member.wall_ms - member.now_ms
         for run in data.acquired_records:
             member.note(f"{JOBS}-{index}: holds {run.first_offset} to {run.last_offset}, delivery {run.delivery_count}")
@@ -157,17 +155,17 @@ class ShareSession:
                     locked_until_ms=fetch.asked_ms + LOCK_MS,
                     written_ms=record.timestamp - start_ms if record is not None else None,
                 )
-                office.deliveries.delivered(hold)
+                context.deliveries.delivered(hold)
                 if record is not None:
-                    office.on_record(member.name, index, record)
+                    context.on_record(member.name, index, record)
         return sum(run.last_offset - run.first_offset + 1 for run in data.acquired_records)
 
-    def _follow(self, what: str, index: int, code: ErrorCode) -> None:
+    def _handle_error(self, what: str, index: int, code: ErrorCode) -> None:
         self._member.note(f"{what} of {JOBS}-{index}: {code.name}")
-        self._office.occurred[f"{what}: {code.name}"] += 1
+        self._context.occurred[f"{what}: {code.name}"] += 1
         if code not in RETRIABLE:
             raise broken(f"{self._member.name}: {what} of {JOBS}-{index} ended in {code.name}")
-        self._member.routes.doubt(self._office.topic_id, index)
+        self._member.routes.doubt(self._context.topic_id, index)
 
     # Acknowledging.
 
@@ -178,11 +176,11 @@ class ShareSession:
             AcknowledgePartition(partition_index=index, acknowledgement_batches=batches)
             for index, batches in self._batches().items()
         ]
-        topics = [AcknowledgeTopic(topic_id=self._office.topic_id, partitions=partitions)] if partitions else []
+        topics = [AcknowledgeTopic(topic_id=self._context.topic_id, partitions=partitions)] if partitions else []
         yield from self._exchange(ShareAcknowledgeRequest(is_renew_ack=is_renewal, topics=topics))
 
     def renew(self) -> Script:
-        """Renew all locks, by either request."""
+        """Renew all locks, with ShareAcknowledge or ShareFetch at random."""
         self.verdicts = dict.fromkeys(self.held.values(), AcknowledgeType.RENEW)
         if self._member.rng.randrange(2):
             yield from self.acknowledge(is_renewal=True)
@@ -192,7 +190,7 @@ class ShareSession:
         yield from self._exchange(request)
 
     def close(self) -> Script:
-        """Acknowledge what is judged, and let the broker release the rest."""
+        """Send the pending acknowledgements and close the session, so that the broker releases the other records."""
         if self._epoch != INITIAL_EPOCH:
             self._epoch = FINAL_EPOCH
             yield from self.acknowledge()
@@ -210,9 +208,9 @@ class ShareSession:
         self.is_open, self.held, self.verdicts = False, {}, {}
 
     def _batches(self) -> dict[int, list[AcknowledgementBatch]]:
-        """The verdicts by partition: a batch for each run of offsets, with one type if they are all the same."""
+        """Group the verdicts into a batch for each run of offsets, by partition. Equal types are collapsed into one."""
         batches: dict[int, list[AcknowledgementBatch]] = {}
-        for hold, verdict in sorted(self.verdicts.items(), key=lambda one: (one[0].index, one[0].offset)):
+        for hold, verdict in sorted(self.verdicts.items(), key=lambda pair: (pair[0].index, pair[0].offset)):
             found = batches.setdefault(hold.index, [])
             if not found or found[-1].last_offset != hold.offset - 1:
                 found.append(AcknowledgementBatch(first_offset=hold.offset, acknowledge_types=[]))
@@ -222,11 +220,11 @@ class ShareSession:
             del batch.acknowledge_types[1:]
         return batches
 
-    # Either request.
+    # Sending.
 
     def _exchange(self, request: ShareFetchRequest | ShareAcknowledgeRequest) -> Script:
-        """The response, or None when the session has ended."""
-        member, deliveries = self._member, self._office.deliveries
+        """Send a request and record its acknowledgements. Returns the response, or None if the session has ended."""
+        member, deliveries = self._member, self._context.deliveries
         request.group_id, request.member_id, request.share_session_epoch = GROUP, self._member_id, self._epoch
         held, verdicts, self.verdicts, sent_ms = list(self.held.values()), self.verdicts, {}, member.now_ms
         for hold, verdict in verdicts.items():
@@ -240,7 +238,7 @@ class ShareSession:
             self._fail(None if isinstance(response, Exception) else error_of(response.error_code))
             return None
         self._epoch += 1
-        in_epoch = [hold for hold in held if self._office.epoch_at(self._host, hold.index) in (hold.epoch, None)]
+        in_epoch = [hold for hold in held if self._context.epoch_at(self._host, hold.index) in (hold.epoch, None)]
         for hold in in_epoch:
             deliveries.goes_on(hold, sent_ms)
         codes = {
@@ -253,32 +251,36 @@ class ShareSession:
         for index in sorted({hold.index for hold in verdicts}):
             if index not in codes:
                 raise broken(f"{member.name}: the acknowledgements of {JOBS}-{index} have no answer")
-            self._settle(
-                index, codes[index], {hold: one for hold, one in verdicts.items() if hold.index == index}, in_epoch, sent_ms
+            self._record_outcome(
+                index,
+                codes[index],
+                {hold: verdict for hold, verdict in verdicts.items() if hold.index == index},
+                in_epoch,
+                sent_ms,
             )
         return response
 
     def _fail(self, code: ErrorCode | None) -> None:
         if code is not None:
-            self._office.occurred[code.name] += 1
+            self._context.occurred[code.name] += 1
         if code is not None and code is not ErrorCode.SHARE_SESSION_NOT_FOUND and code not in RETRIABLE:
             raise broken(f"{self._member.name}: epoch {self._epoch} of its session with {self._host} ended in {code.name}")
         for index in self._indexes:
-            self._member.routes.doubt(self._office.topic_id, index)
+            self._member.routes.doubt(self._context.topic_id, index)
         self._drop()
 
-    def _settle(
+    def _record_outcome(
         self, index: int, code: ErrorCode, verdicts: Mapping[Hold, AcknowledgeType], in_epoch: Sequence[Hold], sent_ms: int
     ) -> None:
-        deliveries, now_ms = self._office.deliveries, self._member.now_ms
-        is_sure = all(hold in in_epoch and not self._office.is_replaced(hold) for hold in verdicts)
+        deliveries, now_ms = self._context.deliveries, self._member.now_ms
+        is_sure = all(hold in in_epoch and not self._context.is_replaced(hold) for hold in verdicts)
         if code is ErrorCode.NONE:
             for hold, verdict in verdicts.items():
                 if hold in in_epoch:
                     deliveries.confirmed(hold, verdict, sent_ms=sent_ms, now_ms=now_ms)
         elif code in NOT_HELD:
             self._member.note(f"the acknowledgements of {JOBS}-{index} are refused")
-            self._office.occurred["acknowledgement refused"] += 1
+            self._context.occurred["acknowledgement refused"] += 1
             deliveries.refused(verdicts, now_ms if is_sure else math.inf)
         else:
-            self._follow("an acknowledgement", index, code)
+            self._handle_error("an acknowledgement", index, code)

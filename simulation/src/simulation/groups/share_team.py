@@ -1,7 +1,7 @@
-"""A share group at work: its members, plain and transactional writers of its topic, and an administrator who deletes records.
+"""The simulation's workload for a share group: members, plain and transactional producers, and an admin who deletes records.
 
-With `read_committed` no member gets a record of an open or aborted transaction. When the faults have ended the group passes
-every record, each for a cause (`deliveries`), and its lag is 0.
+With `read_committed` no member may get a record of an open or aborted transaction. After the faults, the group must move past
+every record, each for a valid reason (see `deliveries`), and its lag must reach 0.
 """
 
 import math
@@ -25,7 +25,7 @@ from simulation.admin import SET, Admin
 from simulation.disk_view import Contents, Key, read_partitions
 from simulation.groups.deliveries import Deliveries
 from simulation.groups.share_consumer import ShareConsumer
-from simulation.groups.share_session import GROUP, JOBS, Office
+from simulation.groups.share_session import GROUP, JOBS, ShareContext
 from simulation.groups.team import STARTED_MS, Team
 from simulation.oracle import broken
 from simulation.producer import Pace
@@ -36,19 +36,16 @@ from simulation.transactions.logs import check_disk
 from simulation.transactions.producer import VERSION_2, Refused, TransactionalProducer
 from simulation.world import DATA, Host
 
-# Chances: that the group reads only what is committed, and that a transaction is aborted.
+# Probabilities that the group is `read_committed`, and that a transaction is aborted.
 READ_COMMITTED, ABORTS = 1 / 2, 0.4
 OPEN_MS, BETWEEN_MS = (0, 500), (200, 2000)
 CHECK_EVERY_MS = 1000
-# A run whose faults have left it with fewer goes on.
+# A run continues after the faults until this many ACCEPT acknowledgements are confirmed.
 CONFIRMED_MIN = 15
 
 
 class ShareTeam(Team[ShareConsumer]):
-    """The workload of a share group: members, writers, and an administrator who deletes records.
-
-    Transactions are written where the group is `read_committed`, and in some other runs.
-    """
+    """Runs and checks one share group. Transactions are written if it is `read_committed`, and in some other runs."""
 
     # Fewer partitions than members, so that some are shared.
     group, topic, partitions, partitions_max = GROUP, JOBS, 1, 2
@@ -75,10 +72,10 @@ class ShareTeam(Team[ShareConsumer]):
         _, code = yield from self.admin.retried("the group's settings", lambda: request, lambda r: r.responses[0].error_code)
         if code is not ErrorCode.NONE:
             raise broken(f"the settings of group {GROUP} ended in {code.name}")
-        # A leader that does not know them yet would begin at the end of its log.
+        # A leader that does not know the settings yet would start the group at the end of its log.
         while len({host.broker.metadata.image.offset for host in self.hosts if host.broker is not None}) > 1:
             yield self.sleep(STARTED_MS)
-        self._office = Office(
+        self._context = ShareContext(
             self,
             self.topic_id,
             self.deliveries,
@@ -94,7 +91,7 @@ class ShareTeam(Team[ShareConsumer]):
             self.spawn(self._write_transactions())
 
     def _make(self, name: str, place: int) -> ShareConsumer:
-        return ShareConsumer(self._office, name, self.rng.choice(self.versions))
+        return ShareConsumer(self._context, name, self.rng.choice(self.versions))
 
     def _epoch_at(self, host: str, index: int) -> int | None:
         broker = self.simulation.hosts[host].broker
@@ -120,7 +117,7 @@ class ShareTeam(Team[ShareConsumer]):
                     yield from producer.init()
                 transaction = self.history.begin({})
                 place = (JOBS, self.rng.randrange(self.partitions))
-                yield from producer.send([[transaction.add(place, b"", str(one)) for one in range(self.rng.randint(1, 3))]])
+                yield from producer.send([[transaction.add(place, b"", str(number)) for number in range(self.rng.randint(1, 3))]])
                 yield self.sleep(*OPEN_MS)
                 yield from producer.end(transaction, commit=self.rng.random() >= ABORTS)
             except Refused:
@@ -129,10 +126,10 @@ class ShareTeam(Team[ShareConsumer]):
         self._is_writing = False
 
     def strikes(self) -> Mapping[str, Callable[[int], object]]:
-        return {"records-are-deleted": lambda place: self.have_done(self.delete_records(place % self.partitions))}
+        return {"records-are-deleted": lambda place: self.queue_admin_job(self.delete_records(place % self.partitions))}
 
     def delete_records(self, index: int) -> Script:
-        """Up to somewhere among the latest records, which members may hold."""
+        """Delete records up to a random one of the latest, which members may be holding."""
         end = self.end_of(index)
         yield from self.admin.delete_records(self.topic_id, index, max(end - self.rng.randint(0, 8), 0))
         self.occurred["records deleted"] += 1
@@ -154,27 +151,29 @@ class ShareTeam(Team[ShareConsumer]):
         if response is None or isinstance(response, Exception):
             return
         found = [partition for topic in response.groups[0].topics for partition in topic.partitions]
-        for one in found:
-            if not one.error_code:
-                self._starts.setdefault(one.partition_index, []).append((one.start_offset, self.simulation.clock.now_ms))
-                self._lags[one.partition_index] = one.lag
-        for code in (error_of(one.error_code) for one in (response.groups[0], *found) if one.error_code):
+        for partition in found:
+            if not partition.error_code:
+                self._starts.setdefault(partition.partition_index, []).append(
+                    (partition.start_offset, self.simulation.clock.now_ms)
+                )
+                self._lags[partition.partition_index] = partition.lag
+        for code in (error_of(part.error_code) for part in (response.groups[0], *found) if part.error_code):
             self.occurred[f"offsets: {code.name}"] += 1
             if code not in RETRIABLE | {ErrorCode.GROUP_ID_NOT_FOUND}:
                 raise broken(f"describing the offsets of group {GROUP} ended in {code.name}")
 
     def passed_ms(self, index: int, offset: int) -> float:
-        """Since when the group is known to be past an offset."""
+        """Return since when the group is known to be past an offset, or infinity."""
         return next((at_ms for start, at_ms in self._starts.get(index, ()) if start > offset), math.inf)
 
-    # The end.
+    # Final checks.
 
     @property
     def has_enough(self) -> bool:
         return self.occurred["ACCEPT confirmed"] >= CONFIRMED_MIN
 
     def _settle(self) -> Script:
-        """A leader stores the end of a record that nobody acknowledges only with the next acknowledgement: the source goes on."""
+        """Wait until the group has passed all records. Writing continues, as a leader stores an expiry only with the next ack."""
         self.writes_transactions = False
         for member in self.everybody:
             member.keeps, member.verdict = False, None
@@ -201,7 +200,7 @@ class ShareTeam(Team[ShareConsumer]):
             yield from self._check()
 
     def check_end(self) -> None:
-        """When all replicas are in sync. Raises InvariantBroken if an invariant is violated."""
+        """Check that the group skipped no record. Call it when all replicas are in sync. Raises InvariantBroken."""
         partitions: dict[Key, Contents] = {}
         for host in self.hosts:
             check_disk(host, self.history, (JOBS,))

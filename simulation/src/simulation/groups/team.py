@@ -1,4 +1,8 @@
-"""What runs with either kind of group have in common: a topic that is written to, three members, and their successors."""
+"""The base of the simulation's workloads for consumer groups and share groups.
+
+A `Team` creates a topic, starts a producer and three members, and replaces members that end. Each member runs in one of three
+slots, called places. Methods that return a `Script` are generators that yield the steps they wait for (see `script`).
+"""
 
 from abc import ABC, abstractmethod
 from collections import Counter, deque
@@ -22,10 +26,7 @@ M = TypeVar("M", bound=Process)
 
 
 class Team(CheckedClient, ABC, Generic[M]):
-    """The base of the group workloads: a topic that is written to, and three members with their successors.
-
-    `members` has the newest member of each place, `everybody` all that there ever were.
-    """
+    """A group's workload. `members` has the newest member of each place, and `everybody` all that were ever started."""
 
     group: str
     topic: str
@@ -41,17 +42,17 @@ class Team(CheckedClient, ABC, Generic[M]):
         self.occurred: Counter[str] = Counter()
         self.members: list[M] = []
         self.everybody: list[M] = []
-        # Whether a member that has ended gets a successor by itself, and whether members misbehave by themselves.
+        # Whether a member that has ended is replaced automatically, and whether members misbehave at random.
         self.is_supervised = True
         self.is_unreliable = False
-        # Hears that a member is about to do something delicate.
+        # Called before a member's critical step, such as a commit, so that a fault can be timed to hit it.
         self.on_delicate: Callable[[], None] = lambda: None
         self.is_done = False
         self._jobs: deque[Script] = deque()
 
     def set_up(self) -> Script:
         """Create the topic and start the clients; returns the producer."""
-        # Then the partitions of a topic have different leaders.
+        # With all brokers ready, the partitions of the topic get different leaders.
         while not all(host.ready for host in self.hosts):
             yield self.sleep(STARTED_MS)
         self.topic_id = yield from self.admin.create_topic(self.topic, self.partitions, {"segment.ms": "2000"})
@@ -75,17 +76,17 @@ class Team(CheckedClient, ABC, Generic[M]):
 
     @abstractmethod
     def _prepare(self) -> Script:
-        """What has to be there before the first member."""
+        """Set up what must exist before the first member starts."""
 
     @abstractmethod
     def strikes(self) -> Mapping[str, Callable[[int], object]]:
-        """Faults that only this kind of group has -> their effects on a place."""
+        """Return the faults that only this kind of group has, by name. Each function takes the place of a member."""
 
     # Members.
 
     @abstractmethod
     def _make(self, name: str, place: int) -> M:
-        """A member, which begins by itself."""
+        """Create a member, which starts running by itself."""
 
     def _start(self, place: int) -> M:
         member = self._make(f"member-{len(self.everybody)}", place)
@@ -94,7 +95,7 @@ class Team(CheckedClient, ABC, Generic[M]):
         return member
 
     def replace(self, place: int) -> M:
-        """Start the successor of a member, alive or not."""
+        """Start a new member in this place, whether the old one is alive or not."""
         self.members[place] = self._start(place)
         return self.members[place]
 
@@ -114,8 +115,8 @@ class Team(CheckedClient, ABC, Generic[M]):
 
     # The administrator.
 
-    def have_done(self, errand: Script) -> None:
-        """Jobs are run one after the other."""
+    def queue_admin_job(self, errand: Script) -> None:
+        """Queue a script for the admin client, which runs them one after the other."""
         self._jobs.append(errand)
         if len(self._jobs) == 1:
             self.admin.spawn(self._run_jobs())
@@ -134,14 +135,14 @@ class Team(CheckedClient, ABC, Generic[M]):
             self.occurred["topic grown"] += 1
 
     def elect_preferred(self, topic: str | None = None) -> Script:
-        """Try once, for one topic or all. Leaders and coordinators change, and every connection stays."""
+        """Request a preferred leader election once, for one topic or all. It moves leaders without closing connections."""
         named = None if topic is None else [TopicPartitions(topic=topic, partitions=list(range(self.partitions)))]
         yield self.admin.asked(ElectLeadersRequest(topic_partitions=named, timeout_ms=REQUEST_TIMEOUT_MS))
 
-    # The end.
+    # Final checks.
 
     def finish(self) -> None:
-        """The faults have ended. `doing` says what is missing until `is_done`."""
+        """Let the group finish its work after the faults. Until `is_done`, `doing` describes what is missing."""
         self.is_supervised, self.is_unreliable = True, False
         for member in self.everybody:
             member.is_unreliable, member.is_stalled, member.loses = False, False, 0
@@ -155,7 +156,7 @@ class Team(CheckedClient, ABC, Generic[M]):
 
     @abstractmethod
     def _settle(self) -> Script:
-        """Stop the source, and wait until the group has done all its work."""
+        """Stop the producer, and wait until the group has done all its work."""
 
     def wait_for(self, missing: Callable[[], str | None]) -> Script:
         while (what := missing()) is not None:

@@ -1,1 +1,1 @@
-"""Runs in which the cluster changes under its clients: separate roles, replicas that move, racks, and voters that change."""
+"""Simulation runs in which the cluster is reconfigured under load: separate roles, racks, reassignments and voter changes."""

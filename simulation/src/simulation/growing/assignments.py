@@ -1,4 +1,4 @@
-"""Checks every committed record of a partition against Kafka's rules for placing and reassigning replicas.
+"""Checks each committed change of a partition in a simulated cluster against Kafka's rules for placing and moving replicas.
 
 - the leader, the ISR and the ELR are among the replicas
 - a new partition uses as many racks as it can, and no cordoned broker
@@ -18,7 +18,7 @@ from simulation.replicas import COMPACTED, LATEST
 
 
 class Assignments:
-    """Follows the partitions in the audit's committed metadata, and raises InvariantBroken from its `scan`."""
+    """Follows the partitions in the committed metadata. A violation raises InvariantBroken from `Audit.scan`."""
 
     def __init__(self, audit: Audit) -> None:
         self._view = audit.view
@@ -51,10 +51,12 @@ class Assignments:
 
     def _check_placement(self, where: str, partition: PartitionView) -> None:
         brokers = self._view.brokers
-        if cordoned := [one for one in partition.replicas if brokers[one].cordoned]:
+        if cordoned := [node_id for node_id in partition.replicas if brokers[node_id].cordoned]:
             raise broken(f"{where} was placed on broker {cordoned[0]}, which is cordoned")
-        usable = {self.racks[node_id] for node_id, one in brokers.items() if not (one.fenced or one.leaving or one.cordoned)}
-        used = {self.racks[one] for one in partition.replicas}
+        usable = {
+            self.racks[node_id] for node_id, broker in brokers.items() if not (broker.fenced or broker.leaving or broker.cordoned)
+        }
+        used = {self.racks[node_id] for node_id in partition.replicas}
         if len(used) < min(len(usable), len(partition.replicas)):
             raise broken(f"{where} was placed on {list(partition.replicas)}, in {len(used)} of {len(usable)} racks")
 

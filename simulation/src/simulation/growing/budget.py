@@ -1,7 +1,7 @@
-"""How much a cluster may lose while its replicas move and its voters change: less than one that stays as it is (`budget`).
+"""Limits the data loss that the simulation injects while replicas move and voters change, more strictly than `simulation.budget`.
 
-A move may drop any replica but two, so only one host at a time may have lost data. A dynamic quorum counts a lost disk as a voter
-until it is removed, so the intact voters must be the majority, also if a removal that got no answer is still carried out.
+A reassignment may drop all replicas but two, so only one host at a time may have lost data. A dynamic quorum counts a lost disk
+as a voter until it is removed, so the intact voters must be a majority, even if an unanswered removal is still carried out.
 """
 
 from collections.abc import Mapping
@@ -21,7 +21,7 @@ class GrowingBudget(Budget):
         self._voters = voters
         # The fewest replicas that a move may leave. With one, no broker may lose anything.
         self.replicas_min = 2
-        # The voters whose removal was requested, and has no certain outcome.
+        # The voters whose removal was requested with an unknown outcome.
         self.leaving: list[int] = []
         # Controllers whose disk was replaced, and that have not been added with the new one.
         self._lost: set[int] = set()
@@ -43,7 +43,7 @@ class GrowingBudget(Budget):
             self._lost.add(host.config.node_id)
 
     def settle(self) -> list[int]:
-        self._lost = {one for one in self._lost if not self._voters.has(self._hosts[one])}
+        self._lost = {node_id for node_id in self._lost if not self._voters.has(self._hosts[node_id])}
         return super().settle()
 
     def _has_other_copies(self, host: Host) -> bool:
@@ -52,6 +52,6 @@ class GrowingBudget(Budget):
         return self.replicas_min > 1 and self.torn.keys() <= {host.config.node_id} and super()._has_other_copies(host)
 
     def _is_safe(self, partition: PartitionView, dying: int) -> bool:
-        """The other copy must stay, whether the move completes or is cancelled."""
+        """Count only the replicas that remain whether the reassignment completes or is cancelled."""
         staying = {*partition.isr, *partition.elr} - {*partition.adding, *partition.removing}
         return super()._is_safe(replace(partition, isr=tuple(staying), elr=()), dying)

@@ -1,7 +1,7 @@
-"""The changes of a cluster that a seed draws, and crashes of the nodes that take part in them.
+"""Makes random replica reassignments and voter changes in a simulated cluster, and crashes nodes that take part in them.
 
-Replicas and voters change independently of each other and of the other faults. When those have ended, every controller is made a
-voter. Throttles stay, so the last moves have to end under them.
+Replicas and voters change independently of each other and of the other faults. After the faults, every controller is made a
+voter. Throttles stay in place, so the last reassignments must complete under them.
 """
 
 from collections.abc import Iterable, Sequence
@@ -21,10 +21,10 @@ from simulation.script import RETRY_MS, Script
 from simulation.world import Host
 
 MOVES_PAUSE_MS, VOTERS_PAUSE_MS = (20, 500), (50, 1200)
-# The chance that a change is accompanied by a crash, which comes within so many operations of the node's disk.
+# The probability that a node crashes during a change, and within how many of its disk operations.
 CRASHES, OPERATIONS_MAX = 0.1, 30
 RESTART_MS = (20, 700)
-# Bytes per second. All are more than the clients write: bytes of replicas in sync count too, and would starve the others.
+# Throttles in bytes per second. All exceed the write load: in-sync replicas' bytes count too, and would starve the others.
 RATES = (60_000, 100_000, 1_000_000)
 
 
@@ -34,11 +34,11 @@ class _Changes:
         self._budget = budget
         self._plan = plan
         self._brokers = [node_id for node_id, host in audit.hosts.items() if host.config.is_broker]
-        self._operator = Operator(audit.simulation, name, [audit.hosts[one].name for one in self._brokers])
+        self._operator = Operator(audit.simulation, name, [audit.hosts[node_id].name for node_id in self._brokers])
         self._rng = self._operator.rng
 
-    def _endanger(self, node_ids: Iterable[int]) -> None:
-        """Now and then let the active controller or one of these nodes crash during the change that follows."""
+    def _maybe_crash(self, node_ids: Iterable[int]) -> None:
+        """Occasionally make the active controller or one of these nodes crash during the change that follows."""
         host = self._audit.hosts.get(self._rng.choice([self._audit.controller, *node_ids]))
         self._plan.strike_if_aimed()
         if host is not None and host.ready and not self._plan.over and self._rng.random() < CRASHES:
@@ -55,14 +55,20 @@ class ReplicaChanges(_Changes):
         self._operator.spawn(self._run())
 
     def _run(self) -> Script:
-        changes = (*[self._move] * 4, *[self._change_mind] * 3, self._move_and_return, self._empty_a_broker, self._configure)
+        changes = (
+            *[self._move] * 4,
+            *[self._cancel_or_redirect] * 3,
+            self._move_and_return,
+            self._empty_a_broker,
+            self._configure,
+        )
         while not self._plan.over:
             if keys := list(self._audit.view.partitions):
                 yield from self._rng.choice(changes)(self._rng.choice(keys))
             yield self._operator.sleep(*MOVES_PAUSE_MS)
         # A topic that was moved to all brokers can get no further partition while one is cordoned.
         while True:
-            for node_id in [node_id for node_id, one in self._audit.view.brokers.items() if one.cordoned]:
+            for node_id in [node_id for node_id, broker in self._audit.view.brokers.items() if broker.cordoned]:
                 yield from self._operator.cordon(self._audit.hosts[node_id], cordoned=False)
             yield self._operator.sleep(*MOVES_PAUSE_MS)
 
@@ -72,21 +78,21 @@ class ReplicaChanges(_Changes):
 
     def _request(self, key: Key, target: Sequence[int] | None) -> Script:
         if (partition := self._audit.view.partitions.get(key)) is not None and not self._plan.over:
-            self._endanger([partition.leader, *sorted(set(partition.replicas) ^ set(target or ()))])
+            self._maybe_crash([partition.leader, *sorted(set(partition.replicas) ^ set(target or ()))])
             yield from self._operator.move(partition.topic, key[1], target)
 
     def _move(self, key: Key) -> Script:
         return self._request(key, self._target())
 
-    def _change_mind(self, key: Key) -> Script:
-        if moving := [key for key, one in self._audit.view.partitions.items() if one.is_moving]:
+    def _cancel_or_redirect(self, key: Key) -> Script:
+        if moving := [key for key, partition in self._audit.view.partitions.items() if partition.is_moving]:
             key = self._rng.choice(moving)
         else:
             yield from self._move(key)
         yield from self._request(key, self._rng.choice((None, self._target())))
 
     def _move_and_return(self, key: Key) -> Script:
-        """A broker gets a partition again whose log it has just deleted, or has yet to delete."""
+        """Move a partition away and back, so that a broker gets a log again that it has just deleted or is about to delete."""
         replicas = self._audit.view.partitions[key].replicas
         yield from self._move(key)
         yield self._operator.sleep(0, 200)
@@ -96,7 +102,7 @@ class ReplicaChanges(_Changes):
         leaving = self._audit.view.partitions[key].replicas[0]
         for other, partition in list(self._audit.view.partitions.items()):
             if leaving in partition.replicas:
-                candidates = [one for one in dict.fromkeys((*partition.replicas, *self._brokers)) if one != leaving]
+                candidates = [node_id for node_id in dict.fromkeys((*partition.replicas, *self._brokers)) if node_id != leaving]
                 yield from self._request(other, candidates[: len(partition.replicas)])
 
     def _configure(self, key: Key) -> Script:
@@ -108,12 +114,12 @@ class ReplicaChanges(_Changes):
 
 
 class VoterChanges(_Changes):
-    """Upgrades a static quorum, removes voters, most often the leader, and adds controllers that are none."""
+    """Makes a static quorum dynamic, removes voters (most often the leader), and adds controllers that are not voters."""
 
     def start(self, voters: Voters, quorum: Quorum) -> None:
         self._voters = voters
         self._quorum = quorum
-        # The disks that this operator has asked to remove. With auto-join, it leaves all others to join by themselves.
+        # The directory ids that this operator has removed. With auto-join, all others are left to join by themselves.
         self._removed: set[UUID] = set()
         self._operator.spawn(self._run())
 
@@ -123,27 +129,27 @@ class VoterChanges(_Changes):
             yield self._operator.sleep(*RETRY_MS if self._plan.over else VOTERS_PAUSE_MS)
             outside = [host for host in controllers if not self._voters.has(host)]
             if not self._voters.committed:
-                self._endanger(())
+                self._maybe_crash(())
                 yield from self._operator.upgrade_quorum()
             elif outside and (self._plan.over or self._rng.randrange(3)):
-                yield from self._bring_in(self._rng.choice(outside))
+                yield from self._add(self._rng.choice(outside))
             elif not self._plan.over:
                 node_id = self._rng.choice([self._audit.controller, *self._voters.committed])
                 if node_id in self._voters.committed and self._budget.allows_removal(node_id):
                     yield from self._remove(node_id)
 
-    def _bring_in(self, host: Host) -> Script:
+    def _add(self, host: Host) -> Script:
         node_id, directory = host.config.node_id, directory_id(host)
         if directory == ZERO_UUID or (self._quorum is Quorum.AUTO_JOIN and directory not in self._removed):
             return
         if node_id in self._voters.committed:
             yield from self._remove(node_id)
-        self._endanger([node_id])
+        self._maybe_crash([node_id])
         yield from self._operator.add_voter(host)
 
     def _remove(self, node_id: int) -> Script:
         directory = self._voters.committed[node_id]
-        self._endanger(self._voters.committed)
+        self._maybe_crash(self._voters.committed)
         self._removed.add(directory)
         self._budget.leaving.append(node_id)
         if (yield from self._operator.remove_voter(node_id, directory)) is ErrorCode.NONE:

@@ -1,7 +1,7 @@
-"""A cluster whose replicas move and whose voters change, in one of the shapes of `kinds`.
+"""Sets up a simulated cluster whose replicas are reassigned and whose quorum voters change, with the roles given in `kinds`.
 
-When the faults have ended, every move ends, no disk keeps a log that was moved away, and every controller becomes a voter. All
-replicas of a compacted or internal topic then give the same value for each key.
+After the faults, every reassignment must end, no disk may keep a log that was moved away, and every controller must become a
+voter. All replicas of a compacted or internal topic must then have the same value for each key.
 """
 
 from collections.abc import Mapping
@@ -27,12 +27,12 @@ from simulation.replicas import COMPACTED, LATEST, topic_id_of
 from simulation.world import CLUSTER_ID, DATA, PORT, Host, Simulation
 
 FAULTS_PAUSE_MS = (500, 2200)
-# How the key of a share partition's snapshot begins. The updates before a snapshot are trimmed by each replica at its own time.
+# The key prefix of a share partition's snapshot. Each replica trims the updates before a snapshot at its own time.
 SHARE_SNAPSHOT = b"\x00\x00"
 
 
 class GrowingCluster(Cluster):
-    """The seed chooses the kind of quorum. Without `random_faults` it is dynamic, and only a script changes anything."""
+    """A cluster under reconfiguration. The seed chooses the kind of quorum; without `random_faults` it is dynamic."""
 
     kinds, faults_until_ms, run_ms, acknowledged_min = kinds.KINDS, kinds.FAULTS_UNTIL_MS, 0, 100
 
@@ -57,12 +57,15 @@ class GrowingCluster(Cluster):
     def _add_hosts(self, settings: Mapping[str, str]) -> dict[int, Host]:
         common = {**settings, **self._quorum_settings(static=self.quorum.begins_static)}
         ids = sorted({*self._shape.brokers, *self._controllers})
-        return {one: self.simulation.add_host(self._name(one), one, common | self._own_settings(one)) for one in ids}
+        return {
+            node_id: self.simulation.add_host(self._name(node_id), node_id, common | self._own_settings(node_id))
+            for node_id in ids
+        }
 
     def _quorum_settings(self, *, static: bool) -> dict[str, str]:
-        addresses = {one: f"{self._name(one)}:{PORT + 1}" for one in self._controllers}
+        addresses = {node_id: f"{self._name(node_id)}:{PORT + 1}" for node_id in self._controllers}
         if static:
-            return {"controller.quorum.voters": ",".join(f"{one}@{address}" for one, address in addresses.items())}
+            return {"controller.quorum.voters": ",".join(f"{node_id}@{address}" for node_id, address in addresses.items())}
         return {"controller.quorum.voters": "", "controller.quorum.bootstrap.servers": ",".join(addresses.values())}
 
     def _own_settings(self, node_id: int) -> dict[str, str]:
@@ -76,12 +79,14 @@ class GrowingCluster(Cluster):
         return settings | {"process.roles": ",".join(listeners), "listeners": ",".join(listeners.values())}
 
     def _format(self) -> VoterIds:
-        """As `tinykraft format --initial-controllers` does."""
+        """Format the voters' disks like `tinykraft format --initial-controllers`, and return their directory ids."""
         rng = self.simulation.rng("directories")
-        ids = {one: UUID(int=rng.getrandbits(128), version=4) for one in self._shape.voters}
-        voters = VoterSet.of([Voter(one, ids[one], (Endpoint("CONTROLLER", self._name(one), PORT + 1),)) for one in ids])
-        for one in ids:
-            format_voter(self.nodes[one].storage, DATA, CLUSTER_ID, one, voters)
+        ids = {node_id: UUID(int=rng.getrandbits(128), version=4) for node_id in self._shape.voters}
+        voters = VoterSet.of(
+            [Voter(node_id, ids[node_id], (Endpoint("CONTROLLER", self._name(node_id), PORT + 1),)) for node_id in ids]
+        )
+        for node_id in ids:
+            format_voter(self.nodes[node_id].storage, DATA, CLUSTER_ID, node_id, voters)
         return ids
 
     # The run.
@@ -115,14 +120,18 @@ class GrowingCluster(Cluster):
             if partition.is_moving:
                 return f"the move of {partition.topic}-{key[1]} has not ended"
         if self._random_faults and self.quorum is not Quorum.STATIC:
-            return next((f"node {one} is no voter" for one in self._controllers if not self.voters.has(self.nodes[one])), None)
+            return next(
+                (f"node {node_id} is no voter" for node_id in self._controllers if not self.voters.has(self.nodes[node_id])), None
+            )
         return None
 
     def removed_log_left(self) -> str | None:
-        """A directory of an existing topic, under any name, that is not a replica of its node."""
+        """Describe a log of an existing topic that a node still has although it is not a replica, or return None."""
         view = self.audit.view
         for node_id, host in self.nodes.items():
-            assigned = {f"{one.topic}-{key[1]}" for key, one in view.partitions.items() if node_id in one.replicas}
+            assigned = {
+                f"{partition.topic}-{key[1]}" for key, partition in view.partitions.items() if node_id in partition.replicas
+            }
             for name, directory in host.storage.inside(DATA).items():
                 if name not in assigned and isinstance(directory, Directory) and topic_id_of(directory) in view.topics:
                     return f"{host.name} still has the removed log {name}"

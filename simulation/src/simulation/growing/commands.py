@@ -1,6 +1,6 @@
-"""Runs the code of `tinykraft rebalance` and `tinykraft decommission` itself, on simulated connections and virtual time.
+"""Runs the real code of `tinykraft rebalance` and `tinykraft decommission` on simulated connections and virtual time.
 
-The commands block, so the simulation advances from within each of their requests and sleeps. The page in the browser has no
+The commands block, so the simulation advances from within each of their requests and sleeps. The browser playground has no
 command line, and leaves this file out.
 """
 
@@ -33,12 +33,12 @@ DEFAULTS = {
     "even_bytes": False,
 }
 REQUEST_TIMEOUT_MS = 2000
-# Runs the simulation for at most so many milliseconds, until a condition holds.
+# Runs the simulation until a condition holds, for at most the given milliseconds.
 RunFor = Callable[[int, Callable[[], object]], bool]
 
 
 class _Process(Cluster):
-    """The cluster and the clock as one run of a command sees them. A signal ends the run as soon as `is_interrupted` holds."""
+    """The cluster client and the clock of one command. Once `is_interrupted` holds, waiting raises as if on SIGINT."""
 
     def __init__(self, client: Client, run_for: RunFor, is_interrupted: Callable[[], object]) -> None:
         brokers = client.rng.sample(client.brokers, len(client.brokers))
@@ -67,7 +67,7 @@ class _Process(Cluster):
 
 
 class _Connection:
-    """What the commands use of a blocking connection."""
+    """A simulated replacement for the commands' blocking connection."""
 
     def __init__(self, process: _Process, host: str) -> None:
         self._process, self._host = process, host
@@ -90,7 +90,7 @@ class _Connection:
 
 
 class _Output(io.StringIO):
-    """Keeps what a command prints, and puts it into the trace."""
+    """Captures a command's output, and copies it into the trace."""
 
     def __init__(self, client: Client) -> None:
         super().__init__()
@@ -105,7 +105,7 @@ class _Output(io.StringIO):
 def run_command(
     client: Client, run_for: RunFor, is_interrupted: Callable[[], object], name: str, **options: Any
 ) -> tuple[bool, str]:
-    """Returns whether the command has succeeded, and what it has printed. `options` have the names that its parser gives."""
+    """Run a command, and return whether it succeeded and what it printed. `options` are named as in its argparse namespace."""
     client.note(f"runs {name} {options}")
     output = _Output(client)
     with contextlib.redirect_stdout(output), contextlib.redirect_stderr(output):

@@ -1,7 +1,7 @@
-"""A move makes no record less durable: a committed record that a power cut of all machines would have left before the move began
-would also be left once it has ended. That is read from the disks, so no power has to fail at that moment.
+"""Checks in a simulated cluster that a partition reassignment (a "move") makes no record less durable.
 
-Not checked: compacted topics, and moves that only drop replicas, which the operator has asked for.
+A committed record that would have survived a power cut of all machines before the move must also survive one after it. That is
+read from the disks, so no power has to fail. Compacted topics and moves that only drop replicas are not checked.
 """
 
 from collections.abc import Iterable
@@ -17,7 +17,7 @@ from simulation.world import DATA
 
 
 class Durability:
-    """Follows the moves in the audit's committed metadata."""
+    """Compares a partition's fsynced records at the start and at the end of each move."""
 
     def __init__(self, audit: Audit) -> None:
         self._audit = audit
@@ -45,7 +45,7 @@ class Durability:
         self._audit.occurred["durable records moved"] += bool(durable)
 
     def _durable(self, key: Key, topic: str, replicas: Iterable[int]) -> set[int]:
-        """The offsets that any crash leaves on at least one of the replicas."""
+        """Return the offsets that would survive any crash on at least one of the replicas."""
         name, offsets = f"{topic}-{key[1]}", set[int]()
         for node_id in replicas:
             data = self._audit.hosts[node_id].storage.inside("/").get(DATA.lstrip("/"))

@@ -1,4 +1,4 @@
-"""The kinds of runs in which replicas move and voters change: each shape of a cluster with the clients of four other kinds."""
+"""Defines the kinds of simulation runs with reassignments and voter changes: each cluster layout with each of four workloads."""
 
 from enum import Enum
 from typing import NamedTuple
@@ -10,7 +10,7 @@ from simulation.transactions import kinds as transactions
 
 
 class Shape(NamedTuple):
-    """Node ids by role; a combined node is in both. `spare` controllers begin as observers, and only in a dynamic quorum."""
+    """A cluster's node ids by role; a combined node is in both. `spare` controllers start as observers of a dynamic quorum."""
 
     voters: tuple[int, ...]
     brokers: tuple[int, ...]
@@ -43,7 +43,7 @@ _WORKLOADS = {
     "-share-groups": groups.SHARE_GROUPS,
 }
 SHAPES = {name + suffix: shape for name, shape in _SHAPES.items() for suffix in _WORKLOADS}
-# By kind: the other kind whose clients it has.
+# Maps each kind to the other kind whose clients it uses.
 WORKLOADS = {name + suffix: workload for name in _SHAPES for suffix, workload in _WORKLOADS.items()}
 WORKLOAD_SETTINGS = {
     "cluster-compacted": compacted.SETTINGS,

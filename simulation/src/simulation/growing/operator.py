@@ -1,6 +1,7 @@
-"""The requests by which an operator changes a cluster: reassignments, throttles, cordons, and changes of the voters.
+"""A simulated admin client that reconfigures a cluster: reassignments, throttles, cordons, ACLs and changes of the voters.
 
-Each is sent once to any broker, and returns its error code. An error that Kafka would not give fails the run.
+Each method is a generator (see `script`) that sends one request to any broker and returns its error code. An error that Kafka
+would not give raises InvariantBroken.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -38,7 +39,7 @@ SIDES = ("leader", "follower")
 
 
 class Operator(Client):
-    """A client that changes the cluster."""
+    """A client that sends an operator's requests, each once."""
 
     def __init__(self, simulation: Simulation, name: str, brokers: str | Sequence[str]) -> None:
         super().__init__(simulation, name, brokers)
@@ -56,7 +57,7 @@ class Operator(Client):
         response = yield self.asked(request, host=host)
         code, message = ErrorCode.NETWORK_EXCEPTION, None
         if isinstance(response, Response):
-            errors = ((error_of(one.error_code), one.error_message) for one in parts(response) if one.error_code)
+            errors = ((error_of(part.error_code), part.error_message) for part in parts(response) if part.error_code)
             code, message = next(errors, (ErrorCode.NONE, None))
         if code not in {ErrorCode.NONE, *RETRIABLE, *allowed}:
             raise broken(f"{self.name} {what}, which ended in {code.name}: {message}")
@@ -75,7 +76,7 @@ class Operator(Client):
             # A broker is cordoned or not registered yet, or a cancellation would leave no replica in sync.
             ErrorCode.INVALID_REPLICA_ASSIGNMENT,
             ErrorCode.NO_REASSIGNMENT_IN_PROGRESS,
-            parts=lambda response: [response, *(one for topic in response.responses for one in topic.partitions)],
+            parts=lambda response: [response, *(partition for topic in response.responses for partition in topic.partitions)],
         )
 
     def throttle(self, topics: Iterable[str], bytes_per_second: int, sides: Sequence[str] = SIDES) -> Script:

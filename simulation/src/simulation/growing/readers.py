@@ -1,8 +1,8 @@
-"""Consumers that fetch from followers (KIP-392).
+"""Simulated consumers that fetch from followers (KIP-392), and check these invariants:
 
 - a replica serves only records below the high watermark that it reports, and these are in the log of every member of the ISR
 - only a leader redirects: without records, to a replica in the client's rack that is in sync, and never from within that rack
-- a follower gives a `read_committed` consumer what the leader would
+- a follower gives a `read_committed` consumer the same as the leader would
 """
 
 from collections.abc import Sequence
@@ -44,7 +44,7 @@ class RackReader(Client):
         partitions, racks = self._audit.view.partitions, list(self._assignments.racks.values())
         while True:
             yield self.sleep(*PAUSE_MS)
-            if keys := [key for key, one in partitions.items() if one.topic not in (*INTERNAL, COMPACTED, LATEST)]:
+            if keys := [key for key, partition in partitions.items() if partition.topic not in (*INTERNAL, COMPACTED, LATEST)]:
                 key = self.rng.choice(keys)
                 offset = max(self._audit.committed.get(key, ()), default=0) + self.rng.randint(-3, 1)
                 yield from self.fetch(key, self.rng.choice(partitions[key].replicas), self.rng.choice(racks), max(offset, 0))
@@ -72,7 +72,7 @@ class RackReader(Client):
             self._check_redirect(where, self._assignments.isrs[key][since:], node_id, rack, data.preferred_read_replica)
 
     def _known_epoch(self, node_id: int, key: Key) -> int:
-        """The partition epoch in a broker's metadata now. Its response may rest on that one or a later one."""
+        """Return the partition epoch in a broker's metadata now. Its response may be based on that epoch or a later one."""
         broker = self._audit.hosts[node_id].broker
         topic = broker.metadata.image.topics.get(self._audit.view.topics[key[0]]) if broker is not None else None
         known = topic.partitions.get(key[1]) if topic is not None and topic.topic_id == key[0] else None
@@ -97,7 +97,7 @@ class RackReader(Client):
 
 
 class ReplicaReader(Reader):
-    """A `read_committed` reader that takes each replica in turn for the leader."""
+    """A `read_committed` reader that fetches from each replica in turn, as if it were the leader."""
 
     oracle: ClusterOracle
 

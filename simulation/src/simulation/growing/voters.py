@@ -1,4 +1,4 @@
-"""Checks the voters of a dynamic quorum (KIP-853), as read from the logs and snapshots on the nodes' disks.
+"""Checks the voters of a simulated dynamic quorum (KIP-853), as read from the logs and snapshots on the nodes' disks.
 
 - consecutive sets of voters differ by at most one, where a voter is a node id with a directory id
 - what is committed is in the logs of a majority of the voters; observers and removed voters do not count
@@ -26,7 +26,7 @@ VoterIds = dict[int, UUID]
 
 
 def directory_id(host: Host) -> UUID:
-    """The id in the host's `meta.properties`; zero while its disk is not formatted."""
+    """Return the directory id in the host's `meta.properties`, or zero while its disk is not formatted."""
     file = host.storage.inside(DATA).get("meta.properties")
     found = re.search(rb"directory\.id=(\S+)", file.content) if isinstance(file, Inode) else None
     return uuid_from_base64(found[1].decode()) if found else ZERO_UUID
@@ -40,7 +40,7 @@ def _voters_in(batch: Batch) -> VoterIds:
 
 
 class Voters:
-    """Follows the voters in the audit's metadata logs. `first`: those that the disks were formatted with; none if static."""
+    """Follows the voter sets in the metadata logs. `first` is the set that the disks were formatted with, empty if static."""
 
     def __init__(self, audit: Audit, first: VoterIds) -> None:
         self._audit = audit
@@ -86,7 +86,7 @@ class Voters:
             change = "quorum upgraded" if not before else "voter added" if len(after) > len(before) else "voter removed"
             self._audit.occurred[change] += 1
             self._audit.occurred["leader of the quorum removed"] += self._audit.controller not in after
-        # A set counts from its append, so a later one may have committed this batch.
+        # A voter set takes effect when it is appended, so a later one may have committed this batch.
         possible = [self.committed, *(voters for (end, _), voters in self.appended.items() if end > batch.end)]
         if self.committed and not any(self._has_majority(voters, batch) for voters in possible):
             raise broken(f"metadata at offset {batch.base} is committed without a majority of voters {sorted(self.committed)}")

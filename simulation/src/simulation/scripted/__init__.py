@@ -1,7 +1,7 @@
-"""Runs whose faults come in a scripted order instead of at random; clients and checks are those of every run.
+"""The registry of simulation runs whose faults follow a script instead of chance. Clients and checks are those of every run.
 
-What a seed does changes with every change of the broker. A script waits for states, so it reaches its dangerous moment with any
-seed. `run` takes the name of a script wherever a kind is allowed: `./board simulate --kind leader-is-cut-off --seed 0`.
+Every change of the broker changes what a seed does. A script waits for states, so it reaches its dangerous situation with any
+seed. `run` accepts the name of a script in place of a kind: `./board simulate --kind leader-is-cut-off --seed 0`.
 """
 
 from collections.abc import Callable
@@ -26,24 +26,27 @@ from simulation.scripted.growing_scenario import ScriptedGrowth, ScriptedGrowthW
 from simulation.scripted.scenario import ScriptedScenario, name_of
 from simulation.scripted.transaction_scenario import ScriptedTransactions
 
-# By the name of a script: what makes its scenario from a seed.
+# Maps the name of each script to a function that creates its scenario from a seed.
 SCRIPTS: dict[str, Callable[[int | str], Scenario]] = {
-    **{name_of(one): partial(ScriptedScenario, one, "machine") for one in single_broker_scripts.SCRIPTS},
-    **{name_of(one): partial(ScriptedCluster, one, "cluster") for one in cluster_scripts.SCRIPTS},
-    **{name_of(one): partial(ScriptedCluster, one, "cluster") for one in impostor_scripts.SCRIPTS},
-    **{name_of(one): partial(ScriptedCluster, one, "cluster-beyond") for one in cluster_scripts.BEYOND_BUDGET},
-    **{name_of(one): partial(ScriptedCluster, one, "cluster-flushed") for one in cluster_scripts.FLUSHED},
-    **{name_of(one): partial(ScriptedCluster, one, "cluster-compacted") for one in compaction_scripts.SCRIPTS},
-    **{name_of(one): partial(ScriptedTransactions, one, "transactions") for one in transaction_scripts.SCRIPTS},
-    **{name_of(one): partial(ScriptedCluster, one, "cluster-wiped") for one in quorum_scripts.SCRIPTS},
-    **{name_of(one): partial(ScriptedTransactions, one, "transactions-five") for one in quorum_scripts.FIVE_WITH_TRANSACTIONS},
-    **{name_of(one): partial(ScriptedConsumerGroup, one, "consumer-groups") for one in group_scripts.CONSUMER_GROUPS},
-    **{name_of(one): partial(ScriptedShareGroup, one, "share-groups") for one in group_scripts.SHARE_GROUPS},
-    **{name_of(one): partial(ScriptedGrowth, one, "growing-1-3") for one in growing_scripts.ONE_CONTROLLER},
-    **{name_of(one): partial(ScriptedGrowth, one, "growing-3-4") for one in growing_scripts.THREE_CONTROLLERS},
+    **{name_of(script): partial(ScriptedScenario, script, "machine") for script in single_broker_scripts.SCRIPTS},
+    **{name_of(script): partial(ScriptedCluster, script, "cluster") for script in cluster_scripts.SCRIPTS},
+    **{name_of(script): partial(ScriptedCluster, script, "cluster") for script in impostor_scripts.SCRIPTS},
+    **{name_of(script): partial(ScriptedCluster, script, "cluster-beyond") for script in cluster_scripts.BEYOND_BUDGET},
+    **{name_of(script): partial(ScriptedCluster, script, "cluster-flushed") for script in cluster_scripts.FLUSHED},
+    **{name_of(script): partial(ScriptedCluster, script, "cluster-compacted") for script in compaction_scripts.SCRIPTS},
+    **{name_of(script): partial(ScriptedTransactions, script, "transactions") for script in transaction_scripts.SCRIPTS},
+    **{name_of(script): partial(ScriptedCluster, script, "cluster-wiped") for script in quorum_scripts.SCRIPTS},
     **{
-        name_of(one): partial(ScriptedGrowthWithTransactions, one, "growing-5-transactions")
-        for one in growing_scripts.FIVE_WITH_TRANSACTIONS
+        name_of(script): partial(ScriptedTransactions, script, "transactions-five")
+        for script in quorum_scripts.FIVE_WITH_TRANSACTIONS
+    },
+    **{name_of(script): partial(ScriptedConsumerGroup, script, "consumer-groups") for script in group_scripts.CONSUMER_GROUPS},
+    **{name_of(script): partial(ScriptedShareGroup, script, "share-groups") for script in group_scripts.SHARE_GROUPS},
+    **{name_of(script): partial(ScriptedGrowth, script, "growing-1-3") for script in growing_scripts.ONE_CONTROLLER},
+    **{name_of(script): partial(ScriptedGrowth, script, "growing-3-4") for script in growing_scripts.THREE_CONTROLLERS},
+    **{
+        name_of(script): partial(ScriptedGrowthWithTransactions, script, "growing-5-transactions")
+        for script in growing_scripts.FIVE_WITH_TRANSACTIONS
     },
     **{name_of(script): partial(ScriptedCommands, script, "growing-3-4") for script in command_scripts.FOUR_BROKERS},
     **{name_of(script): partial(ScriptedCommands, script, "growing-5") for script in command_scripts.FIVE_NODES},

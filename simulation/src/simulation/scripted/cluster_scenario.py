@@ -1,7 +1,7 @@
-"""The steps of scripts that only a cluster has: who leads, who is in sync, and faults between brokers.
+"""Helpers for fault scripts on a simulated cluster: they find leaders and ISRs, and inject faults between brokers.
 
-States are read from the `audit`: from the disks and the committed metadata. The checks run after every change of a disk, so
-that they also see a state that lasts for a millisecond.
+States are read from the disks and the committed metadata (`audit`). The invariants are checked after every change of a disk, so
+that even a violation that lasts for a millisecond is found. A `Key` is a topic id and a partition index.
 """
 
 from collections.abc import Callable
@@ -56,12 +56,12 @@ class ScriptedCluster(ScriptedScenario):
         return self.audit.hosts[self.audit.view.partitions[key].leader]
 
     def followers(self, key: Key) -> list[Host]:
-        """In the order in which an election considers them."""
+        """Return a partition's followers, in the order in which an election considers them."""
         partition = self.audit.view.partitions[key]
-        return [self.audit.hosts[one] for one in partition.replicas if one != partition.leader]
+        return [self.audit.hosts[node_id] for node_id in partition.replicas if node_id != partition.leader]
 
     def isr(self, key: Key) -> set[Host]:
-        return {self.audit.hosts[one] for one in self.audit.view.partitions[key].isr}
+        return {self.audit.hosts[node_id] for node_id in self.audit.view.partitions[key].isr}
 
     def is_fenced(self, host: Host) -> bool:
         return self.audit.view.brokers[self.id_of(host)].fenced
@@ -77,7 +77,7 @@ class ScriptedCluster(ScriptedScenario):
         return max(self.audit.committed[key]) + 1
 
     def key_of(self, topic: str, index: int) -> Key:
-        return next(key for key, one in self.audit.view.partitions.items() if (one.topic, key[1]) == (topic, index))
+        return next(key for key, partition in self.audit.view.partitions.items() if (partition.topic, key[1]) == (topic, index))
 
     def offsets_partition(self, group: str) -> Key:
         """The partition whose leader is the coordinator of a group."""
@@ -111,7 +111,7 @@ class ScriptedCluster(ScriptedScenario):
         self._count("isolate")
 
     def cut_off_from_quorum(self, host: Host) -> None:
-        """Its metadata goes stale, while it still reaches the leaders of its partitions and its clients."""
+        """Block a host's quorum traffic, so that its metadata goes stale while replication and clients continue."""
         self.wires.cut_off(host.name, PORT + 1)
         self._count("quorum-cut")
 
@@ -121,7 +121,7 @@ class ScriptedCluster(ScriptedScenario):
         self._count("wipe")
 
     def stop_replication(self, leader: Host, *followers: Host) -> None:
-        """These followers lose their connections to a leader, which accepts no new ones. The quorum has another port."""
+        """Close these followers' connections to a leader, and block new ones. The quorum uses another port, and continues."""
         address, names = (leader.name, PORT), {follower.name for follower in followers}
         self.wires.full.add(address)
         for transport in list(self.wires.transports.values()):
@@ -130,7 +130,7 @@ class ScriptedCluster(ScriptedScenario):
         self._count("backlog-full")
 
     def turn_clients_away(self, host: Host) -> None:
-        """Nobody reaches its listener for clients and followers until `resume_replication`. Its own fetches go on."""
+        """Block a host's listener for clients and followers until `resume_replication`. Its own fetches continue."""
         address = (host.name, PORT)
         self.wires.full.add(address)
         for transport in list(self.wires.transports.values()):
@@ -141,7 +141,7 @@ class ScriptedCluster(ScriptedScenario):
     def resume_replication(self, leader: Host) -> None:
         self.wires.full.discard((leader.name, PORT))
 
-    def cut_connections(self, one: Host, other: Host) -> None:
-        self.wires.cut_connections(one.name, other.name)
-        self.wires.cut_connections(other.name, one.name)
+    def cut_connections(self, host: Host, other: Host) -> None:
+        self.wires.cut_connections(host.name, other.name)
+        self.wires.cut_connections(other.name, host.name)
         self._count("cut")

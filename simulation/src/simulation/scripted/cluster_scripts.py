@@ -1,4 +1,8 @@
-"""Scripts of faults for a cluster."""
+"""Fault scripts for a simulated cluster: failures of leaders, coordinators, controllers, the network and disks.
+
+Each function drives a running cluster into one dangerous situation. It asserts nothing: the simulation's general invariants are
+checked throughout, and again after the function has returned and all faults are repaired.
+"""
 
 from tinykraft.metadata.records import decode_record
 from tinykraft.network.simulated import SimulatedNetwork
@@ -10,29 +14,29 @@ from tinykraft_wire.protocol.messages.metadata_records import PartitionChangeRec
 from simulation.audit import METADATA_DIRECTORY
 from simulation.calm import FORGOTTEN_MS
 from simulation.disk_view import Key
-from simulation.network_faults import CUT_EVERY_MS, ERRORS, LEAK_EVERY_MS, Forgotten
+from simulation.network_faults import CUT_EVERY_MS, ERRORS, LEAK_EVERY_MS, IdleConnection
 from simulation.scripted.cluster_scenario import ScriptedCluster
 from simulation.scripted.scenario import TOPIC, Stuck
 from simulation.world import DATA, PORT, Host
 
-# Time for every producer to send a batch, and for the response; less than replica.lag.time.max.ms.
+# Enough time for every producer to send a batch and get the response, but less than replica.lag.time.max.ms.
 ROUND_MS = 900
 GROUP = "mail"
 # Enough for several snapshots of the metadata.
 CHANGES_MAX = 300
-# For a race that a script cannot decide.
+# How often a script retries a race whose outcome it cannot control.
 ATTEMPTS_MAX = 20
 
 # Leaders and followers.
 
 
 def leader_is_cut_off(run: ScriptedCluster) -> None:
-    """The old and the new leader have different records at the same offsets."""
+    """Isolate a leader, so that it and its successor have different records at the same offsets."""
     key = run.partition_away_from_controller()
     old = run.leader(key)
     run.isolate(old)
     run.wait_until(
-        "only the leader has a record", lambda: all(run.log(one, key).end < run.log(old, key).end for one in run.others(old))
+        "only the leader has a record", lambda: all(run.log(host, key).end < run.log(old, key).end for host in run.others(old))
     )
     run.wait_for_new_leader(key, old)
     end = run.log(run.leader(key), key).end
@@ -40,7 +44,7 @@ def leader_is_cut_off(run: ScriptedCluster) -> None:
 
 
 def leader_dies_before_answering(run: ScriptedCluster) -> None:
-    """The producer sends a batch again that the new leader already has."""
+    """Kill a leader before it acknowledges, so that the producer resends a batch that the new leader already has."""
     leader = run.leader(run.partition)
     run.lose_an_acknowledgement(leader)
     run.kill(leader)
@@ -48,12 +52,12 @@ def leader_dies_before_answering(run: ScriptedCluster) -> None:
 
 
 def leader_dies_before_followers_know_the_high_watermark(run: ScriptedCluster) -> None:
-    """A committed record is above the high watermark of both followers (KIP-101)."""
+    """Kill a leader while a committed record is above the high watermark of both followers (KIP-101)."""
     key = run.partition_away_from_controller()
     leader, followers = run.leader(key), run.followers(key)
 
     def replicated_end() -> int:
-        return min(run.log(one, key).end for one in followers)
+        return min(run.log(host, key).end for host in followers)
 
     run.wait_for_more("records on both followers", replicated_end)
     for follower in followers:
@@ -66,7 +70,7 @@ def leader_dies_before_followers_know_the_high_watermark(run: ScriptedCluster) -
 
 
 def leader_dies_while_a_follower_lags(run: ScriptedCluster) -> None:
-    """The first in the order of the replicas is alive, and lacks committed records."""
+    """Kill a leader while the first follower in the replica order is alive but lacks committed records."""
     key = run.partition_away_from_controller()
     leader, lagging = run.leader(key), run.followers(key)[0]
     run.stop_replication(leader, lagging)
@@ -77,7 +81,7 @@ def leader_dies_while_a_follower_lags(run: ScriptedCluster) -> None:
 
 
 def last_of_the_isr_dies(run: ScriptedCluster) -> None:
-    """The ISR falls below its minimum while a produce waits; the next leader comes from the ELR (KIP-966)."""
+    """Shrink the ISR below its minimum while a produce waits, and kill the leader. The next comes from the ELR (KIP-966)."""
     key = run.partition_away_from_controller()
     leader = run.leader(key)
     run.stop_replication(leader, *run.followers(key))
@@ -88,7 +92,7 @@ def last_of_the_isr_dies(run: ScriptedCluster) -> None:
 
 
 def isr_grows_and_the_leader_does_not_hear(run: ScriptedCluster) -> None:
-    """A follower is back in the ISR and lags again, while the leader still waits for the controller's response (KIP-497)."""
+    """Let a follower rejoin the ISR and lag again, while the leader still waits for the controller's response (KIP-497)."""
     key = run.partition_away_from_controller()
     leader, follower = run.leader(key), run.controller
     run.stop_replication(leader, follower)
@@ -96,24 +100,28 @@ def isr_grows_and_the_leader_does_not_hear(run: ScriptedCluster) -> None:
     start = run.metadata_log(run.controller).end
     run.resume_replication(leader)
     run.wait_until("the controller has written that it is back", lambda: _is_added_to_isr(run, follower, key, start))
-    # The follower's host is the controller's: this stops its fetches and that response.
+    # The follower is also the controller, so this blocks both its fetches and that response.
     run.wires.part(follower.name, leader.name)
     run.wait_until("the follower is in the ISR", lambda: follower in run.isr(key))
     run.let_pass(ROUND_MS)
 
 
 def _is_added_to_isr(run: ScriptedCluster, host: Host, key: Key, start: int) -> bool:
-    """Whether the controller's log says so from an offset on, committed or not."""
+    """Return whether the controller's log adds the host to the ISR from offset `start` on, committed or not."""
     log = run.metadata_log(run.controller)
     records = [decode_record(value) for batch in log.between(start, log.end) if not batch.is_control for value in batch.values]
-    changes = [one for one in records if isinstance(one, PartitionChangeRecord) and (one.topic_id, one.partition_id) == key]
+    changes = [
+        record
+        for record in records
+        if isinstance(record, PartitionChangeRecord) and (record.topic_id, record.partition_id) == key
+    ]
     return any(run.id_of(host) in (change.isr or ()) for change in changes)
 
 
 def records_are_deleted(run: ScriptedCluster) -> None:
-    """An administrator deletes what both groups have committed, and the log has more."""
+    """Delete the records that both groups have committed, while the log has later ones."""
     commits = [run.oracle.commits[group, TOPIC, 0] for group in run.groups]
-    offset = min(one.sent[one.settled] for one in commits)
+    offset = min(group_commits.sent[group_commits.settled] for group_commits in commits)
     run.wait_until("there are later records", lambda: run.committed_end(run.partition) > offset)
     run.complete("deleted records", run.admin, run.admin.delete_records(*run.partition, offset))
 
@@ -122,7 +130,7 @@ def records_are_deleted(run: ScriptedCluster) -> None:
 
 
 def coordinator_dies_with_a_commit(run: ScriptedCluster) -> None:
-    """Only the coordinator has the last commit."""
+    """Kill a group coordinator that is the only replica with the last offset commit."""
     key = run.offsets_partition(GROUP)
     coordinator = run.leader(key)
     run.wait_for_more("commits on their way", lambda: run.oracle.commits[GROUP, TOPIC, 0].count)
@@ -136,7 +144,7 @@ def coordinator_dies_with_a_commit(run: ScriptedCluster) -> None:
 
 
 def coordinator_dies_after_pruning(run: ScriptedCluster) -> None:
-    """Compaction has removed the old commits on every replica: the new coordinator loads a log with gaps."""
+    """Kill a coordinator after compaction has removed old commits everywhere, so that the next loads a log with gaps."""
     key = run.offsets_partition(GROUP)
     coordinator = run.leader(key)
     run.wait_for_more("rounds of compaction", lambda: min(run.log(host, key).compactions for host in run.hosts))
@@ -152,17 +160,17 @@ def coordinator_dies_after_pruning(run: ScriptedCluster) -> None:
 
 
 def controller_dies(run: ScriptedCluster) -> None:
-    """It stays away until the metadata that it lacks is only in a snapshot."""
+    """Kill the controller, and keep it down until the metadata that it lacks is only in a snapshot."""
     old = run.controller
     run.kill(old)
     run.wait_until("the old controller is fenced", lambda: run.is_fenced(old))
-    # A log is cut when a snapshot replaces an earlier one.
+    # The start of the log is deleted only when a snapshot replaces an earlier one.
     _change_metadata_until_snapshot(run, beyond=run.metadata_log(old).end)
     _change_metadata_until_snapshot(run, beyond=run.metadata_log(run.controller).end)
 
 
 def _change_metadata_until_snapshot(run: ScriptedCluster, *, beyond: int) -> None:
-    """Until the controller has no snapshot that ends before this offset, and has one after it."""
+    """Change a setting repeatedly, until the controller has snapshots and all of them end after the offset `beyond`."""
     for number in range(CHANGES_MAX):
         names = run.controller.storage.inside(METADATA_DIRECTORY)
         if min((int(name.partition("-")[0]) for name in names if name.endswith(".checkpoint")), default=0) > beyond:
@@ -172,7 +180,7 @@ def _change_metadata_until_snapshot(run: ScriptedCluster, *, beyond: int) -> Non
 
 
 def controller_dies_while_fencing(run: ScriptedCluster) -> None:
-    """The next controller has to find out again that a broker is dead."""
+    """Kill a broker and the controller together, so that the next controller must detect the dead broker again."""
     controller = run.controller
     broker = run.others(controller)[0]
     run.kill(broker)
@@ -185,21 +193,21 @@ def controller_dies_while_fencing(run: ScriptedCluster) -> None:
 
 
 def names_fail(run: ScriptedCluster) -> None:
-    """The controller loses its connections with a broker, and cannot look up any name."""
+    """Close the controller's connections with a broker while all its DNS lookups fail."""
     run.let_pass(FORGOTTEN_MS)
     run.controller.network.lookup_error = ERRORS[0]
     _cut_repeatedly(run, run.controller, run.others(run.controller)[0])
 
 
 def clients_crowd_a_broker(run: ScriptedCluster) -> None:
-    """The controller loses its connections with a broker that has more than max.connections."""
+    """Close the controller's connections with a broker that is flooded beyond max.connections."""
     run.let_pass(FORGOTTEN_MS)
     broker, crowd = run.others(run.controller)[0], SimulatedNetwork(run.wires, "crowd")
 
     def connect() -> None:
-        """Take each place that becomes free."""
+        """Keep connecting, to take every connection slot that becomes free."""
         if not run.plan.over:
-            crowd.connect(broker.name, PORT + 1, Forgotten, lambda error: None)
+            crowd.connect(broker.name, PORT + 1, IdleConnection, lambda error: None)
             run.simulation.later(LEAK_EVERY_MS, connect)
 
     connect()
@@ -209,7 +217,7 @@ def clients_crowd_a_broker(run: ScriptedCluster) -> None:
 
 
 def all_are_cut_off(run: ScriptedCluster) -> None:
-    """Each broker has just found the others silent when the network heals, and one of them becomes the controller."""
+    """Isolate all brokers, and heal the network when each considers the others dead. One then becomes the controller."""
     for _ in range(ATTEMPTS_MAX):
         if _cut_all_off(run):
             return
@@ -217,28 +225,28 @@ def all_are_cut_off(run: ScriptedCluster) -> None:
 
 
 def _cut_all_off(run: ScriptedCluster) -> bool:
-    """Whether the new controller still took another broker for dead."""
+    """Make one attempt, and return whether the new controller still considered another broker dead."""
     run.let_pass(FORGOTTEN_MS)
     epoch = run.audit.quorum_epoch
     for host in run.hosts:
         run.isolate(host)
     brokers = [host.broker for host in run.hosts if host.broker is not None]
-    run.wait_until("no controller is active", lambda: not any(one.controller.active for one in brokers))
+    run.wait_until("no controller is active", lambda: not any(broker.controller.active for broker in brokers))
     for host in run.hosts:
         run.cut_connections(host, run.others(host)[0])
         run.cut_connections(host, run.others(host)[1])
     run.let_pass(UNREACHABLE_AFTER_MS + 100)
     run.wires.heal()
-    run.wait_until("a controller is active", lambda: any(one.controller.active for one in brokers))
-    has_findings = any(one.controller.active and one.failure_detector.recently_closed() for one in brokers)
+    run.wait_until("a controller is active", lambda: any(broker.controller.active for broker in brokers))
+    has_findings = any(broker.controller.active and broker.failure_detector.recently_closed() for broker in brokers)
     run.wait_until("there is a new controller", lambda: run.audit.quorum_epoch > epoch)
     run.let_pass(ROUND_MS)
     return has_findings
 
 
-def _cut_repeatedly(run: ScriptedCluster, one: Host, other: Host) -> None:
+def _cut_repeatedly(run: ScriptedCluster, host: Host, other: Host) -> None:
     for _ in range(3):
-        run.cut_connections(one, other)
+        run.cut_connections(host, other)
         run.let_pass(CUT_EVERY_MS)
 
 
@@ -246,7 +254,7 @@ def _cut_repeatedly(run: ScriptedCluster, one: Host, other: Host) -> None:
 
 
 def disk_of_a_leader_fails(run: ScriptedCluster) -> None:
-    """One after the other: a long queue of fsyncs, no file descriptors, and bad sectors."""
+    """Give a leader a long queue of fsyncs, then no file descriptors, and then bad sectors."""
     leader = run.leader(run.partition)
     storage = leader.storage
     storage.delay_fsyncs(LONG_QUEUE_MS + run.segments_ms[0] + 2 * ROUND_MS)
@@ -256,7 +264,7 @@ def disk_of_a_leader_fails(run: ScriptedCluster) -> None:
     storage.descriptors_max = None
 
     def has_read_a_bad_sector() -> int:
-        """Whichever segment is the active one by now."""
+        """Damage the currently active segment, and return the number of read errors so far."""
         storage.fail_reads(run.newest_segment(leader)[0])
         return storage.occurred["read error"]
 
@@ -264,7 +272,7 @@ def disk_of_a_leader_fails(run: ScriptedCluster) -> None:
 
 
 def leader_loses_power_and_is_back_at_once(run: ScriptedCluster) -> None:
-    """It has lost committed records, and registers before its session has ended (KIP-966). It knows how it has voted."""
+    """Let a leader lose committed records, but not its vote, and register again before its session has ended (KIP-966)."""
     key = run.partition_away_from_controller()
     leader = run.leader(key)
     directory = leader.storage.inside(DATA)[METADATA_DIRECTORY.rpartition("/")[2]]
@@ -276,7 +284,7 @@ def leader_loses_power_and_is_back_at_once(run: ScriptedCluster) -> None:
 
 
 def all_lose_power(run: ScriptedCluster) -> None:
-    """No replica has fsynced the last acknowledged records: that is more than replication can survive."""
+    """Cut all power before any replica has fsynced the last acknowledged records. Replication cannot survive that."""
     for host in run.hosts:
         host.storage.delay_fsyncs(2 * ROUND_MS)
     run.let_pass(ROUND_MS)
@@ -285,7 +293,7 @@ def all_lose_power(run: ScriptedCluster) -> None:
 
 
 def two_lose_power_and_the_third_stops(run: ScriptedCluster) -> None:
-    """The only intact replica leaves a full ISR, so it is not eligible; the torn ones leave after it, and are back first."""
+    """Stop the only intact replica first, which makes it ineligible, and restart the two that lost data before it."""
     key, intact = run.partition, run.controller
     torn = run.others(intact)
     for host in torn:
@@ -296,7 +304,7 @@ def two_lose_power_and_the_third_stops(run: ScriptedCluster) -> None:
     intact.restart_after_ms = None
     intact.stop()
     run.let_pass(1)
-    # Together they could elect a controller that has not heard of the stop.
+    # Start only one, because together they could elect a controller that does not know of the stop.
     torn[0].start()
     run.wait_until("the intact one has left the ISR", lambda: intact not in run.isr(key))
     torn[1].start()
@@ -307,7 +315,7 @@ def two_lose_power_and_the_third_stops(run: ScriptedCluster) -> None:
 
 
 def all_lose_power_while_they_flush(run: ScriptedCluster) -> None:
-    """With flush.messages=1, the records that wait for an fsync have not been acknowledged."""
+    """Cut all power with flush.messages=1, where records that wait for an fsync have not been acknowledged."""
     all_lose_power(run)
 
 

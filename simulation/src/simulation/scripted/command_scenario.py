@@ -1,10 +1,9 @@
-"""The steps of scripts that run `tinykraft rebalance` and `tinykraft decommission`. After each run of a command:
+"""Helpers for fault scripts that run `tinykraft rebalance` and `tinykraft decommission` against a simulated cluster.
 
-- a broker that it calls empty has no replica in the committed metadata, and it calls a cluster balanced only without moves
-- what the operator has set is unchanged, once a command has succeeded and reached every broker
+Besides the invariants of every run and those of `growing.durability`, these are checked after each command:
+- a broker that it reports as empty has no replica, and it reports a balanced cluster only when no reassignment is in progress
+- the operator's own settings are unchanged, once a command has succeeded and reached every broker
 - a command that refuses, or finds no such broker, has changed neither a partition nor a setting (`run_without_effect`)
-
-The records are checked as in every run, and by `growing.durability`.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -26,7 +25,7 @@ RATE_BY_HAND = 900_000
 
 
 class ScriptedCommands(ScriptedGrowth):
-    """A scripted run in which the operator uses our own commands."""
+    """A scripted run in which the operator uses the `tinykraft` commands."""
 
     # The settings of topics and brokers as the operator has left them.
     _settings: Mapping[tuple[int, str, str], str] | None = None
@@ -41,7 +40,7 @@ class ScriptedCommands(ScriptedGrowth):
         return [host for host in self.hosts if host.config.is_broker]
 
     def add_topic(self, name: str, partitions: int, settings: Mapping[str, str], on: Sequence[Host] = ()) -> Key:
-        """Create a topic with a producer, and return its first partition, which `on` gives other replicas."""
+        """Create a topic with a producer, and return its first partition. With `on`, move that to these hosts first."""
         topic_id = self.complete("created a topic", self.admin, self.admin.create_topic(name, partitions, settings))
         self.topics[name] = topic_id, partitions
         self._add_producer(f"{name}-source", name, topic_id, partitions, idempotent=True)
@@ -53,16 +52,16 @@ class ScriptedCommands(ScriptedGrowth):
         return topic_id, 0
 
     def throttle_by_hand(self) -> None:
-        """Set a rate on two brokers, and list replicas of TOPIC. No setting may change after this, except for a while."""
+        """Set throttles as an operator would, on two brokers and on TOPIC. Commands must restore them after any change."""
         lists = {f"{side}.replication.throttled.replicas": "0:1,0:2" for side in SIDES}
-        self.insist(lambda: self.operator.configure("lists throttled replicas", {(TOPIC_RESOURCE, TOPIC): lists}))
+        self.retry_until_done(lambda: self.operator.configure("lists throttled replicas", {(TOPIC_RESOURCE, TOPIC): lists}))
         for host, side in zip(self.brokers, SIDES, strict=False):
             rate = {(BROKER_RESOURCE, str(self.id_of(host))): {f"{side}.replication.throttled.rate": str(RATE_BY_HAND)}}
-            self.insist(lambda: self.operator.configure("sets a rate", rate, host.name))  # noqa: B023 - it is called at once
+            self.retry_until_done(lambda: self.operator.configure("sets a rate", rate, host.name))  # noqa: B023 - it is called at once
         self._settings = dict(self.audit.view.settings)
 
     def command(self, name: str, *, until: Callable[[], object] = lambda: False, **options: Any) -> tuple[bool, str]:
-        """Run a command to its end, or `until` a signal ends it. Returns whether it has succeeded, and what it has printed."""
+        """Run a command, and interrupt it once `until` holds. Returns whether it succeeded, and what it printed."""
         from simulation.growing.commands import run_command  # noqa: PLC0415 - the page in the browser lacks it
 
         has_succeeded, printed = run_command(self.terminal, self._run_for, until, name, **options)
@@ -78,7 +77,7 @@ class ScriptedCommands(ScriptedGrowth):
         return has_succeeded, printed
 
     def succeed(self, name: str, **options: Any) -> None:
-        """Run a command that nothing hinders."""
+        """Run a command that must succeed, and check that it has left the operator's settings unchanged."""
         has_succeeded, printed = self.command(name, **options)
         if not has_succeeded:
             raise broken(f"{name} {printed.splitlines()[-1]}")

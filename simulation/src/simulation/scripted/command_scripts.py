@@ -1,4 +1,8 @@
-"""Scripts that run `tinykraft rebalance` and `tinykraft decommission`. The last two draw commands and faults from the seed."""
+"""Fault scripts that run `tinykraft rebalance` and `tinykraft decommission` against a simulated cluster.
+
+Each function drives the cluster into one dangerous situation, in which the checks of `command_scenario` and the simulation's
+general invariants must hold. A "move" is a partition reassignment. The last two scripts draw commands and faults from the seed.
+"""
 
 import random
 from collections.abc import Sequence
@@ -13,7 +17,7 @@ from simulation.scripted.command_scenario import ScriptedCommands
 from simulation.scripted.scenario import TOPIC
 
 ORDERS = "orders"
-# Bytes per second. The first makes a move take a while, and is still more than the clients write.
+# Throttles in bytes per second. SLOW makes a move take a while, but still exceeds what the clients write.
 SLOW, FAST = 60_000, 10**9
 FLUSH_MS = 1000
 FAULTS_MS, DECOMMISSION_MS_MAX = 6000, 4000
@@ -25,7 +29,7 @@ FAULTS = (
 
 
 def broker_leaves_while_a_new_replica_leads(run: ScriptedCommands) -> None:
-    """A move to two brokers waits for the second, which is dead. The old replica dies, and the first takes the writes."""
+    """Decommission a dead broker that a move waits for, after the old replica has died and the other new one leads."""
     old, new, dead, _ = run.brokers
     key = run.add_topic(ORDERS, 1, {"unclean.leader.election.enable": "true", "min.insync.replicas": "1"}, on=[old])
     run.succeed("rebalance", topic=[TOPIC], replication_factor=2)
@@ -41,7 +45,7 @@ def broker_leaves_while_a_new_replica_leads(run: ScriptedCommands) -> None:
 
 
 def only_old_replica_restarts_during_a_move(run: ScriptedCommands) -> None:
-    """The topic allows unclean elections, and the new replica has yet to copy the records."""
+    """Restart the only old replica of a topic with unclean elections, before the new replica has copied the records."""
     old = run.outsider(run.partition)
     key = run.add_topic(ORDERS, 1, {"unclean.leader.election.enable": "true", "min.insync.replicas": "1"}, on=[old])
     run.wait_for_more("records", lambda: run.committed_end(key), 20)
@@ -54,7 +58,7 @@ def only_old_replica_restarts_during_a_move(run: ScriptedCommands) -> None:
 
 
 def stopped_broker_has_a_hidden_topic(run: ScriptedCommands) -> None:
-    """An ACL denies the machine of the commands a topic whose only replica is on the broker that is to leave."""
+    """Decommission a broker with the only replica of a topic that an ACL hides from the command. It must refuse."""
     for host in run.hosts:
         host.settings |= {"authorizer.class.name": STANDARD_AUTHORIZER, "allow.everyone.if.no.acl.found": "true"}
         host.config = BrokerConfig(host.settings)
@@ -62,7 +66,7 @@ def stopped_broker_has_a_hidden_topic(run: ScriptedCommands) -> None:
     run.wait_until_whole()
     leaving = run.outsider(run.partition)
     run.add_topic(ORDERS, 1, {}, on=[leaving])
-    run.insist(lambda: run.operator.hide_topic(ORDERS, run.terminal.name))
+    run.retry_until_done(lambda: run.operator.hide_topic(ORDERS, run.terminal.name))
     run.let_pass(100)
     run.run_without_effect("decommission", broker=run.id_of(leaving))
     run.kill_and_wait(leaving)
@@ -70,7 +74,7 @@ def stopped_broker_has_a_hidden_topic(run: ScriptedCommands) -> None:
 
 
 def commands_meet_a_throttle_set_by_hand(run: ScriptedCommands) -> None:
-    """One names no broker, one is refused, and one is interrupted in the middle of its moves and run again."""
+    """With manual throttles set, run a command for an unknown broker, a refused one, and one that is interrupted and rerun."""
     key = run.partition
     run.move(key, [*run.followers(key), run.leader(key)])
     run.throttle_by_hand()
@@ -82,7 +86,7 @@ def commands_meet_a_throttle_set_by_hand(run: ScriptedCommands) -> None:
 
 
 def power_fails_after_a_decommission(run: ScriptedCommands) -> None:
-    """The records of a single replica are old and fsynced. All brokers lose power as soon as its move has ended."""
+    """Move a single replica whose records are all fsynced, and cut the power of all brokers as soon as the move ends."""
     leaving = run.outsider(run.partition)
     key = run.add_topic(ORDERS, 1, {}, on=[leaving])
     for producer in run.producers:
@@ -100,7 +104,7 @@ def power_fails_after_a_decommission(run: ScriptedCommands) -> None:
 
 
 def broker_with_a_full_disk_is_decommissioned(run: ScriptedCommands) -> None:
-    """It leads a partition, and its disk stays full."""
+    """Decommission a partition's leader whose disk stays full."""
     full = run.leader(run.partition)
     full.storage.capacity_bytes = full.storage.used_bytes
     deadline_ms = run.simulation.clock.now_ms + DECOMMISSION_MS_MAX
@@ -110,21 +114,21 @@ def broker_with_a_full_disk_is_decommissioned(run: ScriptedCommands) -> None:
 
 
 def commands_run_under_faults(run: ScriptedCommands) -> None:
-    """Disks fill up, and the power fails where another replica has the records."""
+    """Run random commands while disks fill up, and the power fails wherever another replica has the records."""
     _run_commands(run, FAULTS, {"flush.ms": str(FLUSH_MS)})
 
 
 def commands_run_through_power_cuts(run: ScriptedCommands) -> None:
-    """Every record is fsynced before it is acknowledged, so the power may also fail everywhere at once."""
+    """Run random commands with flush.messages=1, so that the power may also fail everywhere at once."""
     flushed = {"flush.messages": "1"}
-    run.insist(lambda: run.operator.configure_topic(TOPIC, flushed))
+    run.retry_until_done(lambda: run.operator.configure_topic(TOPIC, flushed))
     run.let_pass(FLUSH_MS)
     run.audit.budget.unlimited = True
     _run_commands(run, (*FAULTS, *cluster_faults.POWER_CUTS_TOGETHER * 3), flushed)
 
 
 def _run_commands(run: ScriptedCommands, faults: Sequence[str], settings: dict[str, str]) -> None:
-    """Any command may fail or be interrupted while there are faults. Afterwards both succeed, and clean up after all runs."""
+    """Run commands that may fail or be interrupted during the faults. Afterwards both must succeed, and clean up after all."""
     rng, clock = run.simulation.rng("commands"), run.simulation.clock
     run.add_topic(ORDERS, 3, settings)
     run.throttle_by_hand()
@@ -144,7 +148,7 @@ def _run_commands(run: ScriptedCommands, faults: Sequence[str], settings: dict[s
 def _run_any_command(run: ScriptedCommands, rng: random.Random) -> None:
     clock, host = run.simulation.clock, rng.choice(run.brokers)
     if rng.randrange(3) == 0:
-        # Somebody else's move, which the command finds in progress.
+        # Start another move, which the command finds in progress.
         key = rng.choice(list(run.audit.view.partitions))
         run.complete("tried a move", run.operator, run.move_request(key, rng.sample(run.brokers, rng.choice((2, 3)))))
     signal_ms = clock.now_ms + rng.choice((rng.randint(0, 1500), 5000))

@@ -1,4 +1,7 @@
-"""Scripts for a cluster with a compacted topic. Its writer draws other keys than these, and no tombstones."""
+"""Fault scripts that write to a simulated compacted topic at dangerous moments of log compaction.
+
+The topic's reader (`compacted.CompactedTopic`) checks the results. Its background writer uses other keys, and no tombstones.
+"""
 
 from tinykraft.log.file_names import CLEANED
 
@@ -7,13 +10,13 @@ from simulation.replicas import COMPACTED
 from simulation.scripted.cluster_scenario import ScriptedCluster
 from simulation.world import DATA, Host
 
-# Long enough to write a record meanwhile. With more, a round outlasts segment.ms, and the active segment rolls before its end.
+# Long enough to write a record meanwhile. If longer, a compaction round outlasts segment.ms, and the active segment rolls.
 SLOW_FSYNC_MS = 10
 REWRITES_MAX = 100
 
 
 def key_is_deleted_behind_a_reader(run: ScriptedCluster) -> None:
-    """A reader has a value; it goes on only when the tombstone has been through compaction."""
+    """Pause a reader that has read a value, delete the key, and resume only after the tombstone has been compacted."""
     topic = _topic(run)
     _write(run, b"deleted", b"value")
     run.wait_until("the reader has the value", lambda: b"deleted" in topic.found)
@@ -25,13 +28,13 @@ def key_is_deleted_behind_a_reader(run: ScriptedCluster) -> None:
 
 
 def keys_are_written_twice(run: ScriptedCluster) -> None:
-    """Both values are in one round of compaction. Two keys, because a segment may end between the values of one."""
+    """Write two values of a key into one compaction round. Two keys are used, because a segment may end between values."""
     offsets = [_write(run, key, value) for key in (b"first", b"second") for value in (b"old", b"new")]
     _wait_for_compaction(run, offsets[-1])
 
 
 def keys_are_written_during_compaction(run: ScriptedCluster) -> None:
-    """For two rounds, a record is appended while each new segment waits for its fsync."""
+    """For two compaction rounds, append a record while each rewritten segment waits for its fsync."""
     leader = _leader(run)
     leader.storage.fsync_delay_ms = SLOW_FSYNC_MS
     for _ in range(2):

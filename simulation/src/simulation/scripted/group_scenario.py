@@ -1,6 +1,7 @@
-"""The steps of scripts with a consumer group or a share group: members that cling, keep records, and are replaced.
+"""Helpers for fault scripts on a simulated consumer group or share group.
 
-No member misbehaves or gets a successor unless the script says so.
+They make members leave, refuse to give up partitions ("cling"), or keep records. No member misbehaves or is replaced unless the
+script says so. A "place" is the index of one of the group's three members, and a `Hold` is one delivery of a record.
 """
 
 from collections.abc import Iterator, Sequence
@@ -23,12 +24,12 @@ from simulation.script import Script
 from simulation.scripted.cluster_scenario import ScriptedCluster
 from simulation.world import PORT, Host
 
-# No script leaves a machine silent, so only sessions have to end.
+# No script leaves a machine unresponsive, so recovery only has to wait for session timeouts.
 SERVED_WITHIN_MS = 8000
 
 
 class ScriptedTeam(ScriptedCluster):
-    """What both kinds have in common."""
+    """The base of scripted runs with a consumer group or a share group."""
 
     team: ConsumerTeam | ShareTeam
 
@@ -39,7 +40,7 @@ class ScriptedTeam(ScriptedCluster):
         yield from super()._set_up_team(team)
 
     def _arrange(self) -> None:
-        """Settle what other runs leave to the seed."""
+        """Fix the choices that other runs leave to the seed."""
 
     def restart_leader(self, key: Key) -> None:
         """Kill the leader of a partition, and start it again when another leads."""
@@ -53,10 +54,7 @@ class ScriptedTeam(ScriptedCluster):
 
 
 class ScriptedConsumerGroup(ScriptedTeam):
-    """A scripted run with a consumer group.
-
-    Its members begin with the consumer protocol and the same topics; the first one is static.
-    """
+    """A scripted run with a consumer group. Its members start with KIP-848 and the same topics; the first is static."""
 
     team: ConsumerTeam
 
@@ -84,18 +82,20 @@ class ScriptedConsumerGroup(ScriptedTeam):
 
     def wait_until_the_others_own_everything(self) -> None:
         beliefs = [member.belief for member in self.team.living]
-        self.wait_until("the others own everything", lambda: sum(len(one.owned) for one in beliefs) == self.team.partitions)
+        self.wait_until("the others own everything", lambda: sum(len(belief.owned) for belief in beliefs) == self.team.partitions)
 
     def begin_a_hand_over(self) -> ConsumerMember:
-        """The last member leaves, and its successor waits for a partition; returns the member that clings to that."""
+        """Replace the last member, and return the member that refuses to give up the partition that the successor waits for."""
         self.let_leave(2)
         self.wait_until_the_others_own_everything()
         staying = [self.member(0), self.member(1)]
         for member in staying:
             member.clings = True
         self.team.replace(2)
-        self.wait_until("a member has to give up a partition", lambda: any(one.belief.owned - one.assigned for one in staying))
-        return next(one for one in staying if one.belief.owned - one.assigned)
+        self.wait_until(
+            "a member has to give up a partition", lambda: any(member.belief.owned - member.assigned for member in staying)
+        )
+        return next(member for member in staying if member.belief.owned - member.assigned)
 
 
 class ScriptedShareGroup(ScriptedTeam):
@@ -109,14 +109,14 @@ class ScriptedShareGroup(ScriptedTeam):
 
     def _is_at_work(self) -> bool:
         members = self.team.members
-        return bool(members) and all(one.sessions for one in members) and len({one.epoch for one in members}) == 1
+        return bool(members) and all(member.sessions for member in members) and len({member.epoch for member in members}) == 1
 
     def shared_partitions(self) -> list[int]:
         members = self.team.members
-        return [index for index in range(self.team.partitions) if sum(index in one.assigned for one in members) > 1]
+        return [index for index in range(self.team.partitions) if sum(index in member.assigned for member in members) > 1]
 
     def partition_apart(self) -> int:
-        """A shared partition whose leader has just restarted, so that it is neither the controller nor a coordinator."""
+        """Return a shared partition after restarting its leader, which is then neither the controller nor a coordinator."""
         index = self.shared_partitions()[0]
         key = (self.team.topic_id, index)
         preferred = self.leader(key)
@@ -127,9 +127,9 @@ class ScriptedShareGroup(ScriptedTeam):
         return index
 
     def let_keep(self, index: int | None = None) -> tuple[ShareConsumer, Hold]:
-        """A member keeps a record of a partition that it shares with another, and renews its lock; returns both."""
+        """Make a member keep a record of a shared partition and renew its lock. Returns the member and the delivery."""
         index = self.shared_partitions()[0] if index is None else index
-        member = next(one for one in self.team.members if index in one.assigned)
+        member = next(member for member in self.team.members if index in member.assigned)
 
         def kept() -> list[Hold]:
             return [hold for hold in member.held if hold.index == index and hold.written_ms and hold not in before]
@@ -140,7 +140,7 @@ class ScriptedShareGroup(ScriptedTeam):
         return member, kept()[0]
 
     def wait_for_later_accept(self, hold: Hold) -> None:
-        """Run until a record behind this one is accepted, so that the group's state has a hole."""
+        """Run until a later record than this one is accepted, so that the group's state has a hole."""
         fates = self.team.deliveries.fates
         self.wait_until(
             "a later record is accepted",
@@ -153,7 +153,7 @@ class ScriptedShareGroup(ScriptedTeam):
 
     @contextmanager
     def without_quorum(self, host: Host) -> Iterator[None]:
-        """A broker reaches no controller meanwhile, and everything else."""
+        """Block a broker's requests to the controllers within the `with` block, and nothing else."""
         tap = self.wires.tap
         assert tap is not None, "the impostors listen"
 

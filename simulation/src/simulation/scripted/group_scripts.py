@@ -1,4 +1,8 @@
-"""Scripts of faults for a cluster with a consumer group, and for one with a share group."""
+"""Fault scripts for a simulated cluster with a consumer group (KIP-848) or a share group (KIP-932).
+
+Each function drives the group into one dangerous situation, in which the simulation's general invariants must hold. A member that
+`clings` does not give up revoked partitions, and one that `keeps` does not acknowledge its records.
+"""
 
 from tinykraft_wire.protocol.messages.share_acknowledge import AcknowledgeType
 
@@ -12,7 +16,7 @@ from simulation.scripted.group_scenario import ScriptedConsumerGroup, ScriptedSh
 
 
 def coordinator_dies_during_a_hand_over(run: ScriptedConsumerGroup) -> None:
-    """The member that is to get a partition asks both coordinators for it, while its owner has not let go."""
+    """Restart the coordinator while a new member waits for a partition that its owner has not given up."""
     owner = run.begin_a_hand_over()
     run.let_pass(HEARTBEAT_MS)
     run.restart_coordinator()
@@ -23,7 +27,7 @@ def coordinator_dies_during_a_hand_over(run: ScriptedConsumerGroup) -> None:
 
 
 def member_never_lets_go(run: ScriptedConsumerGroup) -> None:
-    """It goes on sending heartbeats, and is removed after the rebalance time-out."""
+    """Let a member send heartbeats but never give up a revoked partition, so that the rebalance timeout removes it."""
     owner = run.begin_a_hand_over()
     wanted = owner.belief.owned - owner.assigned
     run.wait_until(
@@ -32,7 +36,7 @@ def member_never_lets_go(run: ScriptedConsumerGroup) -> None:
 
 
 def member_lets_go_too_late(run: ScriptedConsumerGroup) -> None:
-    """It lets go while a heartbeat is on its way, and is removed before the next one can say so."""
+    """Let a member give up a partition while a heartbeat is in flight, and be removed before the next one reports it."""
     owner = run.begin_a_hand_over()
     run.let_pass(TIMEOUTS.rebalance_ms - 2 * HEARTBEAT_MS)
     run.wait_until(f"{owner.name} has sent a heartbeat", lambda: owner.doing == "a heartbeat")
@@ -45,7 +49,7 @@ def member_lets_go_too_late(run: ScriptedConsumerGroup) -> None:
 
 
 def member_comes_back_as_a_zombie(run: ScriptedConsumerGroup) -> None:
-    """It stands still until its partition has gone to another, and then commits."""
+    """Stall a member until its partition has gone to another, and then let it commit."""
     zombie = run.member(1)
     zombie.is_stalled = True
     run.wait_until(f"{zombie.name} is superseded", lambda: zombie.belief.superseded)
@@ -55,7 +59,7 @@ def member_comes_back_as_a_zombie(run: ScriptedConsumerGroup) -> None:
 
 
 def member_dies_with_its_coordinator(run: ScriptedConsumerGroup) -> None:
-    """The next coordinator never hears of it. Then the topic grows."""
+    """Kill a member and the coordinator, so that the next coordinator never hears from it. Then add a partition."""
     run.member(1).end()
     run.restart_coordinator()
     run.team.replace(1)
@@ -64,7 +68,7 @@ def member_dies_with_its_coordinator(run: ScriptedConsumerGroup) -> None:
 
 
 def static_member_is_started_twice(run: ScriptedConsumerGroup) -> None:
-    """The second process waits until the first has left."""
+    """Start a second process with a static member's instance id. It must wait until the first has left."""
     first = run.member(0)
     run.team.replace(0)
     run.wait_for_more("refusals", lambda: run.team.occurred["UNRELEASED_INSTANCE_ID"], 2)
@@ -73,7 +77,7 @@ def static_member_is_started_twice(run: ScriptedConsumerGroup) -> None:
 
 
 def group_converts_there_and_back(run: ScriptedConsumerGroup) -> None:
-    """Member by member. The coordinator dies when the group has just become a classic one."""
+    """Convert the group to the classic protocol and back, member by member. Restart the coordinator at the turning point."""
     for classic in (1, 0):
         run.team.classic = classic
         for place in reversed(range(PLACES)):
@@ -89,7 +93,7 @@ def group_converts_there_and_back(run: ScriptedConsumerGroup) -> None:
 
 
 def holder_keeps_a_record_beyond_its_lock(run: ScriptedShareGroup) -> None:
-    """It renews the lock for a while. Then another member gets the record, and the acknowledgement comes too late."""
+    """Renew a lock for a while, let it expire so that another member gets the record, and then acknowledge too late."""
     member, hold = run.let_keep()
     run.let_pass(LOCK_MS * 3 // 2)
     member.renews = False
@@ -98,20 +102,20 @@ def holder_keeps_a_record_beyond_its_lock(run: ScriptedShareGroup) -> None:
 
 
 def holder_dies(run: ScriptedShareGroup) -> None:
-    """Its connection closes, so nobody waits for its lock."""
+    """Kill a member that holds a record. Its connection closes, so the record is redelivered before the lock expires."""
     member, hold = run.let_keep()
     member.end()
     run.wait_for_delivery(hold)
 
 
 def leader_dies_with_a_hole_in_its_state(run: ScriptedShareGroup) -> None:
-    """A record is held, and one behind it is accepted. The share coordinator has died before."""
+    """Restart the share coordinator, and then the leader while one record is held and a later one is accepted."""
     _, hold = run.let_keep()
     run.restart_leader(run.state_partition(hold.index))
     for member in run.team.members:
         member.keeps = False
     run.wait_for_more("accepted records", lambda: run.team.occurred["ACCEPT confirmed"], 10)
-    # Fetches that a restart leaves without a response may have used the record up. That would excuse its loss.
+    # Fetches that a restart leaves unanswered may have reached the record's delivery limit, which would hide its loss.
     run.let_pass(SERVED_WITHIN_MS)
     member, hold = run.let_keep()
     run.wait_for_later_accept(hold)
@@ -121,7 +125,7 @@ def leader_dies_with_a_hole_in_its_state(run: ScriptedShareGroup) -> None:
 
 
 def leader_is_replaced_under_a_holder(run: ScriptedShareGroup) -> None:
-    """It does not know that, and still reaches the share coordinator. The record is accepted when another member has it."""
+    """Replace a leader without its knowledge. Its holder then accepts a record that another member has got meanwhile."""
     member, hold = run.let_keep(run.partition_apart())
     key = (run.team.topic_id, hold.index)
     leader = run.leader(key)
@@ -136,7 +140,7 @@ def leader_is_replaced_under_a_holder(run: ScriptedShareGroup) -> None:
 
 
 def records_are_released_until_they_are_archived(run: ScriptedShareGroup) -> None:
-    """Transactions commit and abort beside them."""
+    """Release every record until it reaches the delivery limit, while transactions commit and abort."""
     for member in run.team.members:
         member.verdict = AcknowledgeType.RELEASE
     run.wait_for_more("last deliveries", lambda: run.team.occurred["last delivery"], 5)

@@ -1,4 +1,7 @@
-"""The steps of scripts in which replicas move and voters change. The quorum is dynamic, and no controller joins by itself."""
+"""Helpers for fault scripts that reassign ("move") replicas and change the quorum's voters in a simulated cluster.
+
+The quorum is dynamic (KIP-853), without auto-join. A `Key` is a topic id and a partition index.
+"""
 
 from collections.abc import Callable, Sequence
 from functools import cached_property
@@ -26,7 +29,7 @@ class ScriptedGrowth(ScriptedCluster):
 
     under_test: GrowingCluster
     pace = Pace(records_max=4, pause_ms_max=200, long_every=10**9)
-    # How many requests of the operator are being repeated.
+    # How many of the operator's requests are still being retried.
     unanswered = 0
 
     def _set_up(self) -> Script:
@@ -46,14 +49,14 @@ class ScriptedGrowth(ScriptedCluster):
         return Operator(self.simulation, "operator", self.under_test.brokers)
 
     def repeated(self, request: Callable[[], Script], *done_before: ErrorCode) -> Script:
-        """Repeat a request of the operator until it succeeds, or says that an earlier attempt has."""
+        """Retry an operator's request until it succeeds, or returns one of `done_before`, which mean that an earlier try did."""
         self.unanswered += 1
         while (yield from request()) not in (ErrorCode.NONE, *done_before):
             yield self.operator.sleep(*RETRY_MS)
         self.unanswered -= 1
 
-    def insist(self, request: Callable[[], Script], *done_before: ErrorCode) -> None:
-        """As `repeated`, and wait for the end."""
+    def retry_until_done(self, request: Callable[[], Script], *done_before: ErrorCode) -> None:
+        """Run the simulation until `repeated` has succeeded with this request."""
         self.complete("succeeded", self.operator, self.repeated(request, *done_before))
         self.audit.scan()
 
@@ -75,18 +78,20 @@ class ScriptedGrowth(ScriptedCluster):
         return next(host for host in self.hosts if host.config.is_broker and self.id_of(host) not in self.state(key).replicas)
 
     def move_request(self, key: Key, target: Sequence[Host] | None) -> Script:
-        return self.operator.move(self.state(key).topic, key[1], None if target is None else [self.id_of(one) for one in target])
+        return self.operator.move(
+            self.state(key).topic, key[1], None if target is None else [self.id_of(host) for host in target]
+        )
 
     def move(self, key: Key, target: Sequence[Host] | None) -> None:
         """Begin a reassignment, or cancel one with None."""
-        self.insist(lambda: self.move_request(key, target), ErrorCode.NO_REASSIGNMENT_IN_PROGRESS)
+        self.retry_until_done(lambda: self.move_request(key, target), ErrorCode.NO_REASSIGNMENT_IN_PROGRESS)
 
     def wait_until_moved(self, key: Key) -> None:
         state = self.state(key)
         self.wait_until("the move has ended", lambda: not state.is_moving and len(state.isr) == len(state.replicas))
 
     def fill_topic(self, name: str, records: int) -> list[Key]:
-        """Create a topic with two partitions, each with so many records of RECORD_BYTES."""
+        """Create a topic with two partitions, and write `records` records of RECORD_BYTES to each."""
         client = SimpleClient(self.simulation, f"{name}-writer", self.under_test.brokers)
 
         def fill() -> Script:
@@ -113,18 +118,18 @@ class ScriptedGrowth(ScriptedCluster):
 
     def other_voters(self) -> list[Host]:
         """The committed voters without the active controller."""
-        return [self.audit.hosts[one] for one in self.under_test.voters.committed if one != self.audit.controller]
+        return [self.audit.hosts[node_id] for node_id in self.under_test.voters.committed if node_id != self.audit.controller]
 
     def removal_request(self, host: Host) -> Callable[[], Script]:
-        """What removes a host with the directory id that the quorum has for it now."""
+        """Return a function that requests the removal of a voter, with the directory id that the quorum has for it now."""
         directory = self.under_test.voters.committed[self.id_of(host)]
         return lambda: self.operator.remove_voter(self.id_of(host), directory)
 
     def remove_voter(self, host: Host) -> None:
-        self.insist(self.removal_request(host), ErrorCode.VOTER_NOT_FOUND)
+        self.retry_until_done(self.removal_request(host), ErrorCode.VOTER_NOT_FOUND)
 
     def add_voter(self, host: Host) -> None:
-        self.insist(lambda: self.operator.add_voter(host), ErrorCode.DUPLICATE_VOTER)
+        self.retry_until_done(lambda: self.operator.add_voter(host), ErrorCode.DUPLICATE_VOTER)
 
     def append_change(self, request: Callable[[], Script], *, until_committed: bool = False) -> None:
         """Send a change of the voters, and run until the leader has appended it, or committed it."""

@@ -1,4 +1,7 @@
-"""Scripts about separate roles, reassignments, throttles, racks and dynamic voters."""
+"""Fault scripts for a simulated cluster with separate controllers, reassignments ("moves"), throttles, racks and dynamic voters.
+
+Each function drives the cluster into one dangerous situation, in which the simulation's general invariants must hold.
+"""
 
 from functools import partial
 from itertools import product
@@ -17,14 +20,14 @@ from simulation.world import Host
 AWAY_MS = 3500
 FAILOVER_MS_MAX = 1000
 BULK, BULK_RECORDS = "bulk", 30
-# Bytes per second, and by how much a throttled move may miss its time.
+# The throttle in bytes per second, and the fraction by which the measured rate may differ from it.
 RATE, TOLERANCE = 50_000, 0.1
 
 # Roles.
 
 
 def only_controller_dies_and_then_a_leader(run: ScriptedGrowth) -> None:
-    """The brokers serve without a quorum. The controller that returns notices a dead one long before its session ends."""
+    """Check that brokers serve without a quorum, and that the restarted controller detects a dead leader quickly."""
     controller, key = run.controller, run.partition
     run.kill(controller)
     run.let_pass(AWAY_MS)
@@ -39,7 +42,7 @@ def only_controller_dies_and_then_a_leader(run: ScriptedGrowth) -> None:
 
 
 def controller_is_left_with_observers(run: ScriptedGrowth) -> None:
-    """Four brokers fetch what it appends, and no voter does."""
+    """Isolate the other voters, so that only the four brokers, which are observers, fetch what the controller appends."""
     for voter in run.other_voters():
         run.isolate(voter)
     run.complete("tried a move", run.operator, run.move_request(run.partition, run.followers(run.partition)))
@@ -49,7 +52,7 @@ def controller_is_left_with_observers(run: ScriptedGrowth) -> None:
 
 
 def move_waits_for_a_dead_broker(run: ScriptedGrowth) -> None:
-    """It is cancelled, begun again, and given a target without that broker."""
+    """Move a partition to a dead broker, cancel that, start it again, and then change to a target without that broker."""
     key = run.partition
     followers, dead = run.followers(key), run.outsider(key)
     run.kill(dead)
@@ -60,7 +63,7 @@ def move_waits_for_a_dead_broker(run: ScriptedGrowth) -> None:
 
 
 def replicas_are_removed_while_one_is_down(run: ScriptedGrowth) -> None:
-    """One has to delete its log at once, and the other when it starts."""
+    """Remove two replicas, one of which is down. One must delete its log at once, and the other when it starts."""
     key = run.partition
     run.kill(run.followers(key)[0])
     run.move(key, [run.leader(key), run.outsider(key)])
@@ -68,7 +71,7 @@ def replicas_are_removed_while_one_is_down(run: ScriptedGrowth) -> None:
 
 
 def nodes_crash_at_each_step_of_a_move(run: ScriptedGrowth) -> None:
-    """Each move replaces the leader. It, the new replica and the controller each die at every step."""
+    """Kill the leader, the new replica and the controller, each at every step of a move that replaces the leader."""
     for step, role in product(("begun", "copied", "completed"), ("leader", "new", "controller")):
         _crash_in_a_move(run, step, role)
 
@@ -92,16 +95,16 @@ def _crash_in_a_move(run: ScriptedGrowth, step: str, role: str) -> None:
 
 
 def moves_are_throttled(run: ScriptedGrowth) -> None:
-    """First at the leader and then at the follower. At last the rate is far below what the producer writes to its ISR."""
+    """Measure a throttle at the leader and at the follower. Then check that a tiny one does not shrink an ISR."""
     keys = run.fill_topic(BULK, BULK_RECORDS)
     source, target = run.leader(keys[0]), run.followers(keys[0])[0]
     for side in SIDES:
         for key in keys:
             run.move(key, [source])
             run.wait_until_moved(key)
-        run.insist(partial(run.operator.throttle, [BULK], RATE, [side]))
+        run.retry_until_done(partial(run.operator.throttle, [BULK], RATE, [side]))
         _time_the_copy(run, keys, source, target)
-    run.insist(lambda: run.operator.throttle([TOPIC], 1))
+    run.retry_until_done(lambda: run.operator.throttle([TOPIC], 1))
     run.let_pass(AWAY_MS)
     if run.audit.view.occurred["ISR shrink"]:
         raise broken("a throttle has shrunk an ISR")
@@ -122,7 +125,7 @@ def _time_the_copy(run: ScriptedGrowth, keys: list[Key], source: Host, target: H
 
 
 def all_partitions_move_during_a_transaction(run: ScriptedGrowthWithTransactions) -> None:
-    """New replicas, which have copied an aborted and an open transaction, become the leaders and the coordinators."""
+    """Move all partitions, so that new replicas that have copied an aborted and an open transaction lead and coordinate."""
     worker = run.application.workers[1]
     run.abort(worker)
     run.stop(worker, Moment.ENDING)
@@ -136,16 +139,16 @@ def all_partitions_move_during_a_transaction(run: ScriptedGrowthWithTransactions
 
 
 def topics_are_created_around_a_cordon(run: ScriptedGrowth) -> None:
-    """Two of the four brokers share a rack."""
+    """Create topics before and after a broker is cordoned. Two of the four brokers share a rack."""
     run.complete("made a topic", run.admin, run.admin.create_topic("before", 4))
     host = run.hosts[0]
-    run.insist(lambda: run.operator.cordon(host))
+    run.retry_until_done(lambda: run.operator.cordon(host))
     run.wait_until("the controller knows the cordon", lambda: run.audit.view.brokers[run.id_of(host)].cordoned)
     run.complete("made a topic", run.admin, run.admin.create_topic("after", 6))
 
 
 def consumers_are_near_followers_that_lag(run: ScriptedGrowth) -> None:
-    """One follower has records that are not committed, because the other is cut off. That one then leaves the ISR."""
+    """Read from a follower with uncommitted records, and as a consumer in the rack of a follower that has left the ISR."""
     key = run.partition
     leader, (ahead, behind) = run.leader(key), run.followers(key)
     run.read_from(leader, key, near=ahead)
@@ -162,27 +165,27 @@ def consumers_are_near_followers_that_lag(run: ScriptedGrowth) -> None:
 
 
 def only_voter_is_replaced(run: ScriptedGrowth) -> None:
-    """The new one then starts alone, from a snapshot."""
+    """Replace the only voter, and restart the new one alone, from a snapshot."""
     old = run.controller
     new = next(host for host in run.others(old) if host.config.is_controller)
     run.add_voter(new)
     run.remove_voter(old)
     run.kill(old)
     for rate in range(RATE, RATE + 30):
-        run.insist(partial(run.operator.throttle, [], rate))
+        run.retry_until_done(partial(run.operator.throttle, [], rate))
     run.restart(new)
     run.move(run.partition, run.followers(run.partition))
 
 
 def leader_removes_itself_while_a_voter_is_away(run: ScriptedGrowth) -> None:
-    """It and the third voter are a majority of the old voters, and not of the new ones."""
+    """Remove the leader while a voter is isolated. The two others are a majority of the old voters, but not of the new."""
     run.isolate(run.other_voters()[0])
     run.append_change(run.removal_request(run.controller))
     run.let_pass(AWAY_MS)
 
 
 def change_of_voters_is_truncated(run: ScriptedGrowth) -> None:
-    """Only the leader has it. That node has to forget it again, also in its next snapshot."""
+    """Append a voter change on the leader only, and replace that leader. It must forget the change, also in its snapshot."""
     leader, others = run.controller, run.other_voters()
     for other in others:
         run.wires.part(leader.name, other.name)
@@ -194,11 +197,11 @@ def change_of_voters_is_truncated(run: ScriptedGrowth) -> None:
     run.wait_until("another leads", lambda: run.controller is not leader)
     run.wires.heal()
     for rate in range(RATE, RATE + 30):
-        run.insist(partial(run.operator.throttle, [], rate))
+        run.retry_until_done(partial(run.operator.throttle, [], rate))
 
 
 def voter_returns_with_an_empty_disk(run: ScriptedGrowth) -> None:
-    """The only other voter that runs asks for its vote. Later it is removed, and added with its new directory id."""
+    """Restart a voter with an empty disk when its vote would decide. Then remove it, and add its new directory id."""
     leader, wiped = run.controller, run.other_voters()[0]
     run.kill(wiped)
     run.replace_disk(wiped)
@@ -211,13 +214,13 @@ def voter_returns_with_an_empty_disk(run: ScriptedGrowth) -> None:
 
 
 def nodes_crash_at_each_step_of_a_voter_change(run: ScriptedGrowth) -> None:
-    """A voter is removed and added again. It and the leader each die when a change is appended, and when it is committed."""
+    """Remove and add a voter, killing it or the leader when the change is appended, and when it is committed."""
     for is_committed, of_leader in product((False, True), repeat=2):
         host = run.other_voters()[0]
         for request in (run.removal_request(host), partial(run.operator.add_voter, host)):
             run.append_change(request, until_committed=is_committed)
             run.restart(run.controller if of_leader else host)
-            run.insist(request, ErrorCode.VOTER_NOT_FOUND, ErrorCode.DUPLICATE_VOTER)
+            run.retry_until_done(request, ErrorCode.VOTER_NOT_FOUND, ErrorCode.DUPLICATE_VOTER)
 
 
 ONE_CONTROLLER = (only_controller_dies_and_then_a_leader, moves_are_throttled, only_voter_is_replaced)

@@ -1,18 +1,18 @@
-"""Scripts in which somebody else speaks in a broker's name (`impostors`)."""
+"""Fault scripts in which delayed requests or a second process impersonate a broker of a simulated cluster (see `impostors`)."""
 
 from simulation.calm import FORGOTTEN_MS
 from simulation.scripted.cluster_scenario import ScriptedCluster
 
-# Two fetches of a follower have waited in vain: it knows the high watermark, and its leader knows that.
+# Long enough for two empty fetches, after which a follower knows the high watermark, and its leader knows that.
 IDLE_MS = 1200
 # Long enough for a broker to start and register, and for late requests to be served.
 SETTLED_MS = 1000
 
 
 def late_fetches_reach_an_idle_partition(run: ScriptedCluster) -> None:
-    """In the names of both followers, in an old and a new version; then requests of their own arrive again."""
+    """Send fetches in the names of both followers, in an old and a new version, and then replay the brokers' own requests."""
     key = run.partition
-    # From here on no election of a preferred leader makes the followers begin anew.
+    # Wait for the preferred leader, so that no later election resets the followers' fetch sessions.
     preferred = run.audit.hosts[run.audit.view.partitions[key].replicas[0]]
     run.wait_until("the preferred replica leads", lambda: run.leader(key) is preferred and run.isr(key) == set(run.hosts))
     for producer in run.producers:
@@ -30,7 +30,7 @@ def late_fetches_reach_an_idle_partition(run: ScriptedCluster) -> None:
 
 
 def second_process_has_the_id_of_a_broker(run: ScriptedCluster) -> None:
-    """Copies of a disk start: as a quorum of one, with the cluster's voters, and as one that nothing shows to be a copy."""
+    """Start brokers on copies of disks: as a quorum of one, with the cluster's voters, and disguised as the original."""
     run.let_pass(FORGOTTEN_MS)
     broker = run.others(run.controller)[0]
     for host in run.hosts:
@@ -38,7 +38,7 @@ def second_process_has_the_id_of_a_broker(run: ScriptedCluster) -> None:
     run.plan.impostors.start_copy(broker, alone=False)
     run.plan.impostors.start_copy(broker, alone=False, disguised=True)
     run.let_pass(SETTLED_MS)
-    # The controller has to hear the broker again, while the second process asks to be registered.
+    # The real broker must reconnect to the controller while the second process tries to register.
     run.cut_connections(run.controller, broker)
     run.let_pass(SETTLED_MS)
 

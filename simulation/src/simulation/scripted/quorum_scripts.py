@@ -1,17 +1,20 @@
-"""Scripts in which a node loses its disk, or hears nothing from the quorum while it goes on replicating."""
+"""Fault scripts in which a node of a simulated cluster loses its disk, or is cut off from the quorum while it still replicates.
+
+Each function drives the cluster into one dangerous situation, in which the simulation's general invariants must hold.
+"""
 
 from simulation.scripted.cluster_scenario import ScriptedCluster
 from simulation.scripted.transaction_scenario import ScriptedTransactions
 from simulation.transactions.worker import GROUP, Moment
 
-# Several election time-outs.
+# Several election timeouts.
 ELECTIONS_MS = 5000
-# In the logs of coordinators: a broker's session and six seconds (docs/adr/0052).
+# How long transaction markers stay in the coordinators' logs: a broker session plus six seconds (ADR 0052).
 MARKER_RETENTION_MS = 9000
 
 
 def controller_loses_its_disk(run: ScriptedCluster) -> None:
-    """The other voters are up, so it heals by itself."""
+    """Restart the controller with an empty disk. The other voters are up, so it must recover by itself."""
     controller = run.controller
     run.kill(controller)
     run.replace_disk(controller)
@@ -20,7 +23,7 @@ def controller_loses_its_disk(run: ScriptedCluster) -> None:
 
 
 def voter_loses_its_disk_while_another_lags(run: ScriptedCluster) -> None:
-    """The only voter that has all committed metadata starts last."""
+    """Start a voter with an empty disk and a lagging one, before the only voter that has all committed metadata."""
     complete = run.controller
     wiped, lagging = run.others(complete)
     run.kill(lagging)
@@ -34,7 +37,7 @@ def voter_loses_its_disk_while_another_lags(run: ScriptedCluster) -> None:
 
 
 def replica_with_stale_metadata_compacts_and_leads(run: ScriptedTransactions) -> None:
-    """It does not learn that another replica has died in a transaction. That one returns, and has to get the abort from it."""
+    """Let a replica compact without knowing that another died in a transaction. It must still give that one the abort marker."""
     key = run.offsets_partition(GROUP)
     leader, (stale, *_, away) = run.leader(key), run.followers(key)
     run.application.is_supervised = True
@@ -50,7 +53,7 @@ def replica_with_stale_metadata_compacts_and_leads(run: ScriptedTransactions) ->
     worker.aborts, worker.stops_at = 1, None
     run.wait_until("the transaction has ended", lambda: worker.left or worker.transaction is not transaction)
     worker.aborts = 0
-    # One round of compaction gives the marker its time, and a later one may remove it.
+    # One compaction round sets the marker's delete horizon, and a later one may remove the marker.
     run.wait_for_more("rounds of compaction", lambda: run.log(stale, key).compactions, 2)
     run.let_pass(MARKER_RETENTION_MS)
     run.wait_for_more("rounds of compaction", lambda: run.log(stale, key).compactions, 2)

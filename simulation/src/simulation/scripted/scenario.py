@@ -1,7 +1,7 @@
-"""A run that follows a script, and the steps that scripts are made of: waiting for states, and faults.
+"""A simulation run that follows a fault script, and the helpers with which scripts wait for states and inject faults.
 
-A script is a function that takes the scenario. It begins when all clients are at work. When it returns, every fault is mended
-and the run ends like any other. The steps here fit a single broker as well as a cluster.
+A script is a function that takes the scenario. It starts when all clients are working. When it returns, every fault is repaired
+and the run ends with the usual checks. The helpers here work for a single broker as well as for a cluster.
 """
 
 from collections.abc import Callable, Iterator
@@ -19,16 +19,16 @@ from simulation.trace import replay_command
 from simulation.world import DATA, Host
 
 WAIT_MS_MAX = 30_000
-# The topic that scripts are about: both groups read it.
+# The topic that scripts use. Both consumer groups read it.
 TOPIC = "article-topic"
 
 
 class Stuck(InvariantBroken):
-    """A state that a script waits for has not come."""
+    """Raised when a state that a script waits for is not reached in time."""
 
 
 class _NothingSurvives:
-    """In place of randomness: a power cut leaves only what was fsynced."""
+    """A fake source of randomness, with which a power cut leaves only what was fsynced."""
 
     def randrange(self, stop: int, /) -> int:
         return 0
@@ -46,7 +46,7 @@ class ScriptedScenario(Scenario):
     """A run that follows a script instead of random faults. `kind` gives the brokers and clients."""
 
     random_faults = False
-    # A fast network and steady producers: every partition gets records well within any time-out of the brokers.
+    # With a fast network and steady producers, every partition gets records well within any timeout of the brokers.
     delays_ms = (2,)
     segments_ms = (1500,)
     pace = Pace(records_max=4, pause_ms_max=400, long_every=300)
@@ -66,7 +66,7 @@ class ScriptedScenario(Scenario):
             self.wait_until("all clients are at work", self._is_at_work)
             self._script(self)
         except Stuck as error:
-            # The final checks come first: they may know the cause.
+            # Run the final checks first, because they may reveal the cause.
             stuck = error
         self.plan.mend()
         for host in self.hosts:
@@ -76,35 +76,37 @@ class ScriptedScenario(Scenario):
             raise stuck
 
     def _is_at_work(self) -> bool:
-        """Whether every member of a group has its share, and the groups have committed offsets for all their partitions."""
-        generations = {(one.group, one.generation) for one in self.consumers}
-        if len(generations) != len(self.groups) or not all(one.positions for one in self.consumers):
+        """Return whether every consumer has its partitions, and the groups have committed offsets for all of them."""
+        generations = {(member.group, member.generation) for member in self.consumers}
+        if len(generations) != len(self.groups) or not all(member.positions for member in self.consumers):
             return False
-        return all(self.oracle.settled(one.group, *partition) >= 0 for one in self.consumers for partition in one.positions)
+        return all(
+            self.oracle.settled(member.group, *partition) >= 0 for member in self.consumers for partition in member.positions
+        )
 
     # Waiting.
 
     def wait_until(self, state: str, condition: Callable[[], object]) -> None:
-        """Run until the very event after which the condition holds. Stuck when it does not come."""
+        """Run until exactly the event after which the condition holds. Raises Stuck on timeout; `state` describes it."""
         limit_ms = min(WAIT_MS_MAX, self.under_test.served_within_ms)
         if not self._run_for(limit_ms, condition):
             raise Stuck(f"the script has waited in vain for {limit_ms} ms until {state}")
         self.simulation.note("script", state)
 
     def wait_for_more(self, what: str, count: Callable[[], int], more: int = 1) -> None:
-        """Run until a number has grown."""
+        """Run until `count()` has grown by `more`."""
         wanted = count() + more
         self.wait_until(f"there are more {what}", lambda: count() >= wanted)
 
     def let_pass(self, duration_ms: int) -> None:
-        """Leave everything as it is for a while."""
+        """Run the simulation for this long."""
         self._run_for(duration_ms, lambda: False)
 
     def _run_for(self, duration_ms: int, condition: Callable[[], object]) -> bool:
         return self.simulation.run_until(self.simulation.clock.now_ms + duration_ms, lambda: bool(condition()))
 
     def complete(self, what: str, client: Client, request: Script) -> Any:
-        """Let a client do something, and wait for the result."""
+        """Run a client's script to its end, and return its result."""
         results = []
 
         def ask() -> Script:
@@ -137,7 +139,7 @@ class ScriptedScenario(Scenario):
     # Faults. A broker stays down until the script starts it, or ends.
 
     def kill(self, host: Host) -> None:
-        """End the process, and lose what it has sent and what has not arrived yet."""
+        """Kill a broker's process, and drop the data that it has sent but that has not arrived yet."""
         for transport in list(self.wires.transports.values()):
             if transport.remote[0] == host.name:
                 transport.cut()
@@ -146,7 +148,7 @@ class ScriptedScenario(Scenario):
         self._count("kill")
 
     def cut_power(self, host: Host) -> None:
-        """End the machine, and lose everything that was not fsynced."""
+        """Cut a host's power, which loses everything that was not fsynced."""
         host.restart_after_ms = None
         host.crash("torn", rng=_NothingSurvives())
         self._count("tear")
@@ -155,15 +157,17 @@ class ScriptedScenario(Scenario):
         self.plan.struck[fault] = self.plan.struck.get(fault, 0) + 1
 
     def lose_an_acknowledgement(self, leader: Host) -> None:
-        """Keep the leader's responses from the idempotent producer, until a consumer has read a record that it waits for."""
-        producer = next(one for one in self.producers if one.topic == TOPIC and one.idempotent)
+        """Block the leader's responses to the idempotent producer, until a consumer has read an unacknowledged record."""
+        producer = next(candidate for candidate in self.producers if candidate.topic == TOPIC and candidate.idempotent)
         records, prefix = self.oracle.partition(*self.partition), f"{producer.lanes[0].name}/".encode()
         start = max(records.known) + 1
         self.wires.part(leader.name, producer.name)
 
         def is_read_and_unanswered() -> bool:
             offsets = range(start, max(records.known) + 1)
-            return any(one not in records.acknowledged and records.known.get(one, b"").startswith(prefix) for one in offsets)
+            return any(
+                offset not in records.acknowledged and records.known.get(offset, b"").startswith(prefix) for offset in offsets
+            )
 
         # A response that has arrived may not have been handled yet.
         self.let_pass(1)
@@ -171,7 +175,7 @@ class ScriptedScenario(Scenario):
 
     @contextmanager
     def consumers_paused(self) -> Iterator[None]:
-        """No consumer commits meanwhile, so that the offsets stay as a fault has left them."""
+        """Pause all consumers, so that no commit changes the offsets that a fault has left."""
         for consumer in self.consumers:
             consumer.network.pause()
         try:

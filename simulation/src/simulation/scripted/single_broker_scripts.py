@@ -1,4 +1,4 @@
-"""Scripts of faults for a single broker."""
+"""Fault scripts that crash a single simulated broker at dangerous moments. The oracle then checks what has survived."""
 
 from simulation.disk_view import checkpoint
 from simulation.oracle import RECOVERY_POINTS
@@ -9,7 +9,7 @@ TORN_BYTES = 40
 
 
 def broker_dies_after_answering(run: ScriptedScenario) -> None:
-    """What was answered a moment before the process died is there afterwards: a deletion, a record, a commit."""
+    """Kill the broker right after it has acknowledged a topic deletion and a record, and again after an offset commit."""
     [broker] = run.hosts
     run.wait_until("a topic is deleted", lambda: run.oracle.deleted)
     run.wait_for_more("acknowledged records", lambda: run.acknowledged)
@@ -24,14 +24,14 @@ def broker_dies_after_answering(run: ScriptedScenario) -> None:
 
 
 def broker_dies_before_answering(run: ScriptedScenario) -> None:
-    """The producer sends a batch again that the log already has."""
+    """Kill the broker before it acknowledges, so that the producer resends a batch that the log already has."""
     [broker] = run.hosts
     run.lose_an_acknowledgement(broker)
     run.kill(broker)
 
 
 def broker_dies_within_a_write(run: ScriptedScenario) -> None:
-    """The log ends with the first bytes of a batch, is written to again, and is recovered once more."""
+    """Kill the broker with a partial batch at the end of its log, write more, and let it recover a second time."""
     [broker] = run.hosts
     run.wait_until("a segment has begun", lambda: len(run.newest_segment(broker)[1].content) > 0)
     _, segment = run.newest_segment(broker)
@@ -43,7 +43,7 @@ def broker_dies_within_a_write(run: ScriptedScenario) -> None:
 
 
 def power_fails(run: ScriptedScenario) -> None:
-    """Topics survive, and records below the recovery point."""
+    """Cut the power. Topics, and records below the recovery point, must survive."""
     [broker] = run.hosts
 
     def recovery_point() -> int:
@@ -54,7 +54,7 @@ def power_fails(run: ScriptedScenario) -> None:
 
 
 def power_fails_after_a_clean_stop(run: ScriptedScenario) -> None:
-    """Everything survives."""
+    """Cut the power after a clean stop. Everything must survive."""
     [broker] = run.hosts
     run.wait_for_more("acknowledged records", lambda: run.acknowledged)
     broker.stop()

@@ -1,6 +1,6 @@
-"""The steps of scripts with transactions: workers that stop at a moment, their coordinators, markers, and held responses.
+"""Helpers for fault scripts with Kafka transactions: they pause workers, find coordinators, wait for markers and hold responses.
 
-No worker aborts or gets a successor unless the script says so.
+A worker is a simulated exactly-once client. None aborts or is replaced unless the script says so.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -24,13 +24,13 @@ from simulation.transactions.worker import Moment, Worker
 
 
 class ScriptedTransactions(ScriptedCluster):
-    """A scripted run with transactions. Its application's first worker speaks the older protocol, the second version 2."""
+    """A scripted run with transactions. The first worker uses the older protocol, and the second version 2 (KIP-890)."""
 
     application: Application
 
     def _set_up_application(self, application: Application) -> Script:
         application.is_supervised = False
-        # Then the partitions of a topic have different leaders.
+        # With all brokers ready, the partitions of a topic get different leaders.
         while not all(host.ready for host in self.hosts):
             yield self.admin.sleep(*RETRY_MS)
         yield from super()._set_up_application(application)
@@ -41,7 +41,7 @@ class ScriptedTransactions(ScriptedCluster):
     # Workers.
 
     def stop(self, worker: Worker, moment: Moment) -> Transaction:
-        """Let a worker go on until this moment, where it stays; returns its transaction."""
+        """Run until a worker reaches this moment of a transaction, pause it there, and return the transaction."""
         if worker.stands_at is moment:
             worker.stops_at = None
             self.wait_until(f"{worker.name} goes on", lambda: worker.stands_at is None)
@@ -51,7 +51,7 @@ class ScriptedTransactions(ScriptedCluster):
         return worker.transaction
 
     def abort(self, worker: Worker) -> Transaction:
-        """Let a worker write a whole transaction and abort it; it stays there."""
+        """Let a worker write a whole transaction and abort it, and pause it there."""
         self.stop(worker, Moment.ENDING)
         worker.aborts = 1
         transaction = self.stop(worker, Moment.ENDED)
@@ -59,7 +59,7 @@ class ScriptedTransactions(ScriptedCluster):
         return transaction
 
     def let_commit(self, worker: Worker) -> None:
-        """Let a worker go on freely, until another of its transactions is committed."""
+        """Resume a worker, and run until another of its transactions is committed."""
         worker.stops_at = None
         occurred = self.application.history.occurred
         self.wait_for_more(f"commits of {worker.name}", lambda: occurred[f"commit in {worker.producer.protocol.name}"])
@@ -74,7 +74,9 @@ class ScriptedTransactions(ScriptedCluster):
     def let_read_all(self) -> None:
         for reader in self.application.readers:
             reader.read_all()
-        self.wait_until("the readers have read everything", lambda: all(one.has_read_all for one in self.application.readers))
+        self.wait_until(
+            "the readers have read everything", lambda: all(reader.has_read_all for reader in self.application.readers)
+        )
 
     # States.
 
@@ -87,7 +89,7 @@ class ScriptedTransactions(ScriptedCluster):
         return self.key_of(*next(iter(transaction.outputs.values())).place)
 
     def wait_for_marker(self, key: Key) -> None:
-        """Run until the leader has appended another marker. Only one worker may be going on."""
+        """Run until the leader has appended another transaction marker. Only one worker may be running."""
         log = self.log(self.leader(key), key)
         end = log.end
         self.wait_until("the leader has a marker", lambda: any(batch.is_control for batch in log.between(end, log.end)))
@@ -96,7 +98,7 @@ class ScriptedTransactions(ScriptedCluster):
 
     @contextmanager
     def responses_held(self, api_key: ApiKey) -> Iterator[Callable[[], bool]]:
-        """Brokers read no response to these requests meanwhile. Gives the condition that one of them has been sent."""
+        """Keep brokers from reading the responses to their requests of this API. Yields a test for whether one was sent."""
         held: list[SimulatedTransport] = []
         tap = self.wires.tap
         assert tap is not None, "the impostors listen"

@@ -1,4 +1,8 @@
-"""Scripts of faults for a cluster with transactions."""
+"""Fault scripts for a simulated cluster with Kafka transactions: broker failures, zombie workers and delayed requests.
+
+Each function drives the cluster into one dangerous situation, in which the simulation's general invariants must hold. A worker is
+an exactly-once client, and `run.stop(worker, moment)` pauses it at that point of its transaction.
+"""
 
 import posixpath
 from typing import Any
@@ -14,14 +18,14 @@ from simulation.scripted.transaction_scenario import ScriptedTransactions
 from simulation.transactions.worker import GROUP, OUTPUTS, TIMEOUTS, Moment
 from simulation.world import DATA
 
-# Several round trips, and less than any time-out.
+# Several round trips, but less than any timeout.
 SERVED_MS = 100
 
 # Brokers.
 
 
 def leader_dies_with_an_unreplicated_marker(run: ScriptedTransactions) -> None:
-    """Readers reach it for a while, and its followers do not."""
+    """Kill a leader with a marker that readers could reach for a while, but its followers could not."""
     other, worker = run.application.workers
     run.stop(other, Moment.BEGUN)
     key = run.first_partition(run.stop(worker, Moment.ENDING))
@@ -35,7 +39,7 @@ def leader_dies_with_an_unreplicated_marker(run: ScriptedTransactions) -> None:
 
 
 def coordinator_dies_before_the_markers(run: ScriptedTransactions) -> None:
-    """Its followers have just got the decision to commit: the next coordinator has to carry it out."""
+    """Kill the coordinator once its decision to commit is replicated, so that the next one must write the markers."""
     other, worker = run.application.workers
     run.stop(other, Moment.BEGUN)
     run.stop(worker, Moment.ENDING)
@@ -52,7 +56,7 @@ def coordinator_dies_before_the_markers(run: ScriptedTransactions) -> None:
 
 
 def group_coordinator_dies_after_an_abort(run: ScriptedTransactions) -> None:
-    """The next one loads offsets that were aborted, and offsets of a transaction that is still open."""
+    """Kill the group coordinator, so that the next one loads aborted offsets and the offsets of an open transaction."""
     aborting, waiting = run.application.workers
     key = run.offsets_partition(GROUP)
     run.stop(aborting, Moment.ENDING)
@@ -66,7 +70,7 @@ def group_coordinator_dies_after_an_abort(run: ScriptedTransactions) -> None:
 
 
 def power_fails_after_an_abort(run: ScriptedTransactions) -> None:
-    """The marker is below the leader's recovery point, so that its segment is not read again."""
+    """Cut the power once an abort marker is below the leader's recovery point, so that recovery skips its segment."""
     worker = run.application.workers[1]
     key = run.first_partition(run.abort(worker))
     run.let_commit(worker)
@@ -84,7 +88,7 @@ def power_fails_after_an_abort(run: ScriptedTransactions) -> None:
 
 
 def markers_are_compacted_while_a_follower_is_away(run: ScriptedTransactions) -> None:
-    """It has the records of a transaction, and not the marker that aborts them. Later the readers read from it."""
+    """Compact while a follower that has a transaction's records, but not its abort marker, is down. Then let it lead."""
     worker, key = run.application.workers[1], run.key_of(LATEST, 0)
     run.stop(worker, Moment.ENDING)
     leader, away = run.leader(key), run.followers(key)[0]
@@ -103,7 +107,7 @@ def markers_are_compacted_while_a_follower_is_away(run: ScriptedTransactions) ->
 
 
 def workers_die_in_their_transactions(run: ScriptedTransactions) -> None:
-    """Nobody takes their ids, so only the time-out lets the readers go on."""
+    """Kill all workers without replacing them, so that only the transaction timeout unblocks the readers."""
     for worker in run.application.workers:
         run.stop(worker, Moment.ENDING)
     for worker in run.application.workers:
@@ -112,7 +116,7 @@ def workers_die_in_their_transactions(run: ScriptedTransactions) -> None:
 
 
 def workers_come_back_as_zombies(run: ScriptedTransactions) -> None:
-    """At each moment of a transaction, when their successors have processed the same inputs."""
+    """Pause workers at each moment of a transaction, and resume them after their successors have processed the same inputs."""
     for moment in (Moment.BEGUN, Moment.PARTLY_WRITTEN, Moment.WRITTEN, Moment.ENDING):
         for number in range(len(run.application.workers)):
             zombie = run.application.workers[number]
@@ -128,12 +132,10 @@ def workers_come_back_as_zombies(run: ScriptedTransactions) -> None:
 
 
 def marker_overtakes_a_write(run: ScriptedTransactions) -> None:
-    """The coordinator has verified a late write, and its response reaches the leader after the abort marker,
-    of the same epoch.
-    """
+    """Delay the coordinator's verification of a late write until the leader has the abort marker of the same epoch."""
     worker, other = run.application.workers
     run.stop(other, Moment.BEGUN)
-    # A leader that is the coordinator as well asks over no connection.
+    # A leader that is also the coordinator verifies without a connection, so its response could not be held.
     while run.leader(key := run.first_partition(run.stop(worker, Moment.BEGUN))) is run.leader(run.state_partition(worker)):
         pass
     kept = run.application.late.kept[worker.producer.transactional_id]
@@ -152,7 +154,7 @@ def marker_overtakes_a_write(run: ScriptedTransactions) -> None:
 
 
 def commit_arrives_again_in_the_next_transaction(run: ScriptedTransactions) -> None:
-    """In version 2, when that has written to one partition."""
+    """Replay a commit of protocol version 2 when the next transaction has written to one partition."""
     worker = run.application.workers[1]
     run.stop(worker, Moment.ENDED)
     kept = run.application.late.kept[worker.producer.transactional_id]

@@ -1,1 +1,1 @@
-"""An exactly-once application under faults: workers read inputs and write outputs and offsets in transactions."""
+"""A simulated exactly-once application, whose workers read inputs and write outputs and offsets in Kafka transactions."""

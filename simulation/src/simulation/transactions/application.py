@@ -1,6 +1,7 @@
-"""The application: its topics, two workers and their successors, a reader for each partition of the outputs, and the last checks.
+"""The simulation's exactly-once workload: its topics, two transactional workers, and a reader for each output partition.
 
-When the faults have ended, every input gets processed, no transaction stays open, and the group stands after the last input.
+Workers that end are replaced. After the faults, every input must be processed, no transaction may stay open, and the group's
+offsets must be after the last input. Methods that return a `Script` are generators that yield the steps they wait for.
 """
 
 import contextlib
@@ -26,11 +27,19 @@ from simulation.transactions.late import LateRequests
 from simulation.transactions.logs import check_disk
 from simulation.transactions.producer import OLDER, VERSION_2, Protocol
 from simulation.transactions.reader import DELETE_RETENTION_MS, Reader
-from simulation.transactions.worker import INPUTS, OUTPUTS, PARTITIONS, REQUEST_TIMEOUT_MS, Shop, Worker, stable_offsets
+from simulation.transactions.worker import (
+    INPUTS,
+    OUTPUTS,
+    PARTITIONS,
+    REQUEST_TIMEOUT_MS,
+    ApplicationContext,
+    Worker,
+    stable_offsets,
+)
 from simulation.world import Host
 
 COMPACTED_SOON = {"segment.ms": "1500", "min.cleanable.dirty.ratio": "0.01"}
-# Partitions and settings.
+# The partition count and the settings of each topic.
 TOPICS: Mapping[str, tuple[int, Mapping[str, str]]] = {
     INPUTS: (PARTITIONS, {}),
     OUTPUTS: (PARTITIONS, {"segment.ms": "2000"}),
@@ -42,10 +51,7 @@ OPEN_STATES = ("Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence")
 
 
 class Application(CheckedClient):
-    """The transactional workload: its topics, two workers and their readers.
-
-    The first worker speaks the older protocol, the second version 2.
-    """
+    """Runs and checks the workload. The first worker uses the older transaction protocol, the second version 2 (KIP-890)."""
 
     def __init__(self, admin: Admin, hosts: Sequence[Host]) -> None:
         super().__init__(admin.simulation, admin.oracle, "application", admin.brokers)
@@ -55,16 +61,18 @@ class Application(CheckedClient):
         self.history = History()
         self.late = LateRequests(self.simulation, self.history, self.brokers)
         self.topic_ids: dict[str, UUID] = {}
-        self.shop = Shop(self.simulation, self.oracle, self.brokers, self.topic_ids, self.history, self.late, lambda *told: None)
-        # Whether the workers share the partitions as a group, and what is done to each new worker.
+        self.context = ApplicationContext(
+            self.simulation, self.oracle, self.brokers, self.topic_ids, self.history, self.late, lambda *arguments: None
+        )
+        # Whether the workers share the partitions as a consumer group, and a hook that is called for each new worker.
         self.as_group = False
         self.on_worker: Callable[[Worker], None] = lambda worker: None
-        # The newest worker of each place in the application, and all that there ever were.
+        # The newest worker in each of the two slots, and all that were ever started.
         self.workers: list[Worker] = []
         self.everybody: list[Worker] = []
         self.readers: list[Reader] = []
-        self.make_reader: Callable[[Shop, Place], Reader] = Reader
-        # Whether a worker that has ended gets a successor by itself.
+        self.make_reader: Callable[[ApplicationContext, Place], Reader] = Reader
+        # Whether a worker that has ended is replaced automatically.
         self.is_supervised = True
         self.is_done = False
 
@@ -73,7 +81,7 @@ class Application(CheckedClient):
         for name, (partitions, settings) in TOPICS.items():
             self.topic_ids[name] = yield from self._admin.create_topic(name, partitions, settings)
         self.readers = [
-            self.make_reader(self.shop, (name, index)) for name in (OUTPUTS, LATEST) for index in range(TOPICS[name][0])
+            self.make_reader(self.context, (name, index)) for name in (OUTPUTS, LATEST) for index in range(TOPICS[name][0])
         ]
         self.workers = [self._start(0, "job-0", OLDER), self._start(1, "job-1", VERSION_2)]
         self._supervise()
@@ -94,7 +102,9 @@ class Application(CheckedClient):
     # Workers.
 
     def _start(self, number: int, transactional_id: str, protocol: Protocol) -> Worker:
-        worker = Worker(self.shop, f"worker-{len(self.everybody)}", transactional_id, protocol, None if self.as_group else number)
+        worker = Worker(
+            self.context, f"worker-{len(self.everybody)}", transactional_id, protocol, None if self.as_group else number
+        )
         self.everybody.append(worker)
         self.on_worker(worker)
         return worker
@@ -105,13 +115,17 @@ class Application(CheckedClient):
         transactional_id, protocol = before.transactional_id, before.protocol
         if self.as_group and self.rng.randrange(3) == 0:
             transactional_id = f"job-{len(self.everybody)}"
-        # An upgrade. Never the other way: version 2 would take the next epoch of an older client for the response to its EndTxn.
-        if self.is_supervised and self.rng.randrange(8) == 0 and all(one.left for one in self._of(transactional_id)):
+        # Only upgrade: version 2 would mistake the next epoch of an older client for the response to its own EndTxn.
+        if (
+            self.is_supervised
+            and self.rng.randrange(8) == 0
+            and all(worker.left for worker in self._workers_with(transactional_id))
+        ):
             protocol = VERSION_2
         self.workers[number] = self._start(number, transactional_id, protocol)
         return self.workers[number]
 
-    def _of(self, transactional_id: str) -> list[Worker]:
+    def _workers_with(self, transactional_id: str) -> list[Worker]:
         return [worker for worker in self.everybody if worker.producer.transactional_id == transactional_id]
 
     def _supervise(self) -> None:
@@ -120,10 +134,10 @@ class Application(CheckedClient):
                 self.replace(number)
         self.simulation.later(self.rng.randint(0, 2 * SUPERVISED_EVERY_MS), self._supervise)
 
-    # What takes years, or an operator.
+    # Rare events: exhausted epochs, and changes of the feature level.
 
     def use_up_epochs(self, worker: Worker, *, left: int) -> None:
-        """As if producers had started with its id until so many epochs are left. Not while it has an open transaction."""
+        """Advance a worker's producer epoch until only `left` epochs remain, unless it has an open transaction."""
         transactional_id = worker.producer.transactional_id
 
         def decide(situation: Situation) -> Decision:
@@ -136,7 +150,7 @@ class Application(CheckedClient):
 
         def submit(host: Host) -> None:
             if host.broker is not None and host.ready:
-                with contextlib.suppress(KafkaError):  # It is not the coordinator.
+                with contextlib.suppress(KafkaError):  # This broker is not the coordinator.
                     shard = host.broker.services.transactions.runtime.find(transactional_id)
                     shard.submit(transactional_id, decide, lambda response: None)
 
@@ -149,10 +163,10 @@ class Application(CheckedClient):
         response = yield self.asked(UpdateFeaturesRequest(feature_updates=[update]))
         self.history.occurred[f"transaction.version={level}"] += not isinstance(response, Exception) and not response.error_code
 
-    # The end.
+    # Final checks.
 
     def finish(self) -> None:
-        """The faults have ended, and the source stops. `doing` says what is missing until `is_done`."""
+        """Let the workload finish after the faults. Until `is_done`, `doing` describes what is missing."""
         self.is_supervised = True
         for worker in self.everybody:
             worker.stops_at, worker.aborts, worker.is_delayed = None, 0, 0
@@ -191,10 +205,12 @@ class Application(CheckedClient):
         response = yield self.asked(ListTransactionsRequest(state_filters=[*OPEN_STATES]), host=host)
         if isinstance(response, Exception) or response.error_code:
             return f"{host} does not list its transactions"
-        return next((f"{one.transactional_id} stays {one.transaction_state}" for one in response.transaction_states), None)
+        return next(
+            (f"{listed.transactional_id} stays {listed.transaction_state}" for listed in response.transaction_states), None
+        )
 
     def check_end(self) -> None:
-        """When all replicas are in sync. Raises InvariantBroken if an invariant is violated."""
+        """Check every disk against the history. Call it when all replicas are in sync. Raises InvariantBroken."""
         for host in self._hosts:
             check_disk(host, self.history)
         for transaction in self.history.transactions:

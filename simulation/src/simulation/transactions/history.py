@@ -1,6 +1,6 @@
-"""Every transaction that a worker has begun, and what clients and disks have shown of its end. What must hold:
+"""Records every Kafka transaction of a simulation run and how it was seen to end, and checks these invariants:
 
-- a transaction has one end: acknowledgements, readers, offsets and every replica agree on it. So it is whole
+- a transaction is atomic: acknowledgements, readers, offsets and every replica agree on whether it committed
 - it is committed only after its worker has asked for that
 - no input is in two committed transactions, and no output has two offsets
 - what a producer sends after its successor has got its epoch is neither accepted nor committed
@@ -21,7 +21,7 @@ Place = tuple[str, int]
 
 
 class Identity(NamedTuple):
-    """A producer, as the brokers know it."""
+    """A producer's id and epoch."""
 
     producer_id: int
     epoch: int
@@ -40,7 +40,7 @@ class Output:
 
 @dataclass
 class Transaction:
-    """`inputs`: offsets by partition. `committed` is None until `witness` has shown the end."""
+    """One transaction. `inputs` has offsets by partition. `committed` is None until `witness` first observes the outcome."""
 
     name: str
     inputs: Mapping[int, range]
@@ -56,7 +56,7 @@ class Transaction:
 
 
 class History:
-    """Records and checks every transaction that a worker has begun, and how it ended. `occurred` counts events."""
+    """All transactions of a run. Its methods raise InvariantBroken on a contradiction. `occurred` counts notable events."""
 
     def __init__(self) -> None:
         self.transactions: list[Transaction] = []
@@ -78,21 +78,21 @@ class History:
     # Producers.
 
     def identified(self, identity: Identity) -> None:
-        """A coordinator has given out an epoch."""
+        """Record that a coordinator has given out a producer epoch, which fences all earlier ones."""
         self._epochs[identity.producer_id] = max(identity.epoch, self._epochs.get(identity.producer_id, 0))
 
     def is_fenced(self, identity: Identity) -> bool:
         return identity.epoch < self._epochs[identity.producer_id]
 
-    # Ends.
+    # Outcomes.
 
     def ended(self, transaction: Transaction, *, committed: bool, witness: str) -> None:
-        """Somebody shows how a transaction has ended."""
-        said = f"{transaction.name} is {'committed' if committed else 'aborted'} for {witness}"
+        """Record that `witness`, a client or a disk, has observed the outcome of a transaction."""
+        observation = f"{transaction.name} is {'committed' if committed else 'aborted'} for {witness}"
         if transaction.committed not in (None, committed):
-            raise broken(f"{said}, and {'aborted' if committed else 'committed'} for {transaction.witness}")
+            raise broken(f"{observation}, and {'aborted' if committed else 'committed'} for {transaction.witness}")
         if committed and not transaction.commit_asked:
-            raise broken(f"{said}, but its worker has not asked for a commit")
+            raise broken(f"{observation}, but its worker has not asked for a commit")
         if transaction.committed is not None:
             return
         transaction.committed, transaction.witness = committed, witness
@@ -106,7 +106,7 @@ class History:
                     )
 
     def stored(self, value: bytes, offset: int) -> Transaction:
-        """An output is at an offset, below the high watermark."""
+        """Record that an output is at an offset below the high watermark, and return its transaction."""
         transaction = self.named_in(value)
         output = transaction.outputs[value]
         if output.is_fenced:
@@ -120,7 +120,7 @@ class History:
 
     def committed_offset(self, index: int) -> int:
         """The offset after the last input of a partition that is known to be processed."""
-        return max((offset + 1 for one, offset in self.processed if one == index), default=0)
+        return max((offset + 1 for partition, offset in self.processed if partition == index), default=0)
 
     def outputs_in(self, place: Place) -> Iterator[tuple[Transaction, Output]]:
         for transaction in self.transactions:

@@ -1,4 +1,4 @@
-"""The kinds of runs with transactions, and their broker settings. These runs are short, and dense with faults."""
+"""Defines the kinds of simulation runs with transactions: their broker settings and their faults."""
 
 from simulation import alone, cluster
 
@@ -8,7 +8,7 @@ SETTINGS = {
     "transaction.state.log.load.buffer.size": "20000",
     "offsets.load.buffer.size": "10000",
     "transaction.abort.timed.out.transaction.cleanup.interval.ms": "500",
-    # Ids that are left behind expire within a run, and so do some that a fault keeps idle.
+    # Abandoned transactional ids expire within a run, and so do some that a fault keeps idle.
     "transactional.id.expiration.ms": "5000",
     "transaction.remove.expired.transaction.cleanup.interval.ms": "1000",
     "group.min.session.timeout.ms": "2000",
@@ -27,9 +27,9 @@ CLUSTER_KINDS = {
 ALONE_KINDS = {"transactions-alone": alone.KINDS["everything"]}
 KINDS = CLUSTER_KINDS | ALONE_KINDS
 FAULTS_UNTIL_MS = 12_000
-# A node has to be cut off from the quorum for longer than that before it would remove markers.
+# Longer, because a node must be cut off from the quorum for a long time before it would remove markers.
 FIVE_FAULTS_UNTIL_MS = 30_000
-# A transaction takes some twenty round trips, and has to fit into its time-out.
+# A transaction takes about twenty round trips, and must fit into its timeout.
 DELAY_MS_MAX = 8
-# A run whose faults have left it with fewer committed transactions goes on.
+# A run continues after the faults until it has this many committed transactions.
 COMMITS_MIN = 12

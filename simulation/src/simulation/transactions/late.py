@@ -1,8 +1,8 @@
-"""Requests of producers that arrive late, on a connection that their sender has given up: again, or for the first time.
+"""Simulates requests of transactional producers that arrive late, as duplicates or for the first time, after their timeout.
 
-Version 2 of the protocol has to withstand all of them. The older one keeps its epoch from one transaction to the next, so it
-takes a late EndTxn or TxnOffsetCommit for a part of the current transaction, in Apache Kafka as well (KIP-890). Those two arrive
-late only after the epoch has changed.
+Version 2 of the transaction protocol must withstand all of them. The older one keeps its epoch from one transaction to the next,
+so it mistakes a late EndTxn or TxnOffsetCommit for part of the current transaction, in Apache Kafka as well (KIP-890). Those two
+are therefore delivered late only after the epoch has changed.
 """
 
 from collections import deque
@@ -18,7 +18,7 @@ from simulation.script import Client, Script
 from simulation.transactions.history import History, Identity
 from simulation.world import Simulation
 
-# Of each transactional id: those of its last two or three transactions.
+# How many requests are kept per transactional id: those of its last two or three transactions.
 RETAINED_MAX = 16
 OWN_EPOCHS_SINCE = 5
 
@@ -32,12 +32,12 @@ class Sent(NamedTuple):
 
     @property
     def fits_any_transaction(self) -> bool:
-        """Whether nothing in it says which transaction of its epoch it belongs to."""
+        """Whether the broker cannot tell which transaction of its epoch the request belongs to."""
         return isinstance(self.request, EndTxnRequest | TxnOffsetCommitRequest) and self.version < OWN_EPOCHS_SINCE
 
 
 class LateRequests(Client):
-    """Delivers requests of producers late, on connections that they have given up."""
+    """Keeps the producers' recent requests, and delivers them late on a connection of its own."""
 
     def __init__(self, simulation: Simulation, history: History, brokers: str | Sequence[str]) -> None:
         super().__init__(simulation, "late", brokers)
@@ -61,7 +61,7 @@ class LateRequests(Client):
         return self._history.is_fenced(Identity(request.producer_id, request.producer_epoch))
 
     def deliver(self, sent: Sent) -> None:
-        """The response is only counted."""
+        """Send a kept request now. Its response is only counted."""
         what = f"late {type(sent.request).__name__.removesuffix('Request')}"
 
         def send() -> Script:

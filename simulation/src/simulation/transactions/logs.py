@@ -1,4 +1,4 @@
-"""Transactions on a broker's disk when a run has ended, read in Kafka's file format. In every replica:
+"""Checks the transactions on a simulated broker's disk at the end of a run, by parsing its segments. In every replica:
 
 - the epochs of a producer never decrease, and each of its transactions has a marker
 - that marker agrees with the `history`, and so with the other partitions and replicas
@@ -34,8 +34,8 @@ def check_disk(host: Host, history: History, topics: Sequence[str] = TOPICS) -> 
             value, offset = record.value or b"", record.offset
             transaction = history.named_in(value) if topic == CONSUMER_OFFSETS else history.stored(value, offset)
             history.ended(transaction, committed=committed, witness=f"the marker after offset {offset} of {where}")
-            # The newest entries are not in the file yet, so the broker is asked.
-            if committed == any(one.producer_id == producer_id for one in log.aborted_among(range(offset, offset + 1))):
+            # The newest index entries are not in the file yet, so ask the broker.
+            if committed == any(aborted.producer_id == producer_id for aborted in log.aborted_among(range(offset, offset + 1))):
                 raise broken(f"{where}: the index of aborted transactions {'has' if committed else 'lacks'} offset {offset}")
 
 
@@ -43,7 +43,7 @@ def _ended_records(where: str, segments: Iterable[bytes]) -> Iterator[tuple[int,
     """Every transactional record with its producer, and whether the producer's next marker commits it."""
     epochs: dict[int, int] = {}
     pending: dict[int, list[Record]] = {}
-    for header, batch in (one for content in segments for one in iter_batches(content) if one[0].is_transactional):
+    for header, batch in (pair for content in segments for pair in iter_batches(content) if pair[0].is_transactional):
         producer_id = header.producer_id
         if header.producer_epoch < epochs.get(producer_id, 0):
             raise broken(f"{where}: producer {producer_id} writes at {header.base_offset} in an epoch that has ended")

@@ -1,8 +1,8 @@
-"""A transactional producer, in either version of the protocol. It tells the `history` what the brokers have promised it.
+"""A simulated transactional Kafka producer, for the older protocol or version 2 (KIP-890). It reports its responses to `history`.
 
-Like Kafka's clients it repeats a request until the response is final. Left out is what the older protocol cannot withstand, in
-Apache Kafka as well: a request that it has given up and that `fits_any_transaction` never arrives, and it does not believe a
-replaced coordinator, which takes an EndTxn for the repetition of an earlier one.
+Like Kafka's clients, it retries a request until the response is final. Two cases are left out, because the older protocol does
+not withstand them in Apache Kafka either. A timed-out request that `fits_any_transaction` never arrives later. And the producer
+ignores a replaced coordinator, which would mistake an EndTxn for the retry of an earlier one.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -33,7 +33,7 @@ from simulation.transactions.history import History, Identity, Output, Place, Tr
 from simulation.transactions.late import LateRequests, Sent
 
 TIMEOUT_MS = 2500
-# What ends a transaction, or a producer. Any other error that does not pass is one that a healthy broker never returns.
+# These errors end a transaction or a producer. A correct broker returns no other non-retriable error.
 REFUSALS = frozenset(
     {
         ErrorCode.INVALID_PRODUCER_EPOCH,
@@ -47,7 +47,7 @@ CONCURRENT_RETRY_MS = (5, 40)
 
 
 class Protocol(NamedTuple):
-    """The versions of a client's requests. `adds`: it adds partitions and offsets itself, and keeps its epoch at an end."""
+    """A client's request versions. With `adds`, it adds partitions and offsets itself, and keeps its epoch after EndTxn."""
 
     name: str
     init_producer_id: int
@@ -62,7 +62,7 @@ VERSION_2 = Protocol("version 2", 5, 13, 5, 5, adds=False)  # Java
 
 
 class Refused(Exception):
-    """The transaction cannot go on."""
+    """Raised when an error prevents the transaction from continuing."""
 
     def __init__(self, code: ErrorCode) -> None:
         super().__init__(code.name)
@@ -70,10 +70,7 @@ class Refused(Exception):
 
 
 class TransactionalProducer:
-    """A transactional producer, for either version of the protocol.
-
-    It uses the connections of `client`. Its scripts raise Refused.
-    """
+    """A transactional producer on the connections of `client`. Its methods are generators that may raise Refused."""
 
     def __init__(
         self,
@@ -106,9 +103,9 @@ class TransactionalProducer:
             producer_epoch=self.identity.epoch,
         )
         response = yield from self._ask(request, self.protocol.init_producer_id)
-        self._become(Identity(response.producer_id, response.producer_epoch))
+        self._set_identity(Identity(response.producer_id, response.producer_epoch))
 
-    def _become(self, identity: Identity) -> None:
+    def _set_identity(self, identity: Identity) -> None:
         if identity.producer_id == self.identity.producer_id and identity.epoch <= self.identity.epoch:
             raise broken(f"{self._client.name}: after epoch {self.identity.epoch} it is given {identity.epoch}")
         self._history.occurred["new producer id"] += self.identity.producer_id not in (-1, identity.producer_id)
@@ -117,14 +114,14 @@ class TransactionalProducer:
         self.identity, self._sequences, self.has_gap = identity, {}, False
 
     @property
-    def _who(self) -> dict[str, Any]:
+    def _identity_fields(self) -> dict[str, Any]:
         producer_id, epoch = self.identity
         return {"transactional_id": self.transactional_id, "producer_id": producer_id, "producer_epoch": epoch}
 
     # Records.
 
     def send(self, batches: Sequence[Sequence[Output]], *, delayed: bool = False) -> Script:
-        """Write batches to one partition, all in flight at once. `delayed`: the network keeps them, as late requests."""
+        """Write batches to one partition, all in flight at once. With `delayed`, keep them for late delivery and time out."""
         topic, index = batches[0][0].place
         if self.protocol.adds:
             yield from self._add_partition(topic, index)
@@ -135,12 +132,14 @@ class TransactionalProducer:
             leader = yield from self._client.leader_of(self._topic_ids[topic], index)
             if leader is not None:
                 sent = [Sent(request, self.protocol.produce, leader.host) for _, request in waiting]
-                for one in sent:
-                    self._late.keep(self.transactional_id, one)
+                for attempt in sent:
+                    self._late.keep(self.transactional_id, attempt)
                 if delayed:
                     raise Refused(ErrorCode.REQUEST_TIMED_OUT)
-                outcomes = yield all_of([self._client.asked(one.request, version_max=one.version, host=one.host) for one in sent])
-                # A restarted broker knows only the last batch of a producer, and takes the one before it for a gap.
+                outcomes = yield all_of(
+                    [self._client.asked(attempt.request, version_max=attempt.version, host=attempt.host) for attempt in sent]
+                )
+                # A restarted broker knows only a producer's last batch, and reports a retry of the one before it as out of order.
                 may_be_gap = is_repeated and len(batches) > 1
                 while waiting and self._is_written(waiting[0][0], outcomes.pop(0), may_be_gap=may_be_gap):
                     del waiting[0]
@@ -194,12 +193,12 @@ class TransactionalProducer:
             self._history.stored(output.value, offset)
         return True
 
-    # Offsets, and the end.
+    # Offsets, commit and abort.
 
     def send_offsets(self, transaction: Transaction, topic: str, group: str, member_id: str, generation: int) -> Script:
         """Add the offsets after the transaction's inputs, with its name as their metadata."""
         if self.protocol.adds:
-            yield from self._ask(AddOffsetsToTxnRequest(**self._who, group_id=group), 0)
+            yield from self._ask(AddOffsetsToTxnRequest(**self._identity_fields, group_id=group), 0)
         partitions = [
             TxnOffsetCommitRequestPartition(
                 partition_index=index, committed_offset=offsets.stop, committed_metadata=f"{transaction.name}:"
@@ -208,7 +207,7 @@ class TransactionalProducer:
         ]
         topics = [TxnOffsetCommitRequestTopic(name=topic, partitions=partitions)]
         request = TxnOffsetCommitRequest(
-            **self._who, group_id=group, generation_id=generation, member_id=member_id, topics=topics
+            **self._identity_fields, group_id=group, generation_id=generation, member_id=member_id, topics=topics
         )
         is_fenced = self._is_fenced()
 
@@ -220,17 +219,17 @@ class TransactionalProducer:
             raise broken(f"a fenced producer has written the offsets of {transaction.name}")
 
     def end(self, transaction: Transaction, *, commit: bool) -> Script:
-        """Commit or abort. After Refused the end of a commit is unknown."""
+        """Commit or abort. If this raises Refused, the outcome of a commit is unknown."""
         name = self._client.name
         transaction.commit_asked = commit
         if not commit or self._is_fenced():
             self._history.ended(transaction, committed=False, witness=f"{name}, which {'is fenced' if commit else 'aborts it'}")
         self._client.note(f"{'commits' if commit else 'aborts'} {transaction.name}")
-        response = yield from self._ask(EndTxnRequest(**self._who, committed=commit), self.protocol.end_txn)
+        response = yield from self._ask(EndTxnRequest(**self._identity_fields, committed=commit), self.protocol.end_txn)
         self._history.ended(transaction, committed=commit, witness=f"the coordinator's answer to {name}")
         self._history.occurred[f"{'commit' if commit else 'abort'} in {self.protocol.name}"] += 1
         if not self.protocol.adds:
-            self._become(Identity(response.producer_id, response.producer_epoch))
+            self._set_identity(Identity(response.producer_id, response.producer_epoch))
 
     def _is_fenced(self) -> bool:
         is_fenced = self._history.is_fenced(self.identity)
@@ -258,7 +257,7 @@ class TransactionalProducer:
             yield client.sleep(*pause_ms)
 
     def _exchange(self, sent: Sent) -> Script:
-        """The response; None without one that counts."""
+        """Send a request once. Returns the response, or None if it failed or cannot be trusted."""
         client = self._client
         if sent not in self._late.kept.get(self.transactional_id, ()):
             self._late.keep(self.transactional_id, sent)
@@ -273,7 +272,7 @@ class TransactionalProducer:
         return None
 
     def _has_succeeded(self, what: str, code: ErrorCode, also_refusals: frozenset[ErrorCode]) -> bool:
-        """False for an error that passes. Raises Refused for a fatal one, and InvariantBroken for an impossible one."""
+        """Return False for a retriable error. Raises Refused for a fatal one, and InvariantBroken for an impossible one."""
         if code is ErrorCode.NONE:
             return True
         self._client.note(f"{what}: {code.name}")

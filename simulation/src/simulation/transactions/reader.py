@@ -1,10 +1,9 @@
-"""A `read_committed` reader of one partition. It tells the `history` which records it has kept, and which it has dropped.
+"""A simulated `read_committed` consumer of one partition, which reports to `history` the records that it keeps and drops.
 
-It follows the partition, and now and then goes back: to the start, or into the middle of a transaction. Besides the history:
-
-- it gets nothing from the last stable offset on, and that is not beyond the high watermark
-- the marker of a transaction that it gets was below the high watermark by then, so that no failover can take it away
-- a reading from the start has every committed record that it has passed; of a compacted topic, the newest of every key
+It tails the partition, and occasionally seeks back to the start or into the middle of a transaction. It also checks that:
+- it gets nothing from the last stable offset on, and that offset is not beyond the high watermark
+- the marker of a transaction that it gets was below the high watermark by then, so that no failover can remove it
+- a pass from the start has every committed record before its position; of a compacted topic, the newest of every key
 """
 
 from dataclasses import dataclass, field
@@ -21,21 +20,21 @@ from simulation.replicas import LATEST
 from simulation.routes import Leader
 from simulation.script import RETRY_MS, CheckedClient, Script
 from simulation.transactions.history import Output, Place
-from simulation.transactions.worker import REQUEST_TIMEOUT_MS, TIMEOUTS, Shop
+from simulation.transactions.worker import REQUEST_TIMEOUT_MS, TIMEOUTS, ApplicationContext
 
 READ_COMMITTED = 1
 DELETE_RETENTION_MS = 3000
-# A reading of the compacted topic ends before a marker that it needs may be removed, also when the clocks differ.
+# A pass over the compacted topic ends before a marker that it needs may be removed, even with skewed clocks.
 COMPACTED_READING_MS = DELETE_RETENTION_MS // 2
 FETCH_BYTES = (300, 1 << 20, 1 << 20)
-# How long it follows a partition, or waits between two readings of the compacted one.
+# How long it tails a partition, and how long it waits between two passes over the compacted one.
 FOLLOWS_MS = (500, 4000)
 RESTS_MS = (100, 1500)
 
 
 @dataclass
 class Reading:
-    """One pass. `host`: who has served it last. `open`: by producer, the transaction whose marker comes next."""
+    """One pass over the partition. `host` served it last. `open` has, by producer id, the transaction whose marker is next."""
 
     start: int
     position: int
@@ -46,16 +45,14 @@ class Reading:
 
 
 class Reader(CheckedClient):
-    """A `read_committed` consumer of one partition, which reports to the history what it kept and dropped."""
-
-    def __init__(self, shop: Shop, place: Place) -> None:
-        super().__init__(shop.simulation, shop.ledger, f"reader-{place[0]}-{place[1]}", shop.brokers)
+    def __init__(self, context: ApplicationContext, place: Place) -> None:
+        super().__init__(context.simulation, context.oracle, f"reader-{place[0]}-{place[1]}", context.brokers)
         self.request_timeout_ms = REQUEST_TIMEOUT_MS
-        self._history = shop.history
+        self._history = context.history
         self._place = place
-        self._topic_id = shop.topic_ids[place[0]]
+        self._topic_id = context.topic_ids[place[0]]
         self._is_compacted = place[0] == LATEST
-        # When the last reading began that went from the start to a high watermark without an open transaction.
+        # The start time of the last pass that read from offset 0 to a high watermark without an open transaction.
         self.read_all_ms = -1
         self._wanted_since_ms = -1
         # By transaction: the lowest high watermark at which its records were given out.
@@ -105,7 +102,7 @@ class Reader(CheckedClient):
                     return
 
     def _fetch(self, leader: Leader, offset: int) -> Script:
-        """The partition's part of the response; None after an error that passes."""
+        """Fetch once. Returns the partition's part of the response, or None after a retriable error."""
         wanted = FetchPartition(partition=self._place[1], fetch_offset=offset, partition_max_bytes=self.rng.choice(FETCH_BYTES))
         wanted.current_leader_epoch = leader.epoch
         request = FetchRequest(
@@ -151,15 +148,17 @@ class Reader(CheckedClient):
                 reading.kept.add(value)
 
     def _check_complete(self, reading: Reading, data: PartitionData) -> None:
-        """The reading has reached the last stable offset. A new leader may have compacted beyond the one that it knows."""
-        owed: dict[bytes, tuple[int, Output, bool]] = {}
+        """Check that a pass missed no committed record. A new leader may have compacted beyond its last stable offset."""
+        expected: dict[bytes, tuple[int, Output, bool]] = {}
         for transaction, output in self._history.outputs_in(self._place):
             if transaction.commit_asked and transaction.committed is not False and output.offset is not None:
                 key = output.key if self._is_compacted else output.value
-                if key not in owed or owed[key][0] < output.offset:
-                    owed[key] = (output.offset, output, bool(transaction.committed))
-        for offset, output, is_committed in owed.values():
+                if key not in expected or expected[key][0] < output.offset:
+                    expected[key] = (output.offset, output, bool(transaction.committed))
+        for offset, output, is_committed in expected.values():
             if is_committed and offset < reading.position and output.value not in reading.kept:
                 raise broken(f"{self.name}: {output.value!r} was committed at {offset}, and is missing")
-        if data.last_stable_offset == data.high_watermark and all(offset < reading.position for offset, _, _ in owed.values()):
+        if data.last_stable_offset == data.high_watermark and all(
+            offset < reading.position for offset, _, _ in expected.values()
+        ):
             self.read_all_ms = reading.began_ms

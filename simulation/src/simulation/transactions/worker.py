@@ -1,8 +1,8 @@
-"""A worker: reads inputs, and writes one output for each, a record to a compacted topic and its offsets, in one transaction.
+"""A simulated exactly-once worker: in one Kafka transaction it writes an output per input, a compacted record, and its offsets.
 
-It has a partition of its own, and only its transactional id fences a predecessor; or it is a member of a group, whose generation
-does (KIP-447). After a transaction that it has not seen committed, it continues at the group's stable offsets. It takes those
-only from the current coordinator: a replaced one may respond with old offsets, in Apache Kafka as well.
+Either it has a fixed partition, and only its transactional id fences a predecessor, or it is a member of a group, whose
+generation does (KIP-447). After a transaction that it has not seen committed, it continues at the group's stable offsets. It
+accepts those only from the current coordinator, because a replaced one may respond with old offsets, in Apache Kafka as well.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -27,18 +27,18 @@ from simulation.transactions.producer import Protocol, Refused, TransactionalPro
 from simulation.world import Simulation
 
 INPUTS, OUTPUTS, GROUP = "inputs", "outputs", "workers"
-# Of each of these two topics.
+# The partition count of INPUTS and of OUTPUTS.
 PARTITIONS = 2
 LATEST_KEYS = 4
 TIMEOUTS = Timeouts(session_ms=2000, rebalance_ms=2000, heartbeat_ms=400, fetch_wait_ms=500)
 REQUEST_TIMEOUT_MS = 1500
-# A transaction has at most so many inputs of a partition, one of these drawn for each.
+# Each transaction draws one of these as its limit of inputs per partition.
 INPUTS_MAX = (2, 4, 100)
 STANDING_MS = 10
 
 
 class Moment(Enum):
-    """Where a worker can be stopped."""
+    """A point in a transaction at which a worker can be paused."""
 
     BEGUN = "has begun a transaction"
     PARTLY_WRITTEN = "has written to one partition"
@@ -48,11 +48,11 @@ class Moment(Enum):
 
 
 @dataclass
-class Shop:
-    """What all clients of the application share. `reached` hears of every moment of every worker."""
+class ApplicationContext:
+    """The state that all clients of the application share. `reached` is called whenever a worker reaches a `Moment`."""
 
     simulation: Simulation
-    ledger: Oracle
+    oracle: Oracle
     brokers: str | Sequence[str]
     topic_ids: Mapping[str, UUID]
     history: History
@@ -61,7 +61,7 @@ class Shop:
 
 
 def stable_offsets(client: CheckedClient, history: History, indexes: Sequence[int]) -> Script:
-    """The group's offsets by partition, checked against the history; None when they are not to be had now."""
+    """Fetch the group's offsets by partition, and check them against the history. Returns None if they are unavailable now."""
     host = yield from client.coordinator_of(GROUP)
     if host is None:
         return None
@@ -72,41 +72,40 @@ def stable_offsets(client: CheckedClient, history: History, indexes: Sequence[in
     if isinstance(response, Exception):
         return None
     found: list[Any] = [partition for topic in response.groups[0].topics for partition in topic.partitions]
-    for code in (error_of(one.error_code) for one in (response.groups[0], *found) if one.error_code):
+    for code in (error_of(part.error_code) for part in (response.groups[0], *found) if part.error_code):
         if code not in RETRIABLE:
             raise broken(f"{client.name}: OffsetFetch ended in {code.name}")
         history.occurred[code.name] += 1
         return None
-    for one in found:
-        if one.committed_offset >= 0:
-            history.ended(history.named_in(one.metadata.encode()), committed=True, witness=f"the offsets of group {GROUP}")
-        if coordinates and max(one.committed_offset, 0) < (floor := floors[one.partition_index]):
+    for part in found:
+        if part.committed_offset >= 0:
+            history.ended(history.named_in(part.metadata.encode()), committed=True, witness=f"the offsets of group {GROUP}")
+        if coordinates and max(part.committed_offset, 0) < (floor := floors[part.partition_index]):
             raise broken(
-                f"group {GROUP} stands at {one.committed_offset} in {INPUTS}-{one.partition_index}, {floor} was committed"
+                f"group {GROUP} stands at {part.committed_offset} in {INPUTS}-{part.partition_index}, {floor} was committed"
             )
-    return {one.partition_index: max(one.committed_offset, 0) for one in found} if coordinates else None
+    return {part.partition_index: max(part.committed_offset, 0) for part in found} if coordinates else None
 
 
 class Worker(Consumer):
-    """Reads inputs, and writes their outputs and its offsets in one transaction.
+    """Processes inputs in transactions. `index` is its fixed partition, or None if it is a member of the group."""
 
-    `index`: its partition, None for a member of the group.
-    """
-
-    def __init__(self, shop: Shop, name: str, transactional_id: str, protocol: Protocol, index: int | None) -> None:
-        topics = {INPUTS: (shop.topic_ids[INPUTS], PARTITIONS)}
-        super().__init__(shop.simulation, shop.ledger, name, shop.brokers, group=GROUP, topics=topics)
+    def __init__(
+        self, context: ApplicationContext, name: str, transactional_id: str, protocol: Protocol, index: int | None
+    ) -> None:
+        topics = {INPUTS: (context.topic_ids[INPUTS], PARTITIONS)}
+        super().__init__(context.simulation, context.oracle, name, context.brokers, group=GROUP, topics=topics)
         self.timeouts, self.request_timeout_ms = TIMEOUTS, REQUEST_TIMEOUT_MS
         self.producer = TransactionalProducer(
-            self, shop.history, shop.late, transactional_id=transactional_id, protocol=protocol, topic_ids=shop.topic_ids
+            self, context.history, context.late, transactional_id=transactional_id, protocol=protocol, topic_ids=context.topic_ids
         )
-        self._shop = shop
+        self._context = context
         self._index = index
         self._sent_ms = 0
         self.transaction: Transaction | None = None
-        # The chances that it aborts a transaction, and that the network keeps a batch until it has given that up.
+        # Probabilities that it aborts a transaction, and that the network delays a batch beyond its timeout.
         self.aborts = self.is_delayed = 0.0
-        # It does nothing at this moment until that is changed.
+        # The worker pauses at `stops_at` until that is changed; `stands_at` is where it is paused now.
         self.stops_at: Moment | None = None
         self.stands_at: Moment | None = None
 
@@ -130,7 +129,7 @@ class Worker(Consumer):
             yield from self.producer.init()
             yield from super()._run()
         except Refused as why:
-            self._shop.history.occurred["worker fenced"] += 1
+            self._context.history.occurred["worker fenced"] += 1
             self._end(f"gives up: {why}")
 
     # Reading.
@@ -138,33 +137,33 @@ class Worker(Consumer):
     def _join(self) -> Script:
         yield from super()._join() if self._index is None else self._find_positions([(INPUTS, self._index)])
 
-    def _beat(self) -> Script:
-        if self._index is None and self.simulation.clock.now_ms - self._heard_ms >= self.timeouts.heartbeat_ms:
-            yield from super()._beat()
+    def _send_heartbeat(self) -> Script:
+        if self._index is None and self.simulation.clock.now_ms - self._last_heartbeat_ms >= self.timeouts.heartbeat_ms:
+            yield from super()._send_heartbeat()
 
     def _find_positions(self, assigned: list[tuple[str, int]]) -> Script:
         self.doing = "stable offsets"
-        while (offsets := (yield from stable_offsets(self, self._shop.history, [index for _, index in assigned]))) is None:
+        while (offsets := (yield from stable_offsets(self, self._context.history, [index for _, index in assigned]))) is None:
             yield self.sleep(*RETRY_MS)
-            yield from self._beat()
+            yield from self._send_heartbeat()
         self.positions = {(INPUTS, index): offset for index, offset in offsets.items()}
 
     def _consume(self) -> Script:
         while True:
-            starts, most = dict(self.positions), self.rng.choice(INPUTS_MAX)
+            starts, inputs_max = dict(self.positions), self.rng.choice(INPUTS_MAX)
             yield from self._fetch()
             self._uncommitted.clear()
-            self.positions = {key: min(self.positions[key], start + most) for key, start in starts.items()}
+            self.positions = {key: min(self.positions[key], start + inputs_max) for key, start in starts.items()}
             inputs = {key[1]: range(start, self.positions[key]) for key, start in starts.items() if self.positions[key] > start}
             if inputs and not (yield from self._process(inputs)):
                 yield from self._find_positions(list(self.positions))
-            yield from self._beat()
+            yield from self._send_heartbeat()
 
     # Writing.
 
     def _process(self, inputs: Mapping[int, range]) -> Script:
-        """One transaction; returns whether its commit was acknowledged. Raises Refused if the producer is fenced for good."""
-        transaction = self.transaction = self._shop.history.begin(inputs)
+        """Run one transaction, and return whether its commit was acknowledged. Raises Refused if the producer is fenced."""
+        transaction = self.transaction = self._context.history.begin(inputs)
         self.note(f"begins {transaction.name} for {dict(inputs)}")
         refusal = None
         try:
@@ -204,10 +203,10 @@ class Worker(Consumer):
         yield from self.producer.send_offsets(transaction, INPUTS, GROUP, self.member_id, self.generation)
 
     def _reach(self, moment: Moment) -> Script:
-        self._shop.reached(self, moment)
+        self._context.reached(self, moment)
         now_ms = self.simulation.clock.now_ms
         if self._index is None and self.coordinator is not None and now_ms - self._sent_ms >= self.timeouts.heartbeat_ms:
-            # Kafka's consumers have a thread for this. What the group has to say is heard after the transaction.
+            # Kafka's consumers send heartbeats from a thread. A rebalance is noticed only after the transaction.
             self._sent_ms = now_ms
             request = HeartbeatRequest(group_id=GROUP, generation_id=self.generation, member_id=self.member_id)
             self.asked(request, host=self.coordinator, purpose="heartbeats")(lambda outcome: None)

@@ -1,7 +1,7 @@
-"""The faults of an application's workers, drawn from the seed: they die, pause, are replaced while alive, and abort.
+"""Injects random faults into the simulation's transactional workers: they die, pause, are replaced while alive, and abort.
 
-Their epochs run out, and the cluster's `transaction.version` changes under them. Their requests arrive late, just when a later
-transaction goes on. Faults of the brokers are aimed at the ends of transactions.
+It also exhausts their producer epochs, changes the cluster's `transaction.version`, and delivers their requests late, during a
+later transaction. Half of the brokers' faults are timed to hit the end of a transaction.
 """
 
 from collections.abc import Callable
@@ -12,17 +12,17 @@ from simulation.transactions.producer import TIMEOUT_MS
 from simulation.transactions.worker import Moment, Worker
 
 FAULTS = (*("worker-dies", "worker-pauses", "worker-is-replaced") * 2, "epochs-run-out", "level-changes")
-# Between two faults of workers, and of brokers.
+# The intervals between two faults of workers, and between two faults of brokers.
 PAUSE_MS, BROKERS_PAUSE_MS = (500, 3500), (500, 2200)
-# Until a worker that is to stop at some moment has probably reached it.
+# The time in which a worker probably reaches the moment at which it is to pause.
 REACHED_MS = (0, 1500)
-# Chances: for a transaction, a partition in it, a moment; for a fault of the brokers, and for a run.
+# Probabilities of an abort, a delayed batch and a late request; of a timed broker fault, and of a run with a consumer group.
 ABORTS, IS_DELAYED, LATE_REQUESTS = 0.15, 0.03, 0.2
 AIMED, AS_GROUP = 1 / 2, 1 / 3
 
 
 class WorkerFaults:
-    """Injects faults into the workers of the application. They end with those of `plan`, and are counted there."""
+    """Injects faults into the application's workers until `plan` is over, and counts them in `plan`."""
 
     def __init__(self, application: Application, plan: FaultPlan) -> None:
         self._application = application
@@ -32,7 +32,7 @@ class WorkerFaults:
         plan.pause_ms, plan.aimed = BROKERS_PAUSE_MS, AIMED
         application.as_group = self._rng.random() < AS_GROUP
         application.on_worker = self._make_unreliable
-        application.shop.reached = self._reached
+        application.context.reached = self._reached
         self._later(PAUSE_MS, self._strike)
 
     def _later(self, between_ms: tuple[int, int], callback: Callable[[], object]) -> None:
@@ -73,5 +73,5 @@ class WorkerFaults:
             self._later(REACHED_MS, worker.kill)
         elif fault == "worker-is-replaced":
             self._later(REACHED_MS, lambda: self._application.replace(number))
-        # Also after the last fault: a run may need more commits.
+        # Resume the worker even after the last fault, because the run may need more commits.
         self._simulation.later(self._rng.randint(REACHED_MS[1], 2 * TIMEOUT_MS), lambda: setattr(worker, "stops_at", None))
