@@ -1,1 +1,1 @@
-"""Who may do what: the checks that handlers make, and Kafka's StandardAuthorizer, which decides them by ACLs."""
+"""Authorization: the permission checks that handlers make, and Kafka's StandardAuthorizer, which decides them by ACLs."""

@@ -1,6 +1,6 @@
-"""The permissions that requests need, and what handlers may ask of an authorizer. `Authorizer` itself allows everything.
+"""Defines the permissions that requests need, and the interface through which handlers check them, as Kafka's ``AuthHelper``.
 
-Source: ``AuthHelper``. Leaves out: ACLs (`standard`), which API needs what (`server.api_table`).
+ACLs are evaluated in `standard`, and `server.api_table` lists the permission that each API needs.
 """
 
 from collections import Counter
@@ -12,7 +12,7 @@ from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
 from tinykraft.principal import Caller, Principal
 
-# The words are Kafka's, since its tools print them.
+# The wording is Kafka's, since its tools print it.
 DENIALS = {
     ResourceType.TOPIC: (ErrorCode.TOPIC_AUTHORIZATION_FAILED, "Topic authorization failed."),
     ResourceType.GROUP: (ErrorCode.GROUP_AUTHORIZATION_FAILED, "Group authorization failed."),
@@ -24,13 +24,11 @@ SUPPORTED = {resource_type: bits(*operations) for resource_type, operations in O
 
 
 class Permission(NamedTuple):
-    """An operation on resources of one type."""
-
     operation: AclOperation
     resource_type: ResourceType
 
     def denial(self) -> KafkaError:
-        """It does not name the resource: whoever asks for a topic by its id must not learn its name."""
+        """Return the error. It omits the resource's name, which a client that asks for a topic by id must not learn."""
         return KafkaError(*DENIALS[self.resource_type])
 
 
@@ -56,7 +54,7 @@ ALTER_CLUSTER_CONFIGS = Permission(AclOperation.ALTER_CONFIGS, ResourceType.CLUS
 IDEMPOTENT_WRITE = Permission(AclOperation.IDEMPOTENT_WRITE, ResourceType.CLUSTER)
 CLUSTER_ACTION = Permission(AclOperation.CLUSTER_ACTION, ResourceType.CLUSTER)
 CREATE_TOKENS = Permission(AclOperation.CREATE_TOKENS, ResourceType.USER)
-# Whose settings are those of a ``ConfigResource`` type: topic, broker, logger, client metrics, group.
+# The ACL resource type that guards each ``ConfigResource`` type: topic, broker, logger, client metrics and group.
 CONFIG_OWNERS = {
     2: ResourceType.TOPIC,
     4: ResourceType.CLUSTER,
@@ -67,36 +65,35 @@ CONFIG_OWNERS = {
 
 
 class Authorizer:
-    """That of a broker without `authorizer.class.name`. Hot paths ask nothing unless it `is_enabled`."""
+    """Allows everything, as a broker without `authorizer.class.name` does. Hot paths skip their checks unless `is_enabled`."""
 
     def __init__(self) -> None:
         self.is_enabled = False
-        # Since the start, by the type of the resource.
+        # The number of denials since the start, by resource type.
         self.denials: Counter[ResourceType] = Counter(dict.fromkeys(DENIALS, 0))
 
     def allows(self, caller: Caller, permission: Permission, name: str = CLUSTER_NAME, *, quiet: bool = False) -> bool:
-        """`quiet`: a no refuses nothing that was asked for, as in a listing, so it is neither logged nor counted."""
+        """Return whether the caller has the permission. With `quiet`, as in a listing, a denial is not logged or counted."""
         return True
 
     def can_judge(self, principal: Principal) -> bool:
-        """False while it would deny this principal everything only because it has not loaded the ACLs."""
+        """Return False while this principal would be denied everything only because the ACLs are not loaded yet."""
         return True
 
     def allows_some(self, caller: Caller, permission: Permission) -> bool:
-        """Whether there is any name for which it `allows` this (KIP-679). Quiet."""
+        """Return whether the caller has the permission on at least one resource (KIP-679). A denial is not logged."""
         return True
 
     def operations(self, caller: Caller, resource_type: ResourceType, name: str = CLUSTER_NAME) -> int:
-        """All that it allows with a resource, as a bit field (KIP-430). Quiet."""
+        """Return the operations that the caller may perform on a resource, as a bit field (KIP-430). Nothing is logged."""
         return SUPPORTED[resource_type]
 
     def check(self, caller: Caller, permission: Permission, name: str = CLUSTER_NAME) -> None:
-        """Raises KafkaError unless it `allows` this."""
         if not self.allows(caller, permission, name):
             raise permission.denial()
 
     def divide(self, caller: Caller, permission: Permission, names: Iterable[str]) -> tuple[list[str], list[str]]:
-        """The names for which it `allows` this, and the others."""
+        """Split the names into those on which the caller has the permission, and the others."""
         allowed: list[str] = []
         denied: list[str] = []
         for name in names:
@@ -104,7 +101,7 @@ class Authorizer:
         return allowed, denied
 
     def check_configs(self, caller: Caller, operation: AclOperation, config_type: int, name: str) -> None:
-        """As `check`, for the settings of a resource. A type that has none is left for the caller to refuse."""
+        """Like `check`, for the settings of a resource. An unknown `config_type` passes, and the handler must reject it."""
         owner = CONFIG_OWNERS.get(config_type)
         if owner is not None:
             self.check(caller, Permission(operation, owner), CLUSTER_NAME if owner is ResourceType.CLUSTER else name)

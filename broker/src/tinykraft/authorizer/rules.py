@@ -1,7 +1,7 @@
-"""The ACLs of the cluster, indexed so that a check costs the same however many there are, and what they say.
+"""Indexes and evaluates the cluster's ACLs, so that the cost of a check does not grow with their number.
 
-A DENY wins over any ALLOW. An ALLOW implies describing, a DENY implies nothing. Source: ``StandardAuthorizerData``,
-``Authorizer.authorizeByResourceType``. Leaves out: super users, and the decision when no ACL names a resource (`standard`).
+A DENY wins over any ALLOW. An ALLOW implies the matching describe operation, and a DENY implies nothing. `standard` handles super
+users and resources without ACLs. Source: ``StandardAuthorizerData``, ``Authorizer.authorizeByResourceType``.
 """
 
 from collections import Counter
@@ -18,16 +18,16 @@ IMPLIED = {
     AclOperation.ALTER: bits(AclOperation.DESCRIBE),
     AclOperation.ALTER_CONFIGS: bits(AclOperation.DESCRIBE_CONFIGS),
 }
-# By the operation of an ACL: the operations that it denies, or allows. One of a later Kafka is not here, and means none of ours.
-DENIED: dict[int, int] = {one: EVERYTHING if one is AclOperation.ALL else bits(one) for one in AclOperation}
-ALLOWED: dict[int, int] = {one: DENIED[one] | IMPLIED.get(one, 0) for one in AclOperation}
+# The operations that an ACL denies or allows, by its own operation. One that a later Kafka adds is absent, and matches nothing.
+DENIED: dict[int, int] = {
+    operation: EVERYTHING if operation is AclOperation.ALL else bits(operation) for operation in AclOperation
+}
+ALLOWED: dict[int, int] = {operation: DENIED[operation] | IMPLIED.get(operation, 0) for operation in AclOperation}
 # Resource type, pattern type, name.
 Pattern = tuple[int, int, str]
 
 
 class Rules:
-    """An index of the cluster's ACLs, for lookups whose cost does not grow with their number."""
-
     def __init__(self) -> None:
         # By principal, then by pattern.
         self._acls: dict[str, dict[Pattern, list[Acl]]] = {}
@@ -54,7 +54,7 @@ class Rules:
             _count_down(self._prefix_lengths, len(acl.resource_name))
 
     def operations(self, principal: str, host: str, resource_type: int, name: str) -> int | None:
-        """What a principal may do with a resource, as a bit field; None when no ACL of anybody names the resource."""
+        """Return the operations that a principal may perform on a resource, as a bit field; None if no ACL names the resource."""
         patterns = [pattern for pattern in self._patterns_for(resource_type, name) if pattern in self._patterns]
         if not patterns:
             return None
@@ -68,7 +68,12 @@ class Rules:
 
     def allow_some(self, principal: str, host: str, resource_type: int, operation: AclOperation) -> bool:
         """Whether some ALLOW of the principal is not wholly covered by a DENY."""
-        patterns = (one for who in (principal, WILDCARD_PRINCIPAL) for one in self._acls.get(who, ()) if one[0] == resource_type)
+        patterns = (
+            pattern
+            for name in (principal, WILDCARD_PRINCIPAL)
+            for pattern in self._acls.get(name, ())
+            if pattern[0] == resource_type
+        )
         for acl in self._of(principal, host, patterns):
             if acl.permission_type == AclPermissionType.ALLOW and acl.operation in (operation, AclOperation.ALL):
                 covering = self._patterns_for(resource_type, acl.resource_name, literal=acl.pattern_type == PatternType.LITERAL)
@@ -77,7 +82,7 @@ class Rules:
         return False
 
     def _patterns_for(self, resource_type: int, name: str, *, literal: bool = True) -> Iterator[Pattern]:
-        """The patterns that would match a resource; unless `literal`, those that would match all that begin with `name`."""
+        """Yield the patterns that match a resource or, unless `literal`, that match every resource with the prefix `name`."""
         yield resource_type, PatternType.LITERAL, WILDCARD
         if literal:
             yield resource_type, PatternType.LITERAL, name
@@ -86,10 +91,10 @@ class Rules:
                 yield resource_type, PatternType.PREFIXED, name[:length]
 
     def _of(self, principal: str, host: str, patterns: Iterable[Pattern]) -> Iterator[Acl]:
-        """The ACLs with these patterns that are about a principal at a host."""
-        own, everybodys = self._acls.get(principal, {}), self._acls.get(WILDCARD_PRINCIPAL, {})
+        """Yield the ACLs with these patterns that apply to a principal at a host."""
+        own, wildcard = self._acls.get(principal, {}), self._acls.get(WILDCARD_PRINCIPAL, {})
         for pattern in patterns:
-            for acl in (*own.get(pattern, ()), *everybodys.get(pattern, ())):
+            for acl in (*own.get(pattern, ()), *wildcard.get(pattern, ())):
                 if acl.host in (WILDCARD, host):
                     yield acl
 

@@ -1,7 +1,7 @@
-"""Kafka's StandardAuthorizer: super users may do everything, the others what the ACLs of the metadata image say.
+"""Implements Kafka's StandardAuthorizer: super users may do everything, and the ACLs in the metadata decide for all others.
 
-Invariants: until the image has caught up with the log, only super users are allowed anything; a cached decision is dropped with
-any change of the ACLs. Bounds: `CACHED_MAX` decisions, `LINES_MAX` lines of the log in `LINES_MS`.
+Until the metadata image has caught up with the log, only super users are allowed anything. Up to `CACHED_MAX` decisions are
+cached, and any change of the ACLs clears the cache.
 """
 
 import logging
@@ -18,7 +18,7 @@ from tinykraft.metadata.image import MetadataImage
 from tinykraft.principal import THIS_NODE, Caller, Principal, acl_host
 
 log = logging.getLogger("tinykraft.authorizer")
-# A name that is longer than a topic's can be is not cached: a group id may have 32 kB.
+# Names longer than the longest topic name are not cached, since a group id may have 32 kB.
 CACHED_MAX, CACHED_NAME_MAX = 50_000, 249
 LINES_MAX, LINES_MS = 100, 60_000
 SHOWN_CHARACTERS = 250
@@ -92,30 +92,30 @@ class StandardAuthorizer(Authorizer):
 
 
 class DenialLog:
-    """A line for each denial. Clients ask again and again, so within `LINES_MS` a line is not repeated; the rest is counted."""
+    """Logs at most `LINES_MAX` distinct denials in `LINES_MS`, because clients keep retrying. The others are only counted."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
-        self._said: set[str] = set()
-        self._unsaid = 0
+        self._logged: set[str] = set()
+        self._suppressed = 0
 
     def note(self, caller: Caller, permission: Permission, name: str, hint: str) -> None:
-        if len(self._said) < LINES_MAX and (line := _line(caller, permission, name) + hint) not in self._said:
-            if not self._said:
+        if len(self._logged) < LINES_MAX and (line := _line(caller, permission, name) + hint) not in self._logged:
+            if not self._logged:
                 self._clock.call_at(self._clock.monotonic_ms() + LINES_MS, self._sum_up)
-            self._said.add(line)
+            self._logged.add(line)
             log.warning("%s", line)
         else:
-            self._unsaid += 1
+            self._suppressed += 1
 
     def _sum_up(self) -> None:
-        if self._unsaid:
-            log.warning("denied %d more times in %d seconds", self._unsaid, LINES_MS // 1000)
-        self._said, self._unsaid = set(), 0
+        if self._suppressed:
+            log.warning("denied %d more times in %d seconds", self._suppressed, LINES_MS // 1000)
+        self._logged, self._suppressed = set(), 0
 
 
 def _line(caller: Caller, permission: Permission, name: str) -> str:
-    """Whatever a client has chosen is quoted and cut, so that it forges no line."""
+    """Format a denial. Text that the client chose is quoted and truncated, so that it cannot forge a log line."""
     principal, name, client = (text[:SHOWN_CHARACTERS] for text in (str(caller.principal), name, caller.client_id or ""))
     what = f"{permission.operation.name} on {permission.resource_type.name} {name!r}"
     return f"denied {what} to {principal!r} at {acl_host(caller.client_host)}, client {client!r}"
