@@ -1,6 +1,6 @@
-"""The clock port: the only way the node learns the time or asks to be called later.
+"""Defines the clock interface, the only way in which a node reads the time or schedules a callback.
 
-Two times: monotonic for deadlines, wall for what is written into records. All callbacks run on the node's one thread.
+Monotonic time is for deadlines, and wall time is for timestamps in records. All callbacks run on the node's single thread.
 """
 
 from collections.abc import Callable
@@ -8,15 +8,11 @@ from typing import Protocol
 
 
 class Timer(Protocol):
-    """A scheduled callback."""
-
     def cancel(self) -> None:
-        """Forget the callback; harmless when it already ran."""
+        """Cancel the callback. Does nothing if it has already run."""
 
 
 class Clock(Protocol):
-    """Time and deferred calls, in milliseconds."""
-
     def monotonic_ms(self) -> int:
         """Milliseconds from an arbitrary start; never goes back."""
 

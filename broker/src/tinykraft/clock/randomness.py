@@ -1,11 +1,11 @@
-"""Randomness as a port: ids and jitter come from here, so that a simulation repeats them from its seed."""
+"""Provides all of a node's randomness, such as ids and jitter, so that a simulation can reproduce it from a seed."""
 
 import random
 import uuid
 
 
 class Randomness:
-    """The real implementation draws from the system; a seed makes the simulated one."""
+    """Draws from the operating system or, with a seed, from a deterministic generator."""
 
     def __init__(self, seed: int | str | None = None) -> None:
         self._rng: random.Random = random.SystemRandom() if seed is None else random.Random(seed)
@@ -13,9 +13,9 @@ class Randomness:
     def uuid4(self) -> uuid.UUID:
         """A random uuid that does not begin with a dash in Kafka's spelling (Kafka's tools would take it for an option)."""
         while True:
-            made = uuid.UUID(int=self._rng.getrandbits(128), version=4)
-            if made.bytes[0] >> 2 != 62:
-                return made
+            candidate = uuid.UUID(int=self._rng.getrandbits(128), version=4)
+            if candidate.bytes[0] >> 2 != 62:
+                return candidate
 
     def randint(self, first: int, last: int) -> int:
         """From `first` to `last`, both included."""

@@ -6,8 +6,6 @@ from collections.abc import Callable
 
 
 class RealClock:
-    """Time of this machine; callbacks on `loop`."""
-
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
 
@@ -18,7 +16,7 @@ class RealClock:
         return time.time_ns() // 1_000_000
 
     def call_at(self, deadline_ms: int, callback: Callable[[], None]) -> asyncio.TimerHandle:
-        # In whole milliseconds, as uvloop counts: rounded down, a timer would come early, and be set again until its time.
+        # uvloop rounds delays down to whole milliseconds, so a fractional one would fire early and be set again.
         return self._loop.call_later(max(0, deadline_ms - self.monotonic_ms()) / 1000, callback)
 
     def call_soon(self, callback: Callable[[], None]) -> None:

@@ -1,7 +1,7 @@
-"""The simulated implementation of the clock: a heap of callbacks and a time that jumps to the next of them.
+"""Simulates the clock with a heap of callbacks and a virtual time that jumps to the next of them.
 
-`SimulatedClock` is the time of the whole simulation, `NodeClock` what one node sees of it: its own wall clock, and callbacks
-that die with the node. A node can be paused: time continues, and callbacks that were due meanwhile run when it resumes.
+`SimulatedClock` is the time of the whole simulation. `NodeClock` is one node's view of it, with its own wall clock and callbacks
+that are dropped when the node crashes. While a node is paused, time continues, and its due callbacks run when it resumes.
 """
 
 import heapq
@@ -11,8 +11,6 @@ WALL_START_MS = 1_700_000_000_000
 
 
 class SimulatedTimer:
-    """A callback on the heap."""
-
     __slots__ = ("callback",)
 
     def __init__(self, callback: Callable[[], None]) -> None:
@@ -23,7 +21,7 @@ class SimulatedTimer:
 
 
 class SimulatedClock:
-    """Virtual time for everything in one simulation. Ties run in the order in which they were asked for."""
+    """Virtual time for a whole simulation. Callbacks with the same deadline run in the order in which they were scheduled."""
 
     def __init__(self) -> None:
         self.now_ms = 0
@@ -62,7 +60,7 @@ class SimulatedClock:
         return self._heap[0][0] if self._heap else None
 
     def run_until(self, deadline_ms: int) -> None:
-        """Run everything that is due up to a time, and go there."""
+        """Run all callbacks that are due up to `deadline_ms`, and advance the time to it."""
         while (due := self.next_ms()) is not None and due <= deadline_ms:
             self.step()
         self.now_ms = max(self.now_ms, deadline_ms)
@@ -75,7 +73,7 @@ class NodeClock:
         self._clock = clock
         self._incarnation = 0
         self.wall_offset_ms = wall_offset_ms
-        # What was due while the node was paused; None while it is not.
+        # The callbacks that became due during a pause; None while the node is running.
         self._held: list[Callable[[], None]] | None = None
 
     def monotonic_ms(self) -> int:
@@ -102,17 +100,16 @@ class NodeClock:
         self.call_at(self._clock.now_ms, callback)
 
     def crash(self) -> None:
-        """The node died: whatever it has asked for is never called."""
+        """Drop all callbacks that the node has scheduled."""
         self._incarnation += 1
         self._held = None
 
     def pause(self) -> None:
-        """The node does nothing until `resume`; harmless when it does nothing already."""
+        """Hold back the node's callbacks until `resume`. Does nothing if the node is already paused."""
         if self._held is None:
             self._held = []
 
     def resume(self) -> None:
-        """The node resumes, and runs the callbacks that were due meanwhile."""
         held, self._held = self._held, None
         for run in held or []:
             self._clock.call_soon(run)

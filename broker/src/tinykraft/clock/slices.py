@@ -1,7 +1,7 @@
-"""Background work in slices: all of it together gets a bounded part of each turn of the loop, and the rest is for requests.
+"""Runs background work in time slices, so that it takes a bounded part of each event loop turn and requests get the rest.
 
-Work is an iterator: each step should take less than a millisecond. Works take turns, one step each. In the simulation no time
-passes within a turn, so the number of steps is bounded as well.
+A job is an iterator whose steps should each take less than a millisecond. Jobs run round-robin, one step at a time. In the
+simulation no time passes within a turn, so the number of steps is bounded as well.
 """
 
 from collections import deque
@@ -16,7 +16,7 @@ STEPS_PER_TURN = 20
 # How many small objects one step frees.
 FREED_PER_STEP = 500
 T = TypeVar("T")
-# Work that has a result.
+# A job that returns a result.
 Steps = Generator[None, None, T]
 
 
@@ -41,22 +41,20 @@ def clear_in_steps(*mappings: dict[Any, Any]) -> Iterator[None]:
 
 
 class Slices:
-    """Runs a node's background work in time slices, so that it takes a bounded part of each turn of the loop."""
-
     def __init__(self, clock: Clock) -> None:
         self.clock = clock
         self._work: deque[Iterator[None]] = deque()
-        # When background work began in this turn, None before it did; and its steps so far.
+        # When background work began in this turn (None until it does), and how many steps it has taken.
         self._began_ms: int | None = None
         self._steps = 0
 
     def add(self, work: Iterator[None]) -> None:
-        """Do this step by step. The first step is done at once when this turn has time for it: mostly there is no other."""
+        """Schedule a job. Its first step runs at once if this turn has time left, since most jobs have only one step."""
         if not self.take_step() or next(work, work) is None:
             self._work.append(work)
 
     def take_step(self) -> bool:
-        """Whether this turn has time for another step, which the caller does at once."""
+        """Return whether this turn has time for another step, which the caller must then run at once."""
         now = self.clock.monotonic_ms()
         if self._began_ms is None:
             self._began_ms, self._steps = now, 0
@@ -73,7 +71,7 @@ class Slices:
 
 
 class WorkPool:
-    """Work that holds much memory: at most `size` take turns, and the others wait in order, as in a thread pool."""
+    """Limits jobs that hold much memory: at most `size` run concurrently, and the others wait in order, as in a thread pool."""
 
     def __init__(self, slices: Slices, size: int) -> None:
         self.slices = slices
