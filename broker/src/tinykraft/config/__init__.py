@@ -1,4 +1,4 @@
-"""Settings under Kafka's names: one (`setting`), all (`definitions`), where values come from (`sources`), typed (`broker`)."""
+"""Broker and topic settings under Kafka's names. `definitions` lists them, `sources` reads them, and `broker` validates them."""
 
 from tinykraft.config.broker import BrokerConfig, TopicConfig
 from tinykraft.config.setting import ConfigError

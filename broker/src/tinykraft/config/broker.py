@@ -45,13 +45,13 @@ SUGGESTIONS_MAX = 2
 PLAINTEXT = SecurityProtocol.PLAINTEXT
 INTER_BROKER_PROTOCOL = "security.inter.broker.protocol"
 PATHS = ("log.dirs", "log.dir", "metadata.log.dir")
-# What a shell would have made something else of, and how to write it instead.
+# Shell syntax that is not expanded in a path, each with advice for the user.
 NOT_EXPANDED = (
     (re.compile(r"""["'\u2018\u2019\u201c\u201d]"""), "quotes are part of the name; leave them out"),
     (re.compile(r"^~"), "~ is a directory of that name, not the home directory; write the full path"),
     (re.compile(r"\$[{\w]|%\w+%"), "variables are not expanded; write the full path"),
     (re.compile(r"\s#"), "the comment is part of the name; give it a line of its own"),
-    # In a file, its backslashes have become escapes: `\tmp` begins with a tab.
+    # A properties file turns backslashes into escapes, so `\tmp` begins with a tab.
     (re.compile(r"^[A-Za-z]:|[\\\t\n\r\f]"), "this is a path of Windows; write one of this system, with /"),
 )
 
@@ -67,8 +67,6 @@ class Endpoint:
 
 @dataclass(frozen=True)
 class Voter:
-    """One member of the quorum."""
-
     node_id: int
     host: str
     port: int
@@ -123,18 +121,18 @@ class BrokerConfig:
     replica_fetch_backoff_ms: int
 
     def __init__(self, settings: Mapping[str, str]) -> None:
-        """`settings`: names to texts. Raises ConfigError that names the first invalid one."""
+        """Parse and validate the settings. Raises ConfigError that names the first invalid one."""
         self._done_without = {name: text for name, text in settings.items() if can_do_without(name, text)}
         if "zookeeper.connect" in settings and "process.roles" not in settings:
             # Kafka 4 refuses this too. Such a broker must not become a cluster of its own.
             raise ConfigError("zookeeper.connect is not a setting of Kafka 4, which has no ZooKeeper: set process.roles")
         self._ignored = sorted(filter(is_unknown, settings))
         self.given: dict[str, Any] = {}
-        # Of the JAAS file, if the command line has read one.
+        # The sections of the JAAS file, if the command line has read one.
         self.jaas_sections: Mapping[str, list[LoginModule]] = {}
         # The result of `sources.unknown_variables`, if the command line has read the environment.
         self.unknown_variables: Mapping[str, str] = {}
-        # SCRAM users that variables name: a new cluster begins with them, and with those of `format`.
+        # The SCRAM users from environment variables. A new cluster starts with them, and with those given to `format`.
         self.first_users: Sequence[Record] = ()
         # What a node that is not among the static voters advertises for a listener on every address. The command line sets it.
         self.host_name = "localhost"
@@ -144,9 +142,9 @@ class BrokerConfig:
                 self.given[setting.name] = setting.parse_given(text)
         values = self.given | {setting.name: self._value_of(setting) for setting in (*BROKER_SETTINGS, *TOPIC_ONLY)}
         if values["queued.max.request.bytes"] <= 0:
-            # In Kafka that is no bound; here everything has one.
+            # In Kafka that means unlimited, but here every buffer is bounded.
             values["queued.max.request.bytes"] = BY_NAME["queued.max.request.bytes"].default
-        # A cluster that is set up for groups is set up for transactions and share groups: on one broker, and as safely on three.
+        # The transaction and share topics default to the replication factor of the offsets topic, which suits the cluster's size.
         for topic in ("transaction.state.log", "share.coordinator.state.topic"):
             replicas = self.given.get(f"{topic}.replication.factor", values["offsets.topic.replication.factor"])
             values[f"{topic}.replication.factor"] = replicas
@@ -192,7 +190,7 @@ class BrokerConfig:
         return [*self.given, *self._done_without, *self._ignored]
 
     def given_text(self, name: str) -> str | None:
-        """The value that a setting was given at the start, also one that has no effect. That of an unknown one is hidden."""
+        """Return a setting's value as given at the start, even if it has no effect. The value of an unknown one is hidden."""
         if name == "broker.id":
             return str(self.node_id)
         if name in self._ignored:
@@ -208,7 +206,7 @@ class BrokerConfig:
         return value * coarser.unit_ms // setting.unit_ms if value >= 0 else value
 
     def without_effect(self) -> list[str]:
-        """Settings that were given but have no effect, with the reason; without those in Kafka's shipped files."""
+        """Return a warning for the given settings that have no effect, except those in Kafka's shipped files."""
         found = []
         for name, value in self.given.items():
             setting = _find(name)
@@ -225,7 +223,7 @@ class BrokerConfig:
         return found + ignored_lines(self._ignored)
 
     def doubtful_paths(self) -> list[str]:
-        """Paths that are taken letter by letter, as by Kafka, but look as if they were written for a shell."""
+        """Return a warning for each path that contains shell syntax. Like Kafka, this broker takes paths literally."""
         paths = {name: self.given_text(name) or "" for name in PATHS}
         return [f"{name}={path}: {hint}" for name, path in paths.items() for sign, hint in NOT_EXPANDED if sign.search(path)]
 
@@ -392,10 +390,10 @@ class BrokerConfig:
             )
 
     def _names_another_controller(self) -> bool:
-        """Kafka's shipped files name the node itself as the only bootstrap server."""
+        """Return whether a bootstrap server is another node. Kafka's shipped files name only the node itself."""
         endpoints = [*self.listeners, *self.advertised.values()]
-        hosts = {"localhost", *(one.host.lower() for one in endpoints)}
-        ports = {one.port for one in endpoints if one.name in self.controller_listener_names}
+        hosts = {"localhost", *(endpoint.host.lower() for endpoint in endpoints)}
+        ports = {endpoint.port for endpoint in endpoints if endpoint.name in self.controller_listener_names}
         servers = self.quorum_bootstrap_servers
         return len(servers) > 1 or any(host.lower() not in hosts or port not in ports for host, port in servers)
 
@@ -413,7 +411,7 @@ class BrokerConfig:
         return self.is_controller and len(self.voters) <= 1 and not self.joins_quorum
 
     def listens_on(self, listener: str) -> bool:
-        """A broker-only node has settings for the controller listener, but only connects to it."""
+        """Return whether this node binds the listener. A broker-only node only connects to the controller listener."""
         return any(endpoint.name == listener for endpoint in self.listeners)
 
     @property
@@ -477,7 +475,8 @@ class BrokerConfig:
     def advertised(self) -> dict[str, Endpoint]:
         """Endpoints by listener name; a listener without an advertised address uses its bound one."""
         found = {endpoint.name: endpoint for endpoint in self.listeners}
-        return found | {e.name: e for e in (_endpoint("advertised.listeners", t) for t in self.value("advertised.listeners"))}
+        advertised = (_endpoint("advertised.listeners", text) for text in self.value("advertised.listeners"))
+        return found | {endpoint.name: endpoint for endpoint in advertised}
 
     @property
     def voters(self) -> list[Voter]:
@@ -492,10 +491,7 @@ class BrokerConfig:
 
 
 class TopicConfig:
-    """The settings of one topic: its own, with the broker's as defaults.
-
-    The controller checked them when they were set, but a controller that runs Apache Kafka allows more.
-    """
+    """A topic's settings, with the broker's as defaults. Invalid ones, which a Kafka controller may allow, are ignored."""
 
     segment_bytes: int
     segment_ms: int

@@ -1,7 +1,7 @@
 """Every setting as data: name, type, default, bounds, meaning, and the topic setting for which it is the default.
 
 Names and defaults are those of Apache Kafka 4.3 (``KafkaConfig``, ``LogConfig``, ``GroupCoordinatorConfig``). Kafka's settings
-that this broker lacks are in `later`: none is silently ignored. Leaves out: reading a value (`setting`).
+that this broker lacks are in `later`: none is silently ignored. `setting` parses the values.
 """
 
 from typing import Any
@@ -109,12 +109,7 @@ BROKER_SETTINGS = (
         "Interval between the no-op records of an idle controller; 0 for none.",
         low=0,
     ),
-    Setting(
-        "controller.quorum.bootstrap.servers",
-        "list",
-        (),
-        "The endpoints of a quorum with dynamic voters.",
-    ),
+    Setting("controller.quorum.bootstrap.servers", "list", (), "The endpoints of a quorum with dynamic voters."),
     Setting("controller.quorum.auto.join.enable", "boolean", False, "Whether this controller adds itself to a dynamic quorum."),
     Setting("log.dirs", "list", (), "The directory of all data; one for now."),
     Setting("log.dir", "string", "/tmp/board-broker-logs", "The data directory when log.dirs is not set."),  # noqa: S108

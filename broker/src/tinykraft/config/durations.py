@@ -11,7 +11,7 @@ DURATION = re.compile(
 
 
 def parse_duration_ms(text: str) -> int | None:
-    """None when the text is not of the form PnDTnHnMn.nS, or is millions of years. The result may be negative."""
+    """Parse PnDTnHnMn.nS into milliseconds, which may be negative. Return None if the text is malformed or overflows."""
     found = DURATION.fullmatch(text)
     if found is None or text[-1] in "PpTt":
         return None

@@ -1,4 +1,4 @@
-"""Says which broker settings can be stored at run time, and with which values. Source: ``DynamicBrokerConfig``.
+"""Decides which broker settings can be stored at run time, and with which values. Source: ``DynamicBrokerConfig``.
 
 These are all that Apache Kafka 4.3 stores, also unknown names. Only those that are marked `dynamic` take effect here
 (`BrokerConfig.changed_by`). The others are never applied, so none of them can prevent a start.
@@ -48,7 +48,7 @@ def is_dynamic(name: str) -> bool:
 
 
 def check_name(name: str, *, for_all_brokers: bool) -> None:
-    """Raise ConfigError if this name cannot be stored. The words are Kafka's, since its tools print them."""
+    """Raise ConfigError if this name cannot be stored. The wording is Kafka's, since its tools print it."""
     if name.startswith(LISTENER_PREFIX):
         is_per_broker = base_name(name) not in _CLUSTER_WIDE_OVERRIDES
     elif definition(name).type == "unknown":
@@ -74,7 +74,7 @@ def stored_text(name: str, text: str) -> str:
     value = setting.parse_given(text)
     if setting.type == "class" and not value.startswith("org.apache.kafka."):
         raise ConfigError(f"{name}={value} is not allowed: it takes a class of Kafka's own, since no other can be loaded")
-    if name == "max.connections.per.ip.overrides" and not all(re.fullmatch(r".+:\s*\d+\s*|", one) for one in value.split(",")):
+    if name == "max.connections.per.ip.overrides" and not all(re.fullmatch(r".+:\s*\d+\s*|", pair) for pair in value.split(",")):
         raise ConfigError(f"{name}={value} is not allowed: it takes a list of host:number")
     return value.value if isinstance(value, Password) else setting.render(value)
 

@@ -1,4 +1,4 @@
-"""Settings for DescribeConfigs: the value, its source, and the values behind it. Source: ``ConfigHelper``."""
+"""Builds DescribeConfigs entries: each setting's value, source and synonyms, as Kafka's ``ConfigHelper`` does."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
@@ -56,8 +56,6 @@ class Synonym:
 
 @dataclass(frozen=True)
 class ConfigEntry:
-    """One setting in a response."""
-
     name: str
     value: str | None
     source: ConfigSource
@@ -71,14 +69,11 @@ class ConfigEntry:
 
 @dataclass(frozen=True)
 class DynamicSettings:
-    """Broker settings changed at run time: for one broker, and for all."""
-
     own: Mapping[str, str] = field(default_factory=dict)
     cluster: Mapping[str, str] = field(default_factory=dict)
 
 
 def topic_entries(broker: BrokerConfig, overrides: Mapping[str, str], dynamic: DynamicSettings) -> list[ConfigEntry]:
-    """Every setting of a topic, by name."""
     found = []
     for name, setting in sorted(TOPIC_SETTINGS.items()):
         synonyms = [Synonym(name, overrides[name], ConfigSource.TOPIC)] if name in overrides else []
@@ -90,7 +85,6 @@ def topic_entries(broker: BrokerConfig, overrides: Mapping[str, str], dynamic: D
 
 
 def group_entries(broker: BrokerConfig, overrides: Mapping[str, str], dynamic: DynamicSettings) -> list[ConfigEntry]:
-    """Every setting of a group, by name."""
     found = []
     for name, setting in sorted(GROUP_SETTINGS.items()):
         synonyms = [Synonym(name, overrides[name], ConfigSource.GROUP)] if name in overrides else []
@@ -116,7 +110,7 @@ def _broker_entry(broker: BrokerConfig, name: str, dynamic: DynamicSettings) -> 
     if base == name:
         synonyms = _broker_synonyms(broker, setting, dynamic)
     else:
-        # The setting for all listeners stands behind the one for this listener.
+        # A listener's setting falls back to the one for all listeners.
         synonyms = _broker_synonyms(broker, replace(setting, default=None, coarser=""), dynamic)
         synonyms += _broker_synonyms(broker, definition(base), dynamic)
     if base in BY_NAME and is_dynamic(base) and not setting.dynamic:
@@ -153,7 +147,7 @@ def _default_text(setting: Setting) -> str | None:
 
 
 def _entry(name: str, setting: Setting, default: str | None, synonyms: list[Synonym], *, read_only: bool = False) -> ConfigEntry:
-    """`default`: the value without any synonym."""
+    """Build an entry from the first synonym, or from `default` if there is none."""
     value, source = (synonyms[0].value, synonyms[0].source) if synonyms else (default, ConfigSource.DEFAULT)
     sensitive = setting.type in ("password", "unknown")
     if sensitive:

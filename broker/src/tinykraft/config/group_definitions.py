@@ -1,7 +1,7 @@
 """The broker's settings for consumer groups (KIP-848) and share groups (KIP-932), as data.
 
 Names, defaults and bounds are those of Apache Kafka 4.3 (``GroupCoordinatorConfig``, ``ShareGroupConfig``,
-``ShareCoordinatorConfig``). Leaves out: what a single group sets for itself (`groups`).
+``ShareCoordinatorConfig``). The settings of a single group are in `groups`.
 """
 
 import re
@@ -12,7 +12,7 @@ from typing import Any
 from tinykraft.config.setting import ConfigError, Setting
 
 KINDS = ("consumer", "share")
-# By setting: the names of the assignors that exist, each with the class by which Kafka knows it as well.
+# The supported assignors of each setting, each with its Java class name, which Kafka accepts as well.
 ASSIGNORS = {
     "group.consumer.assignors": {"uniform": "UniformAssignor", "range": "RangeAssignor"},
     "group.share.assignors": {"simple": "SimpleAssignor"},
@@ -21,13 +21,13 @@ ASSIGNOR_PACKAGE = "org.apache.kafka.coordinator.group.assignor."
 
 
 def bound_names(name: str) -> tuple[str, str]:
-    """The settings that say how low and how high a group may set what `group.KIND.…` is the default of."""
+    """Return the names of the settings that hold the minimum and the maximum for a group's own value of `name`."""
     group, kind, rest = name.split(".", 2)
     return f"{group}.{kind}.min.{rest}", f"{group}.{kind}.max.{rest}"
 
 
 def _bounded(setting: Setting, lowest: tuple[int, ...], highest: tuple[int, ...]) -> Iterator[Setting]:
-    """A default for groups, and its bounds. Each bound is its default, then its own range if that differs from the setting's."""
+    """Yield a setting and its two bounds. Each bound is its default, then its own range if that is not the setting's."""
     yield setting
     for name, word, (default, *limits) in zip(bound_names(setting.name), ("lowest", "highest"), (lowest, highest), strict=True):
         low, high = limits or (setting.low, setting.high)
@@ -120,12 +120,14 @@ GROUP_COORDINATOR_SETTINGS = (
     ),
     Setting("share.coordinator.write.timeout.ms", "int", 5000, "Maximum wait for the replicas of __share_group_state.", low=1),
 )
-# The defaults of what a group may set, within bounds.
-BOUNDED = tuple(one.name.replace(".min.", ".") for one in GROUP_COORDINATOR_SETTINGS if re.match(r"group\.\w+\.min\.", one.name))
+# The broker settings that a group may override within bounds.
+BOUNDED = tuple(
+    setting.name.replace(".min.", ".") for setting in GROUP_COORDINATOR_SETTINGS if re.match(r"group\.\w+\.min\.", setting.name)
+)
 
 
 def known_assignors(name: str, given: tuple[str, ...]) -> tuple[str, ...]:
-    """The short names of those that exist here; all that exist when that leaves none."""
+    """Return the short names of the given assignors that are supported, or of all supported ones if that leaves none."""
     names = {text: short for short, cls in ASSIGNORS[name].items() for text in (short, ASSIGNOR_PACKAGE + cls)}
     return tuple(dict.fromkeys(names[text] for text in given if text in names)) or tuple(ASSIGNORS[name])
 

@@ -1,6 +1,6 @@
 """The settings of one consumer group or share group: its own (resource type GROUP), with the broker's as defaults.
 
-Source: ``GroupConfig``. Leaves out: where they are stored (`metadata.group_configs`).
+Source: ``GroupConfig``. They are stored by `metadata.group_configs`.
 """
 
 from collections.abc import Mapping
@@ -49,9 +49,7 @@ GROUP_SETTINGS = {
 
 
 def find_group(name: str) -> Setting:
-    """The setting of groups with that name, without the broker's upper bound; raises ConfigError with the nearest name if there
-    is none.
-    """
+    """Return a group setting without the broker's upper bound. Raises ConfigError, with a suggestion, for an unknown name."""
     if name not in GROUP_SETTINGS:
         raise ConfigError(f"Unknown group config name: {name}{nearest(name, list(GROUP_SETTINGS))}")
     return replace(GROUP_SETTINGS[name], name=name, high=None)
@@ -66,7 +64,7 @@ def parse_group(name: str, text: str) -> Any:
 
 
 def check_group(broker: BrokerConfig, own: Mapping[str, str]) -> None:
-    """Raises ConfigError if a group may not have these settings. The words are Kafka's, since its tools print them."""
+    """Raises ConfigError if a group may not have these settings. The wording is Kafka's, since its tools print it."""
     for name, text in own.items():
         value = parse_group(name, text)
         if (allowed := _within_bounds(broker, name, value)) != value:
@@ -77,14 +75,12 @@ def check_group(broker: BrokerConfig, own: Mapping[str, str]) -> None:
 
 
 class GroupConfig:
-    """The settings of one group, with the broker's as defaults.
-
-    Another controller may have allowed more than this broker does: such values move to the nearest bound.
-    """
+    """A group's settings, with the broker's as defaults. Values are clamped, since another controller may allow more."""
 
     def __init__(self, broker: BrokerConfig, own: Mapping[str, str]) -> None:
         self.values = {
-            name: broker.value(one.name) if one.name in BY_NAME else one.default for name, one in GROUP_SETTINGS.items()
+            name: broker.value(setting.name) if setting.name in BY_NAME else setting.default
+            for name, setting in GROUP_SETTINGS.items()
         }
         for name, text in own.items():
             with suppress(ConfigError):
@@ -106,7 +102,7 @@ def _duration_ms(reset: str) -> int | None:
 
 
 def _within_bounds(broker: BrokerConfig, name: str, value: Any) -> Any:
-    """The broker's own default is always allowed."""
+    """Clamp a value to the broker's bounds, which are widened to include the broker's own default."""
     default = GROUP_SETTINGS[name].name
     if default not in BOUNDED:
         return value

@@ -86,7 +86,7 @@ sasl.oauthbearer.assertion.template.file security.providers ssl.keymanager.algor
 ssl.secure.random.implementation ssl.trustmanager.algorithm=PKIX
 """,
 }
-# Further ones, which Kafka changes at run time for all brokers: name, type, default, lowest value.
+# More unsupported settings, which Kafka can change at run time for all brokers: name, type, default and lowest value.
 _DYNAMIC = (
     ("background.threads", "int", 10, 1),
     ("follower.fetch.last.tiered.offset.enable", "boolean", False, None),
@@ -170,7 +170,7 @@ def is_tuning(name: str) -> bool:
 
 
 def can_do_without(name: str, text: str) -> bool:
-    """Whether this is a setting of Kafka's that this broker lacks, and that is accepted with this value."""
+    """Return whether this is an unsupported Kafka setting that can safely be ignored with this value."""
     name = base_name(name)
     return name in TUNING or (name in LATER and "".join(text.split()).lower() == DEFAULTS.get(name, "").lower())
 

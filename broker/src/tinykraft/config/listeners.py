@@ -1,4 +1,4 @@
-"""What differs between listeners: their security protocols, and settings such as `listener.name.internal.ssl.client.auth`.
+"""Resolves per-listener settings: security protocols, and overrides such as `listener.name.internal.ssl.client.auth`.
 
 Source: ``AbstractKafkaConfig``, ``ListenerName``, ``AbstractConfig.valuesWithPrefixOverride``.
 """
@@ -16,7 +16,6 @@ PER_LISTENER = {setting.name: setting for setting in BROKER_SETTINGS if setting.
 
 
 def is_loopback(host: str) -> bool:
-    """Whether every machine takes this host for itself."""
     return host.lower().strip("[]") in ("localhost", "::1") or host.startswith("127.")
 
 
@@ -57,7 +56,7 @@ def security_protocols(pairs: Sequence[str], names: Sequence[str]) -> dict[str, 
 
 
 def _protocols_by_name(names: Sequence[str]) -> dict[str, SecurityProtocol]:
-    """Without a map. Beside a secured listener, none is left open just because nobody named its protocol."""
+    """Derive the protocols from the listeners' names. If one is secured, no other may default to PLAINTEXT by accident."""
     found = {name: SecurityProtocol.__members__.get(name, SecurityProtocol.PLAINTEXT) for name in names}
     unnamed = [name for name in names if name not in SecurityProtocol.__members__]
     secured = [protocol for protocol in found.values() if protocol is not SecurityProtocol.PLAINTEXT]

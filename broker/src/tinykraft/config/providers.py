@@ -1,7 +1,7 @@
-"""Values that come from elsewhere: `${provider:key}` and `${provider:path:key}`, as in the files of Strimzi (KIP-421).
+"""Resolves config providers: `${provider:key}` and `${provider:path:key}` in values, as in Strimzi's files (KIP-421).
 
-Kafka's three providers are served, once, at the start. Where one has no value Kafka leaves the text as it is; here that is
-refused, as it could become a password. Source: ``ConfigTransformer``.
+Kafka's three providers are supported, and are read once at the start. Kafka leaves a reference without a value as it is; here it
+is an error, because the text could become a password. Source: ``ConfigTransformer``.
 """
 
 import posixpath
@@ -30,7 +30,7 @@ class Providers:
     read: Callable[[str], str | None]
 
     def resolved(self) -> dict[str, str]:
-        """The other settings, with their values filled in."""
+        """Return all settings except those of the providers, with their references replaced."""
         others = {name: text for name, text in self.settings.items() if not name.startswith(PROVIDERS)}
         return {name: _VARIABLE.sub(partial(self._replacement, name), text) for name, text in others.items()}
 
@@ -65,6 +65,8 @@ class Providers:
             raise ConfigError(f"{name}={pattern} is not a regular expression: {error}") from None
 
     def _check_path(self, name: str, path: str) -> None:
-        allowed = [posixpath.normpath(one.strip()) for one in self.settings.get(name, "").split(",") if one.strip()]
-        if allowed and not any(f"{path}/".startswith(posixpath.join(one, "")) for one in allowed):
+        allowed = [
+            posixpath.normpath(directory.strip()) for directory in self.settings.get(name, "").split(",") if directory.strip()
+        ]
+        if allowed and not any(f"{path}/".startswith(posixpath.join(directory, "")) for directory in allowed):
             raise ConfigError(f"{name} does not allow the path {path}")

@@ -1,7 +1,6 @@
-"""The settings that secure a node, as data, and the four security protocols of a listener.
+"""Defines the TLS, SASL, ACL and quota settings of a node, and the four security protocols of a listener.
 
-Names and defaults are those of Apache Kafka 4.3 (``SslConfigs``, ``BrokerSecurityConfigs``). Leaves out: which listener has
-which value (`listeners`).
+Names and defaults are those of Apache Kafka 4.3 (``SslConfigs``, ``BrokerSecurityConfigs``). `listeners` resolves overrides.
 """
 
 from enum import StrEnum
@@ -11,7 +10,7 @@ from tinykraft.config.setting import Password, Setting
 
 
 class SecurityProtocol(StrEnum):
-    """What a listener speaks, in the order of Kafka's ids."""
+    """A listener's security protocol. The order is that of Kafka's ids."""
 
     PLAINTEXT = "PLAINTEXT"
     SSL = "SSL"
@@ -20,7 +19,7 @@ class SecurityProtocol(StrEnum):
 
     @property
     def id(self) -> int:
-        """Its number in registrations."""
+        """The id of the protocol in broker registrations."""
         return list(SecurityProtocol).index(self)
 
     @property
@@ -91,7 +90,7 @@ _KAFKA = "org.apache.kafka.common.security"
 _OAUTH_PACKAGES = (f"{_KAFKA}.oauthbearer", f"{_KAFKA}.oauthbearer.secured")
 UNSECURED_VALIDATOR = f"{_KAFKA}.oauthbearer.internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler"
 _UNSECURED_LOGIN = f"{_KAFKA}.oauthbearer.internals.unsecured.OAuthBearerUnsecuredLoginCallbackHandler"
-# With these a node gets its own access token.
+# The settings with which a node gets its own access token.
 OAUTH_CLIENT_SETTINGS = (
     _of_mechanism("sasl.oauthbearer.token.endpoint.url", "string", "", "Where this node gets its own access token."),
     _of_mechanism("sasl.oauthbearer.client.credentials.client.id", "string", "", "Its client id there."),

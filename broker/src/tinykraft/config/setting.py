@@ -1,4 +1,4 @@
-"""One setting: its type and bounds, how its value is read from a text, and what is said when that is not allowed."""
+"""Defines `Setting`: the type and bounds of one setting, how its value is parsed, and the errors for invalid values."""
 
 import re
 import sys
@@ -19,7 +19,7 @@ class ConfigError(Exception):
 
 @dataclass(frozen=True)
 class Password:
-    """The value of a setting of type password. Only `value` gives it away: as text it is Kafka's placeholder."""
+    """The value of a password setting. It prints as Kafka's placeholder, and only `value` reveals it."""
 
     value: str = field(repr=False)
 
@@ -56,7 +56,7 @@ class Setting:
     # Whether `listener.name.LISTENER.` may stand before its name, and whether `listener.name.LISTENER.MECHANISM.` may too.
     per_listener: bool = False
     per_mechanism: bool = False
-    # What any negative number stands for at the start, where Kafka takes that for "no limit".
+    # The value that replaces any negative number at the start, where Kafka takes a negative one for "no limit".
     when_negative: int | None = None
     # For a list that is either a lone `*` or has entries of one form: their regular expression, and the form in words.
     wildcard_or: tuple[str, str] | None = None
@@ -81,12 +81,12 @@ class Setting:
         return text
 
     def parse_given(self, text: str) -> Any:
-        """As `parse`, at the start."""
+        """Parse a value that was given at the start, applying `when_negative`."""
         is_off = self.when_negative is not None and re.fullmatch(r"-[1-9]\d*", text.strip())
         return self.when_negative if is_off else self.parse(text)
 
     def parse_change(self, text: str) -> Any:
-        """As `parse`, for a topic or at run time."""
+        """Parse a value for a topic or for a change at run time. An `unsupported` setting allows only its default."""
         value = self.parse(text)
         if self.unsupported and value != self.default:
             raise ConfigError(f"{self.name}={text.strip()} is not supported yet: {self.unsupported}")
@@ -103,7 +103,7 @@ class Setting:
         return values
 
     def _password(self, text: str) -> Password:
-        """The other lines of a key that was cut short would be taken for names of settings, and shown in the next error."""
+        """Reject a truncated PEM key: its other lines would be parsed as names of settings, and shown in the next error."""
         if text.count("-----BEGIN") > text.count("-----END"):
             raise ConfigError(f"{self.name} ends before its line -----END; in a file, end every line but the last with \\")
         return Password(text)

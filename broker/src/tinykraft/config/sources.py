@@ -1,9 +1,8 @@
-"""The sources of settings: a properties file, KAFKA_* variables as in the apache/kafka image, KAFKA_CFG_* as in Bitnami's,
-and --override.
+"""Combines the sources of settings: a properties file, environment variables and --override, in rising precedence.
 
-Later ones take precedence in that order. Without a file the values of Kafka's shipped server.properties apply. A variable
-that names no broker setting of Kafka's (an application's KAFKA_BOOTSTRAP_SERVERS) is ignored, as by the image, and `foreign`
-reports it.
+The variables are KAFKA_* as in the apache/kafka image, and then KAFKA_CFG_* as in Bitnami's. Without a file, the values of
+Kafka's shipped server.properties apply. A variable that names no broker setting (such as an application's
+KAFKA_BOOTSTRAP_SERVERS) is ignored, as by the image, and `foreign` reports it.
 """
 
 import posixpath
@@ -18,8 +17,7 @@ from tinykraft.config.listeners import LISTENER_PREFIX, find_override
 from tinykraft.config.setting import ConfigError, shown
 from tinykraft.config.unknown import is_unknown, misspelt_protection, suggestion
 
-# The values of Kafka's shipped server.properties that differ from the built-in defaults. The other internal topics
-# follow `__consumer_offsets`.
+# The non-default values in Kafka's shipped server.properties. The other internal topics follow `__consumer_offsets`.
 SHIPPED = {
     "node.id": "1",
     "process.roles": "broker,controller",
@@ -32,7 +30,7 @@ VOTERS = "controller.quorum.voters"
 # A listener on every interface.
 ANY_HOST = ("", "0.0.0.0", "[::]", "::")
 BOOTSTRAP_SERVERS = "controller.quorum.bootstrap.servers"
-# Settings that begin so are read by `providers`, and never reach `BrokerConfig`.
+# Settings with this prefix are read by `providers`, and never reach `BrokerConfig`.
 PROVIDERS = "config.providers"
 PREFIX = "KAFKA_"
 BITNAMI_PREFIX = "KAFKA_CFG_"
@@ -42,7 +40,7 @@ OLD_NODE_ID = "broker.id"
 # In the images of Apache and Confluent these name files in `SECRETS`: a store, or a file that holds its password.
 SECRETS = "/etc/kafka/secrets"
 STORE_FILES = {f"KAFKA_SSL_{store}_FILENAME": f"KAFKA_SSL_{store}_LOCATION" for store in ("KEYSTORE", "TRUSTSTORE")}
-PASSWORD_FILES = {f"KAFKA_SSL_{one}_CREDENTIALS": f"KAFKA_SSL_{one}_PASSWORD" for one in ("KEY", "KEYSTORE", "TRUSTSTORE")}
+PASSWORD_FILES = {f"KAFKA_SSL_{store}_CREDENTIALS": f"KAFKA_SSL_{store}_PASSWORD" for store in ("KEY", "KEYSTORE", "TRUSTSTORE")}
 # From these, Bitnami's image derives settings (`cli.bitnami`).
 _BITNAMI_OWN = re.compile(
     r"KAFKA_(CLIENT_(USERS|PASSWORDS|LISTENER_NAME)|(INTER_BROKER|CONTROLLER)_(USER|PASSWORD)|CERTIFICATE_PASSWORD"
@@ -78,7 +76,7 @@ def from_environment(environment: Mapping[str, str]) -> dict[str, str]:
 
 
 def _keys(environment: Mapping[str, str]) -> dict[str, str]:
-    """Variables -> the settings that they would name, from the lowest to the highest precedence."""
+    """Map each variable to the setting that it would name, from the lowest to the highest precedence."""
     found = {}
     for name in sorted(environment, key=lambda name: (name.startswith(BITNAMI_PREFIX), name)):
         if name.startswith(PREFIX) and name not in NOT_SETTINGS and not _BITNAMI_OWN.fullmatch(name):
@@ -103,14 +101,13 @@ def with_secrets(environment: Mapping[str, str], read: Callable[[str], str | Non
             path = posixpath.join(SECRETS, environment[name])
             text = read(path) if name in PASSWORD_FILES else path
             if text is None:
-                # Without its value: people put the password itself there.
+                # The message omits the value, because users often put the password itself there.
                 raise ConfigError(f"{name} must name a file in {SECRETS} that holds the password; or set {meant} instead")
             found[meant] = text
     return found
 
 
 def cluster_id(environment: Mapping[str, str]) -> str | None:
-    """None when no variable names the cluster."""
     return next(filter(None, (environment.get(name, "").strip() for name in CLUSTER_IDS)), None)
 
 
@@ -151,7 +148,6 @@ def _meant(environment: Mapping[str, str]) -> dict[str, str]:
 
 
 def parse_override(text: str) -> tuple[str, str]:
-    """`key=value` of --override."""
     key, separator, value = text.partition("=")
     if not separator or not key.strip():
         raise ConfigError(f"--override {shown(text, text)} is not of the form key=value")
@@ -178,7 +174,7 @@ def combine(
 
 
 def _counts_when_empty(name: str) -> bool:
-    """Whether an empty value is looked at; else the setting has its default, or is unknown."""
+    """Return whether an empty value is kept. Otherwise it is dropped, so that the default applies."""
     return _may_be_empty(name) or name in SHIPPED
 
 
@@ -197,7 +193,7 @@ def _shipped(given: Mapping[str, str]) -> dict[str, str]:
 
 
 def _own_voter(given: Mapping[str, str]) -> str:
-    """Without a file this node is the only voter, at its controller listener; unless it is told where a quorum is."""
+    """Return this node as the only voter, at its controller listener, or nothing if bootstrap servers name a quorum."""
     if given.get(BOOTSTRAP_SERVERS):
         return ""
     settings = SHIPPED | dict(given)

@@ -1,4 +1,4 @@
-"""Decides what becomes of a name that is no broker setting of Apache Kafka 4.3.
+"""Decides how to treat a name that is not a broker setting of Apache Kafka 4.3.
 
 Kafka ignores such a name, and so does this broker, with a warning. The exception is a misspelt security setting in a file or an
 override, without which the broker would be less protected than its operator believes. A variable may be another program's, so it
@@ -90,5 +90,5 @@ def _suffixes(name: str) -> list[str]:
 
 
 def _printable(name: str) -> str:
-    """In a file, a line of a PEM key is read as a name if the line before it lacks its backslash."""
+    """Hide what may be a line of a PEM key, which is parsed as a name if the line before it lacks its backslash."""
     return HIDDEN if re.fullmatch(r"[A-Za-z0-9+/]{20,}", name) else name
