@@ -39,15 +39,15 @@ def create_acls(request: CreateAclsRequest, context: DecisionContext) -> Result[
     return Result(CreateAclsResponse(results=results), records)
 
 
-def _acl_of(one: AclCreation) -> Acl:
+def _acl_of(creation: AclCreation) -> Acl:
     return Acl(
-        one.resource_type,
-        one.resource_name,
-        one.resource_pattern_type,
-        one.principal,
-        one.host,
-        one.operation,
-        one.permission_type,
+        creation.resource_type,
+        creation.resource_name,
+        creation.resource_pattern_type,
+        creation.principal,
+        creation.host,
+        creation.operation,
+        creation.permission_type,
     )
 
 
@@ -75,7 +75,7 @@ def delete_acls(request: DeleteAclsRequest, context: DecisionContext) -> Result[
             return Result(refuse_delete(request, KafkaError(ErrorCode.INVALID_REQUEST, text)))
         matching = [DeleteAclsMatchingAcl(error_message=None, **acl._asdict()) for acl in found.values()]
         results.append(DeleteAclsFilterResult(error_message=None, matching_acls=matching))
-    return Result(DeleteAclsResponse(filter_results=results), [RemoveAccessControlEntryRecord(id=one) for one in removed])
+    return Result(DeleteAclsResponse(filter_results=results), [RemoveAccessControlEntryRecord(id=acl_id) for acl_id in removed])
 
 
 def filter_of(message: DeleteAclsFilter | DescribeAclsRequest) -> AclFilter:

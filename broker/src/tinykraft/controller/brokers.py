@@ -117,8 +117,8 @@ def register(request: BrokerRegistrationRequest, context: DecisionContext) -> Re
 
 def _has_moved(known: BrokerImage, request: BrokerRegistrationRequest) -> bool:
     """Return whether the broker no longer listens on one of its registered addresses."""
-    addresses = {(one.host, one.port) for one in request.listeners}
-    return any((one.host, one.port) not in addresses for one in known.endpoints)
+    addresses = {(listener.host, listener.port) for listener in request.listeners}
+    return any((endpoint.host, endpoint.port) not in addresses for endpoint in known.endpoints)
 
 
 def _fence_unheard(context: DecisionContext, decided: Sequence[Record]) -> list[Record]:
@@ -148,7 +148,7 @@ def _refusal_to_register(request: BrokerRegistrationRequest, levels: Mapping[str
     directories = request.log_dirs
     others = [known for known in context.image.brokers.values() if known.broker_id != request.broker_id]
     taken = {directory for known in others for directory in known.directories}
-    reserved = any(one.int < RESERVED_DIRECTORIES for one in directories)
+    reserved = any(directory.int < RESERVED_DIRECTORIES for directory in directories)
     if not directories or reserved or len(set(directories)) < len(directories) or not taken.isdisjoint(directories):
         log.warning(
             "rejected the registration of broker %d: its log directory ids %s are missing, reserved or already in use",
@@ -156,11 +156,11 @@ def _refusal_to_register(request: BrokerRegistrationRequest, levels: Mapping[str
             directories,
         )
         return ErrorCode.INVALID_REGISTRATION
-    able = {one.name: (one.min_supported_version, one.max_supported_version) for one in request.features}
-    if METADATA_VERSION_FEATURE not in able:
+    supported = {feature.name: (feature.min_supported_version, feature.max_supported_version) for feature in request.features}
+    if METADATA_VERSION_FEATURE not in supported:
         return ErrorCode.INVALID_REGISTRATION
     for name, level in sorted(levels.items()):
-        lowest, highest = able.get(name, (0, 0))
+        lowest, highest = supported.get(name, (0, 0))
         if level and not lowest <= level <= highest:
             log.warning(
                 "rejected the registration of broker %d: it supports %s %d to %d, not %d",
@@ -185,20 +185,24 @@ def _registration(
         incarnation_id=request.incarnation_id,
         broker_epoch=epoch,
         end_points=[
-            BrokerEndpoint(name=one.name, host=one.host, port=one.port, security_protocol=one.security_protocol)
-            for one in request.listeners
+            BrokerEndpoint(
+                name=listener.name, host=listener.host, port=listener.port, security_protocol=listener.security_protocol
+            )
+            for listener in request.listeners
         ],
         features=[
             BrokerFeature(
-                name=one.name, min_supported_version=one.min_supported_version, max_supported_version=one.max_supported_version
+                name=feature.name,
+                min_supported_version=feature.min_supported_version,
+                max_supported_version=feature.max_supported_version,
             )
-            for one in request.features
+            for feature in request.features
         ],
         rack=request.rack,
         fenced=amended.fenced if amended is not None else True,
         in_controlled_shutdown=amended.in_controlled_shutdown if amended is not None else False,
         log_dirs=list(request.log_dirs) if metadata_version(context.image) >= DIRECTORY_RECORDS_SINCE else [],
-        cordoned_log_dirs=[one for one in before or () if one in request.log_dirs] or None,
+        cordoned_log_dirs=[directory for directory in before or () if directory in request.log_dirs] or None,
     )
 
 
@@ -321,14 +325,18 @@ def register_controller(
         incarnation_id=request.incarnation_id,
         zk_migration_ready=False,
         end_points=[
-            ControllerEndpoint(name=one.name, host=one.host, port=one.port, security_protocol=one.security_protocol)
-            for one in request.listeners
+            ControllerEndpoint(
+                name=listener.name, host=listener.host, port=listener.port, security_protocol=listener.security_protocol
+            )
+            for listener in request.listeners
         ],
         features=[
             ControllerFeature(
-                name=one.name, min_supported_version=one.min_supported_version, max_supported_version=one.max_supported_version
+                name=feature.name,
+                min_supported_version=feature.min_supported_version,
+                max_supported_version=feature.max_supported_version,
             )
-            for one in request.features
+            for feature in request.features
         ],
     )
     return Result(ControllerRegistrationResponse(error_message=None), [record])

@@ -74,12 +74,12 @@ def alter_configs(
 
 def _forgotten_elrs(changed: Sequence[Record]) -> list[Record]:
     """Clear the ELRs where min.insync.replicas changes: their members may lack records committed afterwards (KIP-966)."""
-    forgotten: list[Record] = []
+    records: list[Record] = []
     for record in changed:
         if isinstance(record, ConfigRecord) and record.name == MIN_INSYNC_REPLICAS:
             topic = record.resource_name if record.resource_type == TOPIC_RESOURCE else ""
-            forgotten.append(ClearElrRecord(topic_name=topic))
-    return forgotten
+            records.append(ClearElrRecord(topic_name=topic))
+    return records
 
 
 def refuse_alter(request: IncrementalAlterConfigsRequest, error: KafkaError) -> IncrementalAlterConfigsResponse:
@@ -114,11 +114,13 @@ def refuse_replace(request: AlterConfigsRequest, error: KafkaError) -> AlterConf
 def _as_changes(request: AlterConfigsRequest) -> IncrementalAlterConfigsRequest:
     resources = [
         AlterConfigsResource(
-            resource_type=one.resource_type,
-            resource_name=one.resource_name,
-            configs=[AlterableConfig(name=item.name, config_operation=Operation.SET, value=item.value) for item in one.configs],
+            resource_type=resource.resource_type,
+            resource_name=resource.resource_name,
+            configs=[
+                AlterableConfig(name=item.name, config_operation=Operation.SET, value=item.value) for item in resource.configs
+            ],
         )
-        for one in request.resources
+        for resource in request.resources
     ]
     return IncrementalAlterConfigsRequest(resources=resources, validate_only=request.validate_only)
 

@@ -68,7 +68,6 @@ class DecisionContext:
 
     @property
     def voter_ids(self) -> list[int]:
-        """The nodes of the metadata quorum."""
         if self.voters is not None:
             return list(self.voters.ids)
         return [voter.node_id for voter in self.config.voters] or [self.config.node_id]

@@ -38,16 +38,16 @@ def assign_replicas(
     for directory in request.directories:
         result = ResponseDirectoryData(id=directory.id)
         response.directories.append(result)
-        for asked in directory.topics:
-            topic = context.image.topic_by_id(asked.topic_id)
+        for requested in directory.topics:
+            topic = context.image.topic_by_id(requested.topic_id)
             codes = {}
-            for index in (data.partition_index for data in asked.partitions):
+            for index in (data.partition_index for data in requested.partitions):
                 partition = topic.partitions.get(index) if topic is not None else None
                 codes[index] = _refusal(topic, partition, request.broker_id)
                 if topic is not None and partition is not None and codes[index] is ErrorCode.NONE:
                     records += _assign(context, topic, index, request.broker_id, directory.id)
             partitions = [ResponsePartitionData(partition_index=index, error_code=code) for index, code in codes.items()]
-            result.topics.append(ResponseTopicData(topic_id=asked.topic_id, partitions=partitions))
+            result.topics.append(ResponseTopicData(topic_id=requested.topic_id, partitions=partitions))
     return Result(response, records)
 
 

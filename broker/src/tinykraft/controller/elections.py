@@ -87,22 +87,22 @@ class PartitionChange:
         self._complete_reassignment()
         self._fill_elr()
         leader, unclean = self._elect()
-        made = PartitionChangeRecord(partition_id=index, topic_id=topic.topic_id)
+        record = PartitionChangeRecord(partition_id=index, topic_id=topic.topic_id)
         if leader != before.leader:
-            self._install(made, leader, unclean=unclean)
+            self._install(record, leader, unclean=unclean)
             # The election may have put the awaited replica into the ISR, and no other change need follow.
             self._complete_reassignment()
             self._elr = self._assigned(self._elr)
-        self._note_assignment(made)
+        self._note_assignment(record)
         if self._elr != before.elr:
-            made.eligible_leader_replicas = list(self._elr)
+            record.eligible_leader_replicas = list(self._elr)
         # Without the ELR an empty ISR is not recorded: its last member stays, so that it can be elected when it returns.
-        if made.isr is None and self._isr != before.isr and (self._isr or self._with_elr):
-            made.isr = list(self._isr)
-        self._note_last_leader(made)
-        if made.leader_recovery_state == NO_STATE_CHANGE and self._recovery_state != before.leader_recovery_state:
-            made.leader_recovery_state = self._recovery_state
-        return made if made != PartitionChangeRecord(partition_id=index, topic_id=topic.topic_id) else None
+        if record.isr is None and self._isr != before.isr and (self._isr or self._with_elr):
+            record.isr = list(self._isr)
+        self._note_last_leader(record)
+        if record.leader_recovery_state == NO_STATE_CHANGE and self._recovery_state != before.leader_recovery_state:
+            record.leader_recovery_state = self._recovery_state
+        return record if record != PartitionChangeRecord(partition_id=index, topic_id=topic.topic_id) else None
 
     def _assigned(self, replicas: Replicas) -> Replicas:
         """Leave out the replicas that this change drops. Their logs will be deleted, so they must never be elected."""
@@ -113,19 +113,18 @@ class PartitionChange:
             self._assignment = Assignment(self._assignment.target)
             self._isr = self._assigned(self._isr)
 
-    def _note_assignment(self, made: PartitionChangeRecord) -> None:
-        """Put the changes of the assignment into the record."""
+    def _note_assignment(self, record: PartitionChangeRecord) -> None:
         before, after = self._before, self._assignment
         if after.adding != before.adding:
-            made.adding_replicas = list(after.adding)
+            record.adding_replicas = list(after.adding)
         if after.removing != before.removing:
-            made.removing_replicas = list(after.removing)
+            record.removing_replicas = list(after.removing)
         if after.replicas == before.replicas:
             return
-        made.replicas = list(after.replicas)
-        if made.leader == NO_LEADER_CHANGE and self._assigned(before.replicas) != before.replicas:
+        record.replicas = list(after.replicas)
+        if record.leader == NO_LEADER_CHANGE and self._assigned(before.replicas) != before.replicas:
             # Naming the leader again raises the leader epoch, which fences the fetches of the dropped replicas.
-            made.leader = before.leader
+            record.leader = before.leader
         if not self._isr and not self._with_elr:
             # An unclean cancellation has dropped the whole ISR, which cannot be empty without the ELR.
             self._isr = after.replicas[:1]
@@ -137,9 +136,9 @@ class PartitionChange:
             self._elr = ()
             return
         candidates = dict.fromkeys(self._assigned((*self._elr, *self._before.isr)))
-        self._elr = tuple(one for one in candidates if one not in self._isr and one not in self._unclean_shutdowns)
-
-    # Electing.
+        self._elr = tuple(
+            replica for replica in candidates if replica not in self._isr and replica not in self._unclean_shutdowns
+        )
 
     def _elect(self) -> tuple[int, bool]:
         """Return the new leader or NO_LEADER, and whether the election is unclean."""
@@ -171,26 +170,26 @@ class PartitionChange:
         known = self._assigned(self._before.last_known_elr)
         return self._with_elr and not self._elr and not self._isr and len(known) == 1 and self._acceptable(known[0])
 
-    def _install(self, made: PartitionChangeRecord, leader: int, *, unclean: bool) -> None:
+    def _install(self, record: PartitionChangeRecord, leader: int, *, unclean: bool) -> None:
         """Put the new leader into the record. One from the ELR, or from an unclean election, becomes the only ISR member."""
         if leader in self._elr:
             self._isr = (leader,)
             self._elr = tuple(replica for replica in self._elr if replica != leader)
-        made.leader = leader
+        record.leader = leader
         if unclean:
             # The new leader's log is authoritative from now on, so records that only others have are lost.
             self._isr, self._elr = (leader,), ()
-            made.isr = [leader]
+            record.isr = [leader]
             if self._before.leader_recovery_state != RECOVERING:
-                made.leader_recovery_state = RECOVERING
+                record.leader_recovery_state = RECOVERING
 
-    def _note_last_leader(self, made: PartitionChangeRecord) -> None:
+    def _note_last_leader(self, record: PartitionChangeRecord) -> None:
         """Remember the leader when the partition loses it, and forget it when one is elected. The field is `last_known_elr`."""
         known = self._before.last_known_elr
-        if made.leader == NO_LEADER and not known and self._with_elr and self._before.leader in self._assignment.replicas:
-            made.last_known_elr = [self._before.leader]
-        elif known and (made.leader >= 0 or not self._assigned(known)):
-            made.last_known_elr = []
+        if record.leader == NO_LEADER and not known and self._with_elr and self._before.leader in self._assignment.replicas:
+            record.last_known_elr = [self._before.leader]
+        elif known and (record.leader >= 0 or not self._assigned(known)):
+            record.last_known_elr = []
 
 
 def change_partition(

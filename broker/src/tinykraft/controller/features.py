@@ -83,14 +83,14 @@ def room_for_older_voter(request: BrokerRegistrationRequest, context: DecisionCo
     image, node_id = context.image, request.broker_id
     if node_id not in context.voter_ids or node_id in image.brokers or node_id in image.controllers:
         return {}
-    lacking = image.features.keys() - {one.name for one in request.features}
+    lacking = image.features.keys() - {feature.name for feature in request.features}
     return {name: 0 for name, topic in STORED_IN.items() if name in lacking and topic not in image.topics}
 
 
 def update_features(request: UpdateFeaturesRequest, context: DecisionContext) -> Result[Record, UpdateFeaturesResponse]:
     """Change all requested levels or none. As in Kafka, version 0 only upgrades: its `allow_downgrade` has no effect."""
-    updates = {one.feature: one for one in request.feature_updates}
-    levels = {name: one.max_version_level for name, one in updates.items()}
+    updates = {update.feature: update for update in request.feature_updates}
+    levels = {name: update.max_version_level for name, update in updates.items()}
     after = {**context.image.features, **levels}
     for update in updates.values():
         if (reason := _refusal(update, after, context)) is not None:
@@ -110,7 +110,7 @@ def update_features(request: UpdateFeaturesRequest, context: DecisionContext) ->
 
 def raises_kraft_version(request: UpdateFeaturesRequest, response: UpdateFeaturesResponse) -> bool:
     """Return whether an accepted request asks for a dynamic quorum. The quorum writes that level, and may still refuse it."""
-    levels = {one.feature: one.max_version_level for one in request.feature_updates}
+    levels = {update.feature: update.max_version_level for update in request.feature_updates}
     return response.error_code == ErrorCode.NONE and bool(levels.get(KRAFT_FEATURE))
 
 
@@ -125,7 +125,7 @@ def _refusal(update: FeatureUpdateKey, after: Mapping[str, int], context: Decisi
     before = finalized_levels(context).get(name, 0)
     if (reason := next(_objections(update, before, after, context), None)) is not None:
         return f"Invalid update version {level} for feature {name}. {reason}"
-    if name == METADATA_VERSION_FEATURE and any(level < one <= before for one in CHANGED_RECORDS):
+    if name == METADATA_VERSION_FEATURE and any(level < version <= before for version in CHANGED_RECORDS):
         reason = "Refusing to perform the requested downgrade because it might delete metadata information."
         if update.upgrade_type == UpgradeType.UNSAFE_DOWNGRADE:
             reason = "Unsafe metadata downgrade is not supported in this version."

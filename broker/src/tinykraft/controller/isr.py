@@ -36,11 +36,11 @@ def alter_partition(request: AlterPartitionRequest, context: DecisionContext) ->
         return Result(AlterPartitionResponse(error_code=ErrorCode.STALE_BROKER_EPOCH))
     response = AlterPartitionResponse()
     records: list[Record] = []
-    for asked in request.topics:
-        topic = context.image.topic_by_id(asked.topic_id)
-        result = ResponseTopicData(topic_id=asked.topic_id)
+    for requested in request.topics:
+        topic = context.image.topic_by_id(requested.topic_id)
+        result = ResponseTopicData(topic_id=requested.topic_id)
         response.topics.append(result)
-        for data in asked.partitions:
+        for data in requested.partitions:
             result.partitions.append(_alter(request.broker_id, topic, data, context, records))
     return Result(response, records)
 
@@ -81,7 +81,7 @@ def _alter(
 
 def _members(data: PartitionData) -> list[BrokerState]:
     """Return the requested ISR with broker epochs. Version 2 of the request has none, so any epoch matches."""
-    return data.new_isr_with_epochs or [BrokerState(broker_id=one, broker_epoch=ANY_EPOCH) for one in data.new_isr]
+    return data.new_isr_with_epochs or [BrokerState(broker_id=broker_id, broker_epoch=ANY_EPOCH) for broker_id in data.new_isr]
 
 
 def _after(image: MetadataImage, topic: TopicImage, index: int, record: Record) -> PartitionImage:
@@ -111,7 +111,7 @@ def _refusal_of_members(partition: PartitionImage, data: PartitionData, context:
     """
     members = _members(data)
     ids = [member.broker_id for member in members]
-    valid = bool(ids) and len(set(ids)) == len(ids) and all(one in partition.replicas for one in ids)
+    valid = bool(ids) and len(set(ids)) == len(ids) and all(broker_id in partition.replicas for broker_id in ids)
     state = data.leader_recovery_state
     # A request may say RECOVERING only if its ISR has one member, and the partition has not already become RECOVERED.
     recovers = state == RECOVERING and (len(ids) > 1 or partition.leader_recovery_state == RECOVERED)

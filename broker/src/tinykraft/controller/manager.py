@@ -355,7 +355,7 @@ class ControllerManager:
     def unheard_brokers(self, since_ms: int) -> list[int]:
         """Return the unfenced brokers not heard since the monotonic time `since_ms`, or since a connection with them ended."""
         unfenced = (broker.broker_id for broker in self._image.brokers.values() if not broker.fenced)
-        return sorted(one for one in unfenced if not self._sessions.heard_since(one, since_ms))
+        return sorted(broker_id for broker_id in unfenced if not self._sessions.heard_since(broker_id, since_ms))
 
     # Periodic elections.
 
@@ -371,8 +371,6 @@ class ControllerManager:
             self._every(name, interval_ms, decide)
 
         self._timers[name] = self._clock.call_at(self._clock.monotonic_ms() + interval_ms, run)
-
-    # No-op records.
 
     def _schedule_no_op(self) -> None:
         """Append a no-op record whenever the log has been idle, to show that the quorum can still commit (KIP-835)."""

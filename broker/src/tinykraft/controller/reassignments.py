@@ -35,21 +35,21 @@ def alter_reassignments(
     request: AlterPartitionReassignmentsRequest, context: DecisionContext
 ) -> Result[Record, AlterPartitionReassignmentsResponse]:
     """Decide each partition on its own. One that is named twice is refused, because both changes would start from one state."""
-    times = Counter((topic.name, asked.partition_index) for topic in request.topics for asked in topic.partitions)
+    times = Counter((topic.name, requested.partition_index) for topic in request.topics for requested in topic.partitions)
     may_resize = request.allow_replication_factor_change
     response = AlterPartitionReassignmentsResponse(allow_replication_factor_change=may_resize, error_message=None)
     records: list[Record] = []
     for topic in request.topics:
         results = []
-        for asked in topic.partitions:
-            result = ReassignablePartitionResponse(partition_index=asked.partition_index, error_message=None)
+        for requested in topic.partitions:
+            result = ReassignablePartitionResponse(partition_index=requested.partition_index, error_message=None)
             try:
-                if times[topic.name, asked.partition_index] > 1:
+                if times[topic.name, requested.partition_index] > 1:
                     raise KafkaError(ErrorCode.INVALID_REQUEST, "Each partition must appear at most once.")
                 if len(records) >= RECORDS_PER_REQUEST_MAX:
                     problem = f"One request changes at most {RECORDS_PER_REQUEST_MAX} partitions; send this one again."
                     raise KafkaError(ErrorCode.POLICY_VIOLATION, problem)
-                if (record := _alter(topic.name, asked, context, may_resize=may_resize)) is not None:
+                if (record := _alter(topic.name, requested, context, may_resize=may_resize)) is not None:
                     records.append(record)
             except KafkaError as error:
                 result.error_code, result.error_message = error.code, error.message
@@ -58,23 +58,23 @@ def alter_reassignments(
     return Result(response, records)
 
 
-def _alter(name: str, asked: ReassignablePartition, context: DecisionContext, *, may_resize: bool) -> Record | None:
+def _alter(name: str, requested: ReassignablePartition, context: DecisionContext, *, may_resize: bool) -> Record | None:
     """Return the record that starts or cancels one reassignment, or None if nothing changes. Raises KafkaError if refused."""
-    topic, index = context.image.topics.get(name), asked.partition_index
+    topic, index = context.image.topics.get(name), requested.partition_index
     if topic is None:
         raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"Unable to find a topic named {name}.")
     if index not in topic.partitions:
         raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"Unable to find partition {name}:{index}.")
     current = Assignment.of(topic.partitions[index])
-    if asked.replicas is None:
+    if requested.replicas is None:
         _check_cancel(topic, index, current, context)
         wanted = Assignment(current.original)
     else:
-        check_assignment(context, asked.replicas, current.replicas)
-        if not may_resize and len(asked.replicas) != len(current.target):
-            problem = f"The replication factor is changed from {len(current.target)} to {len(asked.replicas)}"
+        check_assignment(context, requested.replicas, current.replicas)
+        if not may_resize and len(requested.replicas) != len(current.target):
+            problem = f"The replication factor is changed from {len(current.target)} to {len(requested.replicas)}"
             raise KafkaError(ErrorCode.INVALID_REPLICATION_FACTOR, problem)
-        wanted = current.towards(asked.replicas)
+        wanted = current.towards(requested.replicas)
     return change_partition(context, topic, index, partial(is_active, context), assignment=wanted)
 
 
@@ -95,7 +95,7 @@ def refuse_alter(request: AlterPartitionReassignmentsRequest, error: KafkaError)
     refused = partial(ReassignablePartitionResponse, error_code=error.code, error_message=error.message)
     topics = [
         ReassignableTopicResponse(
-            name=topic.name, partitions=[refused(partition_index=asked.partition_index) for asked in topic.partitions]
+            name=topic.name, partitions=[refused(partition_index=requested.partition_index) for requested in topic.partitions]
         )
         for topic in request.topics
     ]
@@ -111,10 +111,10 @@ def list_reassignments(
 def moving(image: MetadataImage, request: ListPartitionReassignmentsRequest) -> list[OngoingTopicReassignment]:
     """Return the requested partitions that are being reassigned. As in Kafka, unknown ones are left out."""
     if request.topics is None:
-        asked = {name: list(topic.partitions) for name, topic in image.topics.items()}
+        wanted = {name: list(topic.partitions) for name, topic in image.topics.items()}
     else:
-        asked = {one.name: one.partition_indexes for one in request.topics if one.name in image.topics}
-    found = [OngoingTopicReassignment(name=name, partitions=_of(image.topics[name], asked[name])) for name in sorted(asked)]
+        wanted = {topic.name: topic.partition_indexes for topic in request.topics if topic.name in image.topics}
+    found = [OngoingTopicReassignment(name=name, partitions=_of(image.topics[name], wanted[name])) for name in sorted(wanted)]
     return [topic for topic in found if topic.partitions]
 
 
@@ -135,7 +135,7 @@ def _of(topic: TopicImage, indexes: list[int]) -> list[OngoingPartitionReassignm
 def refuse_list(request: ListPartitionReassignmentsRequest, error: KafkaError) -> ListPartitionReassignmentsResponse:
     topics = [
         OngoingTopicReassignment(
-            name=topic.name, partitions=[OngoingPartitionReassignment(partition_index=one) for one in topic.partition_indexes]
+            name=topic.name, partitions=[OngoingPartitionReassignment(partition_index=index) for index in topic.partition_indexes]
         )
         for topic in request.topics or ()
     ]

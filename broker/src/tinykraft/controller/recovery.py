@@ -19,7 +19,10 @@ NO_EPOCH = -1
 def reports(context: DecisionContext, topic: TopicImage, index: int) -> dict[int, LogEnd]:
     """Return the log end of each replica that has reported one since the partition lost its leader."""
     partition = topic.partitions[index]
-    found = {one: context.sessions.log_end(one, topic.topic_id, index, partition.leader_epoch) for one in partition.replicas}
+    found = {
+        replica: context.sessions.log_end(replica, topic.topic_id, index, partition.leader_epoch)
+        for replica in partition.replicas
+    }
     return {replica: end for replica, end in found.items() if end is not None}
 
 
@@ -54,7 +57,7 @@ def choose(context: DecisionContext, topic: TopicImage, index: int, acceptable: 
     After the timeout, or if there is nothing to compare, the best replica that may lead now wins. Until then the election waits
     for the reports of all awaited replicas, and then for the best of them to become able to lead.
     """
-    awaited = [one for one in topic.partitions[index].replicas if _is_awaited(context, one, acceptable, wait)]
+    awaited = [replica for replica in topic.partitions[index].replicas if _is_awaited(context, replica, acceptable, wait)]
     is_over = context.now_ms - wait.since_ms >= context.config.value(TIMEOUT)
     if is_over or wait.usual not in awaited or len(awaited) == 1:
         return best_at_hand(context, topic, index, acceptable, wait.usual)
@@ -99,8 +102,8 @@ def has_new_disk(context: DecisionContext, topic: TopicImage, index: int) -> boo
 def describe(context: DecisionContext, topic: TopicImage, index: int) -> str:
     ends = reports(context, topic, index)
     return ", ".join(
-        f"broker {one} ends at offset {ends[one].offset} in epoch {ends[one].epoch}"
-        if one in ends
-        else f"broker {one} has not reported its log"
-        for one in topic.partitions[index].replicas
+        f"broker {replica} ends at offset {ends[replica].offset} in epoch {ends[replica].epoch}"
+        if replica in ends
+        else f"broker {replica} has not reported its log"
+        for replica in topic.partitions[index].replicas
     )

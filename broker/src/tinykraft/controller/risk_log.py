@@ -19,7 +19,7 @@ def warn(found: Iterable[Risk]) -> None:
 
 
 def risks_between(before: MetadataImage, after: MetadataImage, config: BrokerConfig, voters: Collection[int]) -> Iterator[Risk]:
-    """`config` has the static defaults. Images share what has not changed, so identity tells which parts to compare."""
+    """Yield the risks of a change. `config` has the static defaults. Images share unchanged parts, so those are skipped."""
     yield from _of_topics(before, after, config)
     for broker in before.brokers.keys() - after.brokers.keys():
         complete = {
@@ -52,7 +52,7 @@ def _of_topics(before: MetadataImage, after: MetadataImage, config: BrokerConfig
 
     @cache
     def settings(own: tuple[str | None, ...], defaults: tuple[str | None, ...]) -> TopicConfig:
-        """Most topics have the same settings, and parsing them for thousands of topics would stall the node."""
+        """Parse settings once: most topics have the same ones, and parsing them for thousands of topics would stall the node."""
         overrides = {name: text for name, text in zip(risks.SETTINGS, own, strict=True) if text is not None}
         dynamic = {name: text for name, text in zip(risks.DEFAULTS, defaults, strict=True) if text is not None}
         return TopicConfig(config, overrides, dynamic)

@@ -94,7 +94,7 @@ def of_deleted_topic(name: str) -> Iterator[Risk]:
 
 
 def _of_new_settings(name: str, new: TopicConfig) -> Iterator[str]:
-    """An operator who creates an internal topic by hand gets the defaults of ordinary topics."""
+    """Warn about an internal topic that an operator creates by hand, which gets the defaults of ordinary topics."""
     expires = deletes(new) and max(new.retention_ms, new.retention_bytes) >= 0
     if name in STORED_IN and (expires or (name == SHARE_GROUP_STATE and compacts(new))):
         yield f"cleanup.policy={new.cleanup_policy} removes {STORED_IN[name]}; let the brokers create this topic"
@@ -126,7 +126,7 @@ def _of_cleanup(records: str, old: TopicConfig, new: TopicConfig) -> Iterator[st
             ("retention.ms", old.retention_ms, new.retention_ms),
             ("retention.bytes", old.retention_bytes, new.retention_bytes),
         ):
-            # A negative limit is none.
+            # A negative value means no limit.
             if now >= 0 and (was < 0 or now < was):
                 yield f"{change(setting)}, so {records} beyond that are deleted"
     if compacts(new) and not compacts(old):
@@ -170,12 +170,12 @@ def _of_replicas(index: int, before: Topic | None, after: Topic, racks: Mapping[
 
 
 def of_unclean_election(partitions: Iterable[str]) -> Iterator[Risk]:
-    """The controller logs each unclean election itself, with the log ends that it knows (`leaders.election_warnings`)."""
+    """Yield a general warning. The controller logs each election itself, with the log ends (`leaders.election_warnings`)."""
     return (Risk(name, "after an unclean leader election, records may be lost") for name in partitions)
 
 
 def of_unregistering(broker: int, replicas: Mapping[TopicPartition, Sequence[int]]) -> Iterator[Risk]:
-    """`replicas` has, for each partition that the broker holds, the replicas that are known to be complete."""
+    """Yield the risks of unregistering a broker. `replicas` maps each of its partitions to the replicas known to be complete."""
     for (topic, index), complete in replicas.items():
         held = "a replica, which nothing replaces" if set(complete) - {broker} else "the only complete copy"
         yield Risk(f"{topic}-{index}", f"broker {broker} is unregistered while it holds {held}")
@@ -190,7 +190,7 @@ def of_offset_reset(group: str, before: Mapping[TopicPartition, int], after: Map
 
 
 def of_share_offset_reset(group: str) -> Iterator[Risk]:
-    """The group coordinator does not know the old start offsets, and the states of single records are dropped in any case."""
+    """Always warn: the group coordinator does not know the old start offsets, and the states of single records are dropped."""
     yield Risk(f"group {group}", "records before the new start offsets are skipped, and later ones are delivered again")
 
 
@@ -212,7 +212,7 @@ def of_abort(partitions: Iterable[TopicPartition]) -> Iterator[Risk]:
 
 
 def of_leaving_voter(broker: int, voters: Collection[int]) -> Iterator[Risk]:
-    """Judge a broker that is decommissioned or unregistered."""
+    """Warn if a broker that is decommissioned or unregistered is still a voter."""
     if broker in voters:
         yield Risk(
             f"node {broker}", "it stays a voter, and counts as down once it stops; without a majority no leader is elected"
@@ -225,7 +225,7 @@ def of_voter_removal(node: int, remaining: int) -> Iterator[Risk]:
 
 
 def of_features(before: Mapping[str, int], after: Mapping[str, int]) -> Iterator[Risk]:
-    """`after` has the levels that change."""
+    """Yield the risks of lowering feature levels. `after` has only the levels that change."""
     for name, text in LOWERED_FEATURES.items():
         needed = 2 if name == TRANSACTION_FEATURE else 1
         if after.get(name, needed) < needed <= before.get(name, 0):
@@ -233,7 +233,7 @@ def of_features(before: Mapping[str, int], after: Mapping[str, int]) -> Iterator
 
 
 def of_acls(added: Iterable[Acl], removed: Iterable[Acl]) -> Iterator[Risk]:
-    """Brokers need ClusterAction to replicate. Which principals they have is known only to their logins."""
+    """Warn if any principal loses ClusterAction, which replication needs, since the brokers' principals are not known here."""
     for acls, permission in ((added, AclPermissionType.DENY), (removed, AclPermissionType.ALLOW)):
         for acl in acls:
             is_needed = acl.resource_type == ResourceType.CLUSTER and acl.operation in (
@@ -250,6 +250,6 @@ def of_acls(added: Iterable[Acl], removed: Iterable[Acl]) -> Iterator[Risk]:
 def of_credential(
     user: str, mechanism: str, between_brokers: str, super_users: Collection[str], *, deleted: bool
 ) -> Iterator[Risk]:
-    """Brokers are super users. If the cluster names none, any user may be theirs, and only a deletion is worth a warning."""
+    """Warn if a broker's password may change. Brokers are super users; if there are none, only a deletion gets a warning."""
     if mechanism == between_brokers.upper() and (f"User:{user}" in super_users or (deleted and not super_users)):
         yield Risk(f"user {user}", f"brokers that log in with the previous {mechanism} password of this user cannot replicate")

@@ -49,7 +49,9 @@ def alter_credentials(
 
 def refuse_alter(request: AlterUserScramCredentialsRequest, error: KafkaError) -> AlterUserScramCredentialsResponse:
     changes: list[Change] = [*request.deletions, *request.upsertions]
-    return AlterUserScramCredentialsResponse(results=[_result(name, error) for name in sorted({one.name for one in changes})])
+    return AlterUserScramCredentialsResponse(
+        results=[_result(name, error) for name in sorted({change.name for change in changes})]
+    )
 
 
 def record_of(change: Change) -> Record:

@@ -38,8 +38,7 @@ class BrokerSession:
     metadata_offset: int = UNKNOWN_OFFSET
     # In controlled shutdown, the offset of the last record that moved leadership away from this broker.
     shutdown_offset: int = UNKNOWN_OFFSET
-    # The log ends of its partitions without a leader, by topic id, index and leader epoch. None for an Apache Kafka broker, which
-    # reports none.
+    # The log ends of its leaderless partitions, by topic id, index and leader epoch. None for an Apache Kafka broker.
     log_ends: dict[tuple[UUID, int, int], LogEnd] | None = field(default_factory=dict)
 
     def report(self, ends: Iterable[ReplicaLogEnd] | None) -> None:
@@ -47,8 +46,8 @@ class BrokerSession:
         self.log_ends = None
         if ends is not None:
             self.log_ends = {
-                (one.topic_id, one.partition_index, one.current_leader_epoch): LogEnd(one.last_epoch, one.end_offset)
-                for one in ends
+                (end.topic_id, end.partition_index, end.current_leader_epoch): LogEnd(end.last_epoch, end.end_offset)
+                for end in ends
             }
 
 
@@ -113,7 +112,11 @@ class BrokerSessions:
 
     def awaits_any(self, image: MetadataImage, but: int, since_ms: int) -> bool:
         """Return whether an unfenced broker other than `but` has an unconfirmed session that dates from after `since_ms`."""
-        others = (self._sessions.get(one.broker_id) for one in image.brokers.values() if not one.fenced and one.broker_id != but)
+        others = (
+            self._sessions.get(broker.broker_id)
+            for broker in image.brokers.values()
+            if not broker.fenced and broker.broker_id != but
+        )
         return any(session is not None and not session.heard and session.heard_ms > since_ms for session in others)
 
     def may_report(self, broker_id: int) -> bool:
@@ -127,7 +130,7 @@ class BrokerSessions:
         return session.log_ends.get((topic_id, index, leader_epoch)) if session is not None and session.log_ends else None
 
     def expired(self, now_ms: int) -> list[int]:
-        return sorted(one for one, session in self._sessions.items() if self._is_silent(session, now_ms))
+        return sorted(broker_id for broker_id, session in self._sessions.items() if self._is_silent(session, now_ms))
 
     def next_deadline(self) -> int | None:
         """Return the earliest time at which a session can expire, or None if no timeout is running."""
@@ -136,5 +139,7 @@ class BrokerSessions:
 
     def lowest_active_offset(self, image: MetadataImage) -> int:
         """Return the metadata offset that all brokers have replayed, except those that are fenced or shutting down."""
-        active = (b.broker_id for b in image.brokers.values() if not b.fenced and not b.in_controlled_shutdown)
-        return min((self._sessions[one].metadata_offset for one in active if one in self._sessions), default=2**63 - 1)
+        active = (
+            broker.broker_id for broker in image.brokers.values() if not broker.fenced and not broker.in_controlled_shutdown
+        )
+        return min((self._sessions[node].metadata_offset for node in active if node in self._sessions), default=2**63 - 1)

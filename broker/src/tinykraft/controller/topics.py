@@ -22,11 +22,7 @@ from tinykraft_wire.protocol.messages.create_topics import (
     CreateTopicsRequest,
     CreateTopicsResponse,
 )
-from tinykraft_wire.protocol.messages.delete_topics import (
-    DeletableTopicResult,
-    DeleteTopicsRequest,
-    DeleteTopicsResponse,
-)
+from tinykraft_wire.protocol.messages.delete_topics import DeletableTopicResult, DeleteTopicsRequest, DeleteTopicsResponse
 from tinykraft_wire.protocol.messages.metadata_records import ConfigRecord, RemoveTopicRecord, TopicRecord
 from tinykraft_wire.protocol.types import UUID, ZERO_UUID
 
@@ -218,8 +214,6 @@ def delete_topics(request: DeleteTopicsRequest, context: DecisionContext) -> Res
 
 
 class _Wanted(NamedTuple):
-    """A topic to delete, identified by its name or its id."""
-
     name: str | None
     topic_id: UUID = ZERO_UUID
 
@@ -296,15 +290,15 @@ def _add_partitions(topic: CreatePartitionsTopic, context: DecisionContext) -> l
     known = context.image.topics.get(topic.name)
     if known is None:
         raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-    have = len(known.partitions)
-    if topic.count == have:
-        raise KafkaError(ErrorCode.INVALID_PARTITIONS, f"Topic already has {have} partition(s).")
-    if topic.count < have:
+    existing = len(known.partitions)
+    if topic.count == existing:
+        raise KafkaError(ErrorCode.INVALID_PARTITIONS, f"Topic already has {existing} partition(s).")
+    if topic.count < existing:
         raise KafkaError(
             ErrorCode.INVALID_PARTITIONS,
-            f"The topic {topic.name} currently has {have} partition(s); {topic.count} would not be an increase.",
+            f"The topic {topic.name} currently has {existing} partition(s); {topic.count} would not be an increase.",
         )
-    more = topic.count - have
+    more = topic.count - existing
     if more > PARTITIONS_PER_REQUEST_MAX:
         raise TOO_MANY_PARTITIONS
     factor = len(Assignment.of(known.partitions[0]).target)
@@ -317,11 +311,12 @@ def _add_partitions(topic: CreatePartitionsTopic, context: DecisionContext) -> l
                 ErrorCode.INVALID_REPLICA_ASSIGNMENT,
                 f"Attempted to add {more} additional partition(s), but only {len(replicas)} assignment(s) were specified.",
             )
-        for one in replicas:
-            check_assignment(context, one)
-            if len(one) != factor:
+        for broker_ids in replicas:
+            check_assignment(context, broker_ids)
+            if len(broker_ids) != factor:
                 raise KafkaError(
                     ErrorCode.INVALID_REPLICA_ASSIGNMENT,
-                    f"The manual partition assignment includes a partition with {len(one)} replica(s), the others have {factor}.",
+                    f"The manual partition assignment includes a partition with {len(broker_ids)} replica(s), "
+                    f"the others have {factor}.",
                 )
-    return [new_partition(context, known.topic_id, have + number, one) for number, one in enumerate(replicas)]
+    return [new_partition(context, known.topic_id, existing + number, broker_ids) for number, broker_ids in enumerate(replicas)]
