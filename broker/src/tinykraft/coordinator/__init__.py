@@ -1,1 +1,1 @@
-"""What all coordinators share: state machines whose records are kept in the partitions of an internal topic."""
+"""The common runtime of all coordinators: state machines whose records are kept in the partitions of an internal topic."""

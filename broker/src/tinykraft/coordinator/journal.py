@@ -1,8 +1,8 @@
-"""How a state machine changes: its records are appended first, then replayed, and the response waits for their commit.
+"""Changes a coordinator's state machine: records are appended first, then replayed, and the response waits for their commit.
 
-Invariants: memory is the replay of the log, committed or not. So nothing is ever undone: a write that is refused changes neither,
-and one that times out stays in both. A journal serves one leader epoch; after that it writes nothing, none of its timers fires,
-and whoever still waits gets NOT_COORDINATOR. Source: ``CoordinatorRuntime``, ``CoordinatorOperationExceptionHelper``.
+The state in memory is always the replay of the whole log, committed or not, so nothing is ever rolled back: a rejected write
+changes neither, and one that times out stays in both. A journal serves one leader epoch. After that it writes nothing, its timers
+do not fire, and waiting requests get NOT_COORDINATOR. Source: ``CoordinatorRuntime``, ``CoordinatorOperationExceptionHelper``.
 """
 
 from collections.abc import Callable, Sequence
@@ -23,7 +23,7 @@ APPEND_ERRORS = {
     ErrorCode.NOT_ENOUGH_REPLICAS: ErrorCode.COORDINATOR_NOT_AVAILABLE,
     ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND: ErrorCode.COORDINATOR_NOT_AVAILABLE,
     ErrorCode.REQUEST_TIMED_OUT: ErrorCode.COORDINATOR_NOT_AVAILABLE,
-    # From the verification of a transaction. Clients retry after this one, and need not look the coordinator up.
+    # The verification of a transaction returns this. Clients retry the replacement without looking up the coordinator again.
     ErrorCode.NETWORK_EXCEPTION: ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
     ErrorCode.NOT_LEADER_OR_FOLLOWER: ErrorCode.NOT_COORDINATOR,
     ErrorCode.KAFKA_STORAGE_ERROR: ErrorCode.NOT_COORDINATOR,
@@ -35,7 +35,7 @@ T = TypeVar("T")
 
 
 class Producer(NamedTuple):
-    """In whose transaction records are written. With a `guard` the log refuses them if that has ended since its verification."""
+    """The producer of a transactional write. With a `guard`, the write fails if the transaction ended after its verification."""
 
     producer_id: int
     epoch: int
@@ -51,7 +51,7 @@ class Journal:
     `epoch` is the leader epoch of the partition, and so the coordinator epoch of transaction markers.
     """
 
-    # Set by whoever makes the machine, which needs its journal first.
+    # This is set after construction, because the state machine needs its journal first.
     machine: StateMachine
 
     def __init__(self, log: CoordinatorLog, partition: int, epoch: int, clock: Clock) -> None:
@@ -72,8 +72,6 @@ class Journal:
         for timer in list(self._timers):
             timer.cancel()
 
-    # Writing.
-
     def write(
         self,
         records: Sequence[KeyValue],
@@ -82,10 +80,10 @@ class Journal:
         producer: Producer = NO_PRODUCER,
         apply: Callable[[], None] | None = None,
     ) -> ErrorCode:
-        """Append the records as one batch and replay them. Returns NONE, or why they were refused.
+        """Append the records as one batch and replay them. Return NONE, or the error with which they were rejected.
 
-        `done` gets the refusal too, or else the outcome of the commit: on a single node before this returns.
-        `apply` is called in place of the replay, by a machine that has the new state at hand already.
+        `done` gets that error too, or else the outcome of the commit; on a single node it is called before this returns. `apply`
+        replaces the replay, for a state machine that has already computed the new state.
         """
         if not records:
             return self._finish(ErrorCode.NONE, done)
@@ -134,16 +132,14 @@ class Journal:
             done(code)
         return code
 
-    # Waiting.
-
     def uncommitted(self) -> range:
-        """The offsets of the log that a failover could still take back."""
+        """Return the offsets that a failover could still truncate."""
         return self._log.uncommitted(self.partition)
 
     def when_committed(self, done: Done) -> None:
         """Call `done` once: with NONE when all that was written so far is committed, else with the error for the client.
 
-        A response that was read from memory waits here, so that no failover takes back what a client has seen.
+        A response that was read from memory waits here, so that a failover cannot undo what a client has seen.
         """
 
         def respond(code: ErrorCode) -> None:
@@ -158,7 +154,7 @@ class Journal:
             done(ErrorCode.NOT_COORDINATOR)
 
     def on_commit(self, committed: Callable[[], None]) -> None:
-        """Call `committed` when all that was written so far is, however long it takes; never once the journal is closed."""
+        """Call `committed` once everything written so far is committed. There is no timeout, and no call after `close`."""
 
         def call() -> None:
             if self._is_appending:
@@ -170,7 +166,7 @@ class Journal:
             self._log.on_commit(self.partition, call)
 
     def after(self, delay_ms: int, callback: Callable[[], None]) -> Timer:
-        """A timer that ends with the journal."""
+        """Start a timer that is cancelled when the journal closes."""
         timer = _JournalTimer(self._timers, callback)
         if self.is_open:
             timer.start(self._clock, delay_ms)
@@ -178,7 +174,7 @@ class Journal:
 
 
 class _JournalTimer:
-    """It is in `running` from its start until it fires or is cancelled."""
+    """A timer that is listed in `running` from its start until it fires or is cancelled."""
 
     __slots__ = ("_callback", "_running", "_timer")
 

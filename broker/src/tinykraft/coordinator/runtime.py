@@ -1,8 +1,7 @@
 """Runs one state machine for each partition of an internal topic that this node leads, and finds the machine of a key.
 
 Invariant: a machine serves only while this node leads its partition in the epoch in which it was loaded, and only after all that
-it loaded is committed. Leaves out: how it changes from then on (`journal`). Source: ``CoordinatorRuntime``,
-``CoordinatorLoaderImpl``.
+it loaded is committed. Later changes go through `journal`. Source: ``CoordinatorRuntime``, ``CoordinatorLoaderImpl``.
 """
 
 import logging
@@ -23,17 +22,17 @@ from tinykraft.coordinator.ports import CoordinatorLog, StateMachine
 from tinykraft.metadata.image import MetadataImage
 
 log = logging.getLogger("tinykraft.coordinator")
-# A partition that cannot be read, for lack of room to make it, is tried again after this time.
+# The backoff before a load is retried, for example when the disk had no room to create the partition.
 LOAD_RETRY_MS = 1000
 # How many records or batches are read in one step of background work.
 RECORDS_PER_STEP = 50
 M = TypeVar("M", bound=StateMachine)
 
 
-# Every request needs it, and the hash takes a step for each character.
+# The result is cached, because every request needs it and the hash loops over each character.
 @lru_cache(maxsize=128)
 def partition_of(key: str, count: int) -> int:
-    """Which partition keeps a group or a transactional id: Java's hash of its name, as Kafka has it."""
+    """Return the partition of a group id or transactional id, by Java's string hash, as Kafka does."""
     hashed = 0
     for (unit,) in struct.iter_unpack(">H", key.encode("utf-16-be", "surrogatepass")):
         hashed = (hashed * 31 + unit) & 0xFFFFFFFF
@@ -43,27 +42,19 @@ def partition_of(key: str, count: int) -> int:
 
 
 class CoordinatorRuntime(Generic[M]):
-    """Runs a state machine for each partition of an internal topic that this node leads.
-
-    `make_machine(journal)` makes an empty machine.
-    """
+    """Runs a state machine for each partition that this node leads. `make_machine(journal)` creates an empty one."""
 
     def __init__(self, topic: CoordinatorLog, slices: Slices, make_machine: Callable[[Journal], M]) -> None:
         self.topic = topic
-        # To read only: the machines that serve, by partition.
+        # The loaded state machines, by partition. Other classes may only read this.
         self.machines: dict[int, M] = {}
         self._slices = slices
         self._make_machine = make_machine
-        # Of those, and of the ones that load.
+        # The journals of all state machines, loaded or still loading.
         self._journals: dict[int, Journal] = {}
 
-    # Finding.
-
     def leader_of(self, key: str) -> int:
-        """The node that coordinates a key; raises KafkaError(COORDINATOR_NOT_AVAILABLE) while there is none.
-
-        Creates the topic.
-        """
+        """Return the node that coordinates a key, or raise COORDINATOR_NOT_AVAILABLE. Creates the topic if it is missing."""
         count = self.topic.partition_count()
         if count == 0:
             self.topic.ensure_topic()
@@ -86,7 +77,7 @@ class CoordinatorRuntime(Generic[M]):
         return machine
 
     def all_machines(self) -> list[M]:
-        """Those that serve and those that load. Any thread may ask."""
+        """Return all state machines, loaded or still loading. This is safe to call from any thread."""
         return [cast("M", journal.machine) for journal in list(self._journals.values())]
 
     def loads(self, partition: int) -> bool:
@@ -94,21 +85,22 @@ class CoordinatorRuntime(Generic[M]):
 
     @property
     def is_loading(self) -> bool:
-        """Whether this node leads a partition whose machine does not serve: a listing would be incomplete."""
-        return any(self.topic.is_leader(one) and one not in self.machines for one in range(self.topic.partition_count()))
-
-    # Which partitions are ours.
+        """Whether this node leads a partition that is not loaded yet, so that a listing would be incomplete."""
+        return any(
+            self.topic.is_leader(partition) and partition not in self.machines
+            for partition in range(self.topic.partition_count())
+        )
 
     def follow(self, before: MetadataImage, after: MetadataImage, *, may_lead: bool = True) -> None:
         """Load the partitions that this node leads in a new epoch, and drop those that it has lost."""
-        was, now = before.topics.get(self.topic.name), after.topics.get(self.topic.name)
-        if was is now:
+        old_topic, new_topic = before.topics.get(self.topic.name), after.topics.get(self.topic.name)
+        if old_topic is new_topic:
             return
-        if was is None or now is None or was.topic_id != now.topic_id:
+        if old_topic is None or new_topic is None or old_topic.topic_id != new_topic.topic_id:
             self.close()
-            was = None
-        for index, partition in sorted(now.partitions.items()) if now is not None else ():
-            earlier = was.partitions.get(index) if was is not None else None
+            old_topic = None
+        for index, partition in sorted(new_topic.partitions.items()) if new_topic is not None else ():
+            earlier = old_topic.partitions.get(index) if old_topic is not None else None
             if earlier is not None and earlier.leader_epoch == partition.leader_epoch:
                 continue
             if may_lead and self.topic.is_leader(index):
@@ -117,7 +109,7 @@ class CoordinatorRuntime(Generic[M]):
                 self.on_resigned(index)
 
     def on_elected(self, partition: int, epoch: int) -> None:
-        """This node leads the partition in `epoch`: load it in slices."""
+        """Load a partition in the background, because this node leads it in `epoch`."""
         self.on_resigned(partition)
         journal = Journal(self.topic, partition, epoch, self._slices.clock)
         journal.machine = machine = self._make_machine(journal)
@@ -125,7 +117,7 @@ class CoordinatorRuntime(Generic[M]):
         self._slices.add(_while_open(journal, self._load(journal, machine)))
 
     def on_resigned(self, partition: int) -> None:
-        """Another node leads the partition, or this one stops."""
+        """Unload a partition, because another node leads it or this one is stopping."""
         self.machines.pop(partition, None)
         journal = self._journals.pop(partition, None)
         if journal is not None:
@@ -135,8 +127,6 @@ class CoordinatorRuntime(Generic[M]):
     def close(self) -> None:
         for partition in list(self._journals):
             self.on_resigned(partition)
-
-    # Loading.
 
     def _load(self, journal: Journal, machine: M) -> Iterator[None]:
         try:
@@ -154,7 +144,7 @@ class CoordinatorRuntime(Generic[M]):
 
 
 def _replay_batches(journal: Journal, batches: Iterator[tuple[BatchHeader, Buffer]]) -> Iterator[None]:
-    """Most of a compacted log may be markers whose records are gone. They change nothing, and are not opened."""
+    """Replay a log in steps. Markers whose records are gone, which may be most of a compacted log, are not even decoded."""
     in_transaction: set[int] = set()
     read = 0
     for header, batch in batches:
