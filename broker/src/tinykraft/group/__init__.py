@@ -1,1 +1,1 @@
-"""Consumer groups and their offsets, kept in `__consumer_offsets`."""
+"""The group coordinator, which keeps groups and their committed offsets in `__consumer_offsets`. Start at `manager`."""

@@ -1,7 +1,7 @@
-"""The assignors of consumer groups: from who subscribes to what, to who is to own which partition. Pure, and in steps.
+"""Computes the target assignment of a consumer group (KIP-848) from its members' subscriptions. The assignors are pure.
 
-Invariants: each partition of a subscribed topic goes to exactly one subscriber; the result does not depend on the order of
-the input. Leaves out: how members get from what they own to this target. Source: ``UniformAssignor``, ``RangeAssignor``.
+Each partition of a subscribed topic goes to exactly one subscriber, and the result does not depend on the order of the input. The
+assignors are generators that run in time slices. Source: ``UniformAssignor``, ``RangeAssignor``.
 """
 
 import heapq
@@ -12,9 +12,9 @@ from uuid import UUID
 
 from tinykraft.clock.slices import Steps
 
-# Partitions by topic id. No topic is there without partitions.
+# Partitions by topic id. A topic without partitions is omitted.
 Assignment = Mapping[UUID, frozenset[int]]
-# In partitions and members that were looked at.
+# How many partitions and members one step examines.
 WORK_PER_STEP = 1000
 # Balancing one pool can unbalance another. Kafka gives up after as many rounds.
 ROUNDS_MAX = 16
@@ -30,21 +30,21 @@ class Subscriber(NamedTuple):
 
 # Takes the members by id, and the number of partitions of each topic. Every member is in the result.
 Assignor = Callable[[Mapping[str, Subscriber], Mapping[UUID, int]], Steps[dict[str, Assignment]]]
-# Yields how much it has done since it last yielded.
+# A generator that yields the amount of work since its last yield.
 Work = Generator[int, None, dict[str, Assignment]]
 
 
 def assign_uniformly(members: Mapping[str, Subscriber], partition_counts: Mapping[UUID, int]) -> Steps[dict[str, Assignment]]:
-    """Evens out how many partitions the members have, and moves a partition only for that.
+    """Balance the members' partition counts, and move no partition for any other reason.
 
-    With equal subscriptions the numbers differ by one at most, after the fewest moves possible. With different ones no member
-    is left with a partition that could go to a member with at least two fewer.
+    With equal subscriptions the counts differ by at most one, after the fewest possible moves. With different ones, no member
+    keeps a partition that could go to a member with at least two fewer.
     """
     return _in_steps(_Uniform(members, partition_counts).assign())
 
 
 def assign_ranges(members: Mapping[str, Subscriber], partition_counts: Mapping[UUID, int]) -> Steps[dict[str, Assignment]]:
-    """Cuts each topic into ranges, so a member gets the same partitions of topics with equal size and subscribers."""
+    """Split each topic into ranges, so that a member gets the same partitions of topics with equal size and subscribers."""
     return _in_steps(_ranges(members, partition_counts))
 
 
@@ -69,7 +69,7 @@ class _Pool:
 
     subscribers: list[str]
     topics: list[UUID]
-    # For each member: topic and partition. It gives away the last one first.
+    # The (topic, partition) pairs of each member. The last one is given away first.
     held: dict[str, list[tuple[UUID, int]]] = field(default_factory=dict)
 
 
@@ -96,7 +96,7 @@ def _pools(members: Mapping[str, Subscriber], partition_counts: Mapping[UUID, in
 
 
 def _result(members: Mapping[str, Subscriber], given: Mapping[str, Mapping[UUID, list[int] | range]]) -> Work:
-    """A member whose target stays the same gets the very object back."""
+    """Build the result, reusing the old assignment object of each member whose target is unchanged."""
     result: dict[str, Assignment] = {}
     for member_id, member in members.items():
         assignment = {topic: frozenset(partitions) for topic, partitions in given[member_id].items()}
@@ -107,7 +107,7 @@ def _result(members: Mapping[str, Subscriber], given: Mapping[str, Mapping[UUID,
 
 def _ranges(members: Mapping[str, Subscriber], partition_counts: Mapping[UUID, int]) -> Work:
     def place(member_id: str) -> tuple[bool, str]:
-        """A static member keeps its place when it comes back under another member id."""
+        """Sort by instance id, so that a static member keeps its position when it returns with another member id."""
         instance_id = members[member_id].instance_id
         return (True, member_id) if instance_id is None else (False, instance_id)
 
@@ -117,10 +117,10 @@ def _ranges(members: Mapping[str, Subscriber], partition_counts: Mapping[UUID, i
         yield len(subscribers)
         for topic in pool.topics:
             count = partition_counts[topic]
-            each, extra = divmod(count, len(subscribers))
+            per_member, extra = divmod(count, len(subscribers))
             for number, member_id in enumerate(subscribers[:count]):
-                start = number * each + min(number, extra)
-                given[member_id][topic] = range(start, start + each + (number < extra))
+                start = number * per_member + min(number, extra)
+                given[member_id][topic] = range(start, start + per_member + (number < extra))
                 yield 1
     return (yield from _result(members, given))
 
@@ -135,7 +135,7 @@ class _Uniform:
 
     def assign(self) -> Work:
         pools = yield from _pools(self.members, self.partition_counts)
-        # Where subscribers must take the most there is the least choice, so those pools go first.
+        # Pools with the most partitions per subscriber leave the least choice, so they go first.
         pools.sort(key=lambda pool: -sum(self.partition_counts[topic] for topic in pool.topics) / len(pool.subscribers))
         unowned = yield from self._keep(pools)
         for pool in pools:
@@ -155,7 +155,7 @@ class _Uniform:
         return (yield from _result(self.members, given))
 
     def _keep(self, pools: list[_Pool]) -> Generator[int, None, dict[UUID, set[int]]]:
-        """Members keep what still exists and they still subscribe to. Returns the partitions that are left."""
+        """Let members keep the partitions that still exist and that they still subscribe to. Return the remaining ones."""
         pool_of = {topic: pool for pool in pools for topic in pool.topics}
         unowned = {topic: set(range(self.partition_counts[topic])) for topic in pool_of}
         for member_id in sorted(self.members):
@@ -165,7 +165,7 @@ class _Uniform:
                 if topic in member.topics and (free := unowned.get(topic)):
                     kept += [(rank, topic.int, partition, topic) for rank, partition in enumerate(sorted(partitions & free))]
                     free -= partitions
-            # In this order it gives away from the topic of which it has the most, so each topic stays spread as well.
+            # This order makes a member give away from the topic of which it has the most, so that each topic stays balanced too.
             for _, _, partition, topic in sorted(kept):
                 pool_of[topic].held.setdefault(member_id, []).append((topic, partition))
             self.loads[member_id] = len(kept)
@@ -181,9 +181,9 @@ class _Uniform:
                 yield 1
 
     def _balance(self, pool: _Pool) -> Iterator[int]:
-        """Moves partitions from the member with the most to the one with the fewest, until they differ by one at most.
+        """Move partitions from the member with the most to the one with the fewest, until they differ by at most one.
 
-        Neither heap learns of the other's changes: one who gave never becomes worth giving to, and the other way round.
+        The two heaps need not be kept in sync, because a member that has given never needs to receive, and vice versa.
         """
         takers = self._least_loaded_first(pool)
         givers = sorted((-self.loads[member_id], member_id) for member_id, held in pool.held.items() if held)
@@ -198,7 +198,7 @@ class _Uniform:
             yield 1
 
     def _least_loaded_first(self, pool: _Pool) -> list[tuple[int, str]]:
-        """A sorted list is a heap."""
+        """Return a heap of the subscribers by load. A sorted list is a valid heap."""
         return sorted((self.loads[member_id], member_id) for member_id in pool.subscribers)
 
     def _give(self, pool: _Pool, takers: list[tuple[int, str]], partition: tuple[UUID, int]) -> None:

@@ -1,7 +1,7 @@
-"""A classic group: its members, its generation, and the rules about both. Pure data: no timers, no disk, no requests.
+"""Holds the state of a group with the classic rebalance protocol: its members, its generation, and the rules about both.
 
-Invariants: the leader is a member; a static member is found by its instance id under exactly one member id; the generation
-grows with every completed join phase. Source: ``ClassicGroup``, ``ClassicGroupMember``.
+It does no I/O. The leader is always a member, each instance id maps to exactly one member id, and the generation grows with every
+completed join phase. Source: ``ClassicGroup``, ``ClassicGroupMember``.
 """
 
 import copy
@@ -26,7 +26,7 @@ Protocols = list[tuple[str, bytes]]
 
 
 class GroupState(StrEnum):
-    """Under the names that Kafka's tools print."""
+    """The states of a classic group, with the names that Kafka's tools print."""
 
     EMPTY = "Empty"
     PREPARING_REBALANCE = "PreparingRebalance"
@@ -70,7 +70,7 @@ class Member:
 
     @property
     def is_waiting(self) -> bool:
-        """Whether it waits for the coordinator, so that its session must not time out."""
+        """Whether the member is waiting for a response, so that its session must not time out."""
         return self.sync_reply is not None or (self.join_reply is not None and not self.is_new)
 
 
@@ -88,21 +88,19 @@ class ClassicGroup:
     leader_id: str | None = None
     members: dict[str, Member] = field(default_factory=dict)
     static_members: dict[str, str] = field(default_factory=dict)
-    # Ids that were given out and have not been used yet, with the timers that take them back.
+    # Member ids that were issued but not used yet, with the timers that expire them.
     pending_members: dict[str, Timer] = field(default_factory=dict)
     pending_sync: dict[str, None] = field(default_factory=dict)
-    # None: not known; an empty set: known to be none.
+    # None if the subscriptions are unknown.
     subscribed_topics: frozenset[str] | None = None
-    # A member came during the delay before the first rebalance.
+    # Whether a member joined during the delay before the first rebalance.
     new_member_added: bool = False
     join_timer: Timer | None = None
     sync_timer: Timer | None = None
-    # Its record names no leader: a downgrade has left it with partitions that nobody owns.
+    # Whether its record names no leader, which means that a downgrade left partitions without an owner.
     was_loaded_unbalanced: bool = False
     # Its last record, which is what the next coordinator would load. It is kept only if it has static members.
     stored: GroupMetadataValue | None = None
-
-    # Rules.
 
     @property
     def type(self) -> GroupType:
@@ -121,7 +119,7 @@ class ClassicGroup:
         return self.state in VALID_PREVIOUS[GroupState.PREPARING_REBALANCE]
 
     def validate_member(self, member_id: str, instance_id: str | None) -> Member:
-        """The member; raises KafkaError if it is not known, or when another process has taken its instance id."""
+        """Return the member. Raises KafkaError if it is unknown, or another process has taken its instance id."""
         if instance_id is not None:
             known = self.static_members.get(instance_id)
             if known is None:
@@ -134,7 +132,7 @@ class ClassicGroup:
         return member
 
     def supports_protocols(self, protocol_type: str, names: Iterable[str]) -> bool:
-        """Whether a member with these could join: it must have one that all others have as well."""
+        """Return whether a member with these protocols may join: it needs one that all other members support."""
         offered = list(names)
         if self.state is GroupState.EMPTY:
             return bool(protocol_type) and bool(offered)
@@ -143,20 +141,18 @@ class ClassicGroup:
         return any(name in self._common_protocols() for name in offered) if self.members else bool(offered)
 
     def _common_protocols(self) -> list[str]:
-        """What every member offers, in the order of the first member."""
+        """Return the protocols that all members support, in the order of the first member."""
         first, *others = self.members.values()
         return [name for name in first.protocol_names if all(name in other.protocol_names for other in others)]
 
     def select_protocol(self) -> str:
-        """The one most members prefer among those all of them have."""
+        """Return the common protocol that most members prefer."""
         common = self._common_protocols()
         assert common, f"the members of group {self.group_id} have no protocol in common"
         votes = dict.fromkeys(common, 0)
         for member in self.members.values():
             votes[next(name for name in member.protocol_names if name in votes)] += 1
         return max(common, key=lambda name: votes[name])
-
-    # Members.
 
     def add(self, member: Member) -> None:
         self.members[member.member_id] = member
@@ -166,7 +162,7 @@ class ClassicGroup:
             self.leader_id = member.member_id
 
     def remove(self, member_id: str) -> Member | None:
-        """Take a member out; the oldest of the others leads then."""
+        """Remove a member. If it was the leader, the oldest remaining member becomes the leader."""
         member = self.members.pop(member_id, None)
         self.pending_sync.pop(member_id, None)
         if member is not None and member.instance_id is not None:
@@ -176,9 +172,11 @@ class ClassicGroup:
         return member
 
     def replace_static(self, member: Member, new_member_id: str) -> None:
-        """The process behind an instance id came again: it keeps its place under another member id."""
+        """Give a restarted static member its new member id, keeping its position in the group."""
         was_leader = self.leader_id == member.member_id
-        self.members = {(new_member_id if known == member.member_id else known): one for known, one in self.members.items()}
+        self.members = {
+            (new_member_id if known == member.member_id else known): existing for known, existing in self.members.items()
+        }
         member.member_id = new_member_id
         assert member.instance_id is not None
         self.static_members[member.instance_id] = new_member_id
@@ -186,7 +184,7 @@ class ClassicGroup:
             self.leader_id = new_member_id
 
     def copy(self) -> "ClassicGroup":
-        """One whose members can be replaced without changing this one."""
+        """Return a copy whose members can be changed without affecting this group."""
         members = {member_id: replace(member) for member_id, member in self.members.items()}
         return replace(self, members=members, static_members=dict(self.static_members))
 
@@ -199,7 +197,7 @@ class ClassicGroup:
         if self.leader_id is None:
             return False
         if self.members[self.leader_id].join_reply is None:
-            joined = next((m.member_id for m in self.members.values() if m.join_reply is not None), None)
+            joined = next((member.member_id for member in self.members.values() if member.join_reply is not None), None)
             if joined is None:
                 return False
             self.leader_id = joined
@@ -210,7 +208,6 @@ class ClassicGroup:
         return max((member.rebalance_timeout_ms for member in self.members.values()), default=0)
 
     def next_generation(self, now_ms: int) -> None:
-        """The join phase is over."""
         self.generation = 1 if self.generation == 2**31 - 1 else self.generation + 1
         self.pending_sync.clear()
         if self.members:
@@ -220,8 +217,6 @@ class ClassicGroup:
             self.protocol_name = None
             self.subscribed_topics = self._subscribed()
             self.move_to(GroupState.EMPTY, now_ms)
-
-    # Subscriptions.
 
     def choose_protocol(self) -> None:
         self.protocol_name = self.select_protocol()
@@ -242,31 +237,29 @@ class ClassicGroup:
             return None
 
     def is_subscribed_to(self, topic: str) -> bool:
-        """When it is not known, a consumer group counts as subscribed to everything."""
+        """Return whether the group subscribes to a topic. Consumers with unknown subscriptions count as subscribed to all."""
         if self.subscribed_topics is None:
             return self.protocol_type == CONSUMER_PROTOCOL
         return topic in self.subscribed_topics
-
-    # Offsets.
 
     def check_commit(self, request: OffsetCommitRequest, version: int, *, transactional: bool) -> None:
         generation = request.generation_id_or_member_epoch
         if generation < 0 and self.is_empty:
             return
         if generation < 0 and not request.member_id and request.group_instance_id is None:
-            # A commit that names no member is taken from groups without members alone. Producers name none before KIP-447.
+            # Only an empty group accepts a commit without a member id, except from a producer, which sends none before KIP-447.
             if transactional:
                 return
             raise KafkaError(ErrorCode.UNKNOWN_MEMBER_ID)
         self.validate_member(request.member_id, request.group_instance_id)
         if generation != self.generation:
             raise KafkaError(ErrorCode.ILLEGAL_GENERATION)
-        # The member's producer needs no assignment.
+        # A transactional commit need not wait for the new assignment.
         if self.state is GroupState.COMPLETING_REBALANCE and not transactional:
             raise KafkaError(ErrorCode.REBALANCE_IN_PROGRESS)
 
     def check_fetch(self, member_id: str | None, member_epoch: int) -> None:
-        """Anybody may."""
+        """Allow every client to fetch the offsets."""
 
     def check_offset_delete(self) -> None:
         if self.state not in (GroupState.EMPTY, GroupState.DEAD) and self.protocol_type != CONSUMER_PROTOCOL:
@@ -284,8 +277,6 @@ class ClassicGroup:
         if self.state is GroupState.STABLE and self.subscribed_topics is not None and not self.is_subscribed_to(topic):
             return value.commit_timestamp
         return None
-
-    # On disk.
 
     def tombstones(self) -> list[KeyValue]:
         return [group_record(self.group_id, None)]
@@ -307,7 +298,7 @@ class ClassicGroup:
         return value
 
     def to_value(self, assignments: Mapping[str, bytes] | None = None) -> GroupMetadataValue:
-        """The generation as it is written, with the assignments that hold, or are to hold, by member."""
+        """Return the group's record, with the members' current assignments or with the given new ones."""
         return GroupMetadataValue(
             protocol_type=self.protocol_type or "",
             generation=self.generation,
@@ -331,20 +322,26 @@ class ClassicGroup:
 
     @classmethod
     def from_value(cls, group_id: str, value: GroupMetadataValue) -> "ClassicGroup":
-        """The group as its last generation left it: stable with members, else empty."""
+        """Restore a group from its record. It is stable if it has members, and otherwise empty."""
         group = cls(group_id)
         group.generation = value.generation
         group.protocol_type = value.protocol_type or None
         group.protocol_name = value.protocol
         group.state = GroupState.STABLE if value.members else GroupState.EMPTY
         group.state_since_ms = value.current_state_timestamp
-        for one in value.members:
-            timeout = one.rebalance_timeout if one.rebalance_timeout >= 0 else one.session_timeout
-            protocols = [(value.protocol or "", bytes(one.subscription))]
+        for row in value.members:
+            timeout = row.rebalance_timeout if row.rebalance_timeout >= 0 else row.session_timeout
+            protocols = [(value.protocol or "", bytes(row.subscription))]
             member = Member(
-                one.member_id, one.group_instance_id, one.client_id, one.client_host, timeout, one.session_timeout, protocols
+                row.member_id,
+                row.group_instance_id,
+                row.client_id,
+                row.client_host,
+                timeout,
+                row.session_timeout,
+                protocols,
             )
-            member.assignment = bytes(one.assignment)
+            member.assignment = bytes(row.assignment)
             group.add(member)
         group.was_loaded_unbalanced = bool(value.members) and value.leader is None
         group.leader_id = value.leader if value.leader in group.members else group.leader_id
@@ -354,7 +351,7 @@ class ClassicGroup:
 
 
 def subscription_topics(metadata: bytes) -> list[str]:
-    """The topics in a consumer's subscription (``ConsumerProtocolSubscription``): version, then an array of names."""
+    """Parse the topics out of a ``ConsumerProtocolSubscription``, which starts with a version and an array of names."""
     (count,) = struct.unpack_from(">i", metadata, 2)
     if count < 0 or count > len(metadata):
         raise ValueError(f"a subscription claims {count} topics")

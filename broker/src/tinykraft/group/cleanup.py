@@ -1,8 +1,8 @@
-"""Removes offsets of one shard in slices: those that have expired, those of deleted topics, and those of a deleted group.
+"""Removes a shard's offsets in time slices: expired ones, those of deleted topics, and those of a deleted group.
 
-Invariant: a tombstone is written in the step that decided on it, because a group may commit again between two steps.
-Work stops when the shard's journal is closed; the next coordinator finds what is left of expired offsets and deleted topics.
-Leaves out: when an offset has expired (`offsets`), which offsets are stale (`deleted_topics`).
+A tombstone is written in the same step that decided on it, because the group may commit again between two steps. Work stops when
+the shard's journal closes, and the next coordinator finds the remaining expired offsets and deleted topics. `offsets` decides
+when an offset has expired, and `deleted_topics` which ones are stale.
 """
 
 from collections.abc import Callable, Iterator
@@ -16,18 +16,18 @@ from tinykraft.group.group import Group
 from tinykraft.group.records import offset_record
 from tinykraft.group.shard import Shard
 
-# The work of one step, counted in offsets that are only looked at. A group costs more, and a tombstone more still.
+# The budget of one step, and the costs of a group and of a tombstone. Examining one offset costs 1.
 STEP_COST, GROUP_COST, TOMBSTONE_COST = 1000, 3, 15
-# A long key costs one more for so many bytes, which keeps a batch far below max.message.bytes.
+# A key costs 1 more for this many bytes, which keeps a batch far below max.message.bytes.
 KEY_BYTES_PER_COST = 100
-# Background work pauses while so many records wait for the followers, since the commits of clients wait behind them.
+# Cleanup pauses while more records than this wait for the followers, since the commits of clients queue behind them.
 UNCOMMITTED_MAX = 2000
 RETRY_MS = 1000
 IsExpired = Callable[[Group, str, OffsetCommitValue, int], bool]
 
 
 class _Tombstones:
-    """The tombstones of the current step. `error`: why the log has refused some, if it has."""
+    """Collects the tombstones of the current step. `error` is the first error with which the log rejected any."""
 
     def __init__(self, shard: Shard) -> None:
         self.error = ErrorCode.NONE
@@ -54,7 +54,7 @@ class _Tombstones:
 
 
 def expire_offsets(shard: Shard, is_expired: IsExpired, now_ms: int) -> Steps[None]:
-    """Forget offsets that are too old, and groups without members that have none left; nothing that is pending."""
+    """Delete expired offsets, and empty groups that have none left. Offsets in open transactions are kept."""
     tombstones = _Tombstones(shard)
     for group_id in list(shard.groups):
         # How many of this group's offsets have a tombstone that is not written yet.
@@ -80,7 +80,7 @@ def expire_offsets(shard: Shard, is_expired: IsExpired, now_ms: int) -> Steps[No
 
 
 def remove_stale_offsets(shard: Shard) -> Steps[ErrorCode]:
-    """One pass over all offsets for the topics that are deleted by now. Returns why the log refused a write, or NONE."""
+    """Make one pass that deletes the offsets of deleted topics. Return the error of a rejected write, or NONE."""
     tombstones, deletions = _Tombstones(shard), dict(shard.deleted_topics.deletions)
     for group_id in shard.groups_with_offsets():
         for key in shard.partitions_of(group_id):
@@ -115,10 +115,7 @@ def remove_offsets_of(shard: Shard, group_id: str) -> Steps[ErrorCode]:
 
 
 class Cleanup:
-    """Runs the background work of one shard: at most one expiry and one removal of stale offsets at a time.
-
-    `in_slices` takes work that is done step by step.
-    """
+    """Runs one shard's cleanup: at most one expiry and one removal of stale offsets at a time. `in_slices` schedules a job."""
 
     def __init__(self, shard: Shard, in_slices: Callable[[Iterator[None]], None]) -> None:
         self._shard = shard
@@ -152,7 +149,7 @@ class Cleanup:
             self._in_slices(self._paced(run()))
 
     def _paced(self, steps: Iterator[None]) -> Iterator[None]:
-        """The steps while the journal is open, with backpressure from the followers."""
+        """Run the steps while the journal is open, with backpressure from the followers."""
         while self._journal.is_open and next(steps, steps) is None:
             yield
             if len(self._journal.uncommitted()) > UNCOMMITTED_MAX:

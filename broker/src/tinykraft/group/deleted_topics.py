@@ -1,7 +1,7 @@
-"""Which offsets of a shard belong to a deleted topic and still wait for their tombstones.
+"""Tracks the committed offsets that belong to deleted topics and still wait for their tombstones.
 
-The tombstones are written in slices (`cleanup`), and in the meantime a topic of the same name may be created and get commits.
-So the old offsets are called stale from the moment of the deletion: no fetch returns them, and no newer offset is taken for one.
+The tombstones are written in time slices (`cleanup`), and meanwhile a topic of the same name may be created and get commits. So
+the old offsets are *stale* from the moment of the deletion: no fetch returns them, and no newer offset is mistaken for one.
 """
 
 from collections.abc import Iterable
@@ -16,23 +16,19 @@ from tinykraft.metadata.image import MetadataImage
 
 @dataclass(slots=True, eq=False)
 class Deletion:
-    """One deletion of a topic."""
-
-    # Only for a deletion that a load has found: the id of the topic that has the name now. Its offsets are not stale.
+    # For a deletion that was found during a load: the id of the topic that has the name now, whose offsets are not stale.
     successor_id: UUID | None = None
     # (group, partition) of the offsets that were committed since.
     recommitted: set[tuple[str, int]] = field(default_factory=set)
 
 
 class DeletedTopics:
-    """Tracks the committed offsets of deleted topics until their tombstones are written."""
-
     def __init__(self) -> None:
         # By topic name, until all its stale offsets have tombstones.
         self.deletions: dict[str, Deletion] = {}
 
     def add(self, topics: Iterable[str]) -> None:
-        """All offsets that these topics have now are stale."""
+        """Mark all current offsets of these topics as stale."""
         self.deletions |= {topic: Deletion() for topic in topics}
 
     def add_missed(self, loaded: Iterable[tuple[str, UUID]], image: MetadataImage) -> None:
@@ -52,7 +48,7 @@ class DeletedTopics:
             deletion.recommitted.add((group_id, key[1]))
 
     def is_stale(self, group_id: str, key: TopicPartition, value: OffsetCommitValue | None) -> bool:
-        """`value` is the stored offset, or None when there is only one that a transaction has not committed yet."""
+        """Return whether an offset is stale. `value` is the stored offset, or None if only an open transaction has one."""
         deletion = self.deletions.get(key[0])
         if deletion is None or (group_id, key[1]) in deletion.recommitted:
             return False

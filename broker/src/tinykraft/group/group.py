@@ -1,4 +1,4 @@
-"""What a shard and its offsets ask of a group, whatever its type, and what groups ask of their node. Source: ``Group``."""
+"""Defines `Group`, the interface of classic, consumer and share groups, and `Surroundings`, what they use of their node."""
 
 from collections import Counter
 from collections.abc import Callable
@@ -16,12 +16,12 @@ from tinykraft.config import BrokerConfig
 from tinykraft.coordinator.ports import KeyValue
 from tinykraft.metadata.image import MetadataImage
 
-# How much of an id a message repeats: an id may be as long as any text, and a message no longer.
+# Error messages truncate an id to this length, since the id alone could reach the protocol's limit for a string.
 SHOWN_CHARACTERS = 1000
 
 
 class GroupType(StrEnum):
-    """Under the names of ListGroups. All types share one space of ids."""
+    """The types of groups, as ListGroups names them. All types share one namespace of ids."""
 
     CLASSIC = "classic"
     CONSUMER = "consumer"
@@ -29,7 +29,7 @@ class GroupType(StrEnum):
 
 
 class Surroundings(NamedTuple):
-    """The node of a coordinator. `image()` is the newest metadata."""
+    """The parts of the node that a group coordinator uses. `image()` returns the newest metadata."""
 
     clock: Clock
     slices: Slices
@@ -41,7 +41,7 @@ class Surroundings(NamedTuple):
 
 
 class Group(Protocol):
-    """The interface that groups of every type offer to their shard. Each `check_` raises the KafkaError of the response."""
+    """The interface that groups of every type offer to their shard. Each `check_*` method raises KafkaError to reject."""
 
     @property
     def group_id(self) -> str: ...
@@ -57,11 +57,11 @@ class Group(Protocol):
 
     @property
     def is_empty(self) -> bool:
-        """Whether it may be deleted."""
+        """Whether the group may be deleted."""
 
     @property
     def may_expire(self) -> bool:
-        """Whether it is forgotten once it has no offsets."""
+        """Whether the group expires once it has no offsets."""
 
     def is_subscribed_to(self, topic: str) -> bool: ...
 
@@ -72,10 +72,10 @@ class Group(Protocol):
     def check_offset_delete(self) -> None: ...
 
     def retention_start_ms(self, topic: str, value: OffsetCommitValue) -> int | None:
-        """From when the retention of an offset counts; None while it does not expire."""
+        """Return the time from which an offset's retention counts, or None while it does not expire."""
 
     def tombstones(self) -> list[KeyValue]:
-        """What deletes the group, though not its offsets."""
+        """Return the records that delete the group, but not its offsets."""
 
 
 def not_found(group_id: str, wanted: GroupType | None = None) -> KafkaError:

@@ -1,7 +1,7 @@
-"""The group coordinator of a node: finds the partition of `__consumer_offsets` that keeps a group, and calls its shard.
+"""Runs a node's group coordinator, which routes each request to the partition of `__consumer_offsets` that has its group.
 
-Requests for a group of a partition that another node leads fail with NOT_COORDINATOR, and clients look up its coordinator again.
-Leaves out: loading, writing and leadership (`coordinator`). Source: ``GroupCoordinatorService``.
+If another node leads that partition, the request fails with NOT_COORDINATOR, and the client looks up its coordinator again. The
+package `coordinator` handles loading, writing and leadership. Source: ``GroupCoordinatorService``.
 """
 
 from collections import Counter
@@ -56,17 +56,17 @@ CLASSIC = GroupType.CLASSIC.value
 GROUP_ID_NOT_FOUND_IN_DESCRIBE_SINCE = 6
 # How many shards remove offsets at a time. With all fifty, each step of a TLS handshake would wait for fifty others.
 CLEANUPS_MAX = 2
-# A group with up to so many offsets is deleted with one batch, and so atomically.
+# A group with up to this many offsets is deleted atomically, in one batch.
 DELETED_AT_ONCE_MAX = 500
 DELETED_PER_STEP, LISTED_PER_STEP = 50, 500
-# The sender of a marker knows no errors of coordinators. It asks again after NOT_LEADER_OR_FOLLOWER.
+# The sender of a marker does not understand these errors, so it gets NOT_LEADER_OR_FOLLOWER, after which it retries.
 NOT_READY = (ErrorCode.NOT_COORDINATOR, ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
 
 
 class Coordinator:
-    """The state machine of one partition: its shard, with the parts that change it.
+    """The state machine of one partition: its shard, and the components that change it.
 
-    The parts for the other types of groups are made, and imported, when they are first needed. `image()` is the newest metadata.
+    The components for consumer and share groups are imported and created on first use. `image()` returns the newest metadata, and
     `cleanups` runs the removal of offsets for all shards of a node.
     """
 
@@ -126,7 +126,6 @@ class Coordinator:
         return ShareMembership(self.shard, self.node, self._persister)
 
     def membership_of(self, group: Group) -> "ModernMembership[Any, Any]":
-        """The part for a group that is not classic."""
         return self.shares if group.type is GroupType.SHARE else self.consumers
 
     def replay(self, record: Record, producer_id: int) -> None:
@@ -136,7 +135,7 @@ class Coordinator:
         self.shard.replay_marker(producer_id, committed=committed)
 
     def on_loaded(self) -> Iterator[None]:
-        """The sessions of all members begin, and the removal of offsets of topics that were deleted meanwhile."""
+        """Start the sessions of all members, and the removal of offsets whose topics were deleted meanwhile."""
         yield from self.shard.finish_loading()
         for number, group in enumerate(list(self.shard.groups.values()), start=1):
             if isinstance(group, ClassicGroup):
@@ -145,16 +144,16 @@ class Coordinator:
                 self.membership_of(group).on_loaded(group)
             if number % RECORDS_PER_STEP == 0:
                 yield
-        # In the last step: from the next one on, this shard hears of deletions. An empty image says nothing about topics.
+        # This must be the last step, as the shard is notified of deletions from then on. An empty image proves no deletion.
         if CONSUMER_OFFSETS in (image := self.node.image()).topics:
             self.shard.deleted_topics.add_missed(self.shard.loaded_topics, image)
             self.cleanup.remove_stale()
         self.shard.loaded_topics = {}
 
     def on_unloaded(self) -> None:
-        """Members that wait for a phase to end look for the next coordinator."""
+        """Fail the waiting JoinGroup and SyncGroup requests, so that their members look for the next coordinator."""
         rebalance = self.membership.rebalance
-        for group in [one for one in self.shard.groups.values() if isinstance(one, ClassicGroup) and one.members]:
+        for group in [group for group in self.shard.groups.values() if isinstance(group, ClassicGroup) and group.members]:
             for member in list(group.members.values()):
                 rebalance.respond_to_join(group, member, join_error(ErrorCode.NOT_COORDINATOR, member.member_id))
                 rebalance.respond_to_sync(group, member, ErrorCode.NOT_COORDINATOR)
@@ -163,8 +162,6 @@ class Coordinator:
 
 
 class GroupManager:
-    """A node's group coordinator, which routes each request to the shard that has its group."""
-
     def __init__(
         self,
         clock: Clock,
@@ -198,17 +195,13 @@ class GroupManager:
         )
         self._timer: Timer | None = None
 
-    # Which partitions are ours.
-
     def start(self) -> None:
         self._schedule_expiry()
 
     def on_elected(self, partition: int) -> None:
-        """This node leads the partition: load its groups in slices."""
         self.runtime.on_elected(partition, self.runtime.topic.leader_epoch(partition))
 
     def on_resigned(self, partition: int) -> None:
-        """Another node leads it: waiting requests fail with NOT_COORDINATOR."""
         self.runtime.on_resigned(partition)
 
     def close(self) -> None:
@@ -226,17 +219,15 @@ class GroupManager:
         self._schedule_expiry()
 
     def forget_topic(self, topic: str, *others: str) -> None:
-        """Topics were deleted. Their offsets are hidden at once, and removed in slices."""
+        """Hide the offsets of deleted topics at once, and remove them in the background."""
         for coordinator in self.runtime.machines.values():
             coordinator.shard.deleted_topics.add((topic, *others))
             coordinator.cleanup.remove_stale()
 
     def ensure_topic(self) -> None:
-        """Ask for `__consumer_offsets` to be made, with the settings that the coordinator wants."""
         self.runtime.topic.ensure_topic()
 
     def leader_of(self, group_id: str) -> int:
-        """The node that coordinates a group; raises KafkaError(COORDINATOR_NOT_AVAILABLE) while there is none."""
         return self.runtime.leader_of(group_id)
 
     def _find(self, group_id: str, *, empty_allowed: bool = False) -> Coordinator:
@@ -244,7 +235,7 @@ class GroupManager:
             raise KafkaError(ErrorCode.INVALID_GROUP_ID)
         coordinator = self.runtime.find(group_id)
         if group_id in coordinator.deleting:
-            # Clients retry after this error. Nobody must see, or add to, offsets that are half deleted.
+            # Clients retry after this error. They must not read or add to offsets that are half deleted.
             raise KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
         return coordinator
 
@@ -327,13 +318,14 @@ class GroupManager:
     def list_groups_in_steps(
         self, request: ListGroupsRequest, is_visible: Callable[[str], bool] = lambda group_id: True
     ) -> Steps[ListGroupsResponse]:
-        """As `list_groups`, with only those groups whose id `is_visible`."""
         if self.runtime.is_loading:
             return ListGroupsResponse(error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
         states = {state.strip().lower() for state in request.states_filter}
         types = {kind.strip().lower() for kind in request.types_filter}
         found: list[ListedGroup] = []
-        groups = [group for _, one in sorted(self.runtime.machines.items()) for group in one.shard.groups.values()]
+        groups = [
+            group for _, coordinator in sorted(self.runtime.machines.items()) for group in coordinator.shard.groups.values()
+        ]
         for number, group in enumerate(groups, start=1):
             matches = (not states or group.state.value.lower() in states) and (not types or group.type in types)
             if matches and group.state is not GroupState.DEAD and is_visible(group.group_id):
@@ -366,7 +358,7 @@ class GroupManager:
         )
 
     def delete_groups(self, request: DeleteGroupsRequest, reply: Reply) -> None:
-        """Delete groups without members, with their offsets; answered when all are decided."""
+        """Delete empty groups with their offsets, and reply when all have a result."""
         results: dict[str, ErrorCode | None] = dict.fromkeys(request.groups_names)
         undecided = len(results)
 
@@ -391,7 +383,7 @@ class GroupManager:
             reply(DeleteGroupsResponse())
 
     def _delete(self, group_id: str, done: Done) -> Steps[int]:
-        """Returns how many tombstones its last step has written."""
+        """Delete one group. Return how many tombstones the last step wrote."""
         try:
             coordinator = self._find(group_id, empty_allowed=True)
             group = coordinator.shard.groups.get(group_id)

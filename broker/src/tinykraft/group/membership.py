@@ -1,6 +1,6 @@
-"""JoinGroup, SyncGroup, Heartbeat and LeaveGroup of classic groups. Source: ``GroupMetadataManager.classicGroupJoin`` and on.
+"""Serves JoinGroup, SyncGroup, Heartbeat and LeaveGroup for classic groups, as Kafka's ``GroupMetadataManager`` does.
 
-Each method takes a request and responds by `reply`, at once or at the end of the phase.
+Each method takes a request and calls `reply`, either at once or when the rebalance phase ends.
 """
 
 from typing import NamedTuple
@@ -20,9 +20,9 @@ from tinykraft.group.rebalance import Rebalance, current_generation, join_error
 from tinykraft.group.records import group_record
 from tinykraft.group.shard import Shard
 
-# From these versions on a client is given its id before it may join, and a leader may skip the assignment.
+# The request versions from which a client gets an id before joining, a leader may skip assigning, and leaves are batched.
 MEMBER_ID_REQUIRED_SINCE, SKIP_ASSIGNMENT_SINCE, LEAVE_MEMBERS_SINCE = 4, 9, 3
-# Ids that were given out and not used yet, per group.
+# The most member ids that a group has issued but not seen used.
 PENDING_MEMBERS_MAX = 10_000
 
 
@@ -34,8 +34,6 @@ class Client(NamedTuple):
 
 
 class Membership:
-    """Requests of members to the groups of one shard."""
-
     def __init__(self, shard: Shard, clock: Clock, randomness: Randomness, config: BrokerConfig) -> None:
         self._shard = shard
         self._randomness = randomness
@@ -46,8 +44,6 @@ class Membership:
         self._max_size: int = config.value("group.max.size")
         self.rebalance = Rebalance(shard, clock, config)
         self._timers = self.rebalance.timers
-
-    # Joining.
 
     def join(self, request: JoinGroupRequest, version: int, client: Client, reply: Reply) -> None:
         if not self.allows_session(request.session_timeout_ms):
@@ -79,7 +75,7 @@ class Membership:
         return low <= timeout_ms <= high
 
     def _make_way(self, request: JoinGroupRequest) -> ErrorCode:
-        """An empty consumer group leaves its id and its offsets to a classic one."""
+        """Replace an empty consumer group by a classic one with the same id and offsets. Return an error if the id is in use."""
         group = self._shard.groups.get(request.group_id)
         if group is None or group.type is GroupType.CLASSIC:
             return ErrorCode.NONE
@@ -110,7 +106,7 @@ class Membership:
             self._expire_pending(group, member_id)
 
     def take_over(self, group: ClassicGroup, *, unbalanced: bool) -> None:
-        """A group with members was loaded or downgraded: their sessions begin."""
+        """Start the sessions of a group that was loaded or downgraded, and a rebalance if it needs one."""
         for member in group.members.values():
             self.heard(group, member)
         if unbalanced:
@@ -118,14 +114,14 @@ class Membership:
         self.shrink(group)
 
     def give_up(self, group: ClassicGroup) -> None:
-        """A consumer group has taken its id and its members. Those that wait for a phase to end join that one."""
+        """Stop managing a group that was upgraded. Members with waiting requests are told to rejoin."""
         for member in group.members.values():
             self.rebalance.respond_to_join(group, member, join_error(ErrorCode.REBALANCE_IN_PROGRESS, member.member_id))
             self.rebalance.respond_to_sync(group, member, ErrorCode.REBALANCE_IN_PROGRESS)
         self._timers.stop_all(group)
 
     def shrink(self, group: ClassicGroup) -> None:
-        """group.max.size may be smaller than when the group was written: the last members to rejoin are removed."""
+        """Rebalance if the group exceeds group.max.size, which may have been lowered. The last members to rejoin are removed."""
         if len(group.members) > self._max_size:
             self.rebalance.prepare_or_complete(group, f"it exceeds group.max.size={self._max_size}")
 
@@ -192,21 +188,21 @@ class Membership:
         else:
             raise KafkaError(ErrorCode.UNKNOWN_MEMBER_ID)
 
-    def _update(self, group: ClassicGroup, member: Member, request: JoinGroupRequest, reply: Reply, why: str) -> None:
+    def _update(self, group: ClassicGroup, member: Member, request: JoinGroupRequest, reply: Reply, reason: str) -> None:
         # A repeated join replaces the earlier one, whose response the member no longer expects.
         self.rebalance.respond_to_join(group, member, join_error(ErrorCode.REBALANCE_IN_PROGRESS, member.member_id))
         member.protocols = _protocols(request)
         member.rebalance_timeout_ms = _rebalance_timeout(request)
         member.session_timeout_ms = request.session_timeout_ms
         member.join_reply = reply
-        self.rebalance.prepare_or_complete(group, f"member {member.member_id} {why}")
+        self.rebalance.prepare_or_complete(group, f"member {member.member_id} {reason}")
 
     # Static members.
 
     def _rejoin_static(
         self, group: ClassicGroup, member: Member, new_id: str, request: JoinGroupRequest, *, version: int, reply: Reply
     ) -> None:
-        """A process with a known instance id has started. A stable group whose protocol stays the same keeps its generation."""
+        """Handle the restart of a static member. A stable group whose protocol stays the same keeps its generation."""
         assert member.instance_id is not None
         planned = group.copy()
         _succeed(planned, planned.members[member.member_id], new_id, request)
@@ -222,7 +218,7 @@ class Membership:
             if code is not ErrorCode.NONE:
                 reply(join_error(code))
             elif member.member_id != new_id:
-                # A third process has come meanwhile, whose id this one must not learn.
+                # A third process has replaced this one meanwhile, and this one must not learn its id.
                 reply(join_error(ErrorCode.FENCED_INSTANCE_ID, new_id))
             else:
                 reply(_unchanged(group, member, old_leader, version))
@@ -257,8 +253,6 @@ class Membership:
         group.pending_sync.pop(old_id, None)
         self._timers.restart_session(group, member)
 
-    # Syncing.
-
     def sync(self, request: SyncGroupRequest, reply: Reply) -> None:
         try:
             group, member = self._member(request.group_id, request.member_id, request.group_instance_id, request.generation_id)
@@ -278,7 +272,7 @@ class Membership:
             member.sync_reply = reply
             group.pending_sync.pop(member.member_id, None)
             if group.leader_id == member.member_id:
-                self.rebalance.assign(group, {one.member_id: bytes(one.assignment) for one in request.assignments})
+                self.rebalance.assign(group, {assigned.member_id: bytes(assigned.assignment) for assigned in request.assignments})
         elif group.state is GroupState.STABLE:
             member.sync_reply = reply
             self.rebalance.respond_to_sync(group, member, ErrorCode.NONE)
@@ -294,8 +288,6 @@ class Membership:
             raise KafkaError(ErrorCode.ILLEGAL_GENERATION)
         return group, member
 
-    # Living and leaving.
-
     def heartbeat(self, request: HeartbeatRequest, reply: Reply) -> None:
         try:
             group, member = self._member(request.group_id, request.member_id, request.group_instance_id, request.generation_id)
@@ -310,7 +302,7 @@ class Membership:
         reply(HeartbeatResponse(error_code=ErrorCode.REBALANCE_IN_PROGRESS if preparing else ErrorCode.NONE))
 
     def heard(self, group: ClassicGroup, member: Member) -> None:
-        """A sign of life of any kind."""
+        """Restart a member's session timer."""
         self._timers.restart_session(group, member)
 
     def leave(self, request: LeaveGroupRequest, version: int, reply: Reply) -> None:
@@ -356,7 +348,6 @@ class Membership:
 
 
 def joining_member(member_id: str, request: JoinGroupRequest, client: Client) -> Member:
-    """As it describes itself."""
     timeouts = _rebalance_timeout(request), request.session_timeout_ms
     return Member(member_id, request.group_instance_id, client.client_id, client.client_host, *timeouts, _protocols(request))
 
@@ -374,12 +365,12 @@ def _protocols(request: JoinGroupRequest) -> Protocols:
 
 
 def _rebalance_timeout(request: JoinGroupRequest) -> int:
-    """Version 0 has none of its own."""
+    """Return the rebalance timeout. Version 0 has none, and uses the session timeout."""
     return request.rebalance_timeout_ms if request.rebalance_timeout_ms >= 0 else request.session_timeout_ms
 
 
 def _unchanged(group: ClassicGroup, member: Member, old_leader: str, version: int) -> JoinGroupResponse:
-    """A static member keeps its generation. One that cannot skip the assignment must not believe that it leads."""
+    """Respond to a static member that keeps its generation. A client that cannot skip assigning is never told that it leads."""
     if version < SKIP_ASSIGNMENT_SINCE:
         response = current_generation(group, member, leads=False)
         response.leader = old_leader

@@ -1,6 +1,6 @@
-"""OffsetCommit, TxnOffsetCommit, OffsetFetch, OffsetDelete, and the expiry of offsets. Source: ``OffsetMetadataManager``.
+"""Serves OffsetCommit, TxnOffsetCommit, OffsetFetch and OffsetDelete, and expires offsets. Source: ``OffsetMetadataManager``.
 
-Topics are named here; handlers translate topic ids. Leaves out: removing many offsets in slices (`cleanup`).
+Topics are identified by name here; the handlers translate topic ids. `cleanup` removes large numbers of offsets in time slices.
 """
 
 from collections.abc import Collection, Mapping
@@ -48,16 +48,12 @@ MINUTE_MS = 60_000
 
 
 class Offsets:
-    """The offsets of the groups of one shard."""
-
     def __init__(self, shard: Shard, membership: Membership, clock: Clock, config: BrokerConfig) -> None:
         self._shard = shard
         self._membership = membership
         self._clock = clock
         self._metadata_length_max: int = config.value("offset.metadata.max.bytes")
         self._retention_ms: int = config.value("offsets.retention.minutes") * MINUTE_MS
-
-    # Committing.
 
     def commit(self, request: OffsetCommitRequest, version: int, reply: Reply, producer: Producer = NO_PRODUCER) -> None:
         """Write the offsets as one batch and respond when it is committed. Those of a `producer` wait for its transaction."""
@@ -76,14 +72,14 @@ class Offsets:
             for item in topic.partitions:
                 result = OffsetCommitResponsePartition(partition_index=item.partition_index)
                 topic_response.partitions.append(result)
-                note = item.committed_metadata or ""
-                if _java_length(note) > self._metadata_length_max:
+                metadata = item.committed_metadata or ""
+                if _java_length(metadata) > self._metadata_length_max:
                     result.error_code = ErrorCode.OFFSET_METADATA_TOO_LARGE
                     continue
                 value = OffsetCommitValue(
                     offset=item.committed_offset,
                     leader_epoch=item.committed_leader_epoch,
-                    metadata=note,
+                    metadata=metadata,
                     commit_timestamp=now,
                     expire_timestamp=expires,
                     topic_id=topic.topic_id,
@@ -102,14 +98,12 @@ class Offsets:
             late = version >= GROUP_ID_NOT_FOUND_SINCE and not transactional
             raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND if late else ErrorCode.ILLEGAL_GENERATION)
         group.check_commit(request, version, transactional=transactional)
-        # What comes from a member's producer is no sign of the consumer's life.
+        # A commit from a member's producer does not prove that the consumer is alive.
         if isinstance(group, ClassicGroup) and not transactional and request.member_id in group.members:
             self._membership.heard(group, group.members[request.member_id])
 
-    # Fetching.
-
     def fetch(self, request: OffsetFetchRequestGroup) -> OffsetFetchResponseGroup:
-        """The offsets of one group; -1 for those there are none of. Null topics ask for all."""
+        """Return a group's offsets, with -1 for partitions that have none. A null topic list asks for all."""
         self._check_fetch(request)
         return _fetched_group(request, self._without_stale(request, self._shard.committed_offsets(request.group_id)), ())
 
@@ -130,18 +124,20 @@ class Offsets:
     def _without_stale(
         self, request: OffsetFetchRequestGroup, known: Mapping[TopicPartition, OffsetCommitValue]
     ) -> Mapping[TopicPartition, OffsetCommitValue]:
-        """What the request may see of these offsets: none of a deleted topic, even before its tombstone is written."""
+        """Filter out the offsets of deleted topics, whose tombstones may not be written yet."""
         deleted = self._shard.deleted_topics
         if not deleted.deletions:
             return known
-        asked = known if request.topics is None else [(one.name, i) for one in request.topics for i in one.partition_indexes]
+        asked = (
+            known
+            if request.topics is None
+            else [(topic.name, index) for topic in request.topics for index in topic.partition_indexes]
+        )
         return {key: known[key] for key in asked if key in known and not deleted.is_stale(request.group_id, key, known[key])}
 
     def _check_fetch(self, request: OffsetFetchRequestGroup) -> None:
         if (group := self._shard.groups.get(request.group_id)) is not None:
             group.check_fetch(request.member_id, request.member_epoch)
-
-    # Deleting.
 
     def delete(self, request: OffsetDeleteRequest, reply: Reply) -> None:
         """Forget offsets of topics that the group is not subscribed to."""
@@ -176,24 +172,20 @@ class Offsets:
         self._shard.journal.write(records, written)
 
     def tombstones(self, group_id: str) -> list[KeyValue]:
-        """What makes a group and all its offsets forgotten."""
         known = sorted(self._shard.partitions_of(group_id))
         offsets = [offset_record(group_id, topic, index, None) for topic, index in known]
         return offsets + self._shard.groups[group_id].tombstones()
 
     def forget_topic(self, topic: str, *others: str) -> None:
-        """These topics were deleted: so are the offsets in them, all at once. A node does this in slices (`cleanup`)."""
+        """Delete the offsets of deleted topics in one go. A running node does this in time slices instead (`cleanup`)."""
         self._shard.deleted_topics.add((topic, *others))
         finish(remove_stale_offsets(self._shard))
 
-    # Expiry.
-
     def expire(self) -> None:
-        """Do all of `expire_in_steps` at once."""
         finish(self.expire_in_steps())
 
     def expire_in_steps(self) -> Steps[None]:
-        """Forget offsets that are too old, and groups without members that have none left; nothing that is pending."""
+        """Delete expired offsets, and empty groups that have none left. Offsets in open transactions are kept."""
         return expire_offsets(self._shard, self._is_expired, self._clock.wall_ms())
 
     def _is_expired(self, group: Group, topic: str, value: OffsetCommitValue, now_ms: int) -> bool:
@@ -206,7 +198,7 @@ class Offsets:
 
 
 def _java_length(text: str) -> int:
-    """As Java counts: units of UTF-16. The limit is named in bytes, but Kafka compares it with this."""
+    """Return the length in UTF-16 code units, which Kafka compares with the limit although that is named in bytes."""
     return len(text) + sum(character > "\uffff" for character in text)
 
 
@@ -254,7 +246,6 @@ def _fetched(
 
 
 def commit_error(request: OffsetCommitRequest, code: ErrorCode) -> OffsetCommitResponse:
-    """The same code for every partition."""
     return OffsetCommitResponse(
         topics=[
             OffsetCommitResponseTopic(

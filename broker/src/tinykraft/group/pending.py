@@ -1,7 +1,7 @@
-"""Offsets that were committed in transactions which have not ended. Source: ``OffsetMetadataManager``.
+"""Holds the offsets that were committed in open transactions. Source: ``OffsetMetadataManager``.
 
-Invariant: of two commits of a partition the later in the log wins, whenever their transactions end. Compaction keeps the later
-record, so any other rule would give one result before it and another after.
+Of two commits for a partition, the later one in the log wins, whenever their transactions end. Compaction keeps the later record,
+so any other rule would give different results before and after compaction.
 """
 
 from collections.abc import Collection, Iterator
@@ -12,10 +12,8 @@ TopicPartition = tuple[str, int]
 
 
 class PendingOffsets:
-    """Holds the offsets that were committed in transactions which have not ended yet."""
-
     def __init__(self) -> None:
-        # By group, partition and producer id, the last in log order. None: a later commit has taken effect already.
+        # The commits by group, partition and producer id, in log order. None marks one that a later commit has superseded.
         self._by_group: dict[str, dict[TopicPartition, dict[int, OffsetCommitValue | None]]] = {}
         self._by_producer: dict[int, dict[tuple[str, TopicPartition], None]] = {}
 
@@ -34,12 +32,12 @@ class PendingOffsets:
         self._by_producer.setdefault(producer_id, {})[group_id, key] = None
 
     def overtake(self, group_id: str, key: TopicPartition) -> None:
-        """An offset was committed outside any transaction."""
+        """Supersede a partition's pending offsets, because an offset was committed outside any transaction."""
         if key in self.of(group_id):
             self._by_group[group_id][key] = dict.fromkeys(self._by_group[group_id][key])
 
     def delete(self, group_id: str, key: TopicPartition) -> None:
-        """A tombstone takes the pending offsets of its partition along."""
+        """Drop a partition's pending offsets, because of a tombstone."""
         for producer_id in list(self._by_group.get(group_id, {}).get(key, ())):
             self._remove(producer_id, group_id, key)
             del self._by_producer[producer_id][group_id, key]
@@ -47,7 +45,7 @@ class PendingOffsets:
                 del self._by_producer[producer_id]
 
     def end(self, producer_id: int, *, committed: bool) -> Iterator[tuple[str, TopicPartition, OffsetCommitValue]]:
-        """Forget a transaction; the offsets that take effect with it."""
+        """End a producer's transaction, and yield the offsets that take effect."""
         for group_id, key in self._by_producer.pop(producer_id, ()):
             commits = self._by_group[group_id][key]
             value = commits[producer_id]

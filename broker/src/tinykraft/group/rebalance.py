@@ -1,6 +1,6 @@
-"""The phases of a rebalance: members join, the leader assigns, members sync. Source: ``GroupMetadataManager`` (classic).
+"""Runs the rebalance of a classic group: members join, the leader assigns, and members sync. Source: ``GroupMetadataManager``.
 
-Owns every change of a group's state. Leaves out: the requests that cause one (`membership`).
+Every transition of a group's state happens here. The requests that cause one are in `membership`.
 """
 
 import logging
@@ -25,7 +25,7 @@ def join_error(code: ErrorCode, member_id: str = "") -> JoinGroupResponse:
 
 def current_generation(group: ClassicGroup, member: Member, *, leads: bool) -> JoinGroupResponse:
     """The JoinGroup response of the present generation; only the leader's has the members."""
-    told = group.members.values() if leads else ()
+    members = group.members.values() if leads else ()
     return JoinGroupResponse(
         generation_id=group.generation,
         protocol_type=group.protocol_type,
@@ -34,16 +34,14 @@ def current_generation(group: ClassicGroup, member: Member, *, leads: bool) -> J
         member_id=member.member_id,
         members=[
             JoinGroupResponseMember(
-                member_id=one.member_id, group_instance_id=one.instance_id, metadata=one.metadata(group.protocol_name)
+                member_id=listed.member_id, group_instance_id=listed.instance_id, metadata=listed.metadata(group.protocol_name)
             )
-            for one in told
+            for listed in members
         ],
     )
 
 
 class Rebalance:
-    """The state machine of the groups of one shard."""
-
     def __init__(self, shard: Shard, clock: Clock, config: BrokerConfig) -> None:
         self._shard = shard
         self._clock = clock
@@ -53,7 +51,7 @@ class Rebalance:
     # The join phase.
 
     def prepare_or_complete(self, group: ClassicGroup, why: str) -> None:
-        """A member joined, changed or left."""
+        """Start a rebalance because a member joined, changed or left, or try to complete the one in progress."""
         if group.can_rebalance:
             self._prepare(group, why)
         else:
@@ -75,7 +73,7 @@ class Rebalance:
             self.timers.set_join(group, group.rebalance_timeout_ms, lambda: self._complete_join(group))
 
     def _wait_for_more(self, group: ClassicGroup, delay_ms: int, remaining_ms: int) -> None:
-        """The first rebalance waits, and waits on while members keep coming."""
+        """Delay the first rebalance, and extend the delay while members keep joining."""
 
         def over() -> None:
             if group.new_member_added and remaining_ms:
@@ -87,12 +85,12 @@ class Rebalance:
         self.timers.set_join(group, delay_ms, over)
 
     def complete_join_if_all_joined(self, group: ClassicGroup) -> None:
-        """Not the first rebalance: it waits for more to come."""
+        """Complete the join phase if all members have joined, except in the first rebalance, which waits for more."""
         if group.previous_state is not GroupState.EMPTY:
             self.complete_join_without(group)
 
     def complete_join_without(self, group: ClassicGroup) -> None:
-        """A member was removed: perhaps all others have joined."""
+        """Complete the join phase if all remaining members have joined, after one was removed."""
         if group.state is GroupState.PREPARING_REBALANCE and group.all_have_joined:
             self._complete_join(group)
 
@@ -104,7 +102,7 @@ class Rebalance:
             self.timers.stop_session(member)
             group.remove(member.member_id)
         if group.members and not group.elect_joined_leader():
-            # Only static members, and none came: give them another round.
+            # Only static members remain, and none has rejoined, so wait for another rebalance timeout.
             self.timers.set_join(group, group.rebalance_timeout_ms, lambda: self._complete_join(group))
             return
         group.next_generation(self._clock.wall_ms())
@@ -123,7 +121,7 @@ class Rebalance:
     def _write_empty(self, group: ClassicGroup) -> None:
         def written(code: ErrorCode) -> None:
             if code is not ErrorCode.NONE:
-                # Its members are gone either way; after a restart they are found gone a session later.
+                # The members are gone either way. After a restart they are loaded again, and removed when their sessions expire.
                 log.warning("failed to write that group %s is empty: %s", group.group_id, code.name)
 
         self._shard.write([group_record(group.group_id, group.to_value())], written)
@@ -182,7 +180,6 @@ class Rebalance:
             self.respond_to_sync(group, member, code)
 
     def _expire_sync(self, group: ClassicGroup, generation: int) -> None:
-        """Remove members that have not synced in time."""
         group.sync_timer = None
         if group.generation != generation or group.state not in (GroupState.COMPLETING_REBALANCE, GroupState.STABLE):
             return
@@ -194,7 +191,7 @@ class Rebalance:
             group.remove(member.member_id)
         self._prepare(group, f"{len(late)} members did not sync in time")
 
-    # Members that go.
+    # Removing members.
 
     def remove(self, group: ClassicGroup, member: Member, why: str) -> None:
         """Remove a member and rebalance the others."""

@@ -1,6 +1,6 @@
-"""Records of `__consumer_offsets` in Kafka's schemas: the version of the key is the type of the record.
+"""Encodes and decodes the records of `__consumer_offsets`, as Kafka's ``GroupCoordinatorRecordHelpers`` does.
 
-Source: ``GroupCoordinatorRecordHelpers``.
+The version at the start of a key is the type of the record. A value of None is a tombstone.
 """
 
 from collections.abc import Iterable, Iterator
@@ -27,8 +27,6 @@ T = TypeVar("T", bound=Record)
 
 
 class OffsetRecord(NamedTuple):
-    """A committed offset, or its tombstone."""
-
     group: str
     topic: str
     partition: int
@@ -43,7 +41,6 @@ class GroupRecord(NamedTuple):
 
 
 def offset_record(group: str, topic: str, partition: int, value: OffsetCommitValue | None) -> KeyValue:
-    """A None value is a tombstone."""
     key = _encode(OffsetCommitKey(group=group, topic=topic, partition=partition), OFFSET_KEY, 0)
     if value is None:
         return key, None
@@ -52,7 +49,6 @@ def offset_record(group: str, topic: str, partition: int, value: OffsetCommitVal
 
 
 def group_record(group: str, value: GroupMetadataValue | None) -> KeyValue:
-    """A None value is a tombstone."""
     key = _encode(GroupMetadataKey(group=group), GROUP_KEY, 0)
     return key, None if value is None else _encode(value, GROUP_VALUE, GROUP_VALUE)
 
@@ -84,12 +80,12 @@ def record_type(key: bytes) -> int:
 
 
 def has_legacy_key(key: bytes) -> bool:
-    """Whether later records of the same offset have other bytes as their key."""
+    """Return whether the key has the old version 0, so that later records of the same offset have a different key."""
     return key.startswith(b"\0\0")
 
 
 def in_parts(records: Iterable[KeyValue], part_bytes: int) -> Iterator[list[KeyValue]]:
-    """Batches that have this size, or as much more as their last record."""
+    """Split records into batches of `part_bytes`. The last record of a batch may exceed that size."""
     part: list[KeyValue] = []
     size = 0
     for key, value in records:

@@ -1,9 +1,8 @@
-"""The groups and offsets of one partition of `__consumer_offsets`: what its records and markers mean.
+"""Holds the groups and offsets of one partition of `__consumer_offsets`, and replays its records and transaction markers.
 
-Invariants: offsets change only by replay, each in log order; `committed_offsets` leaves out what a failover could take back.
-A classic group is ahead of its records, which are therefore replayed only by a load; its tombstone deletes it at once.
-Groups of the other types change by replay. A load takes the last record of each key, in log order, as compaction leaves them.
-Leaves out: loading and writing (`coordinator`). Source: ``GroupCoordinatorShard``.
+Offsets change only by replay, in log order, and so do consumer and share groups. A classic group in memory is ahead of its
+records, which are therefore replayed only during a load; its tombstone deletes it at once. A load takes the last record of each
+key, in log order, as compaction would leave them. Loading and writing are in `coordinator`. Source: ``GroupCoordinatorShard``.
 """
 
 import importlib
@@ -40,7 +39,7 @@ from tinykraft.group.records import (
 )
 
 log = logging.getLogger("tinykraft.group")
-# What is cleared up goes into batches of about this size, half of what max.message.bytes allows by default.
+# Cleanup writes batches of about this size, half of the default max.message.bytes.
 PART_BYTES = 512 * 1024
 # The `ModernGroup` of each type of record, by module and name: a broker that has no such group does not import it.
 GROUP_CLASSES = {
@@ -50,21 +49,19 @@ GROUP_CLASSES = {
 
 
 class Shard:
-    """The state machine for the groups and offsets in one partition of `__consumer_offsets`."""
-
     def __init__(self, journal: Journal) -> None:
         self.journal = journal
         self.groups: dict[str, Group] = {}
-        # As of the end of the log.
+        # The offsets as of the end of the log, which may not be committed yet.
         self.offsets: dict[str, dict[TopicPartition, OffsetCommitValue]] = {}
         self.pending = PendingOffsets()
         self.deleted_topics = DeletedTopics()
         # The name and id of each topic that the load has found an offset of.
         self.loaded_topics: dict[tuple[str, UUID], None] = {}
-        # The latest changes of `offsets`, oldest first: where the log ended then, whose offset it was, and its value before.
+        # The uncommitted changes of `offsets`, oldest first: the log end offset at the time, group, partition and previous value.
         self._changes: deque[tuple[int, str, TopicPartition, OffsetCommitValue | None]] = deque()
         self._is_loaded = False
-        # A load decodes only the last record of a key; but all of them from where a transaction has written to that key.
+        # A load decodes only the last record of a key, unless a transaction has written to that key: then all from there on.
         self._undecoded: dict[bytes, Record] = {}
         self._keys_of_transactions: set[bytes] = set()
 
@@ -74,10 +71,8 @@ class Shard:
 
     @property
     def stored_items(self) -> int:
-        """How many groups and offsets are in memory, also during a load. Any thread may ask."""
+        """How many groups and offsets are in memory, also during a load. This is safe to read from any thread."""
         return len(self.groups) + len(self._undecoded) + sum(map(len, list(self.offsets.values())))
-
-    # Replaying.
 
     def replay(self, record: Record, producer_id: int) -> None:
         key = record.key
@@ -115,7 +110,7 @@ class Shard:
             self._replay_modern(number, record.key, record.value)
 
     def _replay_modern(self, number: int, key_bytes: bytes, value_bytes: bytes | None) -> None:
-        """Any record makes its group, since compaction may have taken those before it; no tombstone does."""
+        """Replay a consumer or share group's record. Any but a tombstone creates the group, as earlier ones may be compacted."""
         module, name = GROUP_CLASSES[number]
         cls = getattr(importlib.import_module(module), name)
         schema = cls.SCHEMAS.by_number(number)
@@ -160,7 +155,7 @@ class Shard:
             del self.offsets[group_id]
 
     def _forget_committed_changes(self) -> range:
-        """Returns the offsets of the log that are not committed."""
+        """Drop the changes below the high watermark, and return the log offsets that are not committed."""
         uncommitted = self.journal.uncommitted()
         while self._changes and self._changes[0][0] <= uncommitted.start:
             self._changes.popleft()
@@ -175,7 +170,7 @@ class Shard:
             group.state = GroupState.DEAD
 
     def finish_loading(self) -> Iterator[None]:
-        """Offsets without a group are those of a consumer that assigns partitions to itself."""
+        """Apply the deferred records, and create a group for offsets that have none, as with manually assigned partitions."""
         keys = list(self._undecoded)[::-1]
         while keys:
             # Each record is freed here, and not all of them at the end.
@@ -203,8 +198,6 @@ class Shard:
                 freed = 0
                 yield
 
-    # Reading and writing.
-
     def groups_with_offsets(self) -> list[str]:
         """The ids of the groups that have an offset, pending or not."""
         return [*self.offsets, *(group_id for group_id in self.pending.groups if group_id not in self.offsets)]
@@ -227,20 +220,20 @@ class Shard:
         return group if isinstance(group, ClassicGroup) else None
 
     def committed_offsets(self, group_id: str) -> Mapping[TopicPartition, OffsetCommitValue]:
-        """The offsets of a group as of the high watermark: a read of them need not wait."""
+        """Return a group's offsets as of the high watermark. A failover cannot undo them, so a read need not wait."""
         self._forget_committed_changes()
         known = self.offsets.get(group_id, {})
         before = {key: value for _, whose, key, value in reversed(self._changes) if whose == group_id}
         return {key: value for key, value in (known | before).items() if value is not None} if before else known
 
     def write(self, records: Sequence[KeyValue], done: Done) -> None:
-        """Append and replay the records. `done` gets the error code of the response."""
         self.journal.write(records, done)
 
     def write_offsets(self, offsets: Sequence[OffsetRecord], done: Done, producer: Producer) -> None:
-        """As `write`. Decoding thousands of offsets again would take as long as all the rest, so they are replayed as they are.
+        """Write offsets and replay the given objects, since decoding thousands of them again would double the time.
 
-        Not so those with an expiry of their own: their record lacks other fields, and memory must not know more than the log.
+        Offsets with their own expiry time are decoded: their record lacks some fields, and memory must not know more than the
+        log.
         """
 
         def replay() -> None:
@@ -249,19 +242,18 @@ class Shard:
 
         if self.deleted_topics.deletions:
             # A commit in a transaction would otherwise leave the deleted topic's offset in place, and no longer stale.
-            stale = [one for one in offsets if self.has_stale_offset(one.group, (one.topic, one.partition))]
-            code = self.journal.write([offset_record(one.group, one.topic, one.partition, None) for one in stale])
+            stale = [offset for offset in offsets if self.has_stale_offset(offset.group, (offset.topic, offset.partition))]
+            code = self.journal.write([offset_record(offset.group, offset.topic, offset.partition, None) for offset in stale])
             if code is not ErrorCode.NONE:
                 done(code)
                 return
-        is_whole = all(one.value is None or one.value.expire_timestamp == NO_TIMESTAMP for one in offsets)
-        self.journal.write([offset_record(*one) for one in offsets], done, producer=producer, apply=replay if is_whole else None)
+        is_whole = all(offset.value is None or offset.value.expire_timestamp == NO_TIMESTAMP for offset in offsets)
+        self.journal.write(
+            [offset_record(*offset) for offset in offsets], done, producer=producer, apply=replay if is_whole else None
+        )
 
     def write_in_parts(self, records: Sequence[KeyValue]) -> ErrorCode:
-        """Append records that need not hold together, in batches of a bounded size.
-
-        Returns NONE, or why a batch was refused; the rest is then not written.
-        """
+        """Append independent records in batches of bounded size. Return NONE, or stop at the first error and return it."""
         for part in in_parts(records, PART_BYTES):
             if (code := self.journal.write(part)) is not ErrorCode.NONE:
                 log.warning("failed to remove expired records from %s: %s", self.journal, code.name)

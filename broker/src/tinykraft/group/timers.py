@@ -1,6 +1,6 @@
-"""The timers of groups: members' sessions, unused member ids, the join phase and the sync phase.
+"""Runs the timers of classic groups: members' sessions, unused member ids, the join phase and the sync phase.
 
-Each timer checks the group before it acts, so that one that fires too late does nothing.
+Each callback checks the group before it acts, so one that fires too late does nothing.
 """
 
 from collections.abc import Callable
@@ -14,10 +14,7 @@ NEW_MEMBER_JOIN_TIMEOUT_MS = 5 * 60_000
 
 
 class GroupTimers:
-    """Sets and cancels them. `on_silent(group, member)` is called for a member whose session is over.
-
-    With a `journal` they end when it is closed.
-    """
+    """Calls `on_silent(group, member)` when a session expires. With a `journal`, all timers end when that closes."""
 
     def __init__(self, clock: Clock, on_silent: Callable[[ClassicGroup, Member], None], journal: Journal | None = None) -> None:
         self._clock = clock
@@ -30,7 +27,6 @@ class GroupTimers:
         return self._clock.call_at(self._clock.monotonic_ms() + delay_ms, callback)
 
     def restart_session(self, group: ClassicGroup, member: Member) -> None:
-        """The member sent a request: restart its session."""
         timeout = NEW_MEMBER_JOIN_TIMEOUT_MS if member.is_new else member.session_timeout_ms
         self.stop_session(member)
         member.session_timer = self.after(timeout, lambda: self._session_over(group, member))
@@ -67,7 +63,6 @@ class GroupTimers:
             group.sync_timer = None
 
     def stop_all(self, group: ClassicGroup) -> None:
-        """The group is forgotten."""
         self.cancel_join(group)
         self.cancel_sync(group)
         for timer in group.pending_members.values():

@@ -1,1 +1,1 @@
-"""Consumer groups of KIP-848: each member moves towards its target by itself, and the others go on reading."""
+"""Consumer groups of KIP-848: each member reconciles with its target assignment on its own, while the others keep reading."""

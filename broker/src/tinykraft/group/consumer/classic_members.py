@@ -1,7 +1,8 @@
-"""JoinGroup, SyncGroup, Heartbeat and LeaveGroup in a consumer group. Source: ``GroupMetadataManager``.
+"""Serves JoinGroup, SyncGroup, Heartbeat and LeaveGroup for classic-protocol clients in a consumer group (KIP-848).
 
-A classic member rebalances alone, as a follower of a leader that it never sees: its generation is its member epoch, a JoinGroup
-confirms what it owns and moves it a step towards its target, and a heartbeat calls it back when there is another step.
+Such a member rebalances alone, and is never the group's leader. Its generation is its member epoch. Each JoinGroup confirms what
+it owns and moves it one step towards its target assignment, and a heartbeat makes it rejoin when there is another step. Source:
+``GroupMetadataManager``.
 """
 
 from collections.abc import Callable
@@ -28,7 +29,7 @@ from tinykraft.group.rebalance import join_error
 
 
 class ClassicMembers:
-    """Has the methods of `Membership`, for the consumer groups of one shard that have members. A refusal raises KafkaError."""
+    """Offers the methods of `Membership` for a shard's non-empty consumer groups. A rejected request raises KafkaError."""
 
     def __init__(self, consumers: ConsumerMembership, classic: Membership) -> None:
         self._consumers = consumers
@@ -38,8 +39,6 @@ class ClassicMembers:
 
     def _reply_when_committed(self, reply: Reply, response: Response, refusal: Callable[[ErrorCode], Response]) -> None:
         self._consumers.shard.journal.when_committed(lambda code: reply(response if code is ErrorCode.NONE else refusal(code)))
-
-    # Joining.
 
     def join(self, request: JoinGroupRequest, version: int, client: Client, reply: Reply) -> None:
         consumers = self._consumers
@@ -61,7 +60,7 @@ class ClassicMembers:
         self._syncs.cancel(group.group_id, member_id)
         member = consumers.advance(group, before, before if described == before else described, owned)
         self._syncs.set(group.group_id, member_id, member.rebalance_timeout_ms)
-        # It may have taken the place of the last member with the consumer protocol. Then its SyncGroup goes to a classic group.
+        # If it replaced the last member with the consumer protocol, its SyncGroup goes to the downgraded group.
         classic = consumers.downgrade(group, [])
         protocol_name = _protocol_name(member) if classic is None else classic.protocol_name
         response = JoinGroupResponse(
@@ -70,20 +69,18 @@ class ClassicMembers:
         self._reply_when_committed(reply, response, lambda code: join_error(code, request.member_id))
 
     def _joining(self, group: ConsumerGroup, request: JoinGroupRequest, member_id: str) -> ConsumerMember:
-        """The member before its request takes effect."""
+        """Return the member as it is before this request takes effect."""
         if request.member_id and request.group_instance_id is not None:
             return self._consumers.known_member(group, member_id, request.group_instance_id)
         if (static := group.static_member(request.group_instance_id)) is not None:
             return self._consumers.replace_static(group, static, member_id)
         return group.members.get(member_id) or ConsumerMember(member_id)
 
-    # Syncing and living.
-
     def sync(self, request: SyncGroupRequest, reply: Reply) -> None:
         group, member = self._member(request)
         if request.protocol_type not in (None, CONSUMER_PROTOCOL) or request.protocol_name not in (None, _protocol_name(member)):
             raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
-        # One that is to give partitions up has to learn which, whatever has happened since it joined.
+        # A member that must revoke partitions has to learn which, even if the target has changed since it joined.
         if member.epoch < group.assignment_epoch and member.state is not MemberState.UNREVOKED_PARTITIONS:
             raise self._call_to_join(group, member)
         self._syncs.cancel(group.group_id, member.member_id)
@@ -95,7 +92,7 @@ class ClassicMembers:
     def heartbeat(self, request: HeartbeatRequest, reply: Reply) -> None:
         group, member = self._member(request)
         self._consumers.heard(group, member)
-        # No member with the consumer protocol need be there to do it.
+        # There may be no member with the consumer protocol whose heartbeat would update the target.
         self._consumers.catch_up(group)
         if _has_next_step(group, member):
             raise self._call_to_join(group, member)
@@ -115,14 +112,14 @@ class ClassicMembers:
             self._joins.set(group.group_id, member.member_id, member.rebalance_timeout_ms)
         return KafkaError(ErrorCode.REBALANCE_IN_PROGRESS)
 
-    # Leaving.
-
     def leave(self, request: LeaveGroupRequest, version: int, reply: Reply) -> None:
-        """An administrator removes members of either protocol with it."""
+        """Remove members. Administrators use this request for members of either protocol."""
         group = self._consumers.find(request.group_id)
         wanted = request.members if version >= LEAVE_MEMBERS_SINCE else [MemberIdentity(member_id=request.member_id)]
         leaving: dict[str, ConsumerMember] = {}
-        responses = [MemberResponse(member_id=one.member_id, group_instance_id=one.group_instance_id) for one in wanted]
+        responses = [
+            MemberResponse(member_id=identity.member_id, group_instance_id=identity.group_instance_id) for identity in wanted
+        ]
         for result in responses:
             member_id = result.member_id or group.static_members.get(result.group_instance_id or "", "")
             try:
@@ -139,7 +136,7 @@ class ClassicMembers:
 
 
 def _subscription(group: ConsumerGroup, request: JoinGroupRequest) -> ConsumerProtocolSubscription:
-    """Raises KafkaError unless it is a consumer, with an assignor that all classic members have: a downgrade will need one."""
+    """Decode the subscription. Raises KafkaError unless it shares an assignor with all classic members, as a downgrade needs."""
     common = {protocol.name for protocol in request.protocols}
     for member in group.members.values():
         if member.classic_metadata is not None:
@@ -158,7 +155,7 @@ def _protocol_name(member: ConsumerMember) -> str:
 
 
 def _has_next_step(group: ConsumerGroup, member: ConsumerMember) -> bool:
-    """One that waits for partitions is called only when all of them are free, since each join may stop it."""
+    """Return whether to rejoin. A member that waits for partitions does so only when all are free, as a join may pause it."""
     if member.epoch < group.assignment_epoch or member.state is not MemberState.UNRELEASED_PARTITIONS:
         return not member.is_reconciled_to(group.assignment_epoch)
     target = group.targets.get(member.member_id, NO_ASSIGNMENT)

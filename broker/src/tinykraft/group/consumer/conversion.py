@@ -1,7 +1,7 @@
-"""A group that has members changes its type: upgrade from classic to consumer, and downgrade. Pure: it only describes the result.
+"""Converts a non-empty classic group to a consumer group (KIP-848) and back. The functions only compute the result.
 
-Invariants: every member keeps its id and what it owns, and a partition has one owner; the generation becomes the epoch, and
-the other way round. Source: ``ConsumerGroup.fromClassicGroup``, ``ClassicGroup.fromConsumerGroup``.
+Every member keeps its id and its partitions, and each partition has one owner. The generation becomes the epoch, and vice versa.
+Source: ``ConsumerGroup.fromClassicGroup``, ``ClassicGroup.fromConsumerGroup``.
 """
 
 from collections.abc import Callable, Iterable
@@ -27,11 +27,8 @@ UPGRADING, DOWNGRADING = ("bidirectional", "upgrade"), ("bidirectional", "downgr
 NEEDS_NO_USER_DATA = "cooperative-sticky"
 
 
-# One member.
-
-
 def with_classic(member: ConsumerMember, classic: Member, subscription: ConsumerProtocolSubscription) -> ConsumerMember:
-    """The member as it has described itself in a JoinGroup."""
+    """Return the member with the properties from its JoinGroup request."""
     protocols = [ClassicProtocol(name=name, metadata=metadata) for name, metadata in classic.protocols]
     return replace(
         member,
@@ -47,23 +44,20 @@ def with_classic(member: ConsumerMember, classic: Member, subscription: Consumer
 
 
 def by_topic_id(listed: Iterable[TopicPartitions], image: MetadataImage) -> dict[UUID, set[int]]:
-    """Without partitions that do not exist."""
+    """Index the partitions by topic id, omitting those that do not exist."""
     found: dict[UUID, set[int]] = {}
-    for one in listed:
-        if (topic := image.topics.get(one.topic)) is not None:
-            found.setdefault(topic.topic_id, set()).update(topic.partitions.keys() & one.partitions)
+    for partitions in listed:
+        if (topic := image.topics.get(partitions.topic)) is not None:
+            found.setdefault(topic.topic_id, set()).update(topic.partitions.keys() & partitions.partitions)
     return found
 
 
 def classic_assignment(member: ConsumerMember, image: MetadataImage) -> bytes:
-    """What a classic member has assigned, in the version of its subscription."""
+    """Encode a classic member's assignment in the version of its subscription."""
     assert member.classic_metadata is not None
     names = image.names_by_id
     partitions = [(names[key], index) for key, indexes in member.assigned.items() if key in names for index in indexes]
     return encode_assignment(partitions, version_of(member.classic_metadata.supported_protocols[0].metadata))
-
-
-# Upgrade.
 
 
 def refusal(group_id: str, why: str) -> KafkaError:
@@ -71,7 +65,7 @@ def refusal(group_id: str, why: str) -> KafkaError:
 
 
 def upgrade_records(classic: ClassicGroup, image: MetadataImage, hash_of: Callable[[frozenset[str]], int]) -> list[KeyValue]:
-    """The batch that replaces it by a consumer group, in Kafka's order. Raises KafkaError if something would be lost."""
+    """Return the batch that replaces a classic group by a consumer group, in Kafka's order, or raise KafkaError."""
     if classic.protocol_type != CONSUMER_PROTOCOL:
         raise refusal(classic.group_id, "the group does not use the consumer embedded protocol")
     try:
@@ -82,13 +76,16 @@ def upgrade_records(classic: ClassicGroup, image: MetadataImage, hash_of: Callab
     topics = group.existing_topics((member.subscription for member in members), image)
     assigned = sum(len(indexes) for member in members for indexes in member.assigned.values())
     existing = sum(len(image.topics[name].partitions) for name in topics)
-    # A hash that does not fit calls for an assignment, also when the member that joins only takes a static member's place.
+    # A wrong hash forces a new assignment, even if the joining member only replaces a static member.
     is_settled = classic.state is GroupState.STABLE and assigned == existing
     return [
         *classic.tombstones(),
         *map(group.member_record, members),
         group.epoch_record(epoch, hash_of(topics) if is_settled else 0),
-        *(group.target_record(one.member_id, {key: frozenset(held) for key, held in one.assigned.items()}) for one in members),
+        *(
+            group.target_record(member.member_id, {key: frozenset(held) for key, held in member.assigned.items()})
+            for member in members
+        ),
         group.target_epoch_record(epoch, 0),
         *map(group.current_record, members),
     ]
@@ -106,16 +103,16 @@ def _upgraded_members(classic: ClassicGroup, image: MetadataImage) -> list[Consu
                 taken[topic_id] |= free
         return holdings
 
-    assigned = [take(_assigned(classic, one)) for one in classic.members.values()]
+    assigned = [take(_assigned(classic, old_member)) for old_member in classic.members.values()]
     members = []
-    for one, holdings in zip(classic.members.values(), assigned, strict=True):
+    for old_member, holdings in zip(classic.members.values(), assigned, strict=True):
         # Before the first generation no protocol is chosen.
-        subscription = decode_subscription(one.metadata(classic.protocol_name) or one.protocols[0][1])
+        subscription = decode_subscription(old_member.metadata(classic.protocol_name) or old_member.protocols[0][1])
         # In the middle of a rebalance a cooperative member may still read what its assignment lacks.
         revoking = take(subscription.owned_partitions)
         state = MemberState.UNREVOKED_PARTITIONS if revoking else MemberState.STABLE
-        member = ConsumerMember(one.member_id, epoch, epoch, state, assigned=holdings, revoking=revoking)
-        members.append(with_classic(member, one, subscription))
+        member = ConsumerMember(old_member.member_id, epoch, epoch, state, assigned=holdings, revoking=revoking)
+        members.append(with_classic(member, old_member, subscription))
     return members
 
 
@@ -128,19 +125,18 @@ def _assigned(classic: ClassicGroup, member: Member) -> list[TopicPartitions]:
     return assignment.assigned_partitions
 
 
-# Downgrade.
-
-
 def downgraded(group: ConsumerGroup, members: Iterable[ConsumerMember], image: MetadataImage, now_ms: int) -> ClassicGroup:
-    """A stable classic group of these members, which all speak that protocol."""
+    """Return a stable classic group of these members, which must all use the classic protocol."""
     classic = ClassicGroup(group.group_id, GroupState.STABLE, state_since_ms=now_ms, protocol_type=CONSUMER_PROTOCOL)
     classic.generation = group.epoch
-    for one in members:
-        assert one.classic_metadata is not None
-        protocols = [(protocol.name, bytes(protocol.metadata)) for protocol in one.classic_metadata.supported_protocols]
-        timeouts = one.rebalance_timeout_ms, one.classic_metadata.session_timeout_ms
-        member = Member(one.member_id, one.instance_id, one.client_id, one.client_host, *timeouts, protocols)
-        member.assignment = classic_assignment(one, image)
+    for old_member in members:
+        assert old_member.classic_metadata is not None
+        protocols = [(protocol.name, bytes(protocol.metadata)) for protocol in old_member.classic_metadata.supported_protocols]
+        timeouts = old_member.rebalance_timeout_ms, old_member.classic_metadata.session_timeout_ms
+        member = Member(
+            old_member.member_id, old_member.instance_id, old_member.client_id, old_member.client_host, *timeouts, protocols
+        )
+        member.assignment = classic_assignment(old_member, image)
         classic.add(member)
     classic.choose_protocol()
     return classic

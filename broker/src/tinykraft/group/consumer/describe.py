@@ -1,4 +1,4 @@
-"""A consumer group as ConsumerGroupDescribe shows it. Source: ``ConsumerGroup.asDescribedGroup``."""
+"""Builds the ConsumerGroupDescribe entry of a consumer group, as Kafka's ``ConsumerGroup.asDescribedGroup`` does."""
 
 from collections.abc import Collection, Iterable, Mapping
 from uuid import UUID
@@ -13,7 +13,7 @@ CLASSIC_MEMBER, CONSUMER_MEMBER = 0, 1
 
 
 def described(group: ConsumerGroup, assignors: Collection[str], image: MetadataImage) -> DescribedGroup:
-    """A member's assignment includes what it has yet to give up."""
+    """Describe a group. A member's assignment includes the partitions that it has yet to revoke."""
     return DescribedGroup(
         group_id=group.group_id,
         group_state=group.state.value,
@@ -40,7 +40,7 @@ def described(group: ConsumerGroup, assignors: Collection[str], image: MetadataI
 
 
 def _assignment(image: MetadataImage, *parts: Mapping[UUID, Iterable[int]]) -> Assignment:
-    """Deleted topics are left out."""
+    """Merge the parts into one assignment, omitting deleted topics."""
     topics: dict[UUID, list[int]] = {}
     for part in parts:
         for topic_id, partitions in part.items():

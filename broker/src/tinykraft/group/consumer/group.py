@@ -1,6 +1,6 @@
-"""A consumer group: who owns which partition, its patterns, and who may commit. Pure data. Source: ``ConsumerGroup``.
+"""Holds the state of a consumer group (KIP-848): who owns each partition, its topic patterns, and who may commit offsets.
 
-Invariants: `static_members` and the owners of partitions follow from the members.
+It does no I/O. `static_members` and the partitions' owners are derived from the members. Source: ``ConsumerGroup``.
 """
 
 from collections import Counter
@@ -27,7 +27,7 @@ LEGACY_TOPICS = Schema(stored.ConsumerGroupPartitionMetadataKey, stored.Consumer
 
 
 class ConsumerGroupState(StrEnum):
-    """Under the names that Kafka's tools print."""
+    """The states of a consumer group, with the names that Kafka's tools print."""
 
     EMPTY = "Empty"
     # The target assignment is out of date.
@@ -46,8 +46,6 @@ class ResolvedRegex(NamedTuple):
 
 
 class ConsumerGroup(ModernGroup[ConsumerMember]):
-    """The state of a consumer group of KIP-848: which member owns which partition, and who may commit."""
-
     type = GroupType.CONSUMER
     SCHEMAS = Schemas(
         group=Schema(stored.ConsumerGroupMetadataKey, stored.ConsumerGroupMetadataValue),
@@ -66,7 +64,7 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
         self.resolved_regexes: dict[str, ResolvedRegex] = {}
         self._owners: dict[UUID, dict[int, str]] = {}
         self._has_legacy_topics = False
-        # Not stored: at which offset of the metadata and monotonic time its patterns were last matched, and whether that goes on.
+        # These are not stored: the metadata offset and monotonic time of the last pattern matching, and whether one is running.
         self.matched_at: tuple[int, int] | None = None
         self.is_matching = False
 
@@ -88,7 +86,7 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
         return self.members[self.static_members[instance_id]] if instance_id in self.static_members else None
 
     def preferred_assignor(self, offered: Collection[str]) -> str:
-        """The one that most members name; among equals, and when none is named, the first of those `offered`."""
+        """Return the assignor that most members ask for. On a tie, or if none asks, the first of those `offered` wins."""
         votes = Counter(member.server_assignor for member in self.members.values())
         return max(offered, key=lambda name: votes[name])
 
@@ -100,10 +98,8 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
         resolved = self.resolved_regexes.get(subscription.regex)
         return subscription.names if resolved is None else subscription.names | resolved.topics
 
-    # Offsets.
-
     def check_commit(self, request: OffsetCommitRequest, version: int, *, transactional: bool) -> None:
-        """An earlier epoch will do for partitions that the member has owned ever since (KIP-1251)."""
+        """Validate a commit. An earlier epoch is valid for partitions that the member has owned ever since (KIP-1251)."""
         epoch = request.generation_id_or_member_epoch
         if epoch < 0 and not self.members:
             return
@@ -115,7 +111,11 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
             raise KafkaError(ErrorCode.UNSUPPORTED_VERSION)
         if epoch == member.epoch:
             return
-        since = (member.owns_since(topic.topic_id, one.partition_index) for topic in request.topics for one in topic.partitions)
+        since = (
+            member.owns_since(topic.topic_id, partition.partition_index)
+            for topic in request.topics
+            for partition in topic.partitions
+        )
         if epoch > member.epoch or any(first is None or epoch < first for first in since):
             raise KafkaError(ErrorCode.ILLEGAL_GENERATION if transactional or member.is_classic else ErrorCode.STALE_MEMBER_EPOCH)
 
@@ -127,7 +127,7 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
             raise KafkaError(ErrorCode.ILLEGAL_GENERATION if member.is_classic else ErrorCode.STALE_MEMBER_EPOCH)
 
     def check_offset_delete(self) -> None:
-        """Always allowed, for the topics that nobody subscribes to."""
+        """Allow the request. The caller protects the topics that members subscribe to."""
 
     @property
     def may_expire(self) -> bool:
@@ -135,8 +135,6 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
 
     def retention_start_ms(self, topic: str, value: OffsetCommitValue) -> int | None:
         return None if self.is_subscribed_to(topic) else value.commit_timestamp
-
-    # Replaying.
 
     def _replay_own(self, key: Any, value: Any) -> None:
         if isinstance(key, stored.ConsumerGroupPartitionMetadataKey):
@@ -178,8 +176,6 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
                     del owners[partition]
             if not owners:
                 self._owners.pop(topic_id, None)
-
-    # Records.
 
     def member_record(self, member: ConsumerMember) -> KeyValue:
         return self.record(self.SCHEMAS.member, member.metadata_value(), member_id=member.member_id)

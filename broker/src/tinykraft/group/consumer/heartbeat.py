@@ -1,7 +1,7 @@
-"""ConsumerGroupHeartbeat: the one request by which a member joins, learns its partitions, confirms and leaves.
+"""Serves ConsumerGroupHeartbeat (KIP-848), with which a member joins, gets its partitions, confirms revocations and leaves.
 
-A request names only what has changed, and a response has the assignment only when that has. The messages of errors are Kafka's.
-Source: ``GroupMetadataManager.consumerGroupHeartbeat``, ``GroupCoordinatorService``.
+A request carries only the fields that have changed, and a response has the assignment only if that has changed. The error
+messages are Kafka's. Source: ``GroupMetadataManager.consumerGroupHeartbeat``, ``GroupCoordinatorService``.
 """
 
 from collections.abc import Collection
@@ -28,10 +28,10 @@ from tinykraft.group.group import SHOWN_CHARACTERS, GroupType, not_found
 from tinykraft.group.membership import Client
 from tinykraft.group.modern.group import JOIN_EPOCH, LEAVE_EPOCH, MemberState
 
-# From this version on a member makes its own id.
+# From this version on, a member generates its own id.
 OWN_MEMBER_ID_SINCE = 1
 UNCHANGED_TIMEOUT = -1
-# A member that waits for partitions of others is told to ask again this soon (docs/adr/0065).
+# The heartbeat interval of a member that waits for others to revoke partitions (docs/adr/0065).
 WAITING_INTERVAL_MS = 250
 
 
@@ -43,11 +43,11 @@ def check_heartbeat(request: ConsumerGroupHeartbeatRequest, version: int, assign
     for name, text in zip(("MemberId", "GroupId", "InstanceId", "RackId"), ids, strict=True):
         if text is not None and not text.strip():
             raise KafkaError(ErrorCode.INVALID_REQUEST, f"{name} can't be empty.")
-    if (why := _why_not_in_this_epoch(request)) is not None:
-        raise KafkaError(ErrorCode.INVALID_REQUEST, why)
+    if (reason := _why_not_in_this_epoch(request)) is not None:
+        raise KafkaError(ErrorCode.INVALID_REQUEST, reason)
     if request.server_assignor is not None and request.server_assignor not in assignors:
-        why = f"ServerAssignor {request.server_assignor} is not supported. Supported assignors: {', '.join(assignors)}."
-        raise KafkaError(ErrorCode.UNSUPPORTED_ASSIGNOR, why)
+        reason = f"ServerAssignor {request.server_assignor} is not supported. Supported assignors: {', '.join(assignors)}."
+        raise KafkaError(ErrorCode.UNSUPPORTED_ASSIGNOR, reason)
     if request.subscribed_topic_regex and epoch >= JOIN_EPOCH:
         check_regex(request.subscribed_topic_regex)
 
@@ -70,17 +70,15 @@ def heartbeat_error(error: KafkaError) -> ConsumerGroupHeartbeatResponse:
 
 
 class Heartbeats:
-    """Answers those of one shard."""
-
     def __init__(self, consumers: ConsumerMembership) -> None:
         self._consumers = consumers
 
     def handle(
         self, request: ConsumerGroupHeartbeatRequest, client: Client, reply: Reply, is_visible: Visible | None = None
     ) -> None:
-        """The request has passed `check_heartbeat`. A member learns only what is committed, so no failover takes it back.
+        """Handle a request that has passed `check_heartbeat`. The response waits for the commit, so a failover cannot undo it.
 
-        `is_visible` tells which topics a pattern may match; without it, all.
+        `is_visible` selects the topics that a pattern may match; the default is all.
         """
         try:
             response = self._leave(request) if request.member_epoch < JOIN_EPOCH else self._stay(request, client, is_visible)
@@ -122,12 +120,12 @@ class Heartbeats:
             member_id=member.member_id, member_epoch=member.epoch, heartbeat_interval_ms=interval
         )
         if _is_full(request) or (member is not before and member.assigned != before.assigned):
-            topics = [TopicPartitions(topic_id=key, partitions=sorted(one)) for key, one in sorted(member.assigned.items())]
+            topics = [TopicPartitions(topic_id=key, partitions=sorted(epochs)) for key, epochs in sorted(member.assigned.items())]
             response.assignment = Assignment(topic_partitions=topics)
         return response
 
     def _group(self, request: ConsumerGroupHeartbeatRequest) -> ConsumerGroup:
-        """A member that joins makes the group, or makes one of a classic group, whose offsets stay."""
+        """Return the request's group. A joining member creates it, or upgrades a classic group, whose offsets are kept."""
         group_id, joins = request.group_id, request.member_epoch == JOIN_EPOCH
         group = self._consumers.shard.groups.get(group_id)
         if isinstance(group, ConsumerGroup):
@@ -141,19 +139,19 @@ class Heartbeats:
         return self._consumers.upgrade(group, request.instance_id)
 
     def _joining(self, group: ConsumerGroup, request: ConsumerGroupHeartbeatRequest) -> ConsumerMember:
-        """The member before its request takes effect. One that joins again keeps what it has."""
+        """Return the member as it is before this request takes effect. One that rejoins keeps its partitions."""
         member_id = request.member_id or uuid_to_base64(self._consumers.node.randomness.uuid4())
         static = group.static_member(request.instance_id)
         if static is None:
             return group.members.get(member_id) or ConsumerMember(member_id)
         if static.epoch == AWAY_EPOCH or static.is_classic:
             return self._consumers.replace_static(group, static, member_id)
-        # The same process: it was fenced, or the response to its join was lost.
+        # The same process is rejoining: it was fenced, or the response to its join was lost.
         if static.member_id == member_id:
             return static
-        why = f"cannot join the group because the instance id is owned by {static.member_id} member."
+        reason = f"cannot join the group because the instance id is owned by {static.member_id} member."
         raise KafkaError(
-            ErrorCode.UNRELEASED_INSTANCE_ID, f"Static member {member_id} with instance id {static.instance_id} {why}"
+            ErrorCode.UNRELEASED_INSTANCE_ID, f"Static member {member_id} with instance id {static.instance_id} {reason}"
         )
 
 
@@ -167,7 +165,7 @@ def _owned(request: ConsumerGroupHeartbeatRequest) -> Owned:
 
 
 def _check_epoch(member: ConsumerMember, epoch: int, owned: Owned) -> None:
-    """The previous epoch will do for a member that claims nothing of others: the response with the new one may have been lost."""
+    """Fence a wrong epoch. The previous one is valid if the member claims only its own partitions: a response may be lost."""
     if epoch == member.epoch:
         return
     if epoch == member.previous_epoch and epoch < member.epoch and owned is not None:
@@ -175,14 +173,14 @@ def _check_epoch(member: ConsumerMember, epoch: int, owned: Owned) -> None:
         if all(key in assigned and assigned[key].keys() >= set(partitions) for key, partitions in owned.items()):
             return
     how = "greater" if epoch > member.epoch else "smaller"
-    why = f"has a {how} member epoch ({epoch}) than the one known by the group coordinator ({member.epoch})."
-    raise KafkaError(ErrorCode.FENCED_MEMBER_EPOCH, f"The consumer group member {why} {MUST_REJOIN}")
+    reason = f"has a {how} member epoch ({epoch}) than the one known by the group coordinator ({member.epoch})."
+    raise KafkaError(ErrorCode.FENCED_MEMBER_EPOCH, f"The consumer group member {reason} {MUST_REJOIN}")
 
 
 def _as_described(member: ConsumerMember, request: ConsumerGroupHeartbeatRequest, client: Client) -> ConsumerMember:
-    """The same object when the request changes nothing."""
+    """Return the member with the request's changes, or the same object if there are none."""
     names, timeout = request.subscribed_topic_names, request.rebalance_timeout_ms
-    said: dict[str, Any] = {
+    reported: dict[str, Any] = {
         "instance_id": request.instance_id,
         "rack_id": request.rack_id,
         "rebalance_timeout_ms": None if timeout == UNCHANGED_TIMEOUT else timeout,
@@ -192,11 +190,11 @@ def _as_described(member: ConsumerMember, request: ConsumerGroupHeartbeatRequest
         "client_id": client.client_id,
         "client_host": client.client_host,
     }
-    changes = {name: value for name, value in said.items() if value is not None and value != getattr(member, name)}
+    changes = {name: value for name, value in reported.items() if value is not None and value != getattr(member, name)}
     return replace(member, classic_metadata=None, **changes) if changes or member.is_classic else member
 
 
 def _is_full(request: ConsumerGroupHeartbeatRequest) -> bool:
-    """A member says everything when it joins and after an error, when it may have missed a response."""
+    """Return whether the request has all fields, as on joining and after an error, when a response may have been missed."""
     subscribes = request.subscribed_topic_names is not None or request.subscribed_topic_regex is not None
     return subscribes and request.rebalance_timeout_ms != UNCHANGED_TIMEOUT and request.topic_partitions is not None

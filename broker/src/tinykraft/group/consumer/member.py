@@ -1,4 +1,4 @@
-"""A member of a consumer group, and the two records that describe it. Source: ``ConsumerGroupMember``."""
+"""Defines a member of a consumer group (KIP-848), and its two records in `__consumer_offsets`, as ``ConsumerGroupMember``."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
@@ -13,20 +13,20 @@ from tinykraft_wire.protocol.messages.consumer_group_records import (
 
 from tinykraft.group.modern.group import MemberState, ModernMember, Subscription
 
-# The member epoch of a static member that has left and means to come back.
+# The member epoch of a static member that has left temporarily.
 AWAY_EPOCH = -2
-# By topic id and partition: the member epoch in which the member got it. No topic is there without partitions.
+# The member epoch in which a member got each partition, by topic id and partition. A topic without partitions is omitted.
 Holdings = Mapping[UUID, Mapping[int, int]]
 
 
 @dataclass(frozen=True, slots=True)
 class ConsumerMember(ModernMember):
-    """It owns what is `assigned`, and what it is `revoking` until it confirms that it has given that up."""
+    """A member owns its `assigned` partitions, and those that it is `revoking` until it confirms their revocation."""
 
     rebalance_timeout_ms: int = -1
     subscribed_topic_regex: str = ""
     server_assignor: str | None = None
-    # Only of a member that speaks the classic protocol.
+    # This is set only for a member that uses the classic protocol.
     classic_metadata: ClassicMemberMetadata | None = None
     assigned: Holdings = field(default_factory=dict)
     revoking: Holdings = field(default_factory=dict)
@@ -40,7 +40,7 @@ class ConsumerMember(ModernMember):
         return self.classic_metadata is not None
 
     def owns_since(self, topic_id: UUID, partition: int) -> int | None:
-        """The epoch in which it got the partition; None when it does not own it."""
+        """Return the member epoch in which the member got a partition, or None if it does not own it."""
         since = self.assigned.get(topic_id, {}).get(partition)
         return self.revoking.get(topic_id, {}).get(partition) if since is None else since
 
@@ -96,13 +96,15 @@ def _listed(holdings: Holdings) -> list[TopicPartitions]:
     for topic_id, epochs in sorted(holdings.items()):
         partitions = sorted(epochs)
         listed.append(
-            TopicPartitions(topic_id=topic_id, partitions=partitions, assignment_epochs=[epochs[p] for p in partitions])
+            TopicPartitions(
+                topic_id=topic_id, partitions=partitions, assignment_epochs=[epochs[partition] for partition in partitions]
+            )
         )
     return listed
 
 
 def _holdings(listed: list[TopicPartitions], member_epoch: int) -> Holdings:
-    """Kafka before 4.3 wrote no epochs for partitions: they count as got in the member's."""
+    """Decode partitions. Kafka before 4.3 wrote no assignment epochs, so these default to the member epoch."""
     holdings = {}
     for topic in listed:
         epochs = topic.assignment_epochs

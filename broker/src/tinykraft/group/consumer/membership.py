@@ -1,6 +1,6 @@
-"""The steps by which members join a consumer group, move towards their targets, and leave. Source: ``GroupMetadataManager``.
+"""Implements how members join a consumer group (KIP-848), reconcile with their target assignment, and leave.
 
-Leaves out: the requests that call for these steps (`heartbeat`, `classic_members`).
+The requests that trigger these steps are in `heartbeat` and `classic_members`. Source: ``GroupMetadataManager``.
 """
 
 from collections.abc import Sequence
@@ -24,7 +24,7 @@ from tinykraft.group.shard import Shard, log
 
 
 class ConsumerMembership(ModernMembership[ConsumerGroup, ConsumerMember]):
-    """The consumer groups of one shard. `classic` has its classic groups, which they are made of and become."""
+    """Manages the consumer groups of one shard. `classic` manages its classic groups, for upgrades and downgrades."""
 
     def __init__(self, shard: Shard, node: Surroundings, classic: Membership) -> None:
         super().__init__(shard, node, ConsumerGroup)
@@ -41,16 +41,14 @@ class ConsumerMembership(ModernMembership[ConsumerGroup, ConsumerMember]):
             self._watch_revocation(group, member)
 
     def heard(self, group: ConsumerGroup, member: ConsumerMember) -> None:
-        """A classic member has a session timeout of its own."""
+        """Restart a member's session timer. A classic member has its own session timeout."""
         if member.classic_metadata is None:
             super().heard(group, member)
         else:
             self.sessions.set(group.group_id, member.member_id, member.classic_metadata.session_timeout_ms)
 
-    # Conversion.
-
     def upgrade(self, classic: ClassicGroup, instance_id: str | None) -> ConsumerGroup:
-        """Make a consumer group of it, for a member that joins with this instance id. The offsets stay."""
+        """Convert a classic group for a member that joins with this instance id. The offsets are kept."""
         if classic.is_empty:
             self.create(classic.group_id, classic.tombstones())
         elif self.migration_policy not in UPGRADING:
@@ -67,10 +65,10 @@ class ConsumerMembership(ModernMembership[ConsumerGroup, ConsumerMember]):
         return group
 
     def downgrade(self, group: ConsumerGroup, leaving: Sequence[ConsumerMember]) -> ClassicGroup | None:
-        """Make a classic group of it if only classic members stay. After None it serves them as it is."""
+        """Convert to a classic group if only classic members remain. Return None if it stays a consumer group."""
         gone = {member.member_id for member in leaving}
         if self.migration_policy not in DOWNGRADING or not all(
-            one.is_classic or key in gone for key, one in group.members.items()
+            member.is_classic or key in gone for key, member in group.members.items()
         ):
             return None
         staying = [member for member_id, member in group.members.items() if member_id not in gone]
@@ -79,7 +77,7 @@ class ConsumerMembership(ModernMembership[ConsumerGroup, ConsumerMember]):
         classic = downgraded(group, staying, self.node.image(), self.node.clock.wall_ms())
         unbalanced = bool(leaving) or group.state is not ConsumerGroupState.STABLE
         value = classic.to_value()
-        # No record says that a classic group is rebalancing, so this tells the next coordinator.
+        # A record has no field for a pending rebalance, so a missing leader signals it to the next coordinator.
         value.leader = None if unbalanced else value.leader
         if self.shard.journal.write([*group.tombstones(), group_record(group.group_id, value)]) is not ErrorCode.NONE:
             return None
@@ -91,28 +89,26 @@ class ConsumerMembership(ModernMembership[ConsumerGroup, ConsumerMember]):
         self._classic.take_over(classic, unbalanced=unbalanced)
         return classic
 
-    # Who is a member.
-
     def check_room(self, group: ConsumerGroup | ClassicGroup, member_id: str, instance_id: str | None) -> None:
         if len(group.members) >= self.max_size and member_id not in group.members and instance_id not in group.static_members:
-            why = f"The consumer group has reached its maximum capacity of {self.max_size} members."
-            raise KafkaError(ErrorCode.GROUP_MAX_SIZE_REACHED, why)
+            reason = f"The consumer group has reached its maximum capacity of {self.max_size} members."
+            raise KafkaError(ErrorCode.GROUP_MAX_SIZE_REACHED, reason)
 
     @staticmethod
     def known_member(group: ConsumerGroup, member_id: str, instance_id: str | None) -> ConsumerMember:
-        """Raises KafkaError if it is not known, or when another process has taken its instance id."""
+        """Return the member. Raises KafkaError if it is unknown, or another process has taken its instance id."""
         if instance_id is None:
             return group.member(member_id)
         member = group.static_member(instance_id)
         if member is None:
             raise KafkaError(ErrorCode.UNKNOWN_MEMBER_ID, f"Instance id {instance_id} is unknown.")
         if member.member_id != member_id:
-            why = f"Static member {member_id} with instance id {instance_id} was fenced by member {member.member_id}."
-            raise KafkaError(ErrorCode.FENCED_INSTANCE_ID, why)
+            reason = f"Static member {member_id} with instance id {instance_id} was fenced by member {member.member_id}."
+            raise KafkaError(ErrorCode.FENCED_INSTANCE_ID, reason)
         return member
 
     def replace_static(self, group: ConsumerGroup, old: ConsumerMember, member_id: str) -> ConsumerMember:
-        """A new process takes the place and the partitions of a static member. The others notice nothing."""
+        """Give a static member's place and partitions to its new process, without a rebalance."""
         if member_id != old.member_id and member_id in group.members:
             raise KafkaError(ErrorCode.INVALID_REQUEST, f"MemberId {member_id} belongs to another member of the group.")
         new = replace(old, member_id=member_id, epoch=JOIN_EPOCH, previous_epoch=JOIN_EPOCH)
@@ -127,21 +123,19 @@ class ConsumerMembership(ModernMembership[ConsumerGroup, ConsumerMember]):
             super().remove_members(group, members, why)
 
     def step_out(self, group: ConsumerGroup, member: ConsumerMember) -> None:
-        """A static member stops. Its partitions wait for it until its session is over."""
+        """Let a static member leave temporarily. Its partitions stay reserved until its session expires."""
         assigned = {topic_id: dict.fromkeys(epochs, 0) for topic_id, epochs in member.assigned.items()}
         self.write([group.current_record(replace(member, epoch=AWAY_EPOCH, assigned=assigned, revoking={}))])
         self._revocations.cancel(group.group_id, member.member_id)
 
-    # What a member gets.
-
     def advance(
         self, group: ConsumerGroup, old: ConsumerMember, new: ConsumerMember, owned: Owned, is_visible: Visible | None = None
     ) -> ConsumerMember:
-        """All that follows from a request in which the member `old`, known or not, has described itself as `new`."""
+        """Apply a request that changes the member from `old` to `new`, adding it if unknown. Return it after reconciliation."""
         if old.member_id in group.members:
             self.heard(group, old)
         if old.revoking and not is_revoking(old, owned):
-            # It has done its part. Should that not be written, it has its whole time to say so again.
+            # It has revoked its partitions. If the write fails, it gets a full rebalance timeout to confirm that again.
             self._watch_revocation(group, old)
         if new is not old:
             self.subscribe(group, old, new)
@@ -151,12 +145,12 @@ class ConsumerMembership(ModernMembership[ConsumerGroup, ConsumerMember]):
         return self.reconcile(group, new, owned, resubscribed=new is not old and new.subscription != old.subscription)
 
     def catch_up(self, group: ConsumerGroup) -> None:
-        """Bring the group epoch up to the topics, and the target up to the group epoch."""
+        """Raise the group epoch if the topics have changed, and compute the target assignment for that epoch."""
         self.refresh(group)
         self.update_target(group, lambda: ASSIGNORS[group.preferred_assignor(self.assignors)])
 
     def subscribe(self, group: ConsumerGroup, old: ConsumerMember, new: ConsumerMember) -> None:
-        """A pattern that has not been matched yet raises the group epoch when it is."""
+        """Write a member's subscription. A new pattern raises the group epoch only later, when it has been matched."""
         regex = new.subscribed_topic_regex
         has_other_matches = regex != old.subscribed_topic_regex and (not regex or regex in group.resolved_regexes)
         is_new = new.member_id not in group.members

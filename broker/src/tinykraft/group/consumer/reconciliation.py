@@ -1,8 +1,7 @@
-"""The next step of one member towards its target. Pure. Source: ``CurrentAssignmentBuilder``.
+"""Computes a consumer group member's next step towards its target assignment, as Kafka's ``CurrentAssignmentBuilder`` does.
 
-A member first gives up what it is to lose, and keeps its epoch until it has confirmed that. Then it enters the epoch of the
-target and gets what nobody else owns; the rest follows as the others give it up.
-Invariant: a partition never has two owners.
+A member first revokes the partitions that it loses, and keeps its epoch until it has confirmed that. Then it enters the target's
+epoch and gets the partitions that nobody else owns. The rest follow as others revoke them, so a partition never has two owners.
 """
 
 from collections.abc import Callable, Collection, Mapping
@@ -16,7 +15,7 @@ from tinykraft.group.consumer.member import ConsumerMember, Holdings
 from tinykraft.group.modern.group import NO_ASSIGNMENT, MemberState
 from tinykraft.metadata.image import MetadataImage
 
-# The partitions that a member says it has, by topic id. None: the same as it said last.
+# The partitions that a member reports as owned, by topic id. None means unchanged since its last report.
 Owned = Mapping[UUID, Collection[int]] | None
 MUST_REJOIN = "The member must abandon all its partitions and rejoin."
 
@@ -24,7 +23,7 @@ MUST_REJOIN = "The member must abandon all its partitions and rejoin."
 def reconciled(
     group: ConsumerGroup, member: ConsumerMember, owned: Owned, image: MetadataImage, *, resubscribed: bool
 ) -> ConsumerMember:
-    """The member after its next step. `resubscribed`: its subscription has just changed."""
+    """Return the member after its next step. `resubscribed` means that its subscription has just changed."""
     if member.state is MemberState.UNKNOWN:
         if owned is None or owned:
             raise KafkaError(ErrorCode.FENCED_MEMBER_EPOCH, f"The consumer group member is in a unknown state. {MUST_REJOIN}")
@@ -41,11 +40,13 @@ def reconciled(
         return _without_unsubscribed(member, owned, is_subscribed)
     # The target may be older than the subscription.
     target = group.targets.get(member.member_id, NO_ASSIGNMENT)
-    return _towards(group, member, {topic_id: one for topic_id, one in target.items() if is_subscribed(topic_id)}, owned)
+    return _towards(
+        group, member, {topic_id: partitions for topic_id, partitions in target.items() if is_subscribed(topic_id)}, owned
+    )
 
 
 def is_revoking(member: ConsumerMember, owned: Owned) -> bool:
-    """Whether it has yet to confirm that it has given partitions up, even after it has said `owned`."""
+    """Return whether the member has still not confirmed a revocation, given its report `owned`."""
     return member.state is MemberState.UNREVOKED_PARTITIONS and _has_any(owned, member.revoking)
 
 
@@ -69,7 +70,7 @@ def _towards(group: ConsumerGroup, member: ConsumerMember, target: Mapping[UUID,
 
 
 def _without_unsubscribed(member: ConsumerMember, owned: Owned, is_subscribed: Callable[[UUID], bool]) -> ConsumerMember:
-    """A member gives up the topics that it has left without waiting for a new target."""
+    """Revoke the topics that the member has unsubscribed from, without waiting for a new target."""
     kept = {topic_id: epochs for topic_id, epochs in member.assigned.items() if is_subscribed(topic_id)}
     if len(kept) == len(member.assigned):
         return member
@@ -82,5 +83,5 @@ def _without_unsubscribed(member: ConsumerMember, owned: Owned, is_subscribed: C
 
 
 def _has_any(owned: Owned, holdings: Holdings) -> bool:
-    """A member that says nothing may have anything."""
+    """Return whether the member may still own any of `holdings`. Without a report, assume that it does."""
     return owned is None or any(not epochs.keys().isdisjoint(owned.get(topic_id, ())) for topic_id, epochs in holdings.items())

@@ -1,7 +1,7 @@
-"""Subscriptions by pattern: which topics each matches. Source: ``TopicRegexResolver``, ``maybeUpdateRegularExpressions``.
+"""Resolves a consumer group's regex subscriptions to topics. Source: ``TopicRegexResolver``, ``maybeUpdateRegularExpressions``.
 
-Heartbeats set the matching off, so a group without members costs nothing. It goes on in slices, and finds only topics that the
-principal of that heartbeat may describe. Invariant: a pattern's topics and the group epoch that they call for are one batch.
+Heartbeats trigger the matching, so a group without members costs nothing. It runs in time slices, and finds only topics that the
+heartbeat's principal may describe. A pattern's topics are written in one batch with the group epoch that they cause.
 """
 
 from collections.abc import Callable, Iterator
@@ -35,7 +35,7 @@ def check_regex(regex: str) -> None:
 
 
 class Regexes:
-    """Those of one shard. `metadata_hash` gives that of a group with these topics."""
+    """Resolves the patterns of one shard's groups. `metadata_hash` computes a group's hash from its topics."""
 
     def __init__(self, shard: Shard, node: Surroundings, metadata_hash: Callable[[frozenset[str]], int]) -> None:
         self._shard = shard
@@ -48,7 +48,7 @@ class Regexes:
         self._changed_at = self._image.offset
 
     def refresh(self, group: ConsumerGroup, is_visible: Visible) -> None:
-        """Match its patterns if one is new, if topics or ACLs have changed, or if it is long ago. With few topics at once."""
+        """Match the group's patterns if one is new, topics or ACLs have changed, or the refresh interval has passed."""
         if group.is_matching or not (regexes := group.regexes):
             return
         image, now_ms = self._follow_metadata(), self._node.clock.monotonic_ms()
@@ -83,7 +83,7 @@ class Regexes:
         known = group.resolved_regexes.get(regex)
         if known is not None and known.topics == resolved.topics:
             return
-        others = [one._replace(regex="") if one.regex == regex else one for one in group.subscriptions]
+        others = [other._replace(regex="") if other.regex == regex else other for other in group.subscriptions]
         topics = group.existing_topics(others, self._node.image()) | resolved.topics
         epoch = group.epoch_record(group.epoch + 1, self._metadata_hash(topics))
         code = self._shard.journal.write([group.regex_record(regex, resolved), epoch])
@@ -100,7 +100,7 @@ def _matching(regex: str, image: MetadataImage, is_visible: Visible) -> Steps[fr
     try:
         pattern = Pattern(regex)
     except PatternError as error:
-        # Apache Kafka has accepted it, before the cluster moved here.
+        # Apache Kafka accepted this pattern, before the cluster was migrated to this broker.
         log.warning("the subscription to %r matches no topic: %s", regex[:SHOWN_OF_REGEX], error)
         return frozenset()
     found = []

@@ -1,7 +1,7 @@
-"""A group whose partitions the coordinator assigns: members, epochs and the target assignment. Pure data, and its records.
+"""Holds the state that consumer and share groups have in common: members, epochs and the target assignment.
 
-Invariants: it changes only by `replay`, and its records may come in any order. The group epoch grows whenever the assignment has
-to be computed anew; the assignment epoch says for which group epoch it was. Source: ``ModernGroup``, ``ModernGroupMember``.
+It changes only by `replay`, and its records may come in any order. The group epoch grows whenever the assignment must be
+recomputed, and the assignment epoch is the group epoch for which it last was. Source: ``ModernGroup``, ``ModernGroupMember``.
 """
 
 from abc import ABC, abstractmethod
@@ -22,18 +22,18 @@ from tinykraft.metadata.image import MetadataImage
 
 # The member epochs with which a heartbeat joins and leaves.
 JOIN_EPOCH, LEAVE_EPOCH = 0, -1
-# Of a group without members or records, whose empty assignment is up to date.
+# The epoch of a new group, whose empty assignment is up to date.
 FIRST_EPOCH = 1
 NO_ASSIGNMENT: Assignment = {}
 
 
 class MemberState(IntEnum):
-    """With the numbers that records have for them."""
+    """A member's reconciliation state, numbered as in the records."""
 
     STABLE = 0
-    # It must confirm that it has given partitions up.
+    # The member must confirm that it has revoked partitions.
     UNREVOKED_PARTITIONS = 1
-    # It waits for partitions that others have not given up.
+    # The member waits for partitions that others have not revoked yet.
     UNRELEASED_PARTITIONS = 2
     # Written by a later release.
     UNKNOWN = 127
@@ -44,7 +44,7 @@ class MemberState(IntEnum):
 
 
 class Subscription(NamedTuple):
-    """What a member asks for. An empty pattern is none."""
+    """The topics that a member subscribes to. An empty `regex` means no pattern."""
 
     names: frozenset[str]
     regex: str = ""
@@ -52,8 +52,6 @@ class Subscription(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ModernMember:
-    """A member as its records describe it. A change makes a new one."""
-
     member_id: str
     epoch: int = JOIN_EPOCH
     previous_epoch: int = -1
@@ -80,7 +78,7 @@ class Schema(NamedTuple):
 
 
 class Schemas(NamedTuple):
-    """The records of one type of group. Those that both types have differ in their numbers, not in their fields' names."""
+    """The record types of one type of group. Consumer and share groups use different type numbers, but the same field names."""
 
     group: Schema
     member: Schema
@@ -100,10 +98,7 @@ M = TypeVar("M", bound=ModernMember)
 
 
 class ModernGroup(ABC, Generic[M]):
-    """The base of consumer groups and share groups: members, epochs and the target assignment.
-
-    A subclass adds the rest of `Group`.
-    """
+    """The base class of consumer groups and share groups. A subclass implements the rest of `Group`."""
 
     type: ClassVar[GroupType]
     SCHEMAS: ClassVar[Schemas]
@@ -117,10 +112,10 @@ class ModernGroup(ABC, Generic[M]):
         self.assigned_at_ms = 0
         self.members: dict[str, M] = {}
         self.targets: dict[str, Assignment] = {}
-        # How many members have each. Mostly there is only one.
+        # The number of members with each subscription. Usually all have the same one.
         self.subscriptions: Counter[Subscription] = Counter()
         self._subscribed_topics: frozenset[str] | None = None
-        # Not stored: which change of the metadata `metadata_hash` was compared with, and whether an assignor runs.
+        # These are not stored: the metadata offset at which `metadata_hash` was last checked, and whether an assignor is running.
         self.refreshed_at: int | None = None
         self.is_assigning = False
 
@@ -137,13 +132,10 @@ class ModernGroup(ABC, Generic[M]):
         return not self.members
 
     def member(self, member_id: str) -> M:
-        """Raises KafkaError if there is none."""
         member = self.members.get(member_id)
         if member is None:
             raise KafkaError(ErrorCode.UNKNOWN_MEMBER_ID, f"Member {member_id} is not a member of group {self.group_id}.")
         return member
-
-    # Subscriptions.
 
     def topics_of(self, subscription: Subscription) -> frozenset[str]:
         return subscription.names
@@ -155,7 +147,7 @@ class ModernGroup(ABC, Generic[M]):
         return self._subscribed_topics
 
     def existing_topics(self, subscriptions: Iterable[Subscription], image: MetadataImage) -> frozenset[str]:
-        """A subscription costs no more than the cluster has topics, however many names its member has made up."""
+        """Return the subscribed topics that exist. The cost is bounded by the cluster's topics, however many names are listed."""
         found: set[str] = set()
         for names in map(self.topics_of, subscriptions):
             found |= names.intersection(image.topics) if len(image.topics) < len(names) else image.topics.keys() & names
@@ -165,16 +157,14 @@ class ModernGroup(ABC, Generic[M]):
         return topic in self.subscribed_topics
 
     def subscriptions_after(self, leaving: Iterable[M], joining: Iterable[M] = ()) -> Collection[Subscription]:
-        """What they will be when these members are replaced."""
+        """Return the subscriptions that the group has after these members leave and join."""
         counts = self.subscriptions.copy()
         counts.subtract(member.subscription for member in leaving)
         counts.update(member.subscription for member in joining)
         return +counts
 
-    # Replaying.
-
     def replay(self, key: Any, value: Any) -> None:
-        """A decoded record; a `value` of None is a tombstone. That of the group itself is for the shard."""
+        """Apply a decoded record; a `value` of None is a tombstone. The shard handles the tombstone of the group itself."""
         schemas = self.SCHEMAS
         if isinstance(key, schemas.group.key):
             self.epoch, self.metadata_hash = value.epoch, value.metadata_hash
@@ -191,11 +181,11 @@ class ModernGroup(ABC, Generic[M]):
             self.targets.pop(key.member_id, None)
         else:
             topics = value.topic_partitions
-            self.targets[key.member_id] = {one.topic_id: frozenset(one.partitions) for one in topics if one.partitions}
+            self.targets[key.member_id] = {topic.topic_id: frozenset(topic.partitions) for topic in topics if topic.partitions}
 
     @abstractmethod
     def _replay_own(self, key: Any, value: Any) -> None:
-        """A member, its current assignment, or one of the `others`. Members change through `_put`."""
+        """Apply the record of a member, of its current assignment, or of one of the `others`. Members change through `_put`."""
 
     def _put(self, member_id: str, member: M | None) -> None:
         """Add, replace or, with None, remove a member."""
@@ -214,10 +204,8 @@ class ModernGroup(ABC, Generic[M]):
             if not self.subscriptions[old.subscription]:
                 del self.subscriptions[old.subscription]
 
-    # Records.
-
     def record(self, schema: Schema, value: Record | None, **key: str) -> KeyValue:
-        """`key` is what the key has besides the group's id."""
+        """Encode a record. `key` has the fields of its key other than the group id."""
         return encode_record(schema.key(group_id=self.group_id, **key), value)
 
     @abstractmethod
@@ -237,12 +225,12 @@ class ModernGroup(ABC, Generic[M]):
         return self.record(schema, schema.value(topic_partitions=topics), member_id=member_id)
 
     def member_tombstones(self, member_id: str) -> list[KeyValue]:
-        """Kafka refuses to load a partition that has them in another order."""
+        """Return the records that delete a member. Kafka refuses to load a partition that has them in another order."""
         schemas = self.SCHEMAS
         return [self.record(schema, None, member_id=member_id) for schema in (schemas.current, schemas.target, schemas.member)]
 
     def tombstones(self) -> list[KeyValue]:
-        """In the order that Kafka demands: the members, the epoch of their targets, and the group last."""
+        """Return the records that delete the group, in the order that Kafka requires: members, target epoch, and group."""
         ids = dict.fromkeys([*self.members, *self.targets])
         records = [record for member_id in ids for record in self.member_tombstones(member_id)]
         records.append(self.record(self.SCHEMAS.target_epoch, None))
@@ -250,8 +238,8 @@ class ModernGroup(ABC, Generic[M]):
 
     @abstractmethod
     def _other_tombstones(self) -> list[KeyValue]:
-        """Those of the `others`."""
+        """Return the tombstones for the record types in `SCHEMAS.others`."""
 
     def needless_records(self, subscriptions: Collection[Subscription]) -> list[KeyValue]:
-        """The tombstones of what it need not keep once it has only these subscriptions."""
+        """Return tombstones for the records that become obsolete once the group has only these subscriptions."""
         return []

@@ -1,7 +1,7 @@
-"""The steps that heartbeats of consumer groups and share groups share. Source: ``GroupMetadataManager``.
+"""Implements the heartbeat steps that consumer groups and share groups have in common. Source: ``GroupMetadataManager``.
 
-Each step writes one batch, which is replayed at once, and leaves a state from which any later heartbeat can go on. A step that
-is refused raises KafkaError. Leaves out: how a member reaches its target, which is what the two types differ in.
+Each step writes one batch, which is replayed at once, and leaves a state from which any later heartbeat can continue. A rejected
+step raises KafkaError. Subclasses add how a member reaches its target assignment.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -28,8 +28,6 @@ G = TypeVar("G", bound=ModernGroup[Any])
 
 
 class ModernMembership(Generic[G, M]):
-    """The groups of one class in one shard."""
-
     def __init__(self, shard: Shard, node: Surroundings, group_class: type[G]) -> None:
         self.shard = shard
         self.node = node
@@ -46,8 +44,6 @@ class ModernMembership(Generic[G, M]):
     def write(self, records: Sequence[KeyValue]) -> None:
         _check_written(self.shard.journal.write(records))
 
-    # Groups.
-
     def find(self, group_id: str) -> G:
         group: object = self.shard.groups.get(group_id)
         if not isinstance(group, self._class):
@@ -55,7 +51,7 @@ class ModernMembership(Generic[G, M]):
         return group
 
     def create(self, group_id: str, before: Sequence[KeyValue] = ()) -> G:
-        """An empty group. `before` are the tombstones of one that has had its id."""
+        """Create an empty group. `before` has the tombstones of a group that had the same id."""
         self.write([*before, self._class(group_id).epoch_record(FIRST_EPOCH, 0)])
         return self.find(group_id)
 
@@ -67,19 +63,17 @@ class ModernMembership(Generic[G, M]):
         for member in group.members.values():
             self.heard(group, member)
 
-    # The group epoch.
-
     def metadata_hash(self, topics: frozenset[str]) -> int:
         return self._hashes.of(topics, self.node.image())
 
     def update_member(self, group: G, member: M, *, new_epoch: bool) -> None:
-        """Write what a member, new or known, has said about itself. With `new_epoch` that calls for another assignment."""
+        """Write the metadata of a new or known member. `new_epoch` also raises the group epoch, which causes a new assignment."""
         known = group.members.get(member.member_id)
         self._change(group, [group.member_record(member)], [] if known is None else [known], [member], new_epoch=new_epoch)
         self.heard(group, member)
 
     def remove_members(self, group: G, members: Sequence[M], why: str) -> None:
-        """Their partitions are free at once."""
+        """Remove members, which frees their partitions at once."""
         records = [record for member in members for record in group.member_tombstones(member.member_id)]
         self._change(group, records, members, [], new_epoch=True)
         for member in members:
@@ -87,12 +81,12 @@ class ModernMembership(Generic[G, M]):
             log.info("removed member %r of group %r: %s", member.member_id, group.group_id, why)
 
     def refresh(self, group: G, *, new_epoch: bool = False) -> None:
-        """Begin a new epoch if a subscribed topic was made, deleted or has grown; with `new_epoch` in any case."""
+        """Raise the group epoch if a subscribed topic was created, deleted or extended, or if `new_epoch` is set."""
         if new_epoch or group.refreshed_at != self._hashes.changed_at(self.node.image()):
             self._change(group, [], [], [], new_epoch=new_epoch)
 
     def _change(self, group: G, records: list[KeyValue], leaving: Sequence[M], joining: Sequence[M], *, new_epoch: bool) -> None:
-        """The new epoch is in the batch of its cause: no failover parts them."""
+        """Write a change and the new group epoch in one batch, so that a failover cannot separate them."""
         subscriptions = group.subscriptions_after(leaving, joining)
         records += group.needless_records(subscriptions)
         metadata_hash = self.metadata_hash(group.existing_topics(subscriptions, self.node.image()))
@@ -103,13 +97,11 @@ class ModernMembership(Generic[G, M]):
         group.refreshed_at = self._hashes.changed_at(self.node.image())
         self.node.rebalances[group.type] += new_epoch
 
-    # The target assignment.
-
     def update_target(self, group: G, assignor: Callable[[], Assignor]) -> None:
-        """Compute it if the group epoch is ahead, but no more often than `assignment.interval.ms` (KIP-1263)."""
+        """Recompute the target assignment if the group epoch is ahead, at most once per `assignment.interval.ms` (KIP-1263)."""
         if group.assignment_epoch >= group.epoch or group.is_assigning:
             return
-        # A time in the future is that of another coordinator's clock.
+        # A time in the future comes from another coordinator's clock, and is ignored.
         if 0 <= self.node.clock.wall_ms() - group.assigned_at_ms < self.setting(group, "assignment.interval.ms"):
             return
         outcome: list[ErrorCode] = []
@@ -130,14 +122,12 @@ class ModernMembership(Generic[G, M]):
                 return
         self.node.slices.add(steps)
 
-    # Deadlines.
-
     def heard(self, group: G, member: M) -> None:
-        """Its session begins again. A heartbeat does this before it writes: a refused write is not the member's fault."""
+        """Restart a member's session timer. A heartbeat does this first, since a rejected write is not the member's fault."""
         self.sessions.set(group.group_id, member.member_id, self.setting(group, "session.timeout.ms"))
 
     def deadlines(self, why: str) -> MemberTimers:
-        """A new kind of deadline. A member that misses it is removed."""
+        """Create a set of per-member timers. A member whose timer fires is removed, and `why` is logged."""
 
         def missed(group_id: str, member_id: str) -> None:
             group: object = self.shard.groups.get(group_id)

@@ -1,6 +1,6 @@
-"""One number for the ids, sizes and racks of a group's topics: when it changes, the group needs a new assignment (KIP-1101).
+"""Hashes the ids, sizes and racks of a group's topics. When the hash changes, the group needs a new assignment (KIP-1101).
 
-It is Kafka's to the bit, so a group that moves between the two brokers keeps its epoch. Source: ``Utils.computeGroupHash``.
+It is identical to Kafka's ``Utils.computeGroupHash``, so a group that migrates between the two brokers keeps its epoch.
 """
 
 import struct
@@ -11,7 +11,7 @@ from tinykraft.metadata.image import MetadataImage, TopicImage
 
 
 class MetadataHashes:
-    """Keeps the hash of each topic that it was asked about, until the topic or a rack changes."""
+    """Caches the hash of each topic until the topic or a broker's rack changes."""
 
     def __init__(self) -> None:
         self._image = MetadataImage()
@@ -20,12 +20,12 @@ class MetadataHashes:
         self._changed_at = self._image.offset
 
     def changed_at(self, image: MetadataImage) -> int:
-        """The offset of the first image that was seen with these topics and brokers. Most images bring only a no-op record."""
+        """Return the offset of the first image seen with the current topics and brokers. Most images add only a no-op record."""
         self._follow(image)
         return self._changed_at
 
     def of(self, topics: Iterable[str], image: MetadataImage) -> int:
-        """A signed number of 64 bits; 0 when none of the topics exists."""
+        """Return the hash of these topics as a signed 64-bit number, or 0 if none of them exists."""
         self._follow(image)
         names = sorted(name for name in topics if name in image.topics)
         for name in names:
@@ -47,7 +47,7 @@ class MetadataHashes:
                 del self._by_name[name]
 
     def _is_same(self, was: TopicImage, now: TopicImage | None) -> bool:
-        """Most changes of a topic are those of a leader or an ISR, which do not count."""
+        """Return whether a topic's hash is still valid. Changes of leaders and ISRs, the most common ones, do not affect it."""
         if now is None or now.topic_id != was.topic_id or len(now.partitions) != len(was.partitions):
             return False
         if now is was or not self._racks:
@@ -67,6 +67,6 @@ def _topic_hash(topic: TopicImage, racks: Mapping[int, str]) -> int:
 
 
 def _text(text: str) -> tuple[bytes, bytes]:
-    """As Kafka's hash library takes a string: its units of UTF-16, then their number."""
+    """Encode a string as Kafka's hash library does: its UTF-16 code units, then their count."""
     characters = text.encode("utf-16-le")
     return characters, struct.pack("<i", len(characters) // 2)

@@ -19,7 +19,7 @@ from tinykraft.metadata.image import MetadataImage
 
 
 def assign(shard: Shard, group: ModernGroup[Any], assignor: Assignor, image: MetadataImage, clock: Clock) -> Steps[ErrorCode]:
-    """Returns NONE, or why the records were refused."""
+    """Compute and write the target assignment. Return NONE, or the error with which the write was rejected."""
     epoch = group.epoch
     subscribers, partition_counts = yield from _subscribers(group, image)
     targets = yield from assignor(subscribers, partition_counts)
@@ -67,8 +67,10 @@ def _subscribers(group: ModernGroup[Any], image: MetadataImage) -> Steps[tuple[d
 def _of_present_members(
     group: ModernGroup[Any], subscribers: Mapping[str, Subscriber], targets: Mapping[str, Assignment]
 ) -> dict[str, Assignment]:
-    """The targets that change. A static member may have come back under another id, which raises no epoch."""
-    former_ids = {one.instance_id: member_id for member_id, one in subscribers.items() if one.instance_id is not None}
+    """Return the targets that change. A static member may have returned under another id, which does not raise the epoch."""
+    former_ids = {
+        subscriber.instance_id: member_id for member_id, subscriber in subscribers.items() if subscriber.instance_id is not None
+    }
     changed = {}
     for member_id, member in group.members.items():
         target = targets.get(member_id if member_id in targets else former_ids.get(member.instance_id, ""))

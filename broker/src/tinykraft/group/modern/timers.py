@@ -1,4 +1,4 @@
-"""The deadlines of members, such as the ends of their sessions. A heartbeat moves one at the cost of an assignment."""
+"""Tracks per-member deadlines, such as session timeouts. Extending one only sets a field, which keeps heartbeats cheap."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -11,12 +11,12 @@ from tinykraft.coordinator.journal import Journal
 class _Deadline:
     due_ms: int
     timer: Timer
-    # The timer is not moved along: when it fires too early, it is set again.
+    # When the timer fires. It is not rescheduled when the deadline is extended, but set again if it fires too early.
     fires_ms: int
 
 
 class MemberTimers:
-    """One deadline for each member, at which `on_due(group_id, member_id)` is called. They end with the journal."""
+    """One deadline for each member, at which `on_due(group_id, member_id)` is called, unless the journal has closed."""
 
     def __init__(self, journal: Journal, clock: Clock, on_due: Callable[[str, str], None]) -> None:
         self._journal = journal
@@ -25,7 +25,6 @@ class MemberTimers:
         self._deadlines: dict[tuple[str, str], _Deadline] = {}
 
     def set(self, group_id: str, member_id: str, delay_ms: int) -> None:
-        """Replaces the deadline that the member had."""
         key, due_ms = (group_id, member_id), self._clock.monotonic_ms() + delay_ms
         known = self._deadlines.get(key)
         if known is not None and known.fires_ms <= due_ms:

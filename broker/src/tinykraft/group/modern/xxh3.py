@@ -1,4 +1,4 @@
-"""The hash function XXH3 with 64 bits and no seed, for 4 bytes or more. Source: the specification of xxHash."""
+"""Implements the 64-bit XXH3 hash of the xxHash specification, without a seed and for 4 bytes or more, for `metadata_hash`."""
 
 import struct
 

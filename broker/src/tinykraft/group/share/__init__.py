@@ -1,1 +1,1 @@
-"""The membership of share groups (KIP-932): members take their targets at once, since no partition is theirs alone."""
+"""The membership of share groups (KIP-932). Members take their target assignments at once, since partitions are shared."""

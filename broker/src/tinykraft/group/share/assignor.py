@@ -1,8 +1,7 @@
-"""The assignor of share groups, in which a partition may have several members. Pure, and in steps.
+"""Assigns partitions in a share group, where a partition may have several members, as Kafka's ``SimpleAssignor`` does.
 
-Invariants: every partition goes to as few members as leave none idle, the same number each; the members' numbers of partitions
-differ by one at most. That holds for all topics together if all members subscribe alike, and else for each topic.
-Source: ``SimpleAssignor``.
+All partitions get the same number of members, the smallest that leaves no member idle, and the members' partition counts differ
+by at most one. This holds across all topics if all members have the same subscription, and otherwise for each topic.
 """
 
 from collections import deque
@@ -16,7 +15,7 @@ Partition = tuple[UUID, int]
 
 
 def assign_simply(members: Mapping[str, Subscriber], partition_counts: Mapping[UUID, int]) -> Steps[dict[str, Assignment]]:
-    """An `Assignor`. Members keep what they have where the invariants allow it."""
+    """Implement `Assignor`. Members keep their partitions where the rules above allow it."""
     subscriptions = {member.topics for member in members.values()}
     subscribed = frozenset[UUID]().union(*subscriptions)
     topics = sorted(topic for topic in subscribed if partition_counts.get(topic, 0) > 0)
@@ -36,25 +35,25 @@ def assign_simply(members: Mapping[str, Subscriber], partition_counts: Mapping[U
 
 
 def _share_out(members: Mapping[str, Subscriber], counts: Mapping[UUID, int]) -> Steps[dict[str, list[Partition]]]:
-    """These members all subscribe to these topics."""
+    """Distribute the partitions of topics to which all these members subscribe."""
     holders: dict[Partition, list[str]] = {(topic, index): [] for topic, count in counts.items() for index in range(count)}
     sharing = -(-len(members) // len(holders))
-    each, extra = divmod(sharing * len(holders), len(members))
+    per_member, extra = divmod(sharing * len(holders), len(members))
     had = {member_id: _partitions(member.assignment, counts) for member_id, member in members.items()}
-    # Those who have the most get the larger quota, so that they give up the least.
+    # The members with the most partitions get the larger quota, so that they lose the fewest.
     order = sorted(members, key=lambda member_id: -len(had[member_id]))
-    quotas = {member_id: each + (number < extra) for number, member_id in enumerate(order)}
+    quotas = {member_id: per_member + (number < extra) for number, member_id in enumerate(order)}
     held: dict[str, list[Partition]] = {member_id: [] for member_id in members}
-    # All keep one partition before any keeps a second.
+    # Every member keeps one partition before any keeps a second.
     for limit in (1, len(holders)):
         for member_id, quota in quotas.items():
-            mine = held[member_id]
+            kept = held[member_id]
             for partition in had[member_id]:
-                if len(mine) < min(quota, limit) and len(holders[partition]) < sharing and member_id not in holders[partition]:
-                    mine.append(partition)
+                if len(kept) < min(quota, limit) and len(holders[partition]) < sharing and member_id not in holders[partition]:
+                    kept.append(partition)
                     holders[partition].append(member_id)
         yield
-    vacant = deque(partition for seat in range(sharing) for partition, its in holders.items() if len(its) <= seat)
+    vacant = deque(partition for seat in range(sharing) for partition, its_members in holders.items() if len(its_members) <= seat)
     for member_id, quota in quotas.items():
         while len(held[member_id]) < quota:
             _seat(member_id, vacant.popleft(), held, holders)
@@ -68,12 +67,12 @@ def _partitions(assignment: Assignment, counts: Mapping[UUID, int]) -> Sequence[
 
 
 def _seat(member_id: str, partition: Partition, held: dict[str, list[Partition]], holders: dict[Partition, list[str]]) -> None:
-    """If the member has this partition already, another member takes it and hands over one of its own."""
+    """Give a member a partition. If it has that one already, another member takes it and hands over one of its own."""
     if member_id in holders[partition]:
-        other_id = next((one for one, its in held.items() if its and partition not in its), None)
+        other_id = next((candidate for candidate, partitions in held.items() if partitions and partition not in partitions), None)
         if other_id is None:
-            # Then one has nothing yet. It takes this partition, and the member the next that is vacant.
-            other_id = next(one for one, its in held.items() if not its)
+            # Then some member has nothing yet. It takes this partition, and this member gets the next vacant one.
+            other_id = next(candidate for candidate, partitions in held.items() if not partitions)
         else:
             handed = held[other_id].pop()
             holders[handed][holders[handed].index(other_id)] = member_id

@@ -1,6 +1,6 @@
-"""A share group: its members, and the partitions for which it has a state. Pure data. Source: ``ShareGroup``.
+"""Holds the state of a share group (KIP-932): its members, and the partitions that have a share state. Source: ``ShareGroup``.
 
-It has no committed offsets, and it never expires. Leaves out: the states themselves (`tinykraft.share`).
+A share group has no committed offsets, and never expires. The share states themselves are in `tinykraft.share`.
 """
 
 from collections.abc import Iterable, Mapping
@@ -22,7 +22,7 @@ PARTITIONS = Schema(stored.ShareGroupStatePartitionMetadataKey, stored.ShareGrou
 
 
 class ShareGroupState(StrEnum):
-    """Under the names that Kafka's tools print."""
+    """The states of a share group, with the names that Kafka's tools print."""
 
     EMPTY = "Empty"
     STABLE = "Stable"
@@ -30,13 +30,13 @@ class ShareGroupState(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class ShareMember(ModernMember):
-    """It may fetch from what is `assigned`, and so may others."""
+    """A member of a share group. Its `assigned` partitions may be assigned to others too."""
 
     assigned: Assignment = field(default_factory=dict)
 
 
 class StatePartitions(NamedTuple):
-    """What the share coordinator has of a group. Each request to it is noted first, so that no state is ever lost sight of."""
+    """The partitions with a state at the share coordinator. Each request is recorded here first, so no state is orphaned."""
 
     initializing: Assignment
     # Only these are assigned.
@@ -49,8 +49,6 @@ class StatePartitions(NamedTuple):
 
 
 class ShareGroup(ModernGroup[ShareMember]):
-    """The members of a share group, and the partitions for which it has a state."""
-
     type = GroupType.SHARE
     SCHEMAS = Schemas(
         group=Schema(stored.ShareGroupMetadataKey, stored.ShareGroupMetadataValue),
@@ -66,7 +64,7 @@ class ShareGroup(ModernGroup[ShareMember]):
     def __init__(self, group_id: str) -> None:
         super().__init__(group_id)
         self.partitions = StatePartitions({}, {}, frozenset())
-        # Not stored: the metadata offset and the group epoch at which all subscribed partitions were found assigned.
+        # This is not stored: the metadata offset and group epoch at which all subscribed partitions were last found assigned.
         self.complete_at: tuple[int, int] | None = None
 
     @property
@@ -78,13 +76,11 @@ class ShareGroup(ModernGroup[ShareMember]):
         initialized = self.partitions.initialized.get(topic_id, frozenset())
         return next(index for index in range(len(initialized) + 1) if index not in initialized)
 
-    # Offsets.
-
     def check_commit(self, request: OffsetCommitRequest, version: int, *, transactional: bool) -> None:
         raise not_found(self.group_id, GroupType.CONSUMER)
 
     def check_fetch(self, member_id: str | None, member_epoch: int) -> None:
-        """Allowed, and it finds nothing."""
+        """Allow the request, which finds no offsets."""
 
     def check_offset_delete(self) -> None:
         raise not_found(self.group_id, GroupType.CONSUMER)
@@ -92,12 +88,10 @@ class ShareGroup(ModernGroup[ShareMember]):
     def retention_start_ms(self, topic: str, value: OffsetCommitValue) -> int | None:
         return None
 
-    # Replaying.
-
     def _replay_own(self, key: Any, value: Any) -> None:
         if isinstance(key, PARTITIONS.key):
             value = value or stored.ShareGroupStatePartitionMetadataValue()
-            deleting = frozenset(one.topic_id for one in value.deleting_topics)
+            deleting = frozenset(topic.topic_id for topic in value.deleting_topics)
             self.partitions = StatePartitions(_by_id(value.initializing_topics), _by_id(value.initialized_topics), deleting)
             self.complete_at = None
         elif isinstance(key, stored.ShareGroupMemberMetadataKey):
@@ -119,8 +113,6 @@ class ShareGroup(ModernGroup[ShareMember]):
             subscribed_topic_names=frozenset(value.subscribed_topic_names),
         )
 
-    # Records.
-
     def member_record(self, member: ShareMember) -> KeyValue:
         value = stored.ShareGroupMemberMetadataValue(
             rack_id=member.rack_id,
@@ -131,20 +123,22 @@ class ShareGroup(ModernGroup[ShareMember]):
         return self.record(self.SCHEMAS.member, value, member_id=member.member_id)
 
     def current_record(self, member: ShareMember) -> KeyValue:
-        topics = [stored.TopicPartitions(topic_id=key, partitions=sorted(one)) for key, one in sorted(member.assigned.items())]
+        topics = [
+            stored.TopicPartitions(topic_id=key, partitions=sorted(indexes)) for key, indexes in sorted(member.assigned.items())
+        ]
         value = stored.ShareGroupCurrentMemberAssignmentValue(
             member_epoch=member.epoch, previous_member_epoch=member.previous_epoch, state=member.state, assigned_partitions=topics
         )
         return self.record(self.SCHEMAS.current, value, member_id=member.member_id)
 
     def partitions_record(self, partitions: StatePartitions, names: Mapping[UUID, str]) -> KeyValue:
-        """Topics without a name are deleted, and left out: the share coordinator forgets them by itself."""
+        """Encode the partitions. Topics missing from `names` were deleted, and are omitted: the share coordinator drops them."""
 
         def listed(topics: Assignment) -> list[stored.TopicPartitionsInfo]:
             return [
-                stored.TopicPartitionsInfo(topic_id=key, topic_name=names[key], partitions=sorted(one))
-                for key, one in sorted(topics.items())
-                if one and key in names
+                stored.TopicPartitionsInfo(topic_id=key, topic_name=names[key], partitions=sorted(indexes))
+                for key, indexes in sorted(topics.items())
+                if indexes and key in names
             ]
 
         value = stored.ShareGroupStatePartitionMetadataValue(
@@ -161,4 +155,4 @@ class ShareGroup(ModernGroup[ShareMember]):
 
 
 def _by_id(topics: Iterable[Any]) -> Assignment:
-    return {one.topic_id: frozenset(one.partitions) for one in topics if one.partitions}
+    return {topic.topic_id: frozenset(topic.partitions) for topic in topics if topic.partitions}

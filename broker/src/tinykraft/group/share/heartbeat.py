@@ -1,7 +1,7 @@
-"""ShareGroupHeartbeat: the one request by which a member joins, learns its partitions, and leaves.
+"""Serves ShareGroupHeartbeat (KIP-932), with which a member joins a share group, gets its partitions, and leaves.
 
-Kafka answers a new group's first member without partitions, which costs it a whole heartbeat interval. Here that response waits
-until they are initialized. Source: ``GroupMetadataManager.shareGroupHeartbeat``, ``GroupCoordinatorService``.
+Kafka gives a new group's first member no partitions, which costs it a whole heartbeat interval. Here that response waits until
+the partitions are initialized. Source: ``GroupMetadataManager.shareGroupHeartbeat``, ``GroupCoordinatorService``.
 """
 
 from collections.abc import Callable
@@ -26,25 +26,25 @@ from tinykraft.group.share.membership import ShareMembership
 MEMBER_ID_MAX = 36
 # How long a join waits for partitions to be initialized, if that is less than half of its session.
 JOIN_WAIT_MS = 3_000
-# A member without partitions, in a group that is about to be assigned anew, is told to ask again this soon.
+# The heartbeat interval of a member without partitions, while a new assignment is pending.
 WAITING_INTERVAL_MS = 250
 
 
 def check_heartbeat(request: ShareGroupHeartbeatRequest) -> None:
     """Raises KafkaError for a request that no group could accept."""
-    why = None
+    reason = None
     if not request.member_id.strip() or len(request.member_id) > MEMBER_ID_MAX:
-        why = f"MemberId must have 1 to {MEMBER_ID_MAX} characters."
+        reason = f"MemberId must have 1 to {MEMBER_ID_MAX} characters."
     elif not request.group_id.strip():
-        why = "GroupId can't be empty."
+        reason = "GroupId can't be empty."
     elif request.rack_id is not None and not request.rack_id.strip():
-        why = "RackId can't be empty."
+        reason = "RackId can't be empty."
     elif request.member_epoch == JOIN_EPOCH and not request.subscribed_topic_names:
-        why = "SubscribedTopicNames must be set in first request."
+        reason = "SubscribedTopicNames must be set in first request."
     elif request.member_epoch < LEAVE_EPOCH:
-        why = "MemberEpoch is invalid."
-    if why is not None:
-        raise KafkaError(ErrorCode.INVALID_REQUEST, why)
+        reason = "MemberEpoch is invalid."
+    if reason is not None:
+        raise KafkaError(ErrorCode.INVALID_REQUEST, reason)
 
 
 def heartbeat_error(error: KafkaError) -> ShareGroupHeartbeatResponse:
@@ -52,7 +52,7 @@ def heartbeat_error(error: KafkaError) -> ShareGroupHeartbeatResponse:
 
 
 class Heartbeat:
-    """One request that has passed `check_heartbeat`. A member learns only what is committed, so no failover takes it back."""
+    """Handles a request that has passed `check_heartbeat`. The response waits for the commit, so a failover cannot undo it."""
 
     def __init__(self, shares: ShareMembership, request: ShareGroupHeartbeatRequest, client: Client, reply: Reply) -> None:
         self._shares = shares
@@ -64,7 +64,7 @@ class Heartbeat:
         self._run(self._leave if self._request.member_epoch == LEAVE_EPOCH else self._stay)
 
     def _run(self, step: Callable[[], ShareGroupHeartbeatResponse | None]) -> None:
-        """A step without a response has seen to it that another one follows."""
+        """Run a step and send its response. A step that returns None has scheduled another one."""
         try:
             response = step()
         except KafkaError as error:
@@ -115,7 +115,7 @@ class Heartbeat:
             del waiting[go_on]
             go_on()
 
-        # Not a timer of the journal, which would leave the client without a response when that closes.
+        # A journal timer would be cancelled when the journal closes, and leave the client without a response.
         wait_ms = min(JOIN_WAIT_MS, self._shares.setting(group, "session.timeout.ms") // 2)
         timer = clock.call_at(clock.monotonic_ms() + wait_ms, give_up)
         waiting[go_on] = None
@@ -140,17 +140,19 @@ class Heartbeat:
         # A member names its topics when it joins and after an error. One that is behind has missed a response.
         may_lack = request.subscribed_topic_names is not None or request.member_epoch != before.epoch
         if may_lack or member.assigned != before.assigned:
-            topics = [TopicPartitions(topic_id=key, partitions=sorted(one)) for key, one in sorted(member.assigned.items())]
+            topics = [
+                TopicPartitions(topic_id=key, partitions=sorted(indexes)) for key, indexes in sorted(member.assigned.items())
+            ]
             response.assignment = Assignment(topic_partitions=topics)
         return response
 
 
 def _check_epoch(member: ShareMember, epoch: int) -> None:
-    """The previous epoch will do: the response with the new one may have been lost."""
+    """Fence a wrong epoch. The previous one is valid, because the response with the new one may have been lost."""
     if epoch not in (member.epoch, member.previous_epoch):
         how = "greater" if epoch > member.epoch else "smaller"
-        why = f"has a {how} member epoch ({epoch}) than the one known by the group coordinator ({member.epoch})"
-        raise KafkaError(ErrorCode.FENCED_MEMBER_EPOCH, f"The share group member {why}. It must join again.")
+        reason = f"has a {how} member epoch ({epoch}) than the one known by the group coordinator ({member.epoch})"
+        raise KafkaError(ErrorCode.FENCED_MEMBER_EPOCH, f"The share group member {reason}. It must join again.")
 
 
 def _as_described(member: ShareMember, request: ShareGroupHeartbeatRequest, client: Client) -> ShareMember:

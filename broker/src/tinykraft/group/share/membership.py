@@ -1,7 +1,7 @@
-"""The share groups of one shard: how partitions get a state and then members, and what administrators may do to an empty group.
+"""Manages one shard's share groups: it initializes and assigns their partitions, and serves admin requests on empty groups.
 
-Invariants: only initialized partitions are assigned. While an administrator's request changes a group's states, nobody joins it.
-Leaves out: the request of a member (`heartbeat`). Source: ``GroupMetadataManager``.
+Only initialized partitions are assigned, and no member can join while an admin request changes the group's share states. Members'
+requests are in `heartbeat`. Source: ``GroupMetadataManager``.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -23,17 +23,15 @@ from tinykraft.group.share.group import ShareGroup, ShareMember
 from tinykraft.group.share.states import NO_START, Codes, OnOutcome, Partition, SharePersister, States
 from tinykraft.metadata.image import TopicImage
 
-# After these the next heartbeat tries to initialize again; after other errors `group.share.initialize.retry.interval.ms` passes.
+# After these codes the next heartbeat retries the initialization. Others back off for group.share.initialize.retry.interval.ms.
 PASSING = (ErrorCode.NONE, ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
 
 
 class ShareMembership(ModernMembership[ShareGroup, ShareMember]):
-    """Manages the members and partition states of the share groups in one shard."""
-
     def __init__(self, shard: Shard, node: Surroundings, persister: Callable[[], SharePersister]) -> None:
         super().__init__(shard, node, ShareGroup)
         self._states = States(shard.journal, node.image, persister)
-        # By group id, while partitions are initialized for its members: who waits for that.
+        # The callbacks that wait for an initialization in progress, by group id.
         self.initializing: dict[str, dict[Callable[[], None], None]] = {}
         self._resting: set[str] = set()
         self._administered: set[str] = set()
@@ -41,8 +39,6 @@ class ShareMembership(ModernMembership[ShareGroup, ShareMember]):
     def on_loaded(self, group: ShareGroup) -> None:
         super().on_loaded(group)
         self._states.restore(group)
-
-    # Members.
 
     def check_room(self, group: ShareGroup, member_id: str) -> None:
         """Raises KafkaError if a new member cannot join now."""
@@ -54,7 +50,7 @@ class ShareMembership(ModernMembership[ShareGroup, ShareMember]):
             raise _busy()
 
     def follow_topics(self, group: ShareGroup) -> None:
-        """Have the subscribed partitions initialized, and begin a new epoch for those that nobody has yet."""
+        """Initialize the subscribed partitions, and raise the group epoch if initialized ones are unassigned."""
         self.refresh(group)
         now = (self.node.image().offset, group.epoch)
         if group.complete_at == now:
@@ -77,7 +73,7 @@ class ShareMembership(ModernMembership[ShareGroup, ShareMember]):
     def _initialized(self, group_id: str, code: ErrorCode, codes: Codes) -> None:
         for failure in sorted(set(codes.values()) - {ErrorCode.NONE}):
             log.warning("failed to initialize partitions of share group %r, will retry: %s", group_id, failure.name)
-        if not all(one in PASSING for one in codes.values()):
+        if not all(result in PASSING for result in codes.values()):
             self._resting.add(group_id)
             rest_ms = self.node.config.value("group.share.initialize.retry.interval.ms")
             self.shard.journal.after(rest_ms, partial(self._resting.discard, group_id))
@@ -85,7 +81,7 @@ class ShareMembership(ModernMembership[ShareGroup, ShareMember]):
             waiter()
 
     def advance(self, group: ShareGroup, member: ShareMember) -> ShareMember:
-        """The member with its target, which is computed if that is due."""
+        """Give the member its target assignment, which is recomputed if that is due, and return the updated member."""
         self.update_target(group, lambda: partial(_assign, group))
         epoch = max(group.assignment_epoch, FIRST_EPOCH)
         target = group.targets.get(member.member_id, NO_ASSIGNMENT)
@@ -103,10 +99,10 @@ class ShareMembership(ModernMembership[ShareGroup, ShareMember]):
         topics = self.node.image().topics
         return [topics[name] for name in sorted(names) if name in topics]
 
-    # Administrators. Each of these raises KafkaError, or calls `done` once.
+    # Admin requests. Each method raises KafkaError, or calls `done` once.
 
     def alter_offsets(self, group_id: str, start_offsets: Mapping[Partition, int], done: OnOutcome) -> None:
-        """Makes the group if there is none."""
+        """Set the start offsets of an empty group, which is created if it does not exist."""
         if group_id not in self.shard.groups and not start_offsets:
             done(ErrorCode.NONE, {})
             return
@@ -121,10 +117,10 @@ class ShareMembership(ModernMembership[ShareGroup, ShareMember]):
         self._states.delete(group, topic_ids, self._exclusively(group, done))
 
     def delete(self, group: ShareGroup, tombstones: Sequence[KeyValue], done: Done) -> None:
-        """Its states go first. It answers every error through `done`."""
+        """Delete the group's share states, and then the group. All errors are reported through `done`."""
 
         def removed(code: ErrorCode, codes: Codes) -> None:
-            if failure := next((one for one in (code, *codes.values()) if one is not ErrorCode.NONE), None):
+            if failure := next((result for result in (code, *codes.values()) if result is not ErrorCode.NONE), None):
                 done(failure)
             else:
                 self.shard.journal.write(tombstones, done)
@@ -141,7 +137,7 @@ class ShareMembership(ModernMembership[ShareGroup, ShareMember]):
             raise _busy()
 
     def _exclusively(self, group: ShareGroup, done: OnOutcome) -> OnOutcome:
-        """The group is an administrator's until the result is called."""
+        """Lock the group for an admin request, and return a callback that unlocks it and calls `done`."""
 
         def ended(code: ErrorCode, codes: Codes) -> None:
             self._administered.remove(group.group_id)
@@ -152,7 +148,7 @@ class ShareMembership(ModernMembership[ShareGroup, ShareMember]):
 
 
 def _busy() -> KafkaError:
-    """Clients retry after this error, and keep their coordinator."""
+    """Return an error after which clients retry with the same coordinator."""
     return KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, "The state of the share group is being changed; try again.")
 
 

@@ -1,8 +1,8 @@
-"""Has the share coordinator make and remove the states of a group's partitions.
+"""Asks the share coordinator to create and delete the share states of a group's partitions.
 
-Each operation has three steps: a record says what will be asked; when that is committed the share coordinator is asked; another
-record says what it has done. After a failover the next operation finishes the work. Invariant: one operation at a time for each
-group. Source: ``GroupCoordinatorService.persisterInitialize``, ``deleteShareGroupOffsets``.
+Each operation has three steps: a record states the intent, the share coordinator is asked once that is committed, and another
+record states the result. After a failover the next operation finishes the work. A group has one operation at a time. Source:
+``GroupCoordinatorService.persisterInitialize``, ``deleteShareGroupOffsets``.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping
@@ -19,19 +19,19 @@ from tinykraft.group.shard import log
 from tinykraft.group.share.group import ShareGroup, StatePartitions
 from tinykraft.metadata.image import MetadataImage
 
-# With this start offset the leader of the partition goes by `share.auto.offset.reset`.
+# With this start offset, the partition's leader applies `share.auto.offset.reset`.
 NO_START = -1
-# The state epoch of a state that is made again. Every other has a higher one, and so is never replaced by it.
+# The state epoch of a recreated state. Every other state has a higher one, and so is never replaced by it.
 RESTORED_EPOCH = 1
 RESTORE_RETRY_MS = 5_000
 Partition = tuple[UUID, int]
 Codes = dict[Partition, ErrorCode]
-# Gets the error of the whole, and without one that of each partition.
+# A callback that gets the error of the whole operation and, if there is none, the code of each partition.
 OnOutcome = Callable[[ErrorCode, Codes], None]
 
 
 class SharePersister(Protocol):
-    """The share coordinators. `done` is called once, in a later turn of the loop."""
+    """The client of the share coordinators. `done` is called once, in a later turn of the event loop."""
 
     def initialize(
         self, group_id: str, state_epoch: int, start_offsets: Mapping[Partition, int], done: Callable[[Codes], None]
@@ -40,12 +40,10 @@ class SharePersister(Protocol):
     def delete(self, group_id: str, partitions: Collection[Partition], done: Callable[[Codes], None]) -> None: ...
 
     def find_missing(self, group_id: str, partitions: Collection[Partition], done: Callable[[Codes], None]) -> None:
-        """`done` gets NONE for those that have no state, the errors of others, and nothing of the rest."""
+        """Pass to `done` NONE for each partition without a state, and the error of each failed lookup. Others are omitted."""
 
 
 class States:
-    """Has the share coordinator create and delete the states of partitions, for the share groups of one shard."""
-
     def __init__(self, journal: Journal, image: Callable[[], MetadataImage], persister: Callable[[], SharePersister]) -> None:
         self._journal = journal
         self._image = image
@@ -59,11 +57,11 @@ class States:
 
         def on_response(codes: Codes) -> None:
             for partition, code in codes.items():
-                # A state that is newer than the group: the group's records were lost, and it goes on where it was.
+                # The state is newer than the group, so the group's records were lost. It continues from the existing state.
                 if code is ErrorCode.FENCED_STATE_EPOCH and start_offsets[partition] == NO_START:
                     codes[partition] = ErrorCode.NONE
-            made = [partition for partition, code in codes.items() if code is ErrorCode.NONE]
-            now = StatePartitions(_without(noted.initializing, made), _with(initialized, made), noted.deleting)
+            created = [partition for partition, code in codes.items() if code is ErrorCode.NONE]
+            now = StatePartitions(_without(noted.initializing, created), _with(initialized, created), noted.deleting)
             self._note(group, now, lambda code: done(code, codes))
 
         ask = partial(self._persister().initialize, group.group_id, group.epoch, start_offsets, on_response)
@@ -71,14 +69,18 @@ class States:
 
     def delete(self, group: ShareGroup, topic_ids: frozenset[UUID], done: OnOutcome) -> None:
         """Remove the states of all partitions of these topics."""
-        initializing, initialized = ({key: one[key] for key in one if key not in topic_ids} for one in group.partitions[:2])
+        initializing, initialized = (
+            {key: topics[key] for key in topics if key not in topic_ids} for topics in group.partitions[:2]
+        )
         noted = StatePartitions(initializing, initialized, group.partitions.deleting | topic_ids)
         topics = [topic for topic_id in sorted(topic_ids) if (topic := self._image().topic_by_id(topic_id)) is not None]
         partitions = [(topic.topic_id, index) for topic in topics for index in sorted(topic.partitions)]
 
         def on_response(all_codes: Codes) -> None:
-            # The states of a deleted topic go with it.
-            codes: Codes = {one: code for one, code in all_codes.items() if code is not ErrorCode.UNKNOWN_TOPIC_OR_PARTITION}
+            # The states of a deleted topic are deleted with it.
+            codes: Codes = {
+                partition: code for partition, code in all_codes.items() if code is not ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+            }
             left = {topic for (topic, _), code in codes.items() if code is not ErrorCode.NONE}
             self._note(group, noted._replace(deleting=noted.deleting - (topic_ids - left)), lambda code: done(code, codes))
 
@@ -86,9 +88,9 @@ class States:
         self._note(group, noted, lambda code: ask() if code is ErrorCode.NONE else done(code, {}))
 
     def restore(self, group: ShareGroup) -> None:
-        """Make states again that the group counts on and that are gone, as when all their replicas have lost power at once.
+        """Recreate share states that the group lists but that were lost, as when all their replicas lose power at once.
 
-        Their partitions could never be read otherwise. This changes no record, and may run beside the other operations.
+        Otherwise their partitions could never be read. This changes no record, and may run concurrently with other operations.
         """
 
         def initialized() -> list[Partition]:
