@@ -73,7 +73,6 @@ class AbortedIndex:
         return False
 
     def checksum(self) -> int:
-        """Return the CRC-32C of all entries, written or buffered."""
         if self._checksum is None:
             checksum = 0
             for window in self._windows(0):

@@ -17,8 +17,6 @@ T = TypeVar("T")
 
 
 class NotCached(Exception):
-    """The requested bytes of a file are not in the page cache."""
-
     def __init__(self, file: File, length: int, position: int) -> None:
         super().__init__(file.path)
         self.file, self.length, self.position = file, length, position
@@ -47,12 +45,12 @@ class CachedReads:
         self._read.clear()
         self._try(look, found)
 
-    def _try(self, look: Callable[[], T], found: Callable[[T], None]) -> None:
+    def _try(self, read: Callable[[], T], found: Callable[[T], None]) -> None:
         self._files.cached_reads = self
         try:
-            result = look()
+            result = read()
         except NotCached as missing:
-            self._wait_for(missing, lambda: self._try(look, found))
+            self._wait_for(missing, lambda: self._try(read, found))
             return
         finally:
             self._files.cached_reads = None

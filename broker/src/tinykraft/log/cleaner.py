@@ -79,21 +79,21 @@ class LogCleaner:
         """Return the log with the highest dirty ratio among those that are due for compaction, and its dirty part."""
         clock = self._slices.clock
         found = []
-        for key, one in self._logs.logs.items():
-            if key[0] in self._left_out or (self._only is not None and key[0] not in self._only) or not compacts(one.config):
+        for key, replica in self._logs.logs.items():
+            if key[0] in self._left_out or (self._only is not None and key[0] not in self._only) or not compacts(replica.config):
                 continue
-            if self._retry_at_ms.get(one, 0) > clock.monotonic_ms() or one.is_rebuilding_producers:
+            if self._retry_at_ms.get(replica, 0) > clock.monotonic_ms() or replica.is_rebuilding_producers:
                 continue
             hastens = self._marker_retention_ms is not None and not self._is_under_replicated(key)
-            due_ms = self._markers_due_ms.get(one, 0) if hastens else None
+            due_ms = self._markers_due_ms.get(replica, 0) if hastens else None
             try:
-                part = dirty_part(one, high_watermark_of(key), clock.wall_ms(), due_ms=due_ms)
+                part = dirty_part(replica, high_watermark_of(key), clock.wall_ms(), due_ms=due_ms)
             except (OSError, KafkaError) as error:
-                self._failed(one, error)
+                self._failed(replica, error)
                 continue
             if part is not None:
                 found.append((key, part))
-        return max(found, key=lambda one: one[1].ratio, default=None)
+        return max(found, key=lambda candidate: candidate[1].ratio, default=None)
 
     def _proceed(self, cleaning: Cleaning, ended: Callable[[], None]) -> Iterator[None]:
         """Run the round's steps until one waits for the disk; its callback schedules the rest. A changed log ends the round."""
@@ -120,9 +120,9 @@ class LogCleaner:
             are_most = 2 * cleaning.spare_marker_bytes > cleaning.log.size_bytes
             self._markers_due_ms[cleaning.log] = self._slices.clock.wall_ms() + self._marker_retention_ms if are_most else None
 
-    def _failed(self, one: PartitionLog, error: OSError | KafkaError) -> None:
-        self._retry_at_ms[one] = self._slices.clock.monotonic_ms() + RETRY_MS
+    def _failed(self, replica: PartitionLog, error: OSError | KafkaError) -> None:
+        self._retry_at_ms[replica] = self._slices.clock.monotonic_ms() + RETRY_MS
         if isinstance(error, OSError):
-            one.fail(error)
+            replica.fail(error)
         else:
-            log.error("%s cannot be compacted: %s", one.directory, error)
+            log.error("%s cannot be compacted: %s", replica.directory, error)

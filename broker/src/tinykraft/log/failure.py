@@ -1,7 +1,7 @@
 """Classifies disk errors: do they concern one operation, or has the whole log directory failed?
 
-After a failed fsync the kernel may have dropped the dirty pages, so nothing can be promised about the directory. The node is told
-once, and stops: a second fsync could succeed although the data is lost. A failed write is treated the same way.
+After a failed fsync the kernel may have dropped the dirty pages, so nothing can be promised about the directory. The node is
+notified once, and stops: a second fsync could succeed although the data is lost. A failed write is treated the same way.
 
 Three kinds of errors change nothing and concern only the caller: a lack of space or of file descriptors, which may pass, bytes
 that cannot be read (docs/adr/0017), and a `NameCollision`. An fsync that fails for lack of space still fails the directory.

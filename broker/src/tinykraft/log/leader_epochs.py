@@ -33,7 +33,7 @@ class LeaderEpochs:
             entries = [(int(epoch), int(start)) for epoch, start in (line.split() for line in lines)]
         except ValueError:
             return None
-        grows = all(one[0] < two[0] and one[1] <= two[1] for one, two in pairwise(entries))
+        grows = all(earlier[0] < later[0] and earlier[1] <= later[1] for earlier, later in pairwise(entries))
         return cls(entries) if grows else None
 
     def render(self) -> bytes:

@@ -188,10 +188,7 @@ class LocalLog:
     # The end of the log.
 
     def roll(self, now_ms: int) -> None:
-        """Seal the active segment, snapshot the producer state, and start a new segment at the log end offset.
-
-        Raises OSError if the disk refuses, which leaves the log as it was.
-        """
+        """Seal the active segment, snapshot the producer state, and start a new segment. An OSError changes nothing."""
         has_many_producers = len(self.producers) > SNAPSHOT_AT_ONCE_MAX
         if has_many_producers:
             self._aborted_checkpoint.save()

@@ -96,7 +96,7 @@ class LogManager:
         # Whether the checkpoints on disk still have a partition that was deleted.
         self._checkpoints_are_old = False
         # By errno, the time after which an error of one operation is logged again.
-        self._refusals_said_again_ms: dict[int | None, int] = {}
+        self._log_refusal_again_ms: dict[int | None, int] = {}
         # Callbacks for a partition that the disk fails to read, one that was opened, and one that must be closed and reopened.
         self.on_unreadable: Callable[[Key], None] = lambda key: None
         self.on_opened: Callable[[Key, PartitionLog], None] = lambda key, opened: None
@@ -172,15 +172,15 @@ class LogManager:
     def fail(self, failure: LogDirFailure) -> None:
         """Report that the directory has failed. Only the first failure is passed on."""
         if self._on_failure is not None:
-            tell, self._on_failure = self._on_failure, None
-            tell(failure)
+            notify, self._on_failure = self._on_failure, None
+            notify(failure)
 
     def _refused(self, key: Key, error: OSError) -> None:
         """Log an error of one operation, at a limited rate, and report the partition if it could not be read."""
         self.reserve.refused(error)
         now = self._clock.monotonic_ms()
-        if now >= self._refusals_said_again_ms.get(error.errno, 0):
-            self._refusals_said_again_ms[error.errno] = now + REFUSAL_SAID_EVERY_MS
+        if now >= self._log_refusal_again_ms.get(error.errno, 0):
+            self._log_refusal_again_ms[error.errno] = now + REFUSAL_SAID_EVERY_MS
             if isinstance(error, ReadError):
                 log.error("failed to read %s: %s; other partitions are not affected", error.filename, error.strerror)
             else:
@@ -476,9 +476,9 @@ class LogManager:
     ) -> None:
         """Delete expired segments, in time slices. `on_dropped` is called with each partition whose log start has moved."""
 
-        def apply(key: Key, one: PartitionLog) -> Iterator[None]:
-            while key[0] != METADATA_TOPIC and self.logs.get(key) is one:
-                if not one.apply_retention(self._clock.wall_ms(), high_watermark_of(key), most=SEGMENTS_PER_STEP):
+        def apply(key: Key, partition_log: PartitionLog) -> Iterator[None]:
+            while key[0] != METADATA_TOPIC and self.logs.get(key) is partition_log:
+                if not partition_log.apply_retention(self._clock.wall_ms(), high_watermark_of(key), most=SEGMENTS_PER_STEP):
                     return
                 on_dropped(key)
                 yield
@@ -488,10 +488,10 @@ class LogManager:
     def expire_producers(self, expiration_ms: int) -> None:
         """Forget the producers that have not written for `expiration_ms`, in time slices."""
 
-        def expire(key: Key, one: PartitionLog) -> Iterator[None]:
-            if not one.is_rebuilding_producers:
-                has_producers = len(one.producers) > 0
-                yield from one.producers.expire_in_steps(self._clock.wall_ms(), expiration_ms)
+        def expire(key: Key, partition_log: PartitionLog) -> Iterator[None]:
+            if not partition_log.is_rebuilding_producers:
+                has_producers = len(partition_log.producers) > 0
+                yield from partition_log.producers.expire_in_steps(self._clock.wall_ms(), expiration_ms)
                 if has_producers:
                     yield
 
@@ -501,9 +501,9 @@ class LogManager:
         """Run a periodic task on each open log, in time slices. Do nothing if the task's previous run has not ended."""
 
         def run() -> Iterator[None]:
-            for number, (key, one) in enumerate(list(self.logs.items()), start=1):
-                if self.logs.get(key) is one:
-                    yield from work(key, one)
+            for number, (key, partition_log) in enumerate(list(self.logs.items()), start=1):
+                if self.logs.get(key) is partition_log:
+                    yield from work(key, partition_log)
                 if number % LOGS_PER_STEP == 0:
                     yield
             self._running.remove(task)
@@ -513,8 +513,6 @@ class LogManager:
             self._slices.add(run())
 
     def _delete_later(self, delay_ms: int, delete: Callable[[], None]) -> None:
-        """Call `delete` after `delay_ms`, or as soon as the disk is full."""
-
         def run() -> None:
             del self._delayed_deletions[delete]
             delete()
@@ -562,12 +560,12 @@ class LogManager:
         points = {key: offset for key, offset in self._recovery_points.items() if key not in self.logs}
         starts = {key: offset for key, offset in self._log_starts.items() if key not in self.logs}
         dirty = {key: offset for key, offset in self._first_dirty.items() if key not in self.logs}
-        for key, one in self.logs.items():
-            points[key] = one.recovery_point
-            if one.log_start_offset > one.segments[0].base_offset:
-                starts[key] = one.log_start_offset
-            if one.first_dirty_offset > one.log_start_offset:
-                dirty[key] = one.first_dirty_offset
+        for key, partition_log in self.logs.items():
+            points[key] = partition_log.recovery_point
+            if partition_log.log_start_offset > partition_log.segments[0].base_offset:
+                starts[key] = partition_log.log_start_offset
+            if partition_log.first_dirty_offset > partition_log.log_start_offset:
+                dirty[key] = partition_log.first_dirty_offset
         found = {RECOVERY_POINTS: points, LOG_STARTS: starts}
         # A node that has never compacted anything has no such file.
         self._has_compacted |= bool(dirty)
@@ -583,7 +581,7 @@ class LogManager:
     def _correct_checkpoints(self) -> None:
         """Rewrite the checkpoints durably, once for all partitions that need it. Raises OSError if that fails."""
         # A power cut may restore a truncated tail, so a high watermark must not exceed what is durable.
-        durable = {key: one.durability.persisted_end_offset for key, one in self.logs.items()}
+        durable = {key: partition_log.durability.persisted_end_offset for key, partition_log in self.logs.items()}
         self._write_checkpoints({key: min(offset, durable.get(key, offset)) for key, offset in self.high_watermarks.items()})
         self._checkpoints_are_old = False
         for partition in self.logs.values():
@@ -611,13 +609,13 @@ class LogManager:
 
     def _close_logs(self, *, clean: bool, broker_epoch: int) -> None:
         unsynced: dict[str, None] = {}
-        for key, one in self.logs.items():
+        for key, partition_log in self.logs.items():
             try:
-                unsynced |= dict.fromkeys(one.write_out() if clean else ())
+                unsynced |= dict.fromkeys(partition_log.write_out() if clean else ())
             except OSError as error:
                 log.error("failed to close %s-%d cleanly: %s", *key, error)
                 clean = False
-            one.close(clean=False)
+            partition_log.close(clean=False)
         if clean:
             try:
                 self._storage.fsync_all(list(unsynced))

@@ -88,7 +88,9 @@ class LogProducers:
         """
         drop_snapshots_after(self._storage, self._directory, end_offset)
         before = self.state
-        before.checkpoints = [one for one in before.checkpoints if unchanged_from <= one.offset <= end_offset]
+        before.checkpoints = [
+            checkpoint for checkpoint in before.checkpoints if unchanged_from <= checkpoint.offset <= end_offset
+        ]
         if not self.is_rebuilding and (before.end_offset <= end_offset or not (len(before) or has_transactions)):
             return
         self._rebuild = rebuild = self._rebuild_at(end_offset)

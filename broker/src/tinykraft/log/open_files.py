@@ -18,10 +18,7 @@ FLUSHES_AT_ONCE = 4
 
 
 class FlushQueue:
-    """A semaphore for the fsyncs of logs, with two FIFO queues.
-
-    Urgent fsyncs, for which clients wait, use the second one. The queues alternate, so neither can starve the other.
-    """
+    """A semaphore for fsyncs. Urgent ones, for which clients wait, have a second FIFO queue; the two take turns."""
 
     def __init__(self) -> None:
         self._waiting: deque[Callable[[], None]] = deque()
@@ -114,9 +111,9 @@ class OpenFiles:
     def one_by_one(self, files: Iterable["LogFile"]) -> Iterator[File]:
         """Yield the files open, each protected from eviction only until the next, so that many need one descriptor."""
         try:
-            for one in files:
-                self.kept = one
-                yield one.get()
+            for file in files:
+                self.kept = file
+                yield file.get()
         finally:
             self.kept = None
 

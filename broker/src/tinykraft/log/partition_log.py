@@ -11,14 +11,7 @@ from functools import partial
 from typing import NamedTuple
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
-from tinykraft_wire.record.batch import (
-    BatchHeader,
-    Buffer,
-    TimestampType,
-    patch,
-    read_header,
-    stamp,
-)
+from tinykraft_wire.record.batch import BatchHeader, Buffer, TimestampType, patch, read_header, stamp
 
 from tinykraft.log.conversion import compression_of
 from tinykraft.log.failure import NO_SPACE
@@ -44,7 +37,7 @@ class AppendInfo(NamedTuple):
 class PartitionLog(LocalLog):
     """A partition's log, with an append method for each source: clients, this broker, transaction markers and the leader."""
 
-    # The appends of an internal log may use the disk's reserve, so that groups can read, and those of the metadata log all of it.
+    # An internal log may use the disk reserve, so that groups can keep reading. The metadata log may use all of the reserve.
     is_internal = is_essential = False
     # The log end offset at which the disk last refused an append.
     _refused_at = -1
@@ -90,11 +83,11 @@ class PartitionLog(LocalLog):
 
         Raises KafkaError if it is in the name of a producer that may not write, or the disk refuses it.
         """
-        settled = read_header(batch).placed(self.log_end_offset, leader_epoch)
-        if settled.producer_id >= 0 and not settled.is_control:
-            self.producers.check(settled, sequences=False, guard=guard)
-        self._write(settled, patch(batch, settled.base_offset, leader_epoch), now_ms)
-        return AppendInfo(settled.base_offset, settled.last_offset, -1)
+        placed = read_header(batch).placed(self.log_end_offset, leader_epoch)
+        if placed.producer_id >= 0 and not placed.is_control:
+            self.producers.check(placed, sequences=False, guard=guard)
+        self._write(placed, patch(batch, placed.base_offset, leader_epoch), now_ms)
+        return AppendInfo(placed.base_offset, placed.last_offset, -1)
 
     def append_marker(self, marker: TxnMarker, leader_epoch: int, now_ms: int) -> AppendInfo:
         """Write the marker that ends a producer's transaction. Raises KafkaError if one of its epochs is stale."""
@@ -104,13 +97,13 @@ class PartitionLog(LocalLog):
 
     def _write_stamped(self, header: BatchHeader, batch: Buffer, leader_epoch: int, now_ms: int) -> AppendInfo:
         """Assign offsets to a batch and write it, with the broker's time if the topic uses LogAppendTime."""
-        settled = header.placed(self.log_end_offset, leader_epoch)
+        placed = header.placed(self.log_end_offset, leader_epoch)
         if self.rules.timestamp_type is TimestampType.LOG_APPEND_TIME:
-            settled, buffers = stamp(batch, settled, timestamp_type=TimestampType.LOG_APPEND_TIME, max_timestamp=now_ms)
-            self._write(settled, buffers, now_ms)
-            return AppendInfo(settled.base_offset, settled.last_offset, now_ms)
-        self._write(settled, patch(batch, settled.base_offset, leader_epoch), now_ms)
-        return AppendInfo(settled.base_offset, settled.last_offset, -1)
+            placed, buffers = stamp(batch, placed, timestamp_type=TimestampType.LOG_APPEND_TIME, max_timestamp=now_ms)
+            self._write(placed, buffers, now_ms)
+            return AppendInfo(placed.base_offset, placed.last_offset, now_ms)
+        self._write(placed, patch(batch, placed.base_offset, leader_epoch), now_ms)
+        return AppendInfo(placed.base_offset, placed.last_offset, -1)
 
     def append_as_follower(self, buffer: Buffer, *, contiguous: bool = False) -> AppendInfo:
         """Write the leader's batches unchanged, with their offsets and epochs. An incomplete last one is ignored.
@@ -155,8 +148,8 @@ class PartitionLog(LocalLog):
         """Append one batch as the leader, rolling first if necessary. On a full disk nothing is appended."""
         # Only a leader checks this: a new replica must be able to copy batches from before segment.bytes was lowered.
         if (size := header.size) > self.config.segment_bytes:
-            why = f"the batch has {size} bytes, more than segment.bytes={self.config.segment_bytes}"
-            raise KafkaError(ErrorCode.RECORD_LIST_TOO_LARGE, why)
+            reason = f"the batch has {size} bytes, more than segment.bytes={self.config.segment_bytes}"
+            raise KafkaError(ErrorCode.RECORD_LIST_TOO_LARGE, reason)
         self._roll_for(header, size, now_ms)
         self._append((header,), buffers)
         if header.producer_id >= 0:

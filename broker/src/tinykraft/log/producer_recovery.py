@@ -194,7 +194,7 @@ def _recall(state: ProducerState, start: int, segments: list[Segment]) -> None:
     """
     if not len(state):
         return
-    for segment in [one for one in segments if one.base_offset < start][-2:]:
+    for segment in [earlier for earlier in segments if earlier.base_offset < start][-2:]:
         for _, header in _headers(segment, start - RECALLED_OFFSETS):
             if header.base_offset >= start:
                 return

@@ -15,14 +15,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
-from tinykraft_wire.record.batch import (
-    NO_PRODUCER_EPOCH,
-    NO_SEQUENCE,
-    NO_TIMESTAMP,
-    SEQUENCE_MAX,
-    BatchHeader,
-    Buffer,
-)
+from tinykraft_wire.record.batch import NO_PRODUCER_EPOCH, NO_SEQUENCE, NO_TIMESTAMP, SEQUENCE_MAX, BatchHeader, Buffer
 from tinykraft_wire.record.markers import read_marker
 
 from tinykraft.clock.slices import Steps, clear_in_steps, finish
@@ -117,8 +110,6 @@ class Checkpoint(NamedTuple):
 
 
 class ProducerState:
-    """All producers of one partition, as of the end of its log."""
-
     __slots__ = ("_checkpoint_due", "_generation", "checkpoints", "end_offset", "producers", "transactions", "verifications")
 
     def __init__(self) -> None:
@@ -138,17 +129,17 @@ class ProducerState:
         return self.producers.copy()
 
     def take_checkpoint(self, offset: int) -> None:
-        """Remember the current state as that of the log up to `offset`."""
         self.checkpoints.append(Checkpoint(offset, self.frozen(), self.transactions.open.copy()))
         del self.checkpoints[:-CHECKPOINTS_RETAINED]
         self._checkpoint_due = offset + max(CHECKPOINT_OFFSETS, len(self.producers))
 
     def at_last_checkpoint(self) -> "ProducerState":
-        """Return a new state as of the newest checkpoint."""
         offset, producers, open_transactions = self.checkpoints[-1]
         state = ProducerState()
         state.producers, state.transactions.open = producers.copy(), open_transactions.copy()
-        state.checkpoints = [Checkpoint(one.offset, one.producers.copy(), one.open_transactions) for one in self.checkpoints[:-1]]
+        state.checkpoints = [
+            Checkpoint(earlier.offset, earlier.producers.copy(), earlier.open_transactions) for earlier in self.checkpoints[:-1]
+        ]
         state.end_offset, state._generation = offset, self._generation
         state.take_checkpoint(offset)
         return state
@@ -168,7 +159,7 @@ class ProducerState:
     @property
     def has_transactions(self) -> bool:
         """Whether one of the producers has written in a transaction."""
-        return bool(self.transactions.open) or any(one.coordinator_epoch >= 0 for one in self.producers.values())
+        return bool(self.transactions.open) or any(entry.coordinator_epoch >= 0 for entry in self.producers.values())
 
     def has_ongoing_transaction(self, producer_id: int, epoch: int) -> bool:
         return producer_id in self.transactions.open and self.producers[producer_id].epoch == epoch

@@ -1,4 +1,4 @@
-"""Reads and writes meta.properties, which says whose log directory this is (version 1 of Kafka's ``MetaProperties``)."""
+"""Reads and writes meta.properties, which identifies a log directory (version 1 of Kafka's ``MetaProperties``)."""
 
 import uuid
 from dataclasses import dataclass
@@ -14,8 +14,6 @@ class DirectoryError(Exception):
 
 @dataclass(frozen=True)
 class MetaProperties:
-    """The identity of a log directory: its cluster, its node, and its own id."""
-
     FILE: ClassVar[str] = "meta.properties"
 
     cluster_id: str

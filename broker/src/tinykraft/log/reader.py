@@ -27,8 +27,6 @@ SKIPPED_MAX = 2_000
 
 
 class TimestampOffset(NamedTuple):
-    """A record that was found by its timestamp."""
-
     timestamp: int
     offset: int
     leader_epoch: int
@@ -39,10 +37,7 @@ Search = Steps[TimestampOffset | None]
 
 
 class LogReader:
-    """Searches `segments`, the log's live list. Every method may raise OSError.
-
-    `on_slice_failed(segment, position, error)` is called if the disk later fails to read a slice.
-    """
+    """Searches the log's live `segments`, and may raise OSError. `on_slice_failed` reports a slice's later read error."""
 
     def __init__(self, segments: Sequence[Segment], on_slice_failed: Callable[[Segment, int, OSError], None]) -> None:
         self._segments = segments
@@ -155,7 +150,7 @@ class LogReader:
             if upper_offset >= log_end_offset:
                 return segment.size, log_end_offset
         else:
-            following = segments[bisect_right(segments, segment.base_offset, key=lambda one: one.base_offset)]
+            following = segments[bisect_right(segments, segment.base_offset, key=lambda other: other.base_offset)]
             if following.base_offset <= upper_offset:
                 return segment.size, following.base_offset
         known = self._ends.get(upper_offset)

@@ -150,7 +150,7 @@ class LogLoader:
     def _load_producers(self, loaded: Loaded) -> Steps[None]:
         """Load the producer state, repair the transaction indexes, and restore the unreplicated transactions."""
         storage, directory, segments = self._storage, self._directory, loaded.segments
-        trusted = [one for one in segments if self._checked_from is None or one.base_offset < self._checked_from]
+        trusted = [segment for segment in segments if self._checked_from is None or segment.base_offset < self._checked_from]
         loaded.producers, removed = yield from load_producers_in_steps(
             storage,
             directory,

@@ -11,8 +11,6 @@ from tinykraft.log.segment import Segment
 
 
 class Retention:
-    """Applies the retention rules to `segments`, the log's live list."""
-
     def __init__(self, segments: Sequence[Segment]) -> None:
         self._segments = segments
 

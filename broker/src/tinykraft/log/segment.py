@@ -15,15 +15,7 @@ import contextlib
 import itertools
 from collections.abc import Callable, Iterator, Sequence
 
-from tinykraft_wire.record.batch import (
-    HEADER_SIZE,
-    NO_TIMESTAMP,
-    BatchHeader,
-    Buffer,
-    CorruptBatch,
-    crc_is_right,
-    read_header,
-)
+from tinykraft_wire.record.batch import HEADER_SIZE, NO_TIMESTAMP, BatchHeader, Buffer, CorruptBatch, crc_is_right, read_header
 
 from tinykraft.clock.slices import Steps, finish
 from tinykraft.log.aborted import AbortedIndex
@@ -38,8 +30,6 @@ NO_OFFSET = -1
 
 
 class Segment:
-    """The files of the segment whose offsets begin at `base_offset`."""
-
     __slots__ = (
         "_directory",
         "_files",

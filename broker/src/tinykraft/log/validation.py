@@ -53,8 +53,6 @@ SMALL_BATCH_BYTES = 1024
 
 
 class RecordError(NamedTuple):
-    """The index of a rejected record within its batch, and the reason."""
-
     batch_index: int
     message: str
 
@@ -69,8 +67,6 @@ class RecordValidationError(KafkaError):
 
 @dataclass(slots=True, frozen=True)
 class ValidationRules:
-    """The topic settings that a client's batch must satisfy."""
-
     max_message_bytes: int
     timestamp_type: TimestampType
     timestamp_before_max_ms: int

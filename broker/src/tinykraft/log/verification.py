@@ -31,8 +31,6 @@ ONGOING = VerificationGuard(NO_PRODUCER_EPOCH, NO_SEQUENCE, supports_epoch_bump=
 
 
 class Verifications:
-    """The verification guards of one partition's producers."""
-
     __slots__ = ("guards",)
 
     def __init__(self) -> None:
