@@ -1,1 +1,1 @@
-"""Connections: the port, its real implementation on uvloop and its simulated implementation."""
+"""The network interface of a node (`port`), with a real implementation on uvloop and a simulated one."""

@@ -1,6 +1,6 @@
-"""A blocking job beside the loop, such as reading a URL: one run at a time, in a thread that ends with the process.
+"""Runs a blocking job, such as reading a URL, in a daemon thread beside the event loop.
 
-The loop is never called back: it looks at `is_running`, and at what the job has stored.
+The job never calls back into the loop, which polls `is_running` and reads what the job has stored.
 """
 
 import logging
@@ -11,10 +11,7 @@ log = logging.getLogger("tinykraft.network")
 
 
 class BackgroundJob:
-    """Runs a blocking job in a thread, one run at a time.
-
-    A failure of the job is logged, once until it changes; its text must hold no secret.
-    """
+    """Runs a job, one run at a time. Each new error is logged once, so its text must not contain a secret."""
 
     def __init__(self, name: str, job: Callable[[], None]) -> None:
         self._name = name
@@ -27,7 +24,6 @@ class BackgroundJob:
         return self._thread is not None and self._thread.is_alive()
 
     def start(self) -> None:
-        """Unless it is running."""
         if not self.is_running:
             self._thread = threading.Thread(target=self._run, name=self._name, daemon=True)
             self._thread.start()

@@ -1,8 +1,8 @@
-"""Resolves host names, for both implementations of the network.
+"""Resolves host names, for both the real and the simulated network.
 
-Each name is looked up once at a time, however many connections wait for it. A name that was found before is served from
-the cache when its lookup fails or takes longer than `USE_CACHED_AFTER_MS` (RFC 8767 calls that serving stale data), so that nodes
-that know each other do not lose each other with their name server. Bounds: `LOOKUPS_MAX`, `WAITING_MAX`, `CACHED_MAX`.
+Each name has one lookup at a time, however many connections wait for it. A name that was resolved before is served from the cache
+if its lookup fails or takes longer than `USE_CACHED_AFTER_MS` (RFC 8767: serving stale data), so that a DNS outage does not
+disconnect nodes that know each other.
 """
 
 import errno
@@ -10,9 +10,9 @@ import ipaddress
 from collections.abc import Callable
 
 USE_CACHED_AFTER_MS = 50
-# A name server that hangs holds one lookup for each name; names beyond these fail, and may be tried again.
+# The most names that are looked up at a time, in case the name server hangs. Further names fail, and may be retried.
 LOOKUPS_MAX = 64
-# Connections that wait for one name.
+# The most connections that wait for one name.
 WAITING_MAX = 1000
 CACHED_MAX = 1000
 
@@ -24,7 +24,7 @@ CallLater = Callable[[Callable[[], None], int], object]
 
 
 def is_address(host: str) -> bool:
-    """Whether there is nothing to look up."""
+    """Return whether the host is an IP address, which needs no lookup."""
     try:
         ipaddress.ip_address(host)
     except ValueError:
@@ -56,7 +56,7 @@ class Names:
         deliver = _once(on_found)
         cached = self._cache.get(host)
         if cached is not None:
-            # As it is now: by then the name may have been forgotten.
+            # Use the addresses as they are now, since the cache may have evicted the name by then.
             self._call_later(lambda: deliver(cached), USE_CACHED_AFTER_MS)
         if waiting is not None:
             waiting.append(deliver)

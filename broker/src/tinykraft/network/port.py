@@ -1,7 +1,7 @@
-"""The network port: listeners and connections as `asyncio.BufferedProtocol` objects on asyncio-like transports.
+"""Defines the network interface of a node: listeners, and connections as `asyncio.BufferedProtocol` objects on transports.
 
-The real implementation is uvloop; the simulated implementation moves bytes between objects on the virtual clock. TLS is a layer
-on either (`tls`).
+The real implementation uses uvloop, and the simulated one moves bytes between objects on a virtual clock. TLS is a layer on top
+of either (`tls`).
 """
 
 import asyncio
@@ -9,13 +9,11 @@ from collections.abc import Callable
 from typing import Protocol
 
 ProtocolFactory = Callable[[], asyncio.BufferedProtocol]
-# For `get_extra_info`: a transport that changes the bytes has a `FileSender` of its own, as nothing may go past it.
+# The `get_extra_info` key of a transport's own `FileSender`. One that transforms the bytes, such as TLS, must not be bypassed.
 FILE_SENDER = "file_sender"
 
 
 class Listener(Protocol):
-    """A bound and listening endpoint."""
-
     host: str
     port: int
 
@@ -23,11 +21,11 @@ class Listener(Protocol):
         """Begin to accept; until then connections wait in the backlog."""
 
     def close(self) -> None:
-        """Stop accepting; established connections live on."""
+        """Stop accepting. Established connections stay open."""
 
 
 class SentFile(Protocol):
-    """A file of which parts are sent (`storage.port.File`: the storage is a sibling, so its port is not imported)."""
+    """A file from which ranges are sent. It mirrors `storage.port.File`, which this layer may not import."""
 
     def pread(self, length: int, position: int) -> bytes: ...
 
@@ -35,12 +33,12 @@ class SentFile(Protocol):
 
 
 class FileSender(Protocol):
-    """Sends parts of files on one connection: the system copies them, and this process never has them in its memory."""
+    """Sends ranges of files on one connection, where possible without copying them through this process."""
 
     def send(self, file: SentFile, length: int, position: int) -> int:
-        """How many bytes the connection takes now; 0 when it has no room. Raises OSError if the connection has failed.
+        """Send as much as the connection takes now, and return that count. Raises OSError if the connection has failed.
 
-        They go past the transport, which must have sent everything that was written to it.
+        The bytes bypass the transport, whose write buffer must be empty.
         """
 
     def when_ready(self, callback: Callable[[], None]) -> None:
@@ -51,10 +49,8 @@ class FileSender(Protocol):
 
 
 class Network(Protocol):
-    """Endpoints of one node."""
-
     def file_sender(self, transport: asyncio.Transport) -> FileSender:
-        """For one of the connections of this node."""
+        """Return a file sender for one of this node's connections."""
 
     @property
     def connections_max(self) -> int:
@@ -72,8 +68,8 @@ class Network(Protocol):
         *,
         on_resolved: Callable[[], None] = lambda: None,
     ) -> None:
-        """Look the host up and open a connection: `connection_made` is called on the protocol, or else `on_failure` once.
+        """Resolve the host and connect. Either the protocol's `connection_made` or `on_failure` is called, once.
 
-        `on_resolved` is called when the address is known and the attempt begins, possibly before this returns. A failure without
-        it says something about names, and nothing about the other side.
+        `on_resolved` is called when the address is known and the attempt begins, possibly before this returns. A failure before
+        that is a DNS failure, and says nothing about the peer.
         """

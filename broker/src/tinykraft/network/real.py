@@ -14,8 +14,8 @@ from tinykraft.network.names import Addresses, Names, OnFound
 from tinykraft.network.port import ProtocolFactory, SentFile
 
 BACKLOG = 1024
-# The part of the files that a process may have open (RLIMIT_NOFILE, `ulimit -n`) which is for connections. One whose client stops
-# reading has a second descriptor (`RealFileSender`); logs need the others.
+# The share of the file descriptor limit (RLIMIT_NOFILE, `ulimit -n`) for connections. One whose client stops reading needs a
+# second descriptor (`RealFileSender`), and logs need the rest.
 CONNECTIONS_SHARE = 1 / 3
 CONNECTIONS_MAX = 1_000_000
 # The connect time-out of an address; the system's would be minutes. Long enough to resend two lost packets.
@@ -26,8 +26,6 @@ COPY_BYTES = 128 * 1024
 
 
 class RealListener:
-    """A listening socket and the server on it."""
-
     def __init__(self, loop: asyncio.AbstractEventLoop, host: str, port: int, protocol_factory: ProtocolFactory) -> None:
         family = socket.AF_INET6 if ":" in host else socket.AF_INET
         self._socket = socket.socket(family, socket.SOCK_STREAM)
@@ -52,7 +50,7 @@ class RealListener:
 
     async def _serve(self) -> None:
         if self._socket.fileno() < 0:
-            return  # Closed before the loop came to it.
+            return  # The listener was closed before this task ran.
         self._server = await self._loop.create_server(self._factory, sock=self._socket, backlog=BACKLOG)
         if self._closed:
             self._server.close()
@@ -65,7 +63,7 @@ class RealListener:
 
 
 def _raise_again(task: "asyncio.Task[None]") -> None:
-    """Let the loop hear at once why a task has failed that nobody waits for."""
+    """Raise the error of a task that nobody awaits, so that the loop's exception handler sees it at once."""
     if not task.cancelled():
         task.result()
 
@@ -76,7 +74,7 @@ class RealFileSender:
     def __init__(self, loop: asyncio.AbstractEventLoop, transport: asyncio.Transport) -> None:
         self._loop = loop
         self._socket: int = transport.get_extra_info("socket").fileno()
-        # The loop watches the descriptor of a transport for the transport alone: this one is the same socket.
+        # A duplicate of the socket's descriptor, because the loop lets only the transport watch the original.
         self._watched: int | None = None
 
     def send(self, file: SentFile, length: int, position: int) -> int:
@@ -110,8 +108,6 @@ class RealFileSender:
 
 
 class RealNetwork:
-    """Connections of this machine."""
-
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
         self._names = Names(self._look_up, lambda callback, delay_ms: loop.call_later(delay_ms / 1000, callback))
@@ -152,7 +148,7 @@ class RealNetwork:
     async def _connect(
         self, addresses: Addresses, port: int, protocol_factory: ProtocolFactory, on_failure: Callable[[OSError], None]
     ) -> None:
-        """Try one address after the other. A refusal says more than a missing route, so it is what the caller hears of."""
+        """Try the addresses in order. If all fail, report a refusal if there was one, since it says more than a missing route."""
         failure: OSError | None = None
         for address in addresses:
             try:
@@ -160,14 +156,14 @@ class RealNetwork:
                     await self._loop.create_connection(protocol_factory, address, port)
             except OSError as error:
                 if not isinstance(failure, ConnectionRefusedError):
-                    # That of asyncio has neither number nor text.
+                    # The TimeoutError of asyncio has neither errno nor text.
                     failure = error if error.errno else TimeoutError(errno.ETIMEDOUT, os.strerror(errno.ETIMEDOUT))
             else:
                 return
         on_failure(failure or OSError("the name has no address"))
 
     def _look_up(self, host: str, on_found: OnFound) -> None:
-        """In a thread of its own: those of a pool would all wait for one name server that hangs."""
+        """Resolve a name in its own thread. One hanging name server could block all threads of a pool."""
 
         def run() -> None:
             found = look_up(host)
@@ -181,13 +177,13 @@ class RealNetwork:
 
 
 def look_up(host: str) -> Addresses | OSError:
-    """Ask the system's resolver, and wait for it. IPv4 comes first: so dropped packets of IPv6 cause no wait."""
+    """Ask the system's resolver, blocking. IPv4 addresses come first, so that dropped IPv6 packets cause no delay."""
     try:
         found = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
     except OSError as error:
         return error
     except UnicodeError:
         return socket.gaierror(socket.EAI_NONAME, f"{host!r} is not a host name")
-    # An IPv6 address of the local link is one only with its interface.
+    # A link-local IPv6 address is usable only with its interface.
     scoped = (f"{address[0]}%{address[3]}" if len(address) == 4 and address[3] else str(address[0]) for *_, address in found)
     return tuple(sorted(dict.fromkeys(scoped), key=lambda address: ":" in address))

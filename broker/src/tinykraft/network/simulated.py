@@ -1,13 +1,11 @@
-"""The simulated implementation of the network port: connections between the nodes of one simulation, on its virtual clock.
+"""Simulates the network: connections between the nodes of one simulation, on its virtual clock.
 
-`Wires` is what all nodes share: addresses, delays, sizes of pieces, faults. `SimulatedNetwork` is what one node sees of it. A
-connection has two ends (`simulated_transport`).
+`Wires` has what all nodes share: addresses, delays, fragment sizes and faults. `SimulatedNetwork` is one node's view of it, and
+`simulated_transport` has the two ends of a connection. Everything is determined by the random source and the clock.
 
-Faults: `crash` (the process dies and its connections end; or the machine, and the others hear nothing until it is back),
-`cut_connections` (resets, bytes on the way are lost), `part`, `mend` and `heal` (nothing passes from one node to another),
-`pause` and `resume` (a node does nothing; its sockets take what comes, and its listeners connections as long as their backlog
-has room), `backlog` (how much room that is), `lookup_ms` and `lookup_error` (names resolve slowly, or not at all). Everything
-follows from the random source and the clock. Not done: loss of packets, which TCP hides but for the delay.
+Tests inject faults: a crash of a process or a whole machine (`crash`), connection resets (`cut_connections`), network partitions
+(`part`, `mend`, `heal`), a paused node whose sockets and backlog still fill up (`pause`, `resume`), and slow or failing DNS
+(`lookup_ms`, `lookup_error`). Packet loss is not simulated, since TCP turns it into delay.
 """
 
 import asyncio
@@ -22,7 +20,7 @@ from tinykraft.network.simulated_transport import Address, SimulatedFileSender, 
 
 FIRST_FREE_PORT = 32768
 DELAY_MS_MAX = 3
-# A request for a connection that gets no response is sent again after this, then after twice as long, and so on.
+# An unanswered SYN is retransmitted after this time, which then doubles with each attempt.
 SYN_RETRANSMIT_MS = 1000
 CONNECT_TIMEOUT_MS = 30_000
 EVERY_ADDRESS = frozenset({"", "0.0.0.0", "::"})
@@ -31,7 +29,7 @@ CONNECTIONS_MAX = 10_000
 
 
 class Clock(Protocol):
-    """What the wires need of the clock (`tinykraft.clock` is a sibling, so its port is not imported)."""
+    """The part of `tinykraft.clock.port.Clock` that is used here. This layer may not import it."""
 
     def monotonic_ms(self) -> int: ...
 
@@ -39,8 +37,6 @@ class Clock(Protocol):
 
 
 class RandomSource(Protocol):
-    """What the wires need of `random.Random`."""
-
     def randint(self, a: int, b: int, /) -> int: ...
 
     def randrange(self, stop: int, /) -> int: ...
@@ -62,9 +58,9 @@ class Wires:
         # Gets each list of buffers that is written, with the end that writes it.
         self.tap: Callable[[SimulatedTransport, Any], None] | None = None
         self.listeners: dict[Address, SimulatedListener] = {}
-        # By the addresses of their ends, in the order of their making.
+        # The open ends by (local, remote) address, in the order of their creation.
         self.transports: dict[tuple[Address, Address], SimulatedTransport] = {}
-        # Listeners whose backlog is full, whatever is in it.
+        # Listeners that behave as if their backlog were full.
         self.full: set[Address] = set()
         # Machines without power: nothing there responds, not even with a refusal.
         self.dark: set[str] = set()
@@ -80,28 +76,28 @@ class Wires:
         self._clock.call_at(self._clock.monotonic_ms() + delay, callback)
 
     def part(self, source: str, target: str) -> None:
-        """From now on nothing passes from one node to another (the other direction is another matter)."""
+        """Block all traffic from `source` to `target`. The other direction is not affected."""
         self._parted.add((source, target))
 
     def mend(self, source: str, target: str) -> None:
-        """It passes again from one node to another."""
+        """Undo `part`."""
         self._parted.discard((source, target))
 
     def cut_off(self, host: str, port: int) -> None:
-        """As a firewall would: this node reaches no other at this port, and none reaches it there. Other ports still work."""
+        """Block this node's connections to and from a port number, as a firewall would. Other ports still work."""
         self._cut_off.add((host, port))
 
     def let_in(self, host: str, port: int) -> None:
-        """The end of `cut_off`."""
+        """Undo `cut_off`."""
         self._cut_off.discard((host, port))
 
     def heal(self) -> None:
-        """Everything passes again."""
+        """Undo every `part` and `cut_off`."""
         self._cut_off.clear()
         self._parted.clear()
 
     def pause(self, host: str) -> None:
-        """Nothing of this node is called until `resume`."""
+        """Hold back this node's callbacks until `resume`."""
         self._held.setdefault(host, [])
 
     def resume(self, host: str) -> None:
@@ -109,7 +105,7 @@ class Wires:
             self.later(callback, 0)
 
     def holds(self, host: str, callback: Callable[[], None]) -> bool:
-        """Whether a node is paused; the callback runs when it resumes."""
+        """If the node is paused, queue the callback until it resumes, and return True."""
         held = self._held.get(host)
         if held is None:
             return False
@@ -118,11 +114,11 @@ class Wires:
 
     @property
     def is_whole(self) -> bool:
-        """Whether everything passes, from every node to every other."""
+        """Whether every node can reach every other."""
         return not self._parted and not self._cut_off and not self.dark
 
     def responds(self, source: str, target: Address) -> bool:
-        """Whether a request for a connection gets any response."""
+        """Return whether a connection attempt gets any response, even a refusal."""
         both_ways = self.passes(source, target[0]) and self.passes(target[0], source)
         return both_ways and target[0] not in self.dark and not self.is_cut_off((source, target[1]), target)
 
@@ -136,7 +132,7 @@ class Wires:
         )
 
     def cut_connections(self, host: str, other: str) -> int:
-        """Reset all connections between two nodes; how many."""
+        """Reset all connections between two nodes, and return their number."""
         found = [t for t in self.transports.values() if (t.local[0], t.remote[0]) == (host, other)]
         for transport in found:
             transport.cut()
@@ -147,12 +143,12 @@ class Wires:
         return any(address[0] == host for address in self.listeners)
 
     def piece(self, available: int) -> int:
-        """How many of the available bytes arrive at once: mostly all, sometimes a few."""
+        """Return how many of the available bytes arrive at once: usually all, and sometimes fewer."""
         return available if self.rng.randrange(3) else self.rng.randint(1, available)
 
 
 class SimulatedListener:
-    """A bound address. Connections wait in the backlog until the process takes them; while that is full there is no response."""
+    """A bound address. Connections wait in the backlog until they are accepted; while it is full, attempts get no response."""
 
     def __init__(self, wires: Wires, host: str, port: int, protocol_factory: ProtocolFactory) -> None:
         self.host = host
@@ -168,7 +164,7 @@ class SimulatedListener:
             self._wires.later(self._take, 0)
 
     def arrived(self, near: SimulatedTransport) -> bool:
-        """A client connects with this end; False when there is no room for it."""
+        """Queue a connection from the client's end `near`. Return False if the backlog is full."""
         if len(self._backlog) >= BACKLOG or (self.host, self.port) in self._wires.full:
             return False
         self._backlog.append(near.accepted())
@@ -177,7 +173,6 @@ class SimulatedListener:
         return True
 
     def _take(self) -> None:
-        """The process takes the first connection out of the backlog."""
         if self._wires.holds(self.host, self._take) or not self._backlog:
             return
         transport = self._backlog.popleft()
@@ -192,14 +187,14 @@ class SimulatedListener:
 
 
 class SimulatedNetwork:
-    """The endpoints of one node. It outlives the node: crash it, then start a new node on it."""
+    """One node's network. It outlives the node: call `crash`, and then start a new node on it."""
 
     def __init__(self, wires: Wires, host: str) -> None:
         self._wires = wires
         self.host = host
         self.connections_max = CONNECTIONS_MAX
         self._next_port = FIRST_FREE_PORT
-        # How long this node's lookups of names take, and what becomes of them.
+        # How long this node's DNS lookups take, and the error with which they fail, if any.
         self.lookup_ms = 0
         self.lookup_error: OSError | None = None
         self._names = Names(self._look_up, wires.later)
@@ -248,7 +243,7 @@ class SimulatedNetwork:
         names.resolve(host, found)
 
     def _look_up(self, host: str, on_found: OnFound) -> None:
-        """Hosts are their own addresses, so that only the time it takes and a failure can be seen."""
+        """Resolve a host to itself, so that only the delay and the failure of a lookup are simulated."""
         result: Addresses | OSError = self.lookup_error or (host,)
         if self.lookup_ms or self.lookup_error:
             self._wires.later(lambda: on_found(result), self.lookup_ms)
@@ -273,7 +268,7 @@ class SimulatedNetwork:
                 near.start(protocol_factory())
 
         def ask(waited_ms: int = 0) -> None:
-            """Ask for a connection, and again while there is no response."""
+            """Send a SYN, and retransmit it while there is no response."""
             again_ms = min(waited_ms + SYN_RETRANSMIT_MS, CONNECT_TIMEOUT_MS - waited_ms)
             if near.is_closing():
                 return
@@ -290,14 +285,14 @@ class SimulatedNetwork:
         wires.later(ask)
 
     def pause(self) -> None:
-        """The node does nothing until `resume`: no callback runs, while its sockets keep receiving."""
+        """Hold back the node's callbacks until `resume`, while its sockets keep receiving."""
         self._wires.pause(self.host)
 
     def resume(self) -> None:
         self._wires.resume(self.host)
 
     def crash(self, *, silently: bool = False) -> None:
-        """The node dies: none of its callbacks runs again. Other nodes see it, unless the machine died (`silently`)."""
+        """Kill the node, so that none of its callbacks runs again. Peers notice, unless the whole machine died (`silently`)."""
         self._names = Names(self._look_up, self._wires.later)
         if silently:
             self._wires.dark.add(self.host)

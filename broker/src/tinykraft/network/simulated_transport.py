@@ -1,8 +1,8 @@
-"""One end of a simulated connection: what is written waits in its buffers until the medium has carried it to the other end.
+"""Implements one end of a simulated TCP connection, as an asyncio transport.
 
-What is written goes into the sender's socket buffer, or waits in the transport while that is full; pieces of seeded sizes reach
-the other side after seeded delays, in order, while that side reads and has room. A socket's bytes still arrive when its process
-has died, a transport's do not.
+Written bytes go into the sender's socket buffer, or wait in the transport while that is full. They reach the peer in order, in
+pieces of random sizes after random delays, while the peer reads and has room. When a process dies, the bytes in its socket still
+arrive, but those in its transport are lost.
 """
 
 import asyncio
@@ -12,17 +12,17 @@ from typing import Any, Protocol
 
 from tinykraft.network.port import SentFile
 
-# What two sockets hold between them, as a rule less than a large frame.
+# The size of the send and receive buffers, which is usually less than a large frame.
 SOCKET_BYTES = 64 * 1024
 INBOX_BYTES = 64 * 1024
 HIGH_WATER_BYTES = 64 * 1024
-# How often a sender tries again while its node is parted from the other.
+# How often a sender retransmits during a network partition.
 RETRANSMIT_MS = 200
 Address = tuple[str, int]
 
 
 class Medium(Protocol):
-    """What carries the bytes between nodes."""
+    """The network that carries the bytes between nodes; `simulated.Wires` implements it."""
 
     transports: "dict[tuple[Address, Address], SimulatedTransport]"
     watch: Callable[[str], None]
@@ -42,8 +42,6 @@ class Medium(Protocol):
 
 
 class SimulatedFileSender:
-    """Parts of files on one simulated connection."""
-
     def __init__(self, transport: "SimulatedTransport") -> None:
         self._transport = transport
 
@@ -58,8 +56,6 @@ class SimulatedFileSender:
 
 
 class SimulatedTransport(asyncio.Transport):
-    """One end of a connection."""
-
     def __init__(self, medium: Medium, local: Address, remote: Address) -> None:
         super().__init__({"sockname": local, "peername": remote})
         self._medium = medium
@@ -70,7 +66,7 @@ class SimulatedTransport(asyncio.Transport):
         # Gets the error if no connection is made; None once there is one.
         self.on_failure: Callable[[OSError], None] | None = None
         self._protocol: asyncio.BufferedProtocol | None = None
-        # Written, and not yet taken by the socket; taken by the socket; arrived here and not yet read.
+        # The bytes that the socket has not taken yet, that it has taken, and that have arrived here but are not read yet.
         self._buffer = bytearray()
         self._socket = bytearray()
         self._inbox = bytearray()
@@ -81,30 +77,30 @@ class SimulatedTransport(asyncio.Transport):
         self._moving = False
         self._reading = True
         self._read_due = False
-        # This end closes after its pending bytes; the other end has done so.
+        # Whether this end closes after its pending bytes, and whether the peer's EOF has arrived.
         self._ending = False
         self._end_seen = False
-        # The protocol (or a crash of its process) has closed the connection; the protocol was notified.
+        # Whether the protocol or a crash has closed the connection, whether the socket is released, and whether the machine died.
         self._closing = False
         self._left = False
         self._silent = False
         medium.transports[local, remote] = self
 
     def accepted(self) -> "SimulatedTransport":
-        """The other end, at the listener."""
+        """Create and return the other end, at the listener."""
         far = self.peer = SimulatedTransport(self._medium, self.remote, self.local)
         far.peer = self
         return far
 
     def start(self, protocol: asyncio.BufferedProtocol) -> None:
-        """The connection is made."""
+        """Attach the protocol of an established connection."""
         self._protocol, self.on_failure = protocol, None
         self._medium.watch(f"{self.name}: connected")
         protocol.connection_made(self)
         self._read_soon()
 
     def forget(self) -> bool:
-        """There will be no connection; False when it is over already."""
+        """Abandon the connection attempt. Return False if it had ended already."""
         return self._medium.transports.pop((self.local, self.remote), None) is not None and not self._closing
 
     # Writing.
@@ -125,7 +121,7 @@ class SimulatedTransport(asyncio.Transport):
             self._protocol.pause_writing()
 
     def send_file(self, file: SentFile, length: int, position: int) -> int:
-        """What the socket takes of a part of a file."""
+        """Put as much of a file's range into the socket as fits, and return the count."""
         assert not self._buffer, "it would overtake what was written"
         room = min(length, SOCKET_BYTES - len(self._socket))
         if room <= 0 or self._closing or self._ending:
@@ -167,7 +163,7 @@ class SimulatedTransport(asyncio.Transport):
             self._medium.later(self._move, delay_ms)
 
     def _move(self) -> None:
-        """A piece of the socket's buffer reaches the other side, or the end of the stream."""
+        """Move a piece of the socket's buffer, or the EOF, to the peer."""
         self._moving = False
         peer = self.peer
         if peer is None:
@@ -198,7 +194,7 @@ class SimulatedTransport(asyncio.Transport):
             peer._read_soon()
 
     def _drained(self) -> None:
-        """The socket has room for more."""
+        """Notify the writers that the socket has room again."""
         if self.on_room is not None:
             self._medium.later(self._tell_of_room, 0)
         if self._closing and not self._buffer:
@@ -253,13 +249,13 @@ class SimulatedTransport(asyncio.Transport):
             if not protocol.eof_received():
                 self.close()
 
-    # Endings.
+    # Closing.
 
     def is_closing(self) -> bool:
         return self._closing
 
     def close(self) -> None:
-        """Send what was written, then end."""
+        """Send the buffered bytes, and then close."""
         if self._closing:
             return
         self._closing = self._ending = True
@@ -269,13 +265,12 @@ class SimulatedTransport(asyncio.Transport):
             self._leave(None)
 
     def abort(self) -> None:
-        """End at once. What the socket has still arrives, what it has not taken is lost."""
+        """Close at once. The bytes in the socket still arrive, and the others are lost."""
         self._closing = self._ending = True
         self._buffer.clear()
         self._leave(None)
 
     def reset(self) -> None:
-        """The other side has reset the connection."""
         self._buffer.clear()
         self._socket.clear()
         self._inbox.clear()
@@ -291,7 +286,6 @@ class SimulatedTransport(asyncio.Transport):
                 end.reset()
 
     def die(self, *, silently: bool) -> None:
-        """The process of this end is gone."""
         self._protocol = self.on_failure = None
         if silently:
             self._silent = self._closing = self._left = True
@@ -301,7 +295,7 @@ class SimulatedTransport(asyncio.Transport):
             self.abort()
 
     def _leave(self, error: OSError | None) -> None:
-        """Close the socket and tell the protocol. Bytes that nobody read turn the end into a reset for the other side."""
+        """Close the socket and notify the protocol. If there are unread bytes, the peer gets a reset instead of an EOF."""
         if self._left:
             return
         self._left = True

@@ -1,8 +1,8 @@
-"""TLS between a transport and its protocol, on the real network or the simulated one.
+"""Implements TLS as a layer between a transport and its protocol, on the real network or the simulated one.
 
-The protocol hears of its connection at once, not after the handshake as with the loop's own TLS: so a handshake counts in the
-limits of connections, and can be aborted. Nothing reaches the socket but through the session; the layer does not even tell which
-socket it has. A peer that does not read holds one piece of a file here. Bounds: the time and bytes of a handshake.
+Unlike with asyncio's own TLS, the protocol gets `connection_made` before the handshake, so a handshake counts towards the
+connection limits and can be aborted. Its time and bytes are bounded. The layer hides its socket, so that nothing can bypass the
+encryption. A peer that does not read ties up at most one piece of a file here.
 """
 
 import asyncio
@@ -18,13 +18,13 @@ from tinykraft_wire.tls.session import PIECE_BYTES, SEALED_RECORD_BYTES, TlsSess
 
 from tinykraft.network.port import FILE_SENDER, SentFile
 
-# How long a handshake may stand still, and take in all: Kafka's socket.connection.setup.timeout.ms, and its maximum.
+# How long a handshake may stall, and take in total: Kafka's socket.connection.setup.timeout.ms, and its maximum.
 HANDSHAKE_MS, HANDSHAKE_MS_MAX = 10_000, 30_000
-# Java takes 32 kB for the largest message, a chain of certificates.
+# Java allows 32 kB for the largest message, a certificate chain.
 HANDSHAKE_BYTES_MAX = 64 * 1024
-# More than one piece of a file: as without TLS, a client that does not read one is not taken for one that piles up responses.
+# This exceeds one piece of a file, so that one unread piece does not count as piled-up responses, just as without TLS.
 HIGH_WATER_BYTES = PIECE_BYTES + 1024
-# The first byte of every connection with TLS. That of a Kafka request is the highest of its length.
+# The first byte of every TLS connection. A plaintext Kafka request starts with the high byte of its length instead.
 HANDSHAKE_RECORD = 0x16
 NO_TLS = "the client does not speak TLS, and this listener does; set security.protocol to SSL or SASL_SSL, as the listener has it"
 TOO_SLOW = f"the TLS handshake stood still for {HANDSHAKE_MS} ms, or took more than {HANDSHAKE_MS_MAX} ms"
@@ -36,7 +36,7 @@ class Timer(Protocol):
 
 
 class Clock(Protocol):
-    """What the layer needs of the clock (`tinykraft.clock` is a sibling, so its port is not imported)."""
+    """The part of `tinykraft.clock.port.Clock` that is used here. This layer may not import it."""
 
     def monotonic_ms(self) -> int: ...
 
@@ -47,9 +47,9 @@ class Clock(Protocol):
 
 @dataclass(frozen=True)
 class Side:
-    """What the connections of a listener, or those to other nodes, share.
+    """The resources shared by the connections of one listener, or by those to other nodes.
 
-    `scratch`: where encrypted bytes are received. `add_work` runs a step of a handshake, now or when it is its turn.
+    `scratch` receives encrypted bytes. `add_work` runs a step of a handshake, now or in a later time slice.
     """
 
     clock: Clock
@@ -59,10 +59,10 @@ class Side:
 
 
 class TlsLayer(asyncio.BufferedProtocol, asyncio.Transport):
-    """The protocol of the transport below, and the transport of `inner`. With a `host` it is the client's side.
+    """Acts as the protocol of the raw transport, and as the transport of `inner`. With a `host` it is the client side.
 
-    `on_secured` gets the verified certificate of the other side, if any, before `inner` gets a byte. `on_failure` gets the
-    reason when TLS fails; the connection then ends.
+    `on_secured` gets the peer's verified certificate, if any, before `inner` gets any data. `on_failure` gets the reason when TLS
+    fails, and the connection then ends.
     """
 
     def __init__(
@@ -81,7 +81,7 @@ class TlsLayer(asyncio.BufferedProtocol, asyncio.Transport):
         self._on_secured = on_secured
         self._host = host
         self._raw: asyncio.Transport
-        # Made for the first bytes: a connection that only probes the port costs nothing.
+        # This is created with the first bytes, so that a connection that only probes the port costs nothing.
         self._session: TlsSession | None = None
         self._secured = False
         self._handshake_bytes = 0
@@ -101,7 +101,7 @@ class TlsLayer(asyncio.BufferedProtocol, asyncio.Transport):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._raw = transport  # type: ignore[assignment]
-        # So the transport says when the socket has taken the last byte.
+        # With this limit the transport calls `resume_writing` when the socket has taken the last byte.
         self._raw.set_write_buffer_limits(0)
         self._allow_time()
         self._inner.connection_made(self)
@@ -114,14 +114,14 @@ class TlsLayer(asyncio.BufferedProtocol, asyncio.Transport):
         if self._handshake_timer is not None:
             self._handshake_timer.cancel()
         inner = self._inner
-        # OpenSSL's memory must not wait for the collector of cycles.
+        # Break the reference cycles, so that OpenSSL's memory is freed without waiting for the garbage collector.
         self._session = self.on_drained = self._handshake_timer = None
         self._inner = asyncio.BufferedProtocol()
         self._on_failure, self._on_secured = lambda reason: None, lambda certificate: None
         inner.connection_lost(self._failure or exc)
 
     def get_buffer(self, sizehint: int) -> memoryview:
-        """Little more than `inner` has room for: what it does not take must be kept here."""
+        """Offer little more than `inner` has room for, since the excess must be buffered here."""
         room = len(memoryview(self._inner.get_buffer(-1))) if self._secured else 0
         return self._side.scratch[: room + SEALED_RECORD_BYTES]
 
@@ -140,7 +140,7 @@ class TlsLayer(asyncio.BufferedProtocol, asyncio.Transport):
         return False
 
     def pause_writing(self) -> None:
-        """`inner` is paused only beyond `HIGH_WATER_BYTES` (`writelines`)."""
+        """Do nothing: `writelines` pauses `inner`, and only beyond `HIGH_WATER_BYTES`."""
 
     def resume_writing(self) -> None:
         callback, self.on_drained = self.on_drained, None
@@ -153,9 +153,9 @@ class TlsLayer(asyncio.BufferedProtocol, asyncio.Transport):
     # The handshake.
 
     def _allow_time(self) -> None:
-        """From each step on: in a crowd, handshakes that all advance must not all be given up shortly before their end.
+        """Restart the stall timeout, so that under load the handshakes that still advance are not aborted just before their end.
 
-        One whose step waits for its turn here does not stand still.
+        A handshake whose step is queued here does not count as stalled.
         """
         if self._handshake_timer is not None:
             self._handshake_timer.cancel()
@@ -166,7 +166,7 @@ class TlsLayer(asyncio.BufferedProtocol, asyncio.Transport):
         self._handshake_timer = clock.call_at(deadline_ms, lambda: self._fail(TOO_SLOW))
 
     def _take_part(self, data: bytes) -> None:
-        """A step costs up to milliseconds, and hundreds of clients may come at once: nothing more is read until it is done."""
+        """Queue a handshake step, and pause reading. A step can take milliseconds, and many clients may connect at once."""
         self._handshake_bytes += len(data)
         self._step_due = True
         self._allow_time()
@@ -206,7 +206,7 @@ class TlsLayer(asyncio.BufferedProtocol, asyncio.Transport):
         self.writelines(early)
 
     def _note_early_end(self) -> None:
-        """A client that leaves is nothing unusual; a server that does is."""
+        """Report a server that disconnects during the handshake. A client that does so is not unusual."""
         if self._host is not None and not self._secured and self._failure is None:
             self._failure = ConnectionError(ENDED_EARLY)
             self._on_failure(ENDED_EARLY)
@@ -223,7 +223,7 @@ class TlsLayer(asyncio.BufferedProtocol, asyncio.Transport):
     # Reading.
 
     def _deliver(self, data: memoryview = _NOTHING) -> None:
-        """Hand `inner` what these bytes and the earlier ones hold, for as long as it reads."""
+        """Decrypt these bytes and any buffered ones, and pass them to `inner` for as long as it reads."""
         session = self._session
         while session is not None and (data or (self._reading and session.has_input)) and not self.is_closing():
             try:
@@ -237,12 +237,12 @@ class TlsLayer(asyncio.BufferedProtocol, asyncio.Transport):
             elif session.ended:
                 self._inner.eof_received()
                 self.close()
-        # TLS responds by itself when the other side changes its keys.
+        # TLS may have output of its own, when the peer updates its keys.
         if session is not None:
             self._send(session.take_output())
 
     def _steer_reading(self) -> None:
-        """The socket is read only when nothing from it waits here: else its end could overtake the last requests."""
+        """Read the socket only while nothing is buffered here. Otherwise its EOF could overtake the last requests."""
         if self.is_closing():
             return
         waits = self._secured and self._session is not None and self._session.has_input
@@ -313,7 +313,7 @@ class TlsLayer(asyncio.BufferedProtocol, asyncio.Transport):
 
 
 class TlsFileSender:
-    """Parts of files through TLS: a piece is read only when the socket has taken the one before."""
+    """Sends ranges of files through TLS. A piece is read only when the socket has taken the previous one."""
 
     def __init__(self, layer: TlsLayer, clock: Clock) -> None:
         self._layer = layer
