@@ -1,1 +1,1 @@
-"""The composition root: one broker from its parts, and the order in which they start and stop."""
+"""Assembles a node from its parts, and starts and stops them in order. Start reading at `broker`."""

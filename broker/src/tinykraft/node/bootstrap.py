@@ -1,6 +1,6 @@
-"""`bootstrap.checkpoint`: the feature levels and SCRAM users that were chosen when a log directory was formatted.
+"""Reads and writes `bootstrap.checkpoint`: the feature levels and SCRAM users chosen when a log directory was formatted.
 
-They count only when this node is the first controller of its cluster. The file has the format of a metadata snapshot, and
+They apply only if this node is the first controller of its cluster. The file has the format of a metadata snapshot, and
 `kafka-storage.sh format` writes it too. Source: ``BootstrapDirectory``.
 """
 
@@ -24,7 +24,7 @@ FILE = "bootstrap.checkpoint"
 
 
 def write_bootstrap(storage: Storage, directory: str, levels: Mapping[str, int], users: Sequence[Record] = ()) -> None:
-    """Durably, into a directory that is about to be formatted."""
+    """Write and fsync the file, in a directory that is about to be formatted."""
     file = storage.open(f"{directory}/{FILE}")
     try:
         writer = SnapshotWriter(file, EpochEnd(0, 0), 0, 0)
@@ -36,11 +36,11 @@ def write_bootstrap(storage: Storage, directory: str, levels: Mapping[str, int],
 
 
 def read_bootstrap(storage: Storage, directory: str) -> Mapping[str, int]:
-    """The levels of the file, as far as this release has them; its newest ones when there is no file that can be read."""
+    """Return the file's levels, capped at what this release supports, or the newest ones if it is missing or damaged."""
     path = f"{directory}/{FILE}"
     if not storage.exists(path):
         return NEWEST_LEVELS
-    levels = {one.name: one.feature_level for one in _records(storage, path) if isinstance(one, FeatureLevelRecord)}
+    levels = {record.name: record.feature_level for record in _records(storage, path) if isinstance(record, FeatureLevelRecord)}
     if not levels.get(METADATA_VERSION_FEATURE):
         log.warning("%s is damaged; it matters only to a new cluster, which begins with the newest levels, and no user", path)
         return NEWEST_LEVELS
@@ -48,13 +48,16 @@ def read_bootstrap(storage: Storage, directory: str) -> Mapping[str, int]:
 
 
 def read_first_users(storage: Storage, directory: str) -> list[Record]:
-    """The SCRAM credentials of the file."""
     path = f"{directory}/{FILE}"
-    return [one for one in _records(storage, path) if isinstance(one, UserScramCredentialRecord)] if storage.exists(path) else []
+    return (
+        [record for record in _records(storage, path) if isinstance(record, UserScramCredentialRecord)]
+        if storage.exists(path)
+        else []
+    )
 
 
 def _records(storage: Storage, path: str) -> list[Record]:
-    """None of a damaged file."""
+    """Return the file's records, or none if it is damaged."""
     try:
         return [decode_record(value) for values in read_values(storage, path) for value in values]
     except (DirectoryError, MalformedMessage):

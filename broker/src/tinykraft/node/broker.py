@@ -1,8 +1,8 @@
-"""One node of any role: creates its parts, connects them, and starts and stops them in order.
+"""Assembles one node of any role: creates its parts, connects them, and starts and stops them in order.
 
-Start: the directory and its identity, the listeners (bound, not serving), the quorum, the controller, and then the broker role
-(`broker_role`) if it has one. Stop: the reverse, ending with the clean-shutdown marker.
-`World` is its only access to the outside world. A failed log directory stops the node (`on_fatal`).
+It starts the log directory and its identity, the listeners (bound, but not serving), the quorum, the controller, and then the
+broker role (`broker_role`) if it has one. It stops them in reverse, and ends with the clean-shutdown marker. `World` is its only
+access to the outside world. A failed log directory stops the node (`on_fatal`).
 """
 
 import logging
@@ -49,7 +49,7 @@ from tinykraft.server.services import BrokerServices, Intercept, NodeServices
 from tinykraft.storage.port import Storage
 
 log = logging.getLogger("tinykraft.node")
-# What `Broker.start` raises when something hinders it.
+# The errors that `Broker.start` may raise.
 START_ERRORS = (OSError, DirectoryError, ElectionStateError)
 # How long a stopping node lets its clients take their last responses.
 STOP_GRACE_MS = 500
@@ -63,13 +63,13 @@ NO_QUORUM_WARNING_MS = 5_000
 
 @dataclass(frozen=True)
 class World:
-    """The outside of a node: the real one, or its simulated implementation."""
+    """A node's clock, randomness, disk and network, either real or simulated."""
 
     clock: Clock
     randomness: Randomness
     storage: Storage
     network: Network
-    # A test's hand on the requests that arrive.
+    # A hook with which tests intercept incoming requests.
     intercept: Intercept | None = None
 
 
@@ -96,7 +96,7 @@ class Broker:
         )
         self.disk_watch = DiskWatch(self.world.storage, self.world.clock, self.config.log_directory, self.logs.fail)
         self.metadata = MetadataPublisher()
-        # Its authorizer is the first subscriber of the metadata: the others may answer requests that have waited.
+        # The authorizer must be the first subscriber of the metadata, because the others may answer requests that have waited.
         self.security = NodeSecurity(self.config, self._slices, self.world.storage, self.world.randomness, self.metadata)
         self.authorizer = self.security.authorizer
         self.broker_role: BrokerRole | None = None
@@ -138,7 +138,6 @@ class Broker:
             self.world.clock.call_at(self.world.clock.monotonic_ms() + NO_QUORUM_WARNING_MS, self._warn_without_quorum)
 
     def _make_quorum(self, meta: MetaProperties) -> None:
-        """The metadata log and its quorum."""
         world, config = self.world, self.config
         partition = self.logs.get_or_create(CLUSTER_METADATA, 0, METADATA_TOPIC_ID, MetadataLogConfig.of(config))
         voters = static_voters(config, world.storage)
@@ -164,7 +163,7 @@ class Broker:
         self.driver.register(self.metadata)
 
     def _make_controller(self, cluster_id: str) -> None:
-        """This node's controller, the channel to the active one, and what tells them of dead nodes."""
+        """Create this node's controller, the channel to the active one, and the failover that reports dead nodes."""
         world, config = self.world, self.config
         self.controller = ControllerManager(
             config,
@@ -206,7 +205,6 @@ class Broker:
         self.driver.register(self)
 
     def _make_server(self, meta: MetaProperties) -> None:
-        """The listeners, and what their handlers use."""
         world, config = self.world, self.config
         services = NodeServices(
             config=config,
@@ -289,7 +287,7 @@ class Broker:
             self.broker_role.begin_if_caught_up()
 
     def handle_leader_change(self, leader_id: int, epoch: int) -> None:
-        """Whatever was asked of the controller before is asked again."""
+        """Switch to the new active controller, and retry the registration or heartbeat at once."""
         self.channel.follow(leader_id)
         if self.broker_role is not None:
             self.lifecycle.hurry()
@@ -359,7 +357,7 @@ class Broker:
         on_stopped()
 
     def abandon(self, reason: str) -> None:
-        """End at once, after a failure at any time: clients are cut off, and nothing more is written or promised."""
+        """Stop at once after a failure, even during the start: disconnect clients, and write or acknowledge nothing more."""
         self._stopping = True
         self.disk_watch.stop()
         if self.broker_role is not None:
@@ -377,10 +375,10 @@ class Broker:
 
     @property
     def bootstrap_servers(self) -> str:
-        """Where clients connect, in Kafka's spelling. A controller-only node gives the value for `bootstrap.controllers`."""
+        """The value of `bootstrap.servers` for clients; on a controller-only node, that of `bootstrap.controllers`."""
         if self.broker_role is None:
             listeners = controller_registration_request(self.config, self._ports, self._incarnation_id).listeners
-            return ",".join(f"{one.host}:{one.port}" for one in listeners)
+            return ",".join(f"{listener.host}:{listener.port}" for listener in listeners)
         names = [endpoint.name for endpoint in self.config.broker_listeners]
         advertised = self.metadata.image.brokers[self.config.node_id]
-        return ",".join(f"{one.host}:{one.port}" for one in advertised.endpoints if one.name in names)
+        return ",".join(f"{endpoint.host}:{endpoint.port}" for endpoint in advertised.endpoints if endpoint.name in names)

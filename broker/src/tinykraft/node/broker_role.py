@@ -1,7 +1,7 @@
-"""What only a node with the broker role has: its registration, partitions, coordinators and their periodic work.
+"""Runs the parts that only a node with the broker role has: its registration, partitions, coordinators and periodic work.
 
-Start: it registers, replays the metadata up to its registration, recovers its logs, and serves once the controller has unfenced
-it. This corresponds to Kafka's ``BrokerServer``.
+At the start it registers, replays the metadata up to its registration, recovers its logs, and serves once the controller has
+unfenced it. This corresponds to Kafka's ``BrokerServer``.
 """
 
 import logging
@@ -47,10 +47,7 @@ log = logging.getLogger("tinykraft.node")
 
 
 class BrokerRole:
-    """Adds a broker to the parts that every `node` has.
-
-    `suspect(node id)` has a node probed. `on_serving` is called once, when clients may come.
-    """
+    """Adds a broker to `node`. `suspect(node_id)` requests a probe, and `on_serving` is called once, when clients may connect."""
 
     def __init__(
         self,
@@ -145,7 +142,7 @@ class BrokerRole:
         return services
 
     def _make_transactions(self, replicas: ReplicaManager) -> None:
-        """Their coordinator, and what asks the coordinators for this node's partitions."""
+        """Create the transaction coordinator, and the verifier that asks coordinators on behalf of this node's partitions."""
         clock, config, services = self._clock, self._config, self.services
         topic = NodeCoordinatorLog(transaction_topic(config), config.node_id, self._metadata, replicas, self._channel)
         node = Node(clock, lambda: self._metadata.image, self.peers.send, services.producer_ids.next_id)
@@ -201,14 +198,14 @@ class BrokerRole:
     # Starting.
 
     def begin_if_caught_up(self) -> None:
-        """Once everything up to this broker's own registration is in the image, follow it and ask to be unfenced."""
+        """Open the logs once the image includes this broker's own registration. It then asks to be unfenced."""
         known = self._metadata.image.brokers.get(self._config.node_id)
         if not self._is_preloading and known is not None and known.epoch == self.lifecycle.epoch:
             self._is_preloading = True
             self._slices.add(self._open_logs())
 
     def _open_logs(self) -> Iterator[None]:
-        """The broker stays fenced while its logs are recovered, and the node goes on voting and serving its metrics."""
+        """Recover the logs in steps. The broker stays fenced meanwhile, while the node keeps voting and serving its metrics."""
         steps = self.services.replicas.preload(self._metadata.image)
         while not self._stopping and next(steps, steps) is None:
             yield
@@ -219,7 +216,7 @@ class BrokerRole:
         self.lifecycle.hurry()
 
     def _serve(self) -> None:
-        """The controller lets this broker serve: clients may come."""
+        """Start to serve clients, because the controller has unfenced this broker."""
         if self._served or self._stopping:
             return
         self._served = True
@@ -247,7 +244,7 @@ class BrokerRole:
             self.lifecycle.report()
 
     def _follow_brokers(self, before: MetadataImage, after: MetadataImage) -> None:
-        """Heartbeats hurry while another broker shuts down, since it waits for all to catch up."""
+        """Send a heartbeat early while another broker shuts down, since it waits for all brokers to catch up."""
         if after.brokers is before.brokers:
             return
         for node_id, known in after.brokers.items():
@@ -259,7 +256,7 @@ class BrokerRole:
                 self._warn_if_set_up_alone(known, after)
 
     def _warn_if_set_up_alone(self, other: BrokerImage, image: MetadataImage) -> None:
-        """A node that founded its cluster alone may have settings with which it cannot replicate."""
+        """Warn if this node, which founded its cluster alone, has settings with which it cannot replicate."""
         name, own = self._config.inter_broker_listener_name, image.brokers.get(self._config.node_id)
         here, there = own.endpoint(name) if own else None, other.endpoint(name)
         if here and there and is_loopback(here.host) and not is_loopback(there.host):
@@ -270,7 +267,7 @@ class BrokerRole:
             log.error(text, other.broker_id)
 
     def reconfigure(self, changed: BrokerConfig) -> None:
-        """Settings have changed at run time. The partitions follow the defaults of topics by themselves."""
+        """Apply settings that changed at run time. The partitions pick up changed topic defaults by themselves."""
         self.upkeep.reconfigure(changed)
         self.services.verifier.reconfigure(changed)
         if changed.is_cordoned != self._is_cordoned:
@@ -278,7 +275,7 @@ class BrokerRole:
             self.lifecycle.report()
 
     def _cordoned(self) -> list[UUID] | None:
-        """None until the dynamic settings are known, so that a restart does not lift a cordon for a moment (KIP-1066)."""
+        """Return the cordoned directories; None until the dynamic settings are known, so a restart lifts no cordon (KIP-1066)."""
         if not self.has_opened_logs or metadata_version(self._metadata.image) < CORDON_RECORDS_SINCE:
             return None
         return [self._directory_id] if self._is_cordoned else []
@@ -315,7 +312,7 @@ class BrokerRole:
         self.services.replicas.stop()
 
     def close_logs(self) -> None:
-        """Logs that were never opened stay as the previous incarnation left them, clean or not."""
+        """Close the logs. Those that were never opened stay as the previous incarnation left them, clean or not."""
         if self.has_opened_logs:
             self.services.replicas.checkpoint_high_watermarks()
         epoch = self.lifecycle.epoch if self.lifecycle.epoch >= 0 else self._logs.previous_broker_epoch

@@ -1,6 +1,6 @@
 """Keeps an idle connection to every other unfenced broker, so that this one notices its death as soon as the clients do.
 
-A broker that follows no partition of a dead leader would otherwise name it to the client that has just lost it, and librdkafka
+A broker that follows no partition of a dead leader would otherwise still report it as the leader to a client, and librdkafka
 would wait a second before it asks again (docs/adr/0014, docs/adr/0086).
 """
 
@@ -24,7 +24,7 @@ Incarnation = tuple[int, int]
 
 
 class BrokerWatch:
-    """`on_lost(node id)` is called when a connection ends that has worked. A failure to connect says nothing."""
+    """Calls `on_lost(node_id)` when a connection that has worked ends. A failure to connect is not reported."""
 
     def __init__(self, node: NodeServices, network: Network, security: LinkSecurity, on_lost: Callable[[int], None]) -> None:
         self._node = node

@@ -1,10 +1,10 @@
-"""The channel to the active controller: this node's own when it leads the quorum, else that of the leader, over the network.
+"""Sends requests to the active controller: directly if this node leads the quorum, and otherwise over the network.
 
-Requests of clients are forwarded in an Envelope, with their principal and host, and retried while the controller moves, until
-they time out. So are the topics that this broker creates for itself, but without an Envelope: they need its own permissions. Its
-other requests are sent once, and their sender decides on retries. Responses arrive in the order of the requests, so
-heartbeats, ISR changes and clients have separate connections: none delays another.
-Source: ``NodeToControllerChannelManager``, ``ForwardingManager``, KIP-590.
+Clients' requests are forwarded in an Envelope with their principal and host, and are retried during a controller failover until
+they time out. So are the topics that this broker creates for itself, but without an Envelope, since they need its own
+permissions. Its other requests are sent once, and their sender decides on retries. Responses arrive in the order of the requests,
+so heartbeats, ISR changes and clients have separate connections and cannot delay each other. Source:
+``NodeToControllerChannelManager``, ``ForwardingManager``, KIP-590.
 """
 
 import logging
@@ -38,10 +38,10 @@ OWN_REQUESTS = (*LIVENESS_REQUESTS, AlterPartitionRequest, AllocateProducerIdsRe
 OWN_TIMEOUT_MS = 4_000
 FORWARD_TIMEOUT_MS = 30_000
 RETRY_MS = 50
-# `User:ANONYMOUS` at 127.0.0.1, as an envelope says it.
+# `User:ANONYMOUS` at 127.0.0.1, encoded for an Envelope.
 ANONYMOUS = b"\0\0\x05User\x0aANONYMOUS\0\0"
 ANONYMOUS_HOST = b"\x7f\x00\x00\x01"
-# A host that has no address, in the simulation.
+# The stand-in for a host without an IP address, as in the simulation.
 NO_ADDRESS = bytes(4)
 PRINCIPAL_VERSION = 0
 MAY_NOT_FORWARD = "the controller does not let this broker forward requests; name the broker's principal in super.users"
@@ -49,18 +49,13 @@ OnDone = Callable[[Any], None]
 
 
 class Line(Enum):
-    """What a connection is for."""
-
     LIVENESS = "liveness"
     OWN = "own"
     CLIENTS = "clients"
 
 
 class ControllerChannel:
-    """Sends requests to the active controller, be it on this node or on another.
-
-    `addresses`: the controller listeners by node id, which may change. `on_lost(node id)`: a connection has ended.
-    """
+    """`addresses` has the controller listeners by node id, and may change. `on_lost(node_id)` reports a lost connection."""
 
     def __init__(
         self,
@@ -86,7 +81,7 @@ class ControllerChannel:
         self._stopped = False
 
     def submit(self, request: Request, version: int, on_done: OnDone, caller: Caller | None = None) -> None:
-        """`on_done(response)` exactly once. NOT_CONTROLLER or REQUEST_TIMED_OUT stands in it when no controller decided."""
+        """Call `on_done` with the response, exactly once. It has NOT_CONTROLLER or REQUEST_TIMED_OUT if no controller decided."""
         if isinstance(request, OWN_REQUESTS):
             self._ask(request, version, on_done)
             return
@@ -95,7 +90,7 @@ class ControllerChannel:
         _Forwarding(self, self._clock, request, version, timeout_ms=timeout_ms, on_done=on_done, caller=caller).attempt()
 
     def follow(self, leader_id: int) -> None:
-        """The leader has changed: stop waiting for responses of the former one."""
+        """Close the connections to former leaders, which fails the requests that wait on them."""
         for key in [key for key in self._connections if key[:2] != (leader_id, self._addresses.get(leader_id))]:
             self._connections.pop(key).close()
 
@@ -120,7 +115,7 @@ class ControllerChannel:
         connection.submit(request, OWN_TIMEOUT_MS, on_response, version_max=version)
 
     def forward(self, request: Request, version: int, timeout_ms: int, on_done: OnDone, caller: Caller | None = None) -> None:
-        """Once, for a client; refused as NOT_CONTROLLER when nobody leads or responds."""
+        """Make one attempt to forward a request. It fails with NOT_CONTROLLER if there is no leader, or it does not respond."""
         if self._local.active:
             self._local.submit(request, version, on_done, caller)
             return
@@ -157,7 +152,7 @@ class ControllerChannel:
 
 
 class _Forwarding:
-    """One client's request until a controller has responded, or it times out."""
+    """Retries one client request until a controller has decided it, or it times out."""
 
     def __init__(
         self,
@@ -192,7 +187,7 @@ class _Forwarding:
 
 
 def _sender(caller: Caller) -> tuple[bytes, bytes]:
-    """A client's principal and address, as an envelope has them. Source: ``DefaultKafkaPrincipalBuilder.serialize``."""
+    """Encode a client's principal and address for an Envelope. Source: ``DefaultKafkaPrincipalBuilder.serialize``."""
     data = DefaultPrincipalData(type=caller.principal.type, name=caller.principal.name)
     principal = PRINCIPAL_VERSION.to_bytes(2) + b"".join(codec.encode(data, PRINCIPAL_VERSION))
     address = address_of(caller.client_host)
@@ -214,7 +209,7 @@ def _opened(request: Request, version: int, outcome: Outcome) -> Response:
     if not isinstance(outcome, EnvelopeResponse):
         return outcome
     if outcome.error_code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
-        # It is not the client that lacks a permission.
+        # It is this broker that lacks a permission, so the client must not get an authorization error.
         return refuse(request, ErrorCode.UNKNOWN_SERVER_ERROR, MAY_NOT_FORWARD)
     if outcome.error_code != ErrorCode.NONE or outcome.response_data is None:
         return refuse(request, error_of(outcome.error_code))

@@ -1,4 +1,4 @@
-"""An internal topic for its coordinator: the partitions of this node, and the creation of the topic."""
+"""Connects a coordinator to its internal topic: it creates the topic, and reads and writes this node's partitions of it."""
 
 import logging
 from collections.abc import Callable, Iterator, Mapping
@@ -30,8 +30,6 @@ READ_BYTES = 1 << 20
 
 
 class InternalTopic(NamedTuple):
-    """How the topic of a coordinator is created, and how long a write to it may take."""
-
     name: str
     # For messages: whose coordinator it is, and the setting that `replication_factor` comes from.
     kind: str
@@ -74,7 +72,7 @@ def transaction_topic(config: BrokerConfig) -> InternalTopic:
 
 
 class NodeCoordinatorLog:
-    """The port `CoordinatorLog`, on this node's partitions."""
+    """Implements `CoordinatorLog` on this node's partitions."""
 
     def __init__(
         self, topic: InternalTopic, node_id: int, metadata: MetadataPublisher, replicas: ReplicaManager, controller: Controller
@@ -86,7 +84,7 @@ class NodeCoordinatorLog:
         self._replicas = replicas
         self._controller = controller
         self._creating = False
-        # Why the topic could not be made last: clients ask again and again.
+        # The last error of creating the topic. It is logged only once, although clients keep retrying.
         self._refusal: str | None = None
 
     def partition_count(self) -> int:

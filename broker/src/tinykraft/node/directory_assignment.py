@@ -36,8 +36,8 @@ class DirectoryAssignment:
     def start(self) -> None:
         replicas = islice(self._misplaced(), REPLICAS_PER_REQUEST)
         topics = [
-            TopicData(topic_id=topic_id, partitions=[PartitionData(partition_index=index) for _, index in some])
-            for topic_id, some in groupby(replicas, itemgetter(0))
+            TopicData(topic_id=topic_id, partitions=[PartitionData(partition_index=index) for _, index in group])
+            for topic_id, group in groupby(replicas, itemgetter(0))
         ]
         if self._stopped or not topics:
             return

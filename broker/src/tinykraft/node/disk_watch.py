@@ -11,21 +11,19 @@ from tinykraft.clock.port import Clock, Timer
 from tinykraft.log.failure import LogDirFailure
 from tinykraft.storage.port import Lane, Storage
 
-# When Linux, too, says that a task hangs (hung_task_timeout_secs); disks behind a network come back from shorter pauses.
+# Linux reports a hung task after the same time (hung_task_timeout_secs). Network disks recover from shorter pauses.
 HANGS_MS = 120_000
 CHECK_MS = 10_000
 
 
 class DiskWatch:
-    """Detects a hanging disk: fsyncs are in flight, and none has completed for a long time."""
-
     def __init__(self, storage: Storage, clock: Clock, directory: str, on_failure: Callable[[LogDirFailure], None]) -> None:
         self._storage = storage
         self._clock = clock
         self._directory = directory
         self._on_failure = on_failure
         self._timer: Timer | None = None
-        # By lane: how many fsyncs had come back at the last check, and when one was last seen to.
+        # By lane: the number of completed fsyncs at the last check, and when progress was last seen.
         self._done = dict.fromkeys(Lane, 0)
         self._moved_ms = dict.fromkeys(Lane, 0)
 

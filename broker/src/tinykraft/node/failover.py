@@ -1,7 +1,7 @@
-"""Decides what follows when a node seems dead: the quorum stops waiting for it, and the active controller fences it.
+"""Reacts when a node seems dead: the quorum stops waiting for it, and the active controller fences it.
 
-`failure_detector` makes the probes. This file chooses whom to probe and where, and when a result may replace the session timeout
-(docs/adr/0010, docs/adr/0086).
+`failure_detector` makes the probes. This file chooses which nodes to probe and where, and when a result may replace the session
+timeout (docs/adr/0010, docs/adr/0086).
 """
 
 from collections.abc import Callable
@@ -21,7 +21,7 @@ REACH_AGAIN_MS = 5_000
 
 
 class Failover:
-    """`is_registering()`: whether this node has a broker that has not registered yet."""
+    """One node's failover logic. `is_registering()` tells whether this node has a broker that has not registered yet."""
 
     def __init__(
         self,
@@ -70,7 +70,7 @@ class Failover:
             return [self._driver.addresses[known.broker_id]]
         if endpoint := known.endpoint(self._config.inter_broker_listener_name):
             return [(endpoint.host, endpoint.port)]
-        return [] if self._config.is_broker else [(one.host, one.port) for one in known.endpoints]
+        return [] if self._config.is_broker else [(listener.host, listener.port) for listener in known.endpoints]
 
     def _reach_all(self) -> None:
         for known in self._metadata.image.brokers.values():
@@ -79,7 +79,7 @@ class Failover:
         self._timer = self._clock.call_at(self._clock.monotonic_ms() + REACH_AGAIN_MS, self._reach_all)
 
     def _reach(self, known: BrokerImage) -> None:
-        """Standby controllers do this too, since a broker may die together with the active one."""
+        """Find an address at which a broker can be probed. Standby controllers do too, as it may die with the active one."""
         if self._config.is_controller and self._must_be_reached(known.broker_id):
             self._detector.reach(known.broker_id, self._addresses_of(known))
 
@@ -89,14 +89,14 @@ class Failover:
     # Nodes that are gone.
 
     def peer_lost(self, node_id: int) -> None:
-        """A connection with a node has ended."""
+        """Probe a node, because a connection with it has ended."""
         self._controller.doubt(node_id)
         self._detector.suspect(node_id)
 
     def controller_active(self) -> None:
-        """Probe brokers that this node has just found dead, and those that send no heartbeat.
+        """Probe the brokers that this node has just found dead, and those that send no heartbeat.
 
-        The first are not fenced unseen: it may have been this node that was cut off.
+        The former are not fenced without a new probe, since it may have been this node that was cut off.
         """
         since_ms = self._clock.monotonic_ms()
         for node_id in filter(self._may_fence_early, self._detector.recently_closed()):
@@ -110,7 +110,6 @@ class Failover:
         self._clock.call_at(since_ms + UNHEARD_MS, probe)
 
     def node_down(self, node_id: int) -> None:
-        """The failure detector considers a node dead."""
         self._driver.node_down(node_id)
         if not self._may_fence_early(node_id) or not self._controller.active:
             return
@@ -129,21 +128,22 @@ class Failover:
         return bool(others) and others <= self._detector.silent
 
     def in_doubt(self, node_id: int) -> bool:
-        """Whether clients should be kept from a node. One that is cut off itself cannot tell, and must not hide all leaders."""
+        """Return whether to keep clients away from a node. A node that is cut off cannot judge, and must not hide all leaders."""
         return self._detector.in_doubt(node_id) and not self.is_cut_off()
 
     def _reaches_a_majority(self) -> bool:
-        """If not, it may be this node that is cut off. A sole voter is always a majority, so it counts the brokers too."""
+        """Return False if this node may be the one cut off. A sole voter is always a majority, so it counts brokers too."""
         nodes = set(self._driver.voters)
         if len(nodes) == 1:
-            nodes.update(one.broker_id for one in self._metadata.image.brokers.values() if not one.fenced)
-        return 2 * sum(not self._detector.in_doubt(one) or self._controller.is_heard(one) for one in nodes) > len(nodes)
+            nodes.update(broker.broker_id for broker in self._metadata.image.brokers.values() if not broker.fenced)
+        return 2 * sum(not self._detector.in_doubt(node) or self._controller.is_heard(node) for node in nodes) > len(nodes)
 
     def _may_fence_early(self, node_id: int) -> bool:
-        """Until a restarted broker has registered, ISRs count it as a complete replica, which it may not be.
+        """Return whether a broker may be fenced before its session expires.
 
-        A broker that left them before would not become an eligible leader replica, though it may be the only one that has all
-        records. So a combined node waits for its own registration, and a controller-only node fences early only the brokers that
-        it has reached since it started. Either may also lack a route to a broker that does not vote.
+        Until a restarted broker has registered, ISRs count it as a complete replica, which it may not be. A broker that left them
+        before that would not become an eligible leader replica, though it may be the only one with all records. So a combined
+        node waits for its own registration, and a controller-only node fences early only the brokers that it has reached since it
+        started. Either may also lack a route to a broker that does not vote.
         """
         return not self._is_registering() and (not self._must_be_reached(node_id) or self._detector.has_reached(node_id))

@@ -7,9 +7,9 @@ listener if it is no voter. So when a connection with a node is lost, this node 
 - refused twice, or closed immediately: the process is dead;
 - no response for `UNREACHABLE_AFTER_MS`, long enough to resend a lost packet: the node is unreachable, and considered dead. The
   last moments of that time belong to a new probe, so that a network that has healed meanwhile is noticed;
-- no address, or an error of this node's own: nothing is known, and the session time-out decides.
+- no address, or a local error: nothing is known, and the session timeout decides.
 
-Not in Kafka, which waits for broker.session.timeout.ms; safe, because fencing and pre-votes are.
+Kafka waits for broker.session.timeout.ms instead. A false alarm is harmless, because fencing and pre-votes are always safe.
 """
 
 import asyncio
@@ -22,19 +22,18 @@ from tinykraft.clock.port import Clock, Timer
 from tinykraft.network.port import Network
 
 log = logging.getLogger("tinykraft.node")
-# TCP repeats an unanswered request for a connection after one second.
+# TCP retransmits an unanswered SYN after one second.
 UNREACHABLE_AFTER_MS = 1_500
-# The second probe comes soon. Behind a refusal it need not wait long for a response: a container that ends loses its address
-# next.
+# The second probe follows soon. After a refusal it needs only a short timeout, as a stopping container loses its address next.
 SECOND_PROBE_AFTER_MS = 50
 SECOND_PROBE_MS = 150
-# A name is looked up within this time, or the probe says nothing; one that was found before always is (`network/names.py`).
+# A probe is inconclusive unless its name resolves within this time. A cached name always does (`network/names.py`).
 RESOLVE_MS = 150
 # A connection that stays open for this long was accepted by the node.
 STAYS_OPEN_MS = 20
 # A node that was found dead counts as dead for this long, unless it is heard from.
 CONSIDERED_DEAD_MS = 2_000
-# Errors that come from the other side, or from the way to it. All others but a reset are this node's own.
+# Errors that come from the peer, or from the route to it. All others, except a reset, are local.
 REFUSALS = frozenset({errno.ECONNREFUSED, errno.EHOSTUNREACH})
 OnClosed = Callable[[int], None]
 # Host and port.
@@ -42,19 +41,17 @@ Address = tuple[str, int]
 
 
 class ProbeResult(Enum):
-    """The result of a probe."""
-
     OPEN = "open"
     REFUSED = "refused"
     ENDED = "ended"
-    # Reset after a long wait, as in a full backlog: whatever ended it came later, and the next probe will tell.
+    # A reset after a long wait, as in a full backlog. Its cause is more recent, so the next probe decides.
     BROKEN_OFF = "broken off"
     NO_RESPONSE = "no response"
     NONE = "none"
 
 
-# The results after which the node counts as dead: to the first probe, to one behind a connection that ended, to one behind a
-# refusal, and to one that confirms an earlier finding.
+# The results that prove a node dead: for the first probe, after a connection that ended at once, after a refusal, and when
+# confirming an earlier finding.
 Proof = tuple[ProbeResult, ...]
 FIRST: Proof = ()
 AFTER_AN_END: Proof = (ProbeResult.REFUSED, ProbeResult.ENDED)
@@ -63,7 +60,7 @@ CONFIRMING: Proof = (ProbeResult.REFUSED, ProbeResult.NO_RESPONSE)
 
 
 class _Probe(asyncio.BufferedProtocol):
-    """One connection, made to see whether it can be. `on_result` is called once, unless the probe is cancelled."""
+    """One test connection. `on_result` is called once, unless the probe is cancelled."""
 
     def __init__(self, clock: Clock, timeout_ms: int, on_result: Callable[[ProbeResult], None]) -> None:
         self._clock = clock
@@ -83,10 +80,10 @@ class _Probe(asyncio.BufferedProtocol):
             self._transport.close()
 
     def resolved(self) -> None:
-        """The address is known: only now is the other side asked.
+        """Start the connect timeout, now that the address is known.
 
-        The last moments of its timeout are a wait of their own: if this process was stopped meanwhile, the response has come and
-        was not read yet.
+        Its last moments are a separate timer: if this process was paused meanwhile, a response may have arrived but not been
+        read.
         """
         if not self._over:
             self._began_ms = self._clock.monotonic_ms()
@@ -111,7 +108,7 @@ class _Probe(asyncio.BufferedProtocol):
         self._wait(STAYS_OPEN_MS, lambda: self._finish(ProbeResult.OPEN))
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """A connection that ends at once was made by a proxy, or by a process that was ending."""
+        """Report a connection that ended at once: a proxy accepted it, or a process that was exiting."""
         self._transport = None
         self._finish(ProbeResult.ENDED)
 
@@ -119,17 +116,17 @@ class _Probe(asyncio.BufferedProtocol):
         return memoryview(bytearray(1))
 
     def buffer_updated(self, nbytes: int) -> None:
-        """Nothing is expected."""
+        """Ignore any data."""
 
     def _wait(self, delay_ms: int, callback: Callable[[], None]) -> None:
         if self._timer is not None:
             self._timer.cancel()
         self._timer = self._clock.call_at(self._clock.monotonic_ms() + delay_ms, callback)
 
-    def _finish(self, what: ProbeResult) -> None:
+    def _finish(self, result: ProbeResult) -> None:
         if not self._over:
             self.cancel()
-            self._on_result(what)
+            self._on_result(result)
 
 
 class FailureDetector:
@@ -140,14 +137,14 @@ class FailureDetector:
         self._clock = clock
         self._addresses = dict(addresses)
         self._on_closed = on_closed
-        # Under way, or due.
+        # The probes that are running or scheduled.
         self._probing: dict[int, _Probe | Timer] = {}
         self._closed_at_ms: dict[int, int] = {}
         # Nodes that were alive when they were last heard: only their death is logged.
         self._alive: dict[int, None] = {}
         # Nodes whose last probe got no response: unlike a refusal, that may be because this node is cut off.
         self.silent: set[int] = set()
-        # Where `reach` has found each node, and its probes that are under way. These cast no doubt on a node.
+        # The address at which `reach` has found each node, and its running probes. These do not make a node suspect.
         self._reached: dict[int, Address] = {}
         self._reaching: dict[int, _Probe] = {}
         self._stopped = False
@@ -172,20 +169,20 @@ class FailureDetector:
                 self.reach(node_id, addresses[1:])
 
         if addresses:
-            made = self._reaching[node_id] = _Probe(self._clock, UNREACHABLE_AFTER_MS, probed)
-            self._network.connect(*addresses[0], lambda: made, made.failed, on_resolved=made.resolved)
+            attempt = self._reaching[node_id] = _Probe(self._clock, UNREACHABLE_AFTER_MS, probed)
+            self._network.connect(*addresses[0], lambda: attempt, attempt.failed, on_resolved=attempt.resolved)
 
     def has_reached(self, node_id: int) -> bool:
         """Whether `reach` has connected to the node's present address. If not, there may be no route to it."""
         return node_id in self._reached and self._reached[node_id] == self._addresses[node_id]
 
     def suspect(self, node_id: int) -> None:
-        """A connection with the node has ended: probe it, unless that is being done."""
+        """Probe a node whose connection has ended, unless a probe is already running."""
         if node_id in self._addresses and node_id not in self._probing and not self._stopped:
             self._probe(node_id, FIRST)
 
     def confirm(self, node_id: int) -> None:
-        """The node was found dead a moment ago: one short probe says whether it still is."""
+        """Check with one short probe whether a node that was just found dead still is."""
         probe = self._probing.pop(node_id, None)
         if probe is not None:
             probe.cancel()
@@ -193,9 +190,9 @@ class FailureDetector:
             self._probe(node_id, CONFIRMING)
 
     def heard(self, node_id: int) -> None:
-        """The node is alive: what a probe from before finds out is about its former incarnation, or its former address.
+        """Note that a node is alive, and restart any probe, whose result would concern its former incarnation or address.
 
-        So the probe begins again. It cannot just end: the message may be old, and the node dead since.
+        The probe cannot simply be dropped: the message may be old, and the node may have died since.
         """
         if node_id in self._addresses:
             self._alive[node_id] = None
@@ -206,7 +203,7 @@ class FailureDetector:
             self.suspect(node_id)
 
     def in_doubt(self, node_id: int) -> bool:
-        """Whether its connections have ended and nobody has heard it since: it may be dead, or known to be."""
+        """Return whether a node is being probed, or was recently found dead."""
         return node_id in self._probing or node_id in self.recently_closed()
 
     def recently_closed(self) -> list[int]:

@@ -1,8 +1,8 @@
 """Handles uncaught exceptions: they stop the node, unless they concern one connection only.
 
 A failed callback has not scheduled the next one: logs would never be flushed again, or a leader never be fetched from, and
-nothing would show it. A supervisor restarts the node, and acknowledged records are in its files. Leaves out exceptions in the
-handler of a request: they close the client's connection (`server.connections`). Source: ``ProcessTerminatingFaultHandler``.
+nothing would show it. A supervisor restarts the node, and acknowledged records are in its files. An exception in a request
+handler only closes the client's connection (`server.connections`). Source: ``ProcessTerminatingFaultHandler``.
 """
 
 import logging
@@ -15,22 +15,21 @@ from tinykraft.server.connections.connection import Connection
 from tinykraft.server.metrics_listener import MetricsConnection
 
 log = logging.getLogger("tinykraft.node")
-# What a loop names when the operating system refuses something to a socket.
+# The keys of asyncio's error context that indicate a failed socket operation.
 SOCKETS = {"transport", "socket"}
-# A defect in one of them concerns its client alone.
+# A bug in one of these protocols affects only its client.
 CONNECTIONS = (Connection, MetricsConnection)
 PACKAGE = PurePath(__file__).parent.parent
 
 
 class FaultHandler:
-    """The exception handler of a loop; `on_fatal` gets the reason for which the node has to end, once."""
+    """The exception handler of an event loop. `on_fatal` is called once, with the reason why the node must stop."""
 
     def __init__(self, on_fatal: Callable[[str], None]) -> None:
         self._on_fatal = on_fatal
         self._ended = False
 
     def __call__(self, loop: object, context: dict[str, Any]) -> None:
-        """See `loop.set_exception_handler`."""
         error = context.get("exception")
         if error is None:
             log.error("error in the event loop: %s", context["message"])
@@ -46,7 +45,7 @@ class FaultHandler:
 
 
 def _place(error: BaseException) -> str:
-    """The innermost of our own functions that the exception has left."""
+    """Return the location of the innermost frame of this package in the exception's traceback."""
     frames = traceback.extract_tb(error.__traceback__)
     own = [frame for frame in frames if PurePath(frame.filename).is_relative_to(PACKAGE)]
     if not own:

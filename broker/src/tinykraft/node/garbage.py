@@ -1,9 +1,9 @@
 """Keeps the pauses of Python's garbage collector short in a broker with thousands of partitions.
 
-A full collection visits every object: 140 ms with 5,000 partitions. So in a large heap, what has survived one is frozen and not
-visited again. Frozen objects are still freed when nothing refers to them. Only those in cycles wait for a collection of
-everything, which comes when the heap has doubled since the last one. Bound: `THAW_BLOCKS_MIN`, or twice what was in use then.
-That collection takes half a second for a million offsets, so growth that stored data explains does not count (docs/adr/0073).
+A full collection visits every object, which takes 140 ms with 5,000 partitions. So in a large heap, the survivors of one are
+frozen (`gc.freeze`) and not visited again. Reference counting still frees them. Only frozen cycles wait for a collection of
+everything, which runs when the heap reaches `THAW_BLOCKS_MIN` and has doubled since the last one. That takes half a second for a
+million offsets, so growth that stored data explains does not count (docs/adr/0073).
 """
 
 import gc
@@ -13,7 +13,7 @@ from collections.abc import Callable
 from tinykraft.server.services import BrokerServices
 
 OLDEST_GENERATION = 2
-# A full collection comes after so many of the middle generation, and not Python's 10, so that it finds fewer new objects.
+# A full collection runs after this many of the middle generation, instead of Python's 10, so that it finds fewer new objects.
 OLDEST_THRESHOLD = 3
 # In blocks of Python's allocator.
 FREEZE_BLOCKS_MIN = 250_000
@@ -23,9 +23,9 @@ BLOCKS_PER_ITEM, BLOCKS_PER_PRODUCER = 12, 36
 
 
 def stored_blocks(services: BrokerServices) -> int:
-    """How many blocks the stored data of a broker may take. A collection can begin on any thread, so this reads copies."""
-    items = sum(one.shard.stored_items for one in services.groups.runtime.all_machines())
-    items += sum(one.stored_items for one in services.transactions.runtime.all_machines())
+    """Estimate the allocator blocks of a broker's stored data. A collection can start on any thread, so this reads copies."""
+    items = sum(coordinator.shard.stored_items for coordinator in services.groups.runtime.all_machines())
+    items += sum(shard.stored_items for shard in services.transactions.runtime.all_machines())
     producers = sum(log.producer_count for log in list(services.logs.logs.values()))
     return BLOCKS_PER_ITEM * items + BLOCKS_PER_PRODUCER * producers
 

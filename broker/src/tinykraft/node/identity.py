@@ -1,7 +1,4 @@
-"""The identity of a log directory: checked at the start, and written by formatting.
-
-Source: ``StorageTool``, ``MetaPropertiesEnsemble``.
-"""
+"""Formats a log directory, and checks its identity at the start. Source: ``StorageTool``, ``MetaPropertiesEnsemble``."""
 
 import logging
 import uuid
@@ -26,7 +23,7 @@ CLUSTER_ID_LENGTH_MAX = 1000
 
 
 def check_cluster_id(cluster_id: str) -> str:
-    """Kafka takes any text as an id, not only a UUID. Raises DirectoryError for one that cannot be shown or sent."""
+    """Return the id, or raise DirectoryError if it cannot be shown or sent. Like Kafka, accept any text, not only a UUID."""
     if not cluster_id.strip() or not cluster_id.isprintable() or len(cluster_id) > CLUSTER_ID_LENGTH_MAX:
         raise DirectoryError(
             f"the cluster id {cluster_id!r} is not allowed: it takes 1 to {CLUSTER_ID_LENGTH_MAX} printable characters; "
@@ -46,10 +43,7 @@ def format_directory(
     users: Sequence[Record] = (),
     voters: VoterSet | None = None,
 ) -> MetaProperties:
-    """Write the identity of a directory, and the feature `levels`, the `users` and a dynamic quorum's `voters` if chosen.
-
-    Raises DirectoryError if it is not empty.
-    """
+    """Write a directory's identity, and any `levels`, `users` and `voters`. Raises DirectoryError if it is not empty."""
     if logs.meta is not None:
         raise DirectoryError(f"{logs.directory} is already formatted for cluster {logs.meta.cluster_id}")
     found = [name for name in storage.list_directory(logs.directory) if name not in HARMLESS]
@@ -70,10 +64,10 @@ def format_directory(
 def identify(
     logs: LogManager, storage: Storage, cluster_id: str | None, node_id: int, randomness: Randomness, *, alone: bool
 ) -> MetaProperties:
-    """The identity of the opened directory; an empty one is formatted, and that is said.
+    """Return the identity of the claimed directory, after formatting it if it is empty.
 
-    `cluster_id`: what the operator says it is; raises DirectoryError if the directory says otherwise. `alone`: whether the quorum
-    is this node, which may then choose an id; several nodes need the same one.
+    Raises DirectoryError if it contradicts `cluster_id` or `node_id`. `alone` means that this node is the whole quorum, and may
+    then generate a cluster id; several nodes must be given the same one.
     """
     if logs.meta is None and not cluster_id and not alone:
         raise DirectoryError(
@@ -98,5 +92,5 @@ def identify(
 
 
 def new_cluster_id(randomness: Randomness) -> str:
-    made: uuid.UUID = randomness.uuid4()
-    return uuid_to_base64(made)
+    cluster_id: uuid.UUID = randomness.uuid4()
+    return uuid_to_base64(cluster_id)

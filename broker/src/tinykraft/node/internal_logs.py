@@ -1,7 +1,7 @@
-"""Keeps the logs of coordinators short on every replica, since a new coordinator reads its whole partition (docs/adr/0052).
+"""Keeps the coordinators' logs short on every replica, since a new coordinator reads its whole partition (docs/adr/0052).
 
-Their segments are small, whatever segment.bytes says. A cleaner of their own looks at them whenever one is closed, so that they
-never wait behind a large topic. Markers go after seconds, and tombstones after delete.retention.ms as everywhere.
+Their segments are small, whatever segment.bytes says. A separate cleaner checks them whenever one is rolled, so that they never
+wait behind a large topic. Transaction markers are removed after seconds, and tombstones after delete.retention.ms as usual.
 """
 
 from collections.abc import Callable
@@ -15,18 +15,18 @@ from tinykraft.log.partition_log import PartitionLog
 from tinykraft.metadata.topic_names import CONSUMER_OFFSETS, INTERNAL, SHARE_GROUP_STATE, TRANSACTION_STATE
 from tinykraft.replication.manager import ReplicaManager
 
-# A log is the active segment, one that is being cleaned, and what is live. The rest is room for a cleaner that lags.
+# A log has its active segment, one that is being cleaned, and the live records. The rest is room for a cleaner that lags.
 SEGMENTS_PER_LOAD = 5
 # How soon a marker is fsynced.
 MARKER_FLUSH_MS = 3_000
 
 
 class InternalLogs:
-    """Keeps the logs of the coordinators short on every replica.
+    """Rolls and compacts the logs of the internal topics.
 
-    `is_loading(key)`: a coordinator reads this partition, and must find the markers of what it has read.
-
-    `is_up_to_date(for_ms)`: this node has had the quorum's latest metadata for that long, so it knows the real ISRs.
+    `is_loading(key)` tells whether a coordinator is reading the partition, and must still find the markers of what it has read.
+    `is_up_to_date(for_ms)` tells whether this node has had the quorum's latest metadata for that long, and so knows the real
+    ISRs.
     """
 
     def __init__(
@@ -87,14 +87,14 @@ class InternalLogs:
         if not self._has_logs:
             return
         for (topic, _), log in self._logs.logs.items():
-            # Apache Kafka leaves up to 100 MB in the active segment. Without room the next append tries, and reports it.
+            # Apache Kafka leaves up to 100 MB in the active segment. If the disk is full, the next append retries and reports it.
             if topic in INTERNAL and log.active.size > self._load_bytes[topic] and not log.durability.closed:
                 with suppress(OSError):
                     log.roll(self._clock.wall_ms())
         self._cleaner.clean(self._replicas.high_watermark_of)
 
     def flush_markers(self) -> None:
-        """Called every `MARKER_FLUSH_MS`. A log that knows no producer has no markers."""
+        """Fsync the logs that may have new markers, every `MARKER_FLUSH_MS`. A log without producers has none."""
         for (topic, _), log in self._logs.logs.items():
             if topic == CONSUMER_OFFSETS and log.producer_count and log.persisted_end_offset < log.log_end_offset:
                 log.flush_soon(lambda error: None)

@@ -1,9 +1,9 @@
-"""Where a log directory last ran, so that a copy of it does not join the cluster that it came from.
+"""Records where a log directory last ran, so that a copy of it does not join the cluster that it came from.
 
 A copy has the ids of its original. In the original's quorum it would count as that voter, and acknowledge metadata that the voter
-lacks. So a directory is refused when all three hold: it is a copy, its controller listens elsewhere, and another voter is where
-it was. A restored backup, a node with other listeners, and a copy of a whole cluster on other addresses each lack one of them.
-Not in Kafka, which ignores the file (docs/adr/0039).
+lacks. So a directory is rejected if three conditions hold: it is a copy, its controller listens elsewhere, and another voter is
+still at its old address. A restored backup, a node with other listeners, and a copy of a whole cluster on other addresses each
+miss one of them. Kafka has no such check, and ignores the file (docs/adr/0039).
 """
 
 import json
@@ -26,9 +26,9 @@ ALIASES = {"localhost": "127.0.0.1"}
 
 @dataclass(frozen=True)
 class Location:
-    """A copy has another `directory`, or another `formatted_ms`: the time at which its meta.properties was written.
+    """Where a directory runs. A copy has another `directory`, or another `formatted_ms` (the mtime of meta.properties).
 
-    `own`: the addresses of this node's controller, or without one of its broker. `others`: the other voters, as
+    `own` has the addresses of this node's controller, or of its broker if it has none. `others` has the other voters, as
     id@host:port, or the bootstrap servers of the quorum that it joins.
     """
 
@@ -39,10 +39,7 @@ class Location:
 
 
 def check_location(config: BrokerConfig, storage: Storage) -> None:
-    """Note where the formatted directory runs now.
-
-    Raises DirectoryError if it is a copy that would join the original's cluster.
-    """
+    """Record where the directory runs now. Raises DirectoryError if it is a copy that would join the original's cluster."""
     path = posixpath.join(config.log_directory, FILE)
     before, now = _read(storage, path), _present(config, storage)
     if before == now:
@@ -66,7 +63,7 @@ def check_location(config: BrokerConfig, storage: Storage) -> None:
     try:
         storage.write_atomically(path, json.dumps(asdict(now)).encode())
     except OSError as error:
-        # A broker starts on a full disk, too.
+        # A broker must be able to start on a full disk.
         log.warning("failed to write %s: %s", path, error)
 
 
@@ -76,15 +73,15 @@ def _would_contact_recorded_voters(config: BrokerConfig, storage: Storage) -> bo
 
 
 def _present(config: BrokerConfig, storage: Storage) -> Location:
-    voters = [one for one in config.voters if one.node_id == config.node_id]
-    own = {_address(one.host, one.port) for one in voters}
-    for one in config.listeners:
-        if one.name in config.controller_listener_names or not config.is_controller:
-            # Who listens on every interface is where the voters say.
-            own.add(_address(voters[0].host if voters and one.host in ANY_HOST else one.host, one.port))
-    others = [f"{one.node_id}@{_address(one.host, one.port)}" for one in config.voters if one.node_id != config.node_id]
+    voters = [voter for voter in config.voters if voter.node_id == config.node_id]
+    own = {_address(voter.host, voter.port) for voter in voters}
+    for listener in config.listeners:
+        if listener.name in config.controller_listener_names or not config.is_controller:
+            # For a listener on every interface, use the host from the list of voters.
+            own.add(_address(voters[0].host if voters and listener.host in ANY_HOST else listener.host, listener.port))
+    others = [f"{voter.node_id}@{_address(voter.host, voter.port)}" for voter in config.voters if voter.node_id != config.node_id]
     if config.joins_quorum:
-        others = [address for one in config.quorum_bootstrap_servers if (address := _address(*one)) not in own]
+        others = [address for server in config.quorum_bootstrap_servers if (address := _address(*server)) not in own]
     formatted_ms = storage.modified_ms(posixpath.join(config.log_directory, MetaProperties.FILE))
     return Location(posixpath.normpath(config.log_directory), formatted_ms, sorted(own), sorted(others))
 
@@ -94,7 +91,7 @@ def _address(host: str, port: int) -> str:
 
 
 def _read(storage: Storage, path: str) -> Location | None:
-    """None when there is no file, or it is damaged."""
+    """Return the recorded location, or None if the file is missing or damaged."""
     try:
         found = json.loads(storage.read(path))
         return Location(found["directory"], found["formatted_ms"], [*map(str, found["own"])], [*map(str, found["others"])])

@@ -1,8 +1,7 @@
-"""The lifecycle of this broker at the controller: registration, heartbeats, and controlled shutdown.
+"""Runs this broker's side of its life cycle at the controller: registration, heartbeats, and controlled shutdown.
 
-Invariants: one request to the controller is in flight; a heartbeat carries the epoch of the registration it belongs to, and a
-stale one leads to a new registration; `on_unfenced` is called each time the controller lets this broker serve again.
-Source: ``BrokerLifecycleManager``.
+One request is in flight at a time. A heartbeat carries the broker epoch of its registration, and a stale epoch leads to a new
+registration. `on_unfenced` is called each time the controller unfences this broker. Source: ``BrokerLifecycleManager``.
 """
 
 import logging
@@ -38,8 +37,6 @@ FATAL = {
 
 
 class Phase(Enum):
-    """Where this broker is in its incarnation."""
-
     REGISTERING = "registering"
     FENCED = "fenced"
     SERVING = "serving"
@@ -56,8 +53,8 @@ class Controller(Protocol):
 class Lifecycle:
     """Registers this broker with the controller, sends its heartbeats, and requests its controlled shutdown.
 
-    `metadata_offset()`: up to where this broker has replayed the metadata. `cordoned()`: the ids of its cordoned log
-    directories, or None while it does not know them. `wants_fence()`: whether it should be fenced although it runs.
+    `metadata_offset()` returns how far this broker has replayed the metadata, `cordoned()` the ids of its cordoned log
+    directories or None while they are unknown, and `wants_fence()` whether it should be fenced although it runs.
     """
 
     def __init__(
@@ -90,10 +87,10 @@ class Lifecycle:
         self._log_ends = log_ends
         self._cordoned = cordoned
         self._wants_fence = wants_fence
-        # Whether there are log ends or cordons that no heartbeat has taken along.
+        # Whether log ends or cordons have changed since the last heartbeat was sent.
         self._has_update = False
         self._timer: Timer | None = None
-        self._under_way = False
+        self._in_flight = False
         self._on_stopped: Callable[[], None] = lambda: None
         self._last_heard_ms = 0
         # Since when the controller says that there is another broker with this id.
@@ -102,21 +99,21 @@ class Lifecycle:
         self.epoch = NO_EPOCH
 
     def start(self) -> None:
-        """Make this broker known as soon as there is a controller."""
+        """Register as soon as there is a controller."""
         self._next(0)
 
     def hurry(self) -> None:
-        """There is another controller, or more metadata: what waits need not wait for its time."""
+        """Send the next request now, because the controller has changed or more metadata has arrived."""
         if self._timer is not None and self.phase is not Phase.STOPPED:
             self._next(0)
 
     def report(self) -> None:
-        """`log_ends()` or `cordoned()` have changed: send them now, or right after the heartbeat in flight."""
+        """Send changed `log_ends()` or `cordoned()` now, or right after the heartbeat in flight."""
         self._has_update = True
         self.hurry()
 
     def leave(self, timeout_ms: int, on_stopped: Callable[[], None]) -> None:
-        """Ask for leave: the controller moves the leaders away first. `on_stopped` is called at the latest after `timeout_ms`."""
+        """Request a controlled shutdown, which moves the leaders away first. `on_stopped` is called within `timeout_ms`."""
         self._on_stopped = on_stopped
         if self.phase is not Phase.SERVING:
             self._left()
@@ -127,7 +124,6 @@ class Lifecycle:
         self._next(0)
 
     def stop(self) -> None:
-        """Say nothing more."""
         self.phase = Phase.STOPPED
         if self._timer is not None:
             self._timer.cancel()
@@ -145,9 +141,9 @@ class Lifecycle:
 
     def _on_timer(self) -> None:
         self._timer = None
-        if self._under_way or self.phase is Phase.STOPPED:
+        if self._in_flight or self.phase is Phase.STOPPED:
             return
-        self._under_way = True
+        self._in_flight = True
         if self.phase is Phase.REGISTERING:
             self._controller.submit(self._registration(), REGISTRATION_VERSION, self._registered)
             return
@@ -164,7 +160,7 @@ class Lifecycle:
         self._controller.submit(request, HEARTBEAT_VERSION, self._heard)
 
     def _registered(self, response: BrokerRegistrationResponse) -> None:
-        self._under_way = False
+        self._in_flight = False
         code = error_of(response.error_code)
         if self.phase is not Phase.REGISTERING:
             return
@@ -183,7 +179,7 @@ class Lifecycle:
             self._next(0)
 
     def _may_wait_for_duplicate(self) -> bool:
-        """The registration from before a restart expires with its session; that of another broker stays."""
+        """Return whether to keep waiting. Our registration from before a restart expires, but another broker's stays."""
         now = self._clock.monotonic_ms()
         if self._duplicate_since_ms is None:
             self._duplicate_since_ms = now
@@ -191,7 +187,7 @@ class Lifecycle:
         return now - self._duplicate_since_ms < self._registration_timeout_ms
 
     def _heard(self, response: BrokerHeartbeatResponse) -> None:
-        self._under_way = False
+        self._in_flight = False
         code = error_of(response.error_code)
         if self.phase is Phase.STOPPED:
             return
@@ -216,7 +212,7 @@ class Lifecycle:
             self._next(0 if self._has_update else self._interval_ms)
 
     def _heard_while_stopping(self, code: ErrorCode, response: BrokerHeartbeatResponse) -> None:
-        """Without a controller nobody can give leave: the others may have stopped as well."""
+        """Stop when the controller allows it, or when none responds, since the other nodes may have stopped as well."""
         if code is ErrorCode.NONE:
             self._last_heard_ms = self._clock.monotonic_ms()
         nobody = self._clock.monotonic_ms() - self._last_heard_ms > NOBODY_MS

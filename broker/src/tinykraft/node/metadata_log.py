@@ -1,4 +1,4 @@
-"""The settings of the metadata log, `__cluster_metadata`: retention deletes nothing from it, snapshots do (`raft`)."""
+"""Defines the log settings of `__cluster_metadata`. Retention deletes nothing from it; snapshots do (`raft`)."""
 
 import uuid
 from dataclasses import dataclass
@@ -10,7 +10,7 @@ METADATA_TOPIC_ID = uuid.UUID(int=1)
 
 @dataclass
 class MetadataLogConfig:
-    """See `log.log_config`."""
+    """The `log.log_config.LogConfig` of the metadata log."""
 
     segment_bytes: int = 2**30
     segment_ms: int = 2**63 - 1

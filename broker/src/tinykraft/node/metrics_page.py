@@ -1,8 +1,8 @@
-"""The metrics of a node, under the names that monitoring of Apache Kafka knows: read from the objects that they belong to.
+"""Collects a node's metrics for Prometheus, under the names that monitoring tools for Apache Kafka expect.
 
-The names are those that the JMX exporter makes of Kafka's by its example `kafka-kraft-3_0_0.yml`. What Kafka has no name for
-begins with `tinykraft_`; `process_` is what every client library of Prometheus says of its process. Times are in milliseconds, as
-in Kafka. What they mean to those who run a broker is in docs/metrics.md.
+The names are those that the JMX exporter derives from Kafka's with its example `kafka-kraft-3_0_0.yml`. Metrics that Kafka lacks
+begin with `tinykraft_`, and those with `process_` are standard in Prometheus's client libraries. Times are in milliseconds, as in
+Kafka. docs/metrics.md explains them for operators.
 """
 
 from collections import Counter
@@ -35,7 +35,7 @@ LOGIN_EVENTS = {
 
 
 def page_of(broker: Broker, loop_delay: Summary, started_ms: int) -> Page:
-    """All metrics. `loop_delay`: see `node.monitor`; `started_ms`: when the process began, by its wall clock."""
+    """Collect all metrics. `loop_delay` comes from `node.monitor`, and `started_ms` is the wall time of the process's start."""
     page = Page()
     _requests(page, broker.acceptor)
     _logins(page, broker.acceptor)
@@ -71,12 +71,14 @@ def _broker_role(page: Page, broker: Broker) -> None:
 def _requests(page: Page, acceptor: Acceptor) -> None:
     kinds = acceptor.requests
     name, label = "kafka_network_requestmetrics", "request"
-    page.counter(f"{name}_requests_total", "Answered requests.", {api: of.total_ms.count for api, of in kinds.items()}, label)
-    total_ms = {api: of.total_ms for api, of in kinds.items()}
+    page.counter(
+        f"{name}_requests_total", "Answered requests.", {api: stats.total_ms.count for api, stats in kinds.items()}, label
+    )
+    total_ms = {api: stats.total_ms for api, stats in kinds.items()}
     page.summary(f"{name}_totaltimems", "From the last byte of a request to its response.", total_ms, label)
-    queued_ms = {api: of.queued_ms for api, of in kinds.items()}
+    queued_ms = {api: stats.queued_ms for api, stats in kinds.items()}
     page.summary(f"{name}_requestqueuetimems", "Of that, the wait for earlier requests of the connection.", queued_ms, label)
-    page.counter("tinykraft_request_bytes_total", "Bytes of requests.", {api: of.bytes for api, of in kinds.items()}, label)
+    page.counter("tinykraft_request_bytes_total", "Bytes of requests.", {api: stats.bytes for api, stats in kinds.items()}, label)
     connections = Counter(dict.fromkeys(acceptor.listeners, 0))
     connections.update(connection.listener_name for connection in acceptor.connections)
     page.gauge("tinykraft_connections", "Open connections.", connections, "listener")
@@ -88,7 +90,6 @@ def _requests(page: Page, acceptor: Acceptor) -> None:
 
 
 def _logins(page: Page, acceptor: Acceptor) -> None:
-    """By listener; one without SASL has none."""
     name = "kafka_server_socket_server_metrics"
     for event, meaning in LOGIN_EVENTS.items():
         counts = dict.fromkeys(acceptor.listeners, 0)
@@ -113,9 +114,9 @@ def _traffic(page: Page, replicas: ReplicaManager) -> None:
 
 
 def _partitions(page: Page, replicas: ReplicaManager, others: Iterable[int], now_ms: int) -> None:
-    """One pass over all partitions. There may be 10,000 of them, and the event loop waits: most cost next to nothing."""
+    """Add the partition metrics in one cheap pass, since there may be 10,000 partitions and the event loop waits."""
     leaders = under_replicated = under_minimum = reassigning = max_lag = 0
-    # By follower: for how long it lacks something, in the partition where that is longest.
+    # By follower: its longest lag in any partition, in milliseconds.
     behind = dict.fromkeys(others, 0)
     for partition in replicas.partitions.values():
         leader = partition.leader
@@ -149,19 +150,21 @@ def _partitions(page: Page, replicas: ReplicaManager, others: Iterable[int], now
 
 
 def _stable_offsets(page: Page, broker: Broker) -> None:
-    """Of the partitions led here that have had a transaction."""
-    led = {key: one for key, one in broker.services.replicas.partitions.items() if one.is_leader and one.log.has_transactions}
-    led = {key: one for key, one in led.items() if not one.log.is_rebuilding_producers}
-    lags = {key: one.high_watermark - one.last_stable_offset for key, one in led.items()}
+    led = {
+        key: partition
+        for key, partition in broker.services.replicas.partitions.items()
+        if partition.is_leader and partition.log.has_transactions
+    }
+    led = {key: partition for key, partition in led.items() if not partition.log.is_rebuilding_producers}
+    lags = {key: partition.high_watermark - partition.last_stable_offset for key, partition in led.items()}
     page.gauge_by_partition("kafka_cluster_partition_laststableoffsetlag", "Offsets that open transactions hold back.", lags)
     late_ms = broker.world.clock.wall_ms() - broker.config.transaction_max_timeout_ms - LATE_TRANSACTION_BUFFER_MS
-    late = sum(one.log.producers.has_late_transaction(late_ms) for one in led.values())
+    late = sum(partition.log.producers.has_late_transaction(late_ms) for partition in led.values())
     name = "kafka_server_replicamanager_partitionswithlatetransactionscount"
     page.gauge(name, "Partitions led here with a transaction that no coordinator has ended in time.", late)
 
 
 def _transactions(page: Page, coordinator: TransactionCoordinator) -> None:
-    """Of the transactional ids that this node coordinates."""
     metrics, shards = coordinator.metrics, coordinator.runtime.machines.values()
     deliveries = [ending.markers for shard in shards for ending in shard.endings.values()]
     page.gauge("tinykraft_transactional_ids", "Ids coordinated here.", sum(len(shard.transactions) for shard in shards))
@@ -172,7 +175,7 @@ def _transactions(page: Page, coordinator: TransactionCoordinator) -> None:
     page.counter("tinykraft_transactions_total", "Completed transactions.", outcomes, "outcome")
     page.counter("tinykraft_transaction_timeouts_total", "Transactions that were aborted for their time-out.", metrics.timeouts)
     name = "kafka_coordinator_transaction_transactionmarkerchannelmanager"
-    unsent, unwritten = sum(bool(one.unsent) for one in deliveries), sum(not one.remaining for one in deliveries)
+    unsent, unwritten = sum(bool(markers.unsent) for markers in deliveries), sum(not markers.remaining for markers in deliveries)
     page.gauge(f"{name}_unknowndestinationqueuesize", "Transactions with a marker that no leader has taken.", unsent)
     page.gauge(f"{name}_logappendretryqueuesize", "Transactions that lack only their last record.", unwritten)
     name = "kafka_server_transaction_coordinator_metrics_partition_load_time_max"
@@ -180,7 +183,6 @@ def _transactions(page: Page, coordinator: TransactionCoordinator) -> None:
 
 
 def _share_partitions(page: Page, broker: Broker) -> None:
-    """Of the partitions led here, for all share groups together."""
     manager = broker.services.share_partitions_in_use
     name = "kafka_server_sharesessioncache"
     page.gauge(f"{name}_sharesessionscount", "Share sessions.", manager.sessions.count if manager else 0)
@@ -195,10 +197,9 @@ def _share_partitions(page: Page, broker: Broker) -> None:
 
 
 def _share_states(page: Page, broker: Broker) -> None:
-    """Of the share coordinator here, and of what this node asks of any."""
     persister = broker.services.persister_in_use
     shards = persister.coordinator.runtime.machines.values() if persister else ()
-    page.gauge("tinykraft_share_states", "Share partitions whose state is kept here.", sum(len(one.states) for one in shards))
+    page.gauge("tinykraft_share_states", "Share partitions whose state is kept here.", sum(len(shard.states) for shard in shards))
     name = "kafka_server_share_coordinator_metrics_write_total"
     page.counter(name, "Changes that leaders have asked to store.", persister.coordinator.writes if persister else 0)
     retries = persister.retries if persister else 0
@@ -206,21 +207,19 @@ def _share_states(page: Page, broker: Broker) -> None:
 
 
 def _groups(page: Page, manager: GroupManager) -> None:
-    """Of the groups that this node coordinates."""
     shards = [coordinator.shard for coordinator in manager.runtime.machines.values()]
     counts = Counter((group.type, group.state) for shard in shards for group in shard.groups.values())
     name = "kafka_server_group_coordinator_metrics"
-    by_type = {kind.value: sum(count for (one, _), count in counts.items() if one is kind) for kind in GroupType}
+    by_type = {kind.value: sum(count for (group_type, _), count in counts.items() if group_type is kind) for kind in GroupType}
     page.gauge(f"{name}_group_count", "Groups coordinated here.", by_type, "protocol")
     for kind, states in GROUP_STATES.items():
         by_state = Counter(dict.fromkeys(states, 0))
-        by_state.update({state.lower(): count for (one, state), count in counts.items() if one is kind})
+        by_state.update({state.lower(): count for (group_type, state), count in counts.items() if group_type is kind})
         page.gauge(f"{name}_{kind}_group_count", f"The {kind} groups coordinated here.", by_state, "state")
         page.counter(f"{name}_{kind}_group_rebalance_count", f"New epochs of {kind} groups.", manager.rebalances[kind])
 
 
 def _cluster(page: Page, broker: Broker) -> None:
-    """What every controller knows."""
     image = broker.metadata.image
     partitions = [topic.partitions for topic in image.topics.values()]
     fenced = sum(known.fenced for known in image.brokers.values())
@@ -230,7 +229,7 @@ def _cluster(page: Page, broker: Broker) -> None:
     page.gauge(f"{name}_fencedbrokercount", "Brokers that are registered and do not serve.", fenced)
     page.gauge(f"{name}_globaltopiccount", "Topics of the cluster.", len(image.topics))
     page.gauge(f"{name}_globalpartitioncount", "Partitions of the cluster.", sum(map(len, partitions)))
-    offline = sum(one.leader < 0 for those in partitions for one in those.values())
+    offline = sum(partition.leader < 0 for by_index in partitions for partition in by_index.values())
     page.gauge(f"{name}_offlinepartitionscount", "Partitions of the cluster without a leader.", offline)
     name = "kafka_controller_controllerstats_uncleanleaderelections_total"
     page.counter(name, "Leaders that this controller has elected from outside ISR and ELR.", broker.controller.unclean_elections)

@@ -1,6 +1,6 @@
-"""Serves the metrics of one node over HTTP, and measures meanwhile how late its event loop is.
+"""Serves a node's metrics over HTTP, and measures the delay of its event loop.
 
-Only a node that is asked for them has this timer: simulated ones run as without.
+Only a node with a metrics address has this timer, so it does not affect simulated nodes.
 """
 
 from tinykraft.clock.port import Timer
@@ -11,30 +11,27 @@ from tinykraft.server.metrics_listener import MetricsListener
 from tinykraft.storage.port import Lane
 
 SAMPLE_MS = 200
-# In a lull a late loop keeps nobody waiting.
+# While the broker is idle, a late loop delays nobody, so it is sampled less often.
 QUIET_SAMPLE_MS = 1000
-# Quantiles are about the last period and the one under way.
+# Quantiles cover the previous period and the current one.
 PERIOD_MS = 60_000
 
 
 class Monitor:
-    """Serves a node's metrics over HTTP from `start` on, and measures the delay of its event loop.
-
-    It binds `address` at once, and raises OSError if that fails.
-    """
+    """Binds `address` at once, or raises OSError, and serves metrics from `start` on."""
 
     def __init__(self, broker: Broker, address: tuple[str, int]) -> None:
         self._broker = broker
         self._clock = broker.world.clock
         self._loop_delay = Summary()
         self._started_ms = self._clock.wall_ms()
-        self._turned_ms = 0
+        self._rotated_ms = 0
         self._timer: Timer | None = None
         self.listener = MetricsListener(broker.world.network, self._clock, *address, self._text)
 
     def start(self) -> None:
-        """The broker has all its parts."""
-        self._turned_ms = self._clock.monotonic_ms()
+        """Start to serve and to sample. Call this after the broker has created all its parts."""
+        self._rotated_ms = self._clock.monotonic_ms()
         self._schedule()
         self.listener.accept()
 
@@ -54,16 +51,15 @@ class Monitor:
     def _sample(self, due_ms: int) -> None:
         now = self._clock.monotonic_ms()
         self._loop_delay.observe(max(0, now - due_ms))
-        if now - self._turned_ms >= PERIOD_MS:
-            self._turned_ms = now
+        if now - self._rotated_ms >= PERIOD_MS:
+            self._rotated_ms = now
             self._rotate()
         self._schedule()
 
     def _rotate(self) -> None:
-        """Begin a new period for everything that has quantiles."""
         self._loop_delay.rotate()
         for lane in Lane:
             self._broker.world.storage.fsync_times(lane).rotate()
-        for of in self._broker.acceptor.requests.values():
-            of.queued_ms.rotate()
-            of.total_ms.rotate()
+        for metrics in self._broker.acceptor.requests.values():
+            metrics.queued_ms.rotate()
+            metrics.total_ms.rotate()

@@ -1,4 +1,4 @@
-"""What the system knows of this process: its open files, its memory, its processor time."""
+"""Reads this process's open files, resident memory and CPU time from the operating system, for the metrics page."""
 
 import os
 import resource
@@ -6,19 +6,19 @@ from pathlib import Path
 
 from tinykraft.storage.real import descriptor_limit
 
-# Linux has both, macOS the first alone.
+# Linux has both paths, and macOS only the first.
 DESCRIPTORS, MEMORY = Path("/dev/fd"), Path("/proc/self/statm")
 
 
 def open_files() -> int:
     try:
-        return len(os.listdir(DESCRIPTORS)) - 1  # The listing itself has one.
-    except OSError:  # There is none left for it.
+        return len(os.listdir(DESCRIPTORS)) - 1  # The listing itself uses a descriptor.
+    except OSError:  # No descriptor is left for the listing.
         return descriptor_limit()
 
 
 def resident_bytes() -> int:
-    """0 when the system does not say."""
+    """Return the resident set size, or 0 if the system does not report it."""
     try:
         return int(MEMORY.read_text().split()[1]) * resource.getpagesize()
     except OSError:

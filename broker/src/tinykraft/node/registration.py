@@ -1,7 +1,7 @@
-"""The registrations of a node, as a broker and as a controller: its advertised endpoints and features.
+"""Builds a node's registrations as a broker and as a controller, with its advertised endpoints and supported features.
 
-A controller registers so that clients of a controller can find the others (KIP-919); the quorum itself uses only
-its set of voters. Source: ``ListenerInfo``, ``ControllerRegistrationManager``.
+A controller registers so that clients of one controller can find the others (KIP-919); the quorum itself uses only its set of
+voters. Source: ``ListenerInfo``, ``ControllerRegistrationManager``.
 """
 
 import logging
@@ -22,11 +22,11 @@ from tinykraft.server.services import Controller
 
 log = logging.getLogger("tinykraft.node")
 CONTROLLER_REGISTRATION_VERSION = 0
-# After a refusal: nobody but tools needs the registration of a controller.
+# The backoff after an error. It can be long, since only tools need a controller's registration.
 RETRY_MS = 500
 # A static quorum rejects a controller that is not among its voters, until it is made dynamic.
 REJECTED_RETRY_MS = 5000
-# Where a listener is advertised that is bound to every address.
+# A listener on one of these hosts is bound to every address, and cannot be advertised as it is.
 EVERY_ADDRESS = frozenset({"", "0.0.0.0", "::"})
 LOCAL_HOST = "localhost"
 
@@ -38,12 +38,12 @@ def registration_request(
     incarnation_id: uuid.UUID,
     previous_broker_epoch: int,
 ) -> BrokerRegistrationRequest:
-    """`ports`: what each listener is bound to, for those that asked for any free port."""
-    # Other nodes would look for their leader on their own machine.
+    """Build the broker's registration. `ports` has the bound ports, for the listeners that asked for any free one."""
+    # Only a node that is alone may advertise localhost. Other nodes would look for their leader on their own machine.
     known_as = LOCAL_HOST if config.is_alone else _own_host(config)
     listeners = [
         Listener(name=name, host=host, port=port, security_protocol=config.security_protocol(name).id)
-        for name, host, port in _advertised(config, [one.name for one in config.broker_listeners], ports, known_as)
+        for name, host, port in _advertised(config, [endpoint.name for endpoint in config.broker_listeners], ports, known_as)
     ]
     return BrokerRegistrationRequest(
         broker_id=config.node_id,
@@ -63,7 +63,7 @@ def registration_request(
 def controller_registration_request(
     config: BrokerConfig, ports: Mapping[str, int], incarnation_id: uuid.UUID
 ) -> controllers.ControllerRegistrationRequest:
-    """A controller that is bound to every address is where `controller.quorum.voters` says it is."""
+    """Build the controller's registration. One bound to every address advertises its host in `controller.quorum.voters`."""
     return controllers.ControllerRegistrationRequest(
         controller_id=config.node_id,
         incarnation_id=incarnation_id,
@@ -86,7 +86,7 @@ def _own_host(config: BrokerConfig) -> str:
 def _advertised(
     config: BrokerConfig, names: Iterable[str], ports: Mapping[str, int], known_as: str
 ) -> Iterator[tuple[str, str, int]]:
-    """Name, host and port of these listeners as others reach them; `known_as` is this machine."""
+    """Yield the advertised name, host and port of these listeners. `known_as` is this machine's host name."""
     for name in names:
         advertised = config.advertised[name]
         host = known_as if advertised.host in EVERY_ADDRESS else advertised.host
@@ -94,7 +94,7 @@ def _advertised(
 
 
 class ControllerRegistration:
-    """Makes this node's controller known once in each of its lives. It follows the image (`metadata.publisher`)."""
+    """Registers this node's controller once in each incarnation. It subscribes to the metadata (`metadata.publisher`)."""
 
     def __init__(
         self, clock: Clock, controller: Controller, request: Callable[[], controllers.ControllerRegistrationRequest]
@@ -130,7 +130,6 @@ class ControllerRegistration:
         self._controller.submit(self._request(), CONTROLLER_REGISTRATION_VERSION, self._on_response)
 
     def stop(self) -> None:
-        """Say nothing more."""
         self._stopped = True
         if self._timer is not None:
             self._timer.cancel()

@@ -1,6 +1,6 @@
-"""A broker on this machine: the loop, the real implementations of the seam, signals, and the end of the process.
+"""Runs a node as a real process: the event loop, the real clock, disk and network, signal handling, and the exit.
 
-Owns what `tinykraft start` and `tinykraft.testing` share. A second signal during a stop ends the process at once. So does an
+`tinykraft start` and `tinykraft.testing` share this code. A second signal during a stop ends the process at once. So does an
 uncaught exception (`fault_handler`), in a callback of the loop or in a thread.
 """
 
@@ -39,11 +39,10 @@ END_TIMEOUT_S = 10
 
 
 class StartError(Exception):
-    """The broker could not be started, or had to end; one line that says why."""
+    """The broker could not start, or had to stop. The message is one line that says why."""
 
 
 def real_world(loop: asyncio.AbstractEventLoop) -> World:
-    """The real implementations."""
     return World(RealClock(loop), Randomness(), RealStorage(loop.call_soon_threadsafe), RealNetwork(loop))
 
 
@@ -57,9 +56,9 @@ async def serve(
     metrics: Address | None = None,
     short_waits: bool = False,
 ) -> None:
-    """Run a broker until `stop` is set. Raises StartError if it cannot start, or fails: its log directory, or a callback.
+    """Run a broker until `stop` is set. Raises StartError if it cannot start, or its log directory or a callback fails.
 
-    `metrics`: where its metrics are served, if anywhere. `short_waits`: see `replication.lull`.
+    `metrics` is the address at which to serve metrics, if any. `replication.lull` explains `short_waits`.
     """
     loop = asyncio.get_running_loop()
     fatal: list[str] = []
@@ -93,15 +92,15 @@ async def serve(
             broker.stop(stopped.set)
             await stopped.wait()
     if fatal:
-        # Nothing can be promised about the directory: no clean marker, no flush. What was acknowledged is in its files.
+        # The directory cannot be trusted, so write no clean marker and do not flush. Acknowledged records are in its files.
         broker.abandon(fatal[0])
-        await asyncio.sleep(0)  # Closed sockets leave at the next turn of the loop.
+        await asyncio.sleep(0)  # Closed sockets are released in the next turn of the loop.
         raise StartError(fatal[0])
 
 
 @contextlib.contextmanager
 def _monitored(broker: Broker, address: Address | None) -> Iterator[Callable[[], None]]:
-    """Serve the metrics of a broker from the call of what is yielded on; raises StartError if the address is taken."""
+    """Bind the metrics address, and yield a function that starts serving. Raises StartError if the address is in use."""
     if address is None:
         yield lambda: None
         return
@@ -119,7 +118,7 @@ def _monitored(broker: Broker, address: Address | None) -> Iterator[Callable[[],
 
 
 def _report_threads_to(loop: asyncio.AbstractEventLoop) -> None:
-    """Raise what ends a thread of this process again in a callback of the loop."""
+    """Re-raise the uncaught exception of any thread in a callback of the loop, so that it stops the node."""
 
     def hook(thread: threading.ExceptHookArgs) -> None:
         def fail() -> None:
@@ -134,7 +133,7 @@ def _report_threads_to(loop: asyncio.AbstractEventLoop) -> None:
 
 
 def run_loop(main: Coroutine[Any, Any, None]) -> None:
-    """Run it on uvloop, or without uvloop on asyncio's own loop: slower, and otherwise the same."""
+    """Run a coroutine on uvloop or, if that is not installed, on asyncio's own slower loop."""
     getattr(uvloop, "run", asyncio.run)(main)
 
 
@@ -151,9 +150,9 @@ def run(
     sys.setswitchinterval(SWITCH_INTERVAL_S)
     freezer, thresholds = Freezer(), gc.get_threshold()
     gc.callbacks.append(freezer)
-    # Before the world is made: logs and connections each take their share of it.
+    # Raise the limit before the world is created, where logs and connections each take their share of it.
     log.info("this process can open %d files", raise_descriptor_limit())
-    # Ends the process when the loop of a broker that has failed does not end: it waits for its threads.
+    # This kills the process if the loop of a failed broker does not end, because it waits for its threads.
     failed = threading.Timer(END_TIMEOUT_S, os._exit, (1,))
     failed.daemon = True
     thread_hook = threading.excepthook

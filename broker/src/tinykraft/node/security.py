@@ -1,6 +1,6 @@
-"""What secures a node: TLS and SASL of its listeners and of its connections to other nodes, and its authorizer.
+"""Sets up a node's security: TLS and SASL for its listeners and its connections to other nodes, and its authorizer.
 
-A node imports only those of the three that it uses.
+Each of the three is imported only if the node uses it.
 """
 
 from collections.abc import Callable
@@ -22,10 +22,7 @@ if TYPE_CHECKING:
 
 
 class NodeSecurity:
-    """A node's TLS, SASL and authorizer.
-
-    `tls` and `sasl` are keyed by listener name. Raises ConfigError if the stores or users cannot be used.
-    """
+    """`tls` and `sasl` are keyed by listener name. The constructor raises ConfigError if stores or users are unusable."""
 
     def __init__(
         self, config: BrokerConfig, slices: Slices, storage: Storage, randomness: Randomness, metadata: MetadataPublisher
@@ -41,7 +38,7 @@ class NodeSecurity:
         self.tls[listener].check(changed)
 
     def _link(self, listener: str, config: BrokerConfig, randomness: Randomness) -> LinkSecurity:
-        """For connections to this listener of other nodes: as in Kafka, with the settings that it has on this node."""
+        """Return the set-up for connections to this listener of other nodes. As in Kafka, it uses this node's settings for it."""
         login = None
         if listener in config.sasl_listener_names:
             from tinykraft.sasl.listeners import login_of  # noqa: PLC0415 - loaded only when needed

@@ -1,4 +1,4 @@
-"""Makes a node's share coordinator, on `__share_group_state`, and the persister that asks it and those of other nodes."""
+"""Creates a node's share coordinator on `__share_group_state`, and the persister that calls it and those of other nodes."""
 
 from contextlib import suppress
 
@@ -12,7 +12,7 @@ from tinykraft.server.services import BrokerServices
 from tinykraft.share.coordinator import ShareCoordinator
 from tinykraft.share.persister import StatePersister
 
-# Kafka starts with any size for this topic, but no topic may have less.
+# Kafka accepts any segment size in the broker setting, but a topic may not have less than this.
 SEGMENT_BYTES_MIN = 2**20
 
 
@@ -24,7 +24,7 @@ def make_persister(services: BrokerServices) -> StatePersister:
 
 
 def share_state_topic(config: BrokerConfig) -> InternalTopic:
-    """Neither compacted nor expired, whatever the broker's defaults are: only its coordinator knows what may go."""
+    """Describe the topic. It has neither compaction nor retention, since only its coordinator knows what can be deleted."""
     settings = {
         "cleanup.policy": "delete",
         "compression.type": "producer",
@@ -45,7 +45,7 @@ def share_state_topic(config: BrokerConfig) -> InternalTopic:
 
 
 class NodeShareStateLog(NodeCoordinatorLog):
-    """The port `ShareStateLog`, on this node's partitions."""
+    """Implements `ShareStateLog` on this node's partitions."""
 
     def when_durable(self, partition: int, done: Done) -> None:
         found = self._replicas.partitions.get((self.name, partition))
@@ -55,6 +55,6 @@ class NodeShareStateLog(NodeCoordinatorLog):
             found.log.flush_soon(lambda error: done(ErrorCode.NONE if error is None else ErrorCode.NOT_COORDINATOR))
 
     def delete_before(self, partition: int, offset: int) -> None:
-        # The log reports a disk that refuses, and the next trim tries again.
+        # The log itself reports a disk error, and the next trim retries.
         with suppress(KafkaError):
             self._replicas.delete_before(self._replicas.find(self.name, partition), offset)

@@ -13,8 +13,6 @@ PRODUCER_EXPIRATION_CHECK_MS = 600_000
 
 
 class Upkeep:
-    """One timer per task."""
-
     def __init__(
         self,
         config: BrokerConfig,
@@ -28,7 +26,7 @@ class Upkeep:
         self._clock = clock
         self._config = config
         self._timers: dict[int, Timer] = {}
-        # The interval of each task under some settings, and the task.
+        # Pairs of a function that returns the interval from the settings, and the task.
         self._tasks: list[tuple[Callable[[BrokerConfig], int], Callable[[], None]]] = [
             (lambda config: config.log_flush_offset_checkpoint_interval_ms, logs.flush_soon),
             (lambda config: config.replica_high_watermark_checkpoint_interval_ms, replicas.checkpoint_high_watermarks),
@@ -43,7 +41,7 @@ class Upkeep:
             ]
 
     def reconfigure(self, config: BrokerConfig) -> None:
-        """Obey other settings from now on; an interval that has changed begins anew."""
+        """Apply changed settings. A task whose interval has changed restarts its timer."""
         before, self._config = self._config, config
         for number, (interval_ms, _) in enumerate(self._tasks):
             if number in self._timers and interval_ms(before) != interval_ms(config):

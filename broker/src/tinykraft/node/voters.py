@@ -1,4 +1,4 @@
-"""The voters that a node starts with: those of its settings, or those that formatting wrote for a dynamic quorum (KIP-853).
+"""Determines the quorum voters that a node starts with: from its settings, or as formatted for a dynamic quorum (KIP-853).
 
 Voters in the log directory take precedence over the settings (`raft.voter_history`). Source: ``Formatter``.
 """
