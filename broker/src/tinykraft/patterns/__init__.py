@@ -1,1 +1,1 @@
-"""Regular expressions from clients, in RE2's syntax as in Kafka. Python's `re` could hold the loop for ever (docs/adr/0054)."""
+"""Matches clients' regular expressions, in RE2's syntax as in Kafka. Python's `re` could block the event loop (docs/adr/0054)."""

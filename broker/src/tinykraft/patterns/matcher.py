@@ -27,10 +27,7 @@ class Pattern:
         self._work = 0
 
     def matches(self, text: str) -> Steps[bool]:
-        """Return whether the whole text matches, yielding between steps.
-
-        Work is counted across calls, so a caller with many short texts need not yield itself.
-        """
+        """Return whether the whole text matches, in steps. Work adds up across calls, so callers need not yield too."""
         ways, before = START, ""
         # The empty string stands for the end of the text. Only the accepting state, at the program's end, survives it.
         for character in (*text, ""):

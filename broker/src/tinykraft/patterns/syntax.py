@@ -1,7 +1,7 @@
-"""Translates a pattern into a program for `matcher`. Groups capture nothing, so greedy and lazy repetitions are the same.
+"""Compiles a regular expression in RE2's syntax into an NFA program for `matcher`, by Thompson's construction.
 
-Bounds: `LENGTH_MAX`, `SIZE_MAX`, `DEPTH_MAX`, `REPEAT_MAX`. Not done: Unicode scripts such as Greek, which Python has no
-table of. Source: RE2's syntax, and Thompson's construction.
+Groups capture nothing, so greedy and lazy repetitions are equivalent. Unicode scripts such as Greek are not supported, because
+Python has no table of them. The constants below limit the size of a pattern.
 """
 
 import re
@@ -10,7 +10,7 @@ import unicodedata
 from collections.abc import Callable
 from typing import NamedTuple, NoReturn
 
-# The characters of a pattern, which is translated within one slice; and the instructions, which one character may all visit.
+# The most characters of a pattern, which is compiled in one time slice, and instructions, which one character may all visit.
 LENGTH_MAX, SIZE_MAX = 2000, 5000
 DEPTH_MAX, REPEAT_MAX = 100, 1000
 WORD = frozenset(string.ascii_letters + string.digits + "_")
@@ -32,7 +32,7 @@ POSIX_CLASSES = {
     "xdigit": frozenset(string.hexdigits),
 }
 CONTROLS = {"a": "\a", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v"}
-# By the characters before and after a position; "" beyond either end.
+# Zero-width assertions, as tests of the characters before and after a position. "" stands for either end of the text.
 POSITIONS: dict[str, Callable[[str, str], bool]] = {
     r"\A": lambda before, after: before == "",
     r"\z": lambda before, after: after == "",
@@ -41,7 +41,7 @@ POSITIONS: dict[str, Callable[[str, str], bool]] = {
     "^": lambda before, after: before in ("", "\n"),
     "$": lambda before, after: after in ("", "\n"),
 }
-# The tokens. None of them makes `re` go back more than once.
+# The tokens of a pattern. None of them makes `re` backtrack more than once.
 POSITION = re.compile(r"\\[AzbB]|[$^]")
 REPETITION = re.compile(r"(?:([*+?])|\{(0|[1-9][0-9]{0,8})(,(0|[1-9][0-9]{0,8})?)?\})\??")
 FLAGS = re.compile(r"\(\?([imsU]*)(?:-([imsU]+))?([:)])")
@@ -56,11 +56,11 @@ Test = Callable[[str], bool]
 
 
 class PatternError(ValueError):
-    """The text is no pattern, or too large a one."""
+    """The pattern is malformed, unsupported or too large."""
 
 
 class Instruction(NamedTuple):
-    """Takes a character that passes `takes`, or else goes on at all `offsets` from itself if the position passes `at`."""
+    """Consumes a character that passes `takes`, or else jumps to all relative `offsets` if the assertion `at` holds."""
 
     offsets: tuple[int, ...] = (1,)
     takes: Test | None = None
@@ -71,10 +71,7 @@ Program = list[Instruction]
 
 
 def translate(pattern: str) -> Program:
-    """A text matches when it can lead from the first instruction to just behind the last.
-
-    Raises PatternError if the pattern is malformed or unsupported.
-    """
+    """Compile a pattern, or raise PatternError. A text matches if it leads from the first instruction to just past the last."""
     if len(pattern) > LENGTH_MAX:
         raise PatternError(f"it has {len(pattern)} characters, more than {LENGTH_MAX}")
     parser = _Parser(pattern)
@@ -90,8 +87,8 @@ class _Parser:
         self.position = 0
         self.flags: frozenset[str] = frozenset()
 
-    def fail(self, why: str) -> NoReturn:
-        raise PatternError(f"{why}, at position {self.position}")
+    def fail(self, reason: str) -> NoReturn:
+        raise PatternError(f"{reason}, at position {self.position}")
 
     def _check_size(self, size: int) -> None:
         if size > SIZE_MAX:
@@ -131,7 +128,7 @@ class _Parser:
 
     def _sequence(self, depth: int) -> Program:
         program: Program = []
-        # Where the piece begins that a repetition would repeat.
+        # The start of the piece that a following repetition would apply to.
         last: int | None = None
         while self._peek() not in ("", "|", ")"):
             if repetition := self._take(REPETITION):
@@ -160,7 +157,7 @@ class _Parser:
         return [*(piece * low if low else optional), Instruction((-len(piece), 1))]
 
     def _pieces(self, depth: int) -> list[Program]:
-        """One, but for quoted text and flags."""
+        """Parse the next atom. That is one piece, but quoted text gives one per character, and a flag group none."""
         if quoted := self._take(QUOTED):
             return [[Instruction(takes=self._folded(character.__eq__))] for character in quoted[1]]
         if position := self._take(POSITION):
@@ -234,7 +231,9 @@ class _Parser:
         return CONTROLS.get(character, character) if escaped else character
 
     def _folded(self, test: Test, *, negated: bool = False) -> Test:
-        """With the flag i, a character passes when it does in either case."""
+        """Wrap a character test with negation and, under the flag `i`, case folding."""
         if "i" not in self.flags:
             return lambda character: test(character) != negated
-        return lambda one: any(len(case) == 1 and test(case) for case in (one, one.lower(), one.upper())) != negated
+        return lambda character: (
+            any(len(case) == 1 and test(case) for case in (character, character.lower(), character.upper())) != negated
+        )
