@@ -767,14 +767,14 @@ class RaftCore:
 
     def _request(self, kind: Kind, peer: int = NOBODY) -> Request:
         log, timing, voters = self.log, self.timing, self.voter_set.voters
-        theirs = voters[peer].directory_id if peer in voters else NO_DIRECTORY
+        voter_directory_id = voters[peer].directory_id if peer in voters else NO_DIRECTORY
         if kind is Vote:
             pre_vote = self.role is Role.PROSPECTIVE
-            return Vote(self.node_id, self.epoch, log.last_epoch, log.end_offset, pre_vote, self.directory_id, theirs)
+            return Vote(self.node_id, self.epoch, log.last_epoch, log.end_offset, pre_vote, self.directory_id, voter_directory_id)
         if kind is BeginEpoch:
-            return BeginEpoch(self.node_id, self.epoch, theirs)
+            return BeginEpoch(self.node_id, self.epoch, voter_directory_id)
         if kind is EndEpoch:
-            directory_ids = tuple(voters[one].directory_id for one in self.successors if self.voter_set.is_dynamic)
+            directory_ids = tuple(voters[successor].directory_id for successor in self.successors if self.voter_set.is_dynamic)
             return EndEpoch(self.node_id, self.epoch, self.successors, directory_ids)
         return Fetch(
             self.node_id,
@@ -842,6 +842,6 @@ class RaftCore:
             self.requests.pause(peer, now + ASK_AGAIN_MS)
             self._on_vote_response(peer, response, now)
         else:
-            told_ms = self.timing.begin_epoch_ms if isinstance(request, BeginEpoch) else 2 * self.timing.election_timeout_ms
-            self.requests.pause(peer, now + told_ms)
+            pause_ms = self.timing.begin_epoch_ms if isinstance(request, BeginEpoch) else 2 * self.timing.election_timeout_ms
+            self.requests.pause(peer, now + pause_ms)
         return None

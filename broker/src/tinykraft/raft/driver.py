@@ -87,8 +87,6 @@ FAREWELL_MS = 200
 
 
 class World(Protocol):
-    """The node's interfaces to the outside world, which the simulation replaces."""
-
     @property
     def clock(self) -> Clock: ...
 
@@ -286,10 +284,10 @@ class RaftDriver(Requests):
         self._wake()
         return info.last_offset
 
-    def _give_up_leading(self, why: str) -> None:
+    def _give_up_leading(self, reason: str) -> None:
         """Resign after a disk error so that another voter can lead. A sole voter keeps leading."""
         if self.core.peers:
-            log.error("node %d resigns as the leader of the quorum: %s", self.core.node_id, why)
+            log.error("node %d resigns as the leader of the quorum: %s", self.core.node_id, reason)
             self.clock.call_soon(self._resign)
 
     def _resign(self) -> None:
@@ -350,7 +348,7 @@ class RaftDriver(Requests):
         core = self.core
         if not core.is_sole_voter or (request.cluster_id, request.voter_id) != (self.wire.cluster_id, core.node_id):
             return False
-        directories = {one.voter_directory_id for topic in request.topics for one in topic.partitions}
+        directories = {data.voter_directory_id for topic in request.topics for data in topic.partitions}
         if directories <= {NO_DIRECTORY, core.directory_id}:
             return False
         context.respond(refusal(request, ErrorCode.INVALID_VOTER_KEY))

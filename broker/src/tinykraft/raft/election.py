@@ -4,8 +4,6 @@ from collections.abc import Container
 
 
 class Tally:
-    """The voters' responses to one round of Vote requests."""
-
     def __init__(self, voters: tuple[int, ...]) -> None:
         self._voters = voters
         self._votes: dict[int, bool] = {}

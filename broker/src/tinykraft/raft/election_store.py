@@ -63,7 +63,7 @@ class ElectionStore:
     def stored_voters(self) -> tuple[int, ...]:
         """Return the static voters with which this node last ran; none if the file does not say. `read` reports damage."""
         try:
-            return tuple(one["voterId"] for one in json.loads(self._storage.read(self._path))["currentVoters"])
+            return tuple(voter["voterId"] for voter in json.loads(self._storage.read(self._path))["currentVoters"])
         except (FileNotFoundError, ValueError, KeyError, TypeError):
             return ()
 

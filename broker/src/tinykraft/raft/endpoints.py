@@ -27,10 +27,12 @@ def own_endpoints(config: BrokerConfig, ports: Mapping[str, int], known_as: str 
         hosts += [host for host, _ in config.quorum_bootstrap_servers]
     if config.is_broker and config.inter_broker_listener_name in advertised:
         hosts.append(advertised[config.inter_broker_listener_name].host)
-    host = next((one for one in hosts if one not in ANY_HOST), config.host_name)
+    host = next((candidate for candidate in hosts if candidate not in ANY_HOST), config.host_name)
     return tuple(
-        Endpoint(one.name, host if one.host in ANY_HOST else one.host, one.port or ports.get(one.name, 0))
-        for one in (advertised[name] for name in config.controller_listener_names if name in advertised)
+        Endpoint(
+            listener.name, host if listener.host in ANY_HOST else listener.host, listener.port or ports.get(listener.name, 0)
+        )
+        for listener in (advertised[name] for name in config.controller_listener_names if name in advertised)
     )
 
 
@@ -40,12 +42,12 @@ def moved_addresses(config: BrokerConfig, voters: VoterSet, listener_name: str) 
     Voters report new addresses to the leader, so a quorum that has moved or was copied as a whole needs this to elect one. In any
     other case the setting is a leftover of the static quorum, and is ignored as by Kafka.
     """
-    configured = {one.node_id: (one.host, one.port) for one in config.voters}
+    configured = {voter.node_id: (voter.host, voter.port) for voter in config.voters}
     if configured.keys() != voters.voters.keys():
         return {}
     if (own := voters.voters.get(config.node_id)) is not None and config.advertised.get(listener_name) in own.endpoints:
         return {}  # This node is where the log says, so it is the setting that is out of date.
-    moved = {voter.address(listener_name): configured[one] for one, voter in voters.voters.items()}
+    moved = {voter.address(listener_name): configured[node_id] for node_id, voter in voters.voters.items()}
     return moved if moved.keys().isdisjoint(configured.values()) else {}
 
 
@@ -79,8 +81,12 @@ class AddressBook:
             self._update()
 
     def _combined(self) -> dict[int, Address]:
-        listed = {one.node_id: at for one in self._voters.voters.values() if (at := one.address(self._listener_name)) and at[0]}
-        listed = {one: self._moved.get(address, address) for one, address in listed.items()}
+        listed = {
+            voter.node_id: address
+            for voter in self._voters.voters.values()
+            if (address := voter.address(self._listener_name)) and address[0]
+        }
+        listed = {node_id: self._moved.get(address, address) for node_id, address in listed.items()}
         current = self._leader | self._own
         # Recorded voters can be out of date on a node that lags. Configured ones are how this node is meant to reach them.
         return self.bootstrap | (listed | current if self._voters.is_dynamic else current | listed)

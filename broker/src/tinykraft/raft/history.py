@@ -91,8 +91,8 @@ class CommittedHistory:
 
     def check_probe(self, leader_id: int, epoch: int, own: BatchHeader, answer: FetchResponse) -> None:
         """Raise RaftError if the leader's batch differs from `own`. A leader that has only a snapshot of that offset passes."""
-        theirs = next((header for header, _ in iter_batches(answer.records)), None)
-        if answer.diverging is not None or (theirs is not None and theirs != own):
+        leaders = next((header for header, _ in iter_batches(answer.records)), None)
+        if answer.diverging is not None or (leaders is not None and leaders != own):
             raise RaftError(
                 f"node {leader_id} leads the quorum without the metadata that was committed at offset {own.base_offset} "
                 f"in epoch {own.partition_leader_epoch}"

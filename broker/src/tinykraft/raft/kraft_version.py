@@ -37,14 +37,17 @@ def voters_record(voters: VoterSet) -> VotersRecord:
     return VotersRecord(
         voters=[
             ResponseVoter(
-                voter_id=one.node_id,
-                voter_directory_id=one.directory_id,
-                endpoints=[raft_records.Endpoint(name=at.name, host=at.host, port=at.port) for at in one.endpoints],
+                voter_id=voter.node_id,
+                voter_directory_id=voter.directory_id,
+                endpoints=[
+                    raft_records.Endpoint(name=endpoint.name, host=endpoint.host, port=endpoint.port)
+                    for endpoint in voter.endpoints
+                ],
                 k_raft_version_feature=KRaftVersionFeature(
-                    min_supported_version=one.levels[0], max_supported_version=one.levels[1]
+                    min_supported_version=voter.levels[0], max_supported_version=voter.levels[1]
                 ),
             )
-            for one in voters.voters.values()
+            for voter in voters.voters.values()
         ]
     )
 
@@ -56,7 +59,7 @@ def quorum_records(voters: VoterSet) -> Sequence[Record]:
 
 def endpoints_of(listeners: Iterable[Any]) -> tuple[Endpoint, ...]:
     """Convert the listeners of a record or request. Each message has a class of its own for them, with the same fields."""
-    return tuple(Endpoint(one.name.upper(), one.host, one.port) for one in listeners)
+    return tuple(Endpoint(listener.name.upper(), listener.host, listener.port) for listener in listeners)
 
 
 def voter_sets(batches: Buffer) -> Iterator[tuple[int, VoterSet]]:

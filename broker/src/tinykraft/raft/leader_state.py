@@ -77,14 +77,14 @@ class QuorumLeader:
     def set_voters(self, voters: VoterSet) -> None:
         """Count these voters from now on. A replica that is added or removed keeps its progress."""
         self._voter_set = voters
-        for removed in [one for one in self.voters if one not in voters.voters]:
+        for removed in [voter_id for voter_id in self.voters if voter_id not in voters.voters]:
             self.observers.setdefault(removed, self.voters.pop(removed))
-        for one, voter in voters.voters.items():
-            if one not in self.voters:
-                observer = self.observers.get(one)
+        for voter_id, voter in voters.voters.items():
+            if voter_id not in self.voters:
+                observer = self.observers.get(voter_id)
                 is_known = observer is not None and observer.directory_id == voter.directory_id
-                self.voters[one] = self.observers.pop(one) if is_known else Progress()
-            self.voters[one].directory_id = voter.directory_id
+                self.voters[voter_id] = self.observers.pop(voter_id) if is_known else Progress()
+            self.voters[voter_id].directory_id = voter.directory_id
 
     def heard_of(self, replica_id: int, now: int, directory_id: UUID = NO_DIRECTORY) -> None:
         """Note that a voter is alive and follows this leader, without changing its acknowledged offset."""
@@ -111,9 +111,11 @@ class QuorumLeader:
             progress.observe(offset, leader_end_offset, now)
 
     def _forget_observers(self, now: int) -> None:
-        silent = [one for one, progress in self.observers.items() if now - progress.last_fetch_ms > OBSERVER_SESSION_MS]
-        for one in silent:
-            del self.observers[one]
+        silent = [
+            replica_id for replica_id, progress in self.observers.items() if now - progress.last_fetch_ms > OBSERVER_SESSION_MS
+        ]
+        for replica_id in silent:
+            del self.observers[replica_id]
         while len(self.observers) >= OBSERVERS_MAX:
             del self.observers[next(iter(self.observers))]
 
@@ -132,7 +134,7 @@ class QuorumLeader:
         others = self.majority - (self.node_id in self.voters)
         if not others:
             return None
-        times = (max(p.last_fetch_ms, self.began_ms) for voter, p in self.voters.items() if voter != self.node_id)
+        times = (max(progress.last_fetch_ms, self.began_ms) for voter, progress in self.voters.items() if voter != self.node_id)
         return sorted(times, reverse=True)[others - 1]
 
     def successors(self) -> tuple[int, ...]:

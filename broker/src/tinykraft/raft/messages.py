@@ -115,8 +115,6 @@ AnyResponse = VoteResponse | EpochResponse | FetchResponse
 
 @dataclass(frozen=True, slots=True)
 class Send:
-    """Send a request to another replica."""
-
     peer: int
     request: Request
 

@@ -52,7 +52,7 @@ class Publication:
         self._listeners: list[MetadataListener] = []
         self._pending: deque[tuple[int, Done]] = deque()
         # The leader's id and the epoch that the listeners were last told.
-        self._told = (NOBODY, -1)
+        self._announced = (NOBODY, -1)
         # The next offset to deliver, the bytes delivered so far, and the largest timestamp among them (wall time).
         self.delivered = 0
         self.delivered_bytes = 0
@@ -100,18 +100,18 @@ class Publication:
         its epoch. The driver calls this again after each delivery.
         """
         own = leader_id == self._node_id
-        if (leader_id, epoch) == self._told or (own and self.delivered < epoch_start_offset):
+        if (leader_id, epoch) == self._announced or (own and self.delivered < epoch_start_offset):
             return
-        if own and self._told[0] == self._node_id:
+        if own and self._announced[0] == self._node_id:
             # This node was re-elected, and the listeners never heard that it had stopped leading. Tell them that first, so that
             # the controller discards the uncommitted state of its previous epoch.
-            self._tell(NOBODY, epoch)
-        self._tell(leader_id, epoch)
+            self._notify(NOBODY, epoch)
+        self._notify(leader_id, epoch)
 
-    def _tell(self, leader_id: int, epoch: int) -> None:
+    def _notify(self, leader_id: int, epoch: int) -> None:
         if leader_id not in (NOBODY, self._node_id):
             log.info("node %d became a follower of node %d in quorum epoch %d", self._node_id, leader_id, epoch)
-        self._told = (leader_id, epoch)
+        self._announced = (leader_id, epoch)
         for listener in self._listeners:
             listener.handle_leader_change(leader_id, epoch)
 

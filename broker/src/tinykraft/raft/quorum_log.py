@@ -78,8 +78,8 @@ class QuorumLog:
         self._drop_old_snapshots()
 
     def _drop_old_snapshots(self) -> None:
-        for one in [one for one in self.snapshots.ids if one.end_offset < self.log.log_start_offset]:
-            self.snapshots.remove(one)
+        for snapshot in [snapshot for snapshot in self.snapshots.ids if snapshot.end_offset < self.log.log_start_offset]:
+            self.snapshots.remove(snapshot)
 
     def clean(self, now_ms: int, retention_bytes: int, retention_ms: int) -> None:
         """Delete the oldest snapshot, and the log up to the next one, while the total is too large or that snapshot too old.
@@ -88,7 +88,7 @@ class QuorumLog:
         """
         while len(self.snapshots.ids) > 1:
             oldest, following = self.snapshots.ids[:2]
-            size = self.log.size_bytes + sum(self.snapshots.size(one) for one in self.snapshots.ids)
+            size = self.log.size_bytes + sum(self.snapshots.size(snapshot) for snapshot in self.snapshots.ids)
             too_large = 0 <= retention_bytes < size
             too_old = 0 <= retention_ms < now_ms - self.snapshots.made_ms(oldest)
             if not (too_large or too_old):

@@ -39,8 +39,6 @@ NODES_SINCE = 2
 
 
 class QuorumRequestContext(Protocol):
-    """The part of a request's context that the quorum uses."""
-
     @property
     def api_version(self) -> int: ...
 
@@ -170,7 +168,7 @@ class Requests:
             outcome = quorum.DescribeQuorumResponse(error_code=ErrorCode.REQUEST_TIMED_OUT, error_message=str(outcome))
         if context.api_version < NODES_SINCE and isinstance(outcome, quorum.DescribeQuorumResponse):
             outcome.nodes = []
-            for partition in (one for topic in outcome.topics for one in topic.partitions):
+            for partition in (data for topic in outcome.topics for data in topic.partitions):
                 for replica in (*partition.current_voters, *partition.observers):
                     replica.replica_directory_id = NO_DIRECTORY
         context.respond(outcome)
@@ -188,10 +186,10 @@ class Requests:
             data.error_code = ErrorCode.NOT_LEADER_OR_FOLLOWER
         else:
             data.high_watermark = core.high_watermark
-            data.current_voters = [self._replica(one, progress) for one, progress in sorted(leader.voters.items())]
+            data.current_voters = [self._replica(replica_id, progress) for replica_id, progress in sorted(leader.voters.items())]
             for voter in data.current_voters:
                 voter.replica_directory_id = core.voter_set.voters[voter.replica_id].directory_id
-            data.observers = [self._replica(one, progress) for one, progress in sorted(leader.observers.items())]
+            data.observers = [self._replica(replica_id, progress) for replica_id, progress in sorted(leader.observers.items())]
         return data
 
     def _replica(self, replica_id: int, progress: Progress) -> quorum.ReplicaState:
@@ -213,9 +211,12 @@ class Requests:
     def _nodes(self) -> list[quorum.Node]:
         return [
             quorum.Node(
-                node_id=one, listeners=[quorum.Listener(name=at.name, host=at.host, port=at.port) for at in voter.endpoints]
+                node_id=node_id,
+                listeners=[
+                    quorum.Listener(name=endpoint.name, host=endpoint.host, port=endpoint.port) for endpoint in voter.endpoints
+                ],
             )
-            for one, voter in sorted(self.core.voter_set.voters.items())
+            for node_id, voter in sorted(self.core.voter_set.voters.items())
         ]
 
 

@@ -7,8 +7,6 @@ from enum import StrEnum
 
 
 class Role(StrEnum):
-    """The role of a replica in its current epoch."""
-
     UNATTACHED = "unattached"
     PROSPECTIVE = "prospective"
     CANDIDATE = "candidate"

@@ -102,11 +102,7 @@ class Download:
         self._done = done
 
     def start(self) -> None:
-        log.info(
-            "fetching the metadata snapshot at offset %d from node %d",
-            self._load.snapshot.end_offset,
-            self._load.leader_id,
-        )
+        log.info("fetching the metadata snapshot at offset %d from node %d", self._load.snapshot.end_offset, self._load.leader_id)
         try:
             file = self._log.snapshots.begin(self._load.snapshot)
         except OSError as error:

@@ -53,7 +53,7 @@ class SnapshotStore:
                 storage.remove(f"{directory}/{name}")
             elif (found := _parse(name)) is not None:
                 self.ids.append(found)
-        self.ids.sort(key=lambda one: (one.end_offset, one.epoch))
+        self.ids.sort(key=lambda snapshot_id: (snapshot_id.end_offset, snapshot_id.epoch))
 
     @property
     def latest(self) -> EpochEnd | None:
@@ -86,7 +86,7 @@ class SnapshotStore:
                 self._remove_unfinished(file)
             elif snapshot not in self.ids:
                 self.ids.append(snapshot)
-                self.ids.sort(key=lambda one: (one.end_offset, one.epoch))
+                self.ids.sort(key=lambda snapshot_id: (snapshot_id.end_offset, snapshot_id.epoch))
             done(error)
 
         put_in_place(self._storage, file, path, renamed, lane=Lane.QUORUM)
@@ -171,7 +171,7 @@ def _batches(file: File) -> Iterator[memoryview]:
 
 def control_batch(records: Sequence[message.Record], now_ms: int, base_offset: int, epoch: int) -> bytes:
     """Build one batch of Raft's control records, for a snapshot or the log. `now_ms` is wall time."""
-    pairs = [(control_key(CONTROL_TYPES[type(one)]), b"".join(codec.encode(one, 0))) for one in records]
+    pairs = [(control_key(CONTROL_TYPES[type(record)]), b"".join(codec.encode(record, 0))) for record in records]
     return build_batch(pairs, now_ms, base_offset=base_offset, leader_epoch=epoch, control=True)
 
 

@@ -95,7 +95,7 @@ class VoterChanges:
             try:
                 if not isinstance(outcome, ApiVersionsResponse) or outcome.error_code != ErrorCode.NONE:
                     raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, f"node {voter.node_id} does not respond at {host}:{port}")
-                levels = {one.name: (one.min_version, one.max_version) for one in outcome.supported_features}
+                levels = {feature.name: (feature.min_version, feature.max_version) for feature in outcome.supported_features}
                 self._add(replace(voter, levels=levels.get("kraft.version", (0, 0))), request, respond)
             except KafkaError as error:
                 respond(error)
@@ -134,7 +134,7 @@ class VoterChanges:
         rest = voters.without(voter.node_id)
         if not rest.voters:
             raise KafkaError(ErrorCode.VOTER_NOT_FOUND, f"{voter} is the only voter; add another one first")
-        absent = [one for one in rest.ids if not self._is_following(leader, one)]
+        absent = [voter_id for voter_id in rest.ids if not self._is_following(leader, voter_id)]
         if 2 * len(absent) >= len(rest.voters):
             raise KafkaError(
                 ErrorCode.REQUEST_TIMED_OUT,
@@ -188,9 +188,9 @@ class VoterChanges:
         if not voters.has(voter.node_id, voter.directory_id):
             raise KafkaError(ErrorCode.VOTER_NOT_FOUND)
         if not voter.is_same(voters.voters[voter.node_id]):
-            for one, address in (addresses or {}).items():
-                if one in voters.voters:
-                    voters = voters.with_voter(voters.voters[one].moved_to(self._settings.listener_name, address))
+            for voter_id, address in (addresses or {}).items():
+                if voter_id in voters.voters:
+                    voters = voters.with_voter(voters.voters[voter_id].moved_to(self._settings.listener_name, address))
             self._append([voters_record(voters.with_voter(voter))], lambda code: None)
 
     # From a static quorum to a dynamic one.
@@ -204,15 +204,15 @@ class VoterChanges:
         if static.is_dynamic:
             return
         voters = VoterSet.of(
-            own if one == own.node_id else replace(voter, directory_id=leader.voters[one].directory_id)
-            for one, voter in static.voters.items()
+            own if voter_id == own.node_id else replace(voter, directory_id=leader.voters[voter_id].directory_id)
+            for voter_id, voter in static.voters.items()
         )
-        for one, voter in voters.voters.items():
-            if voter.directory_id == NO_DIRECTORY or not self._is_following(leader, one):
+        for voter_id, voter in voters.voters.items():
+            if voter.directory_id == NO_DIRECTORY or not self._is_following(leader, voter_id):
                 raise KafkaError(
                     ErrorCode.INVALID_UPDATE_VERSION,
-                    f"Invalid update version {DYNAMIC} for feature kraft.version. The directory id of voter {one} is not known: "
-                    "every voter must be running, on a release that supports this level",
+                    f"Invalid update version {DYNAMIC} for feature kraft.version. The directory id of voter {voter_id} is not "
+                    "known: every voter must be running, on a release that supports this level",
                 )
         if not validate_only:
             self._append(quorum_records(voters), lambda code: None)

@@ -17,10 +17,7 @@ from tinykraft.storage.port import Buffer
 
 
 class VoterHistory:
-    """The sets of voters since the newest snapshot. `static` applies where none is recorded.
-
-    Raises DirectoryError if the log or the snapshot cannot be read.
-    """
+    """The voters since the newest snapshot, or `static` if none are recorded. Raises DirectoryError on a read failure."""
 
     def __init__(self, quorum_log: QuorumLog, static: VoterSet) -> None:
         self._log = quorum_log

@@ -32,10 +32,12 @@ class Voter:
         return f"node {self.node_id} with directory id {uuid_to_base64(self.directory_id)}"
 
     def address(self, listener_name: str) -> Address | None:
-        return next(((one.host, one.port) for one in self.endpoints if one.name == listener_name), None)
+        return next(((endpoint.host, endpoint.port) for endpoint in self.endpoints if endpoint.name == listener_name), None)
 
     def moved_to(self, listener_name: str, address: Address) -> "Voter":
-        endpoints = (Endpoint(one.name, *address) if one.name == listener_name else one for one in self.endpoints)
+        endpoints = (
+            Endpoint(endpoint.name, *address) if endpoint.name == listener_name else endpoint for endpoint in self.endpoints
+        )
         return replace(self, endpoints=tuple(endpoints))
 
     def is_same(self, other: "Voter") -> bool:
@@ -56,7 +58,7 @@ class VoterSet:
 
     @classmethod
     def static(cls, addresses: Mapping[int, Address], listener_name: str) -> "VoterSet":
-        voters = (Voter(one, endpoints=(Endpoint(listener_name, *address),)) for one, address in addresses.items())
+        voters = (Voter(node_id, endpoints=(Endpoint(listener_name, *address),)) for node_id, address in addresses.items())
         return cls.of(voters, is_dynamic=False)
 
     def __str__(self) -> str:
@@ -72,7 +74,6 @@ class VoterSet:
         return DYNAMIC if self.is_dynamic else STATIC
 
     def has(self, node_id: int, directory_id: UUID) -> bool:
-        """Return whether the replica with these ids is a voter."""
         return node_id in self.voters and self.voters[node_id].directory_id in (NO_DIRECTORY, directory_id)
 
     def with_voter(self, voter: Voter) -> "VoterSet":

@@ -105,8 +105,10 @@ class Wire:
             leader_epoch=asked.epoch,
             preferred_successors=list(asked.successors),
             preferred_candidates=[
-                end_quorum_epoch.ReplicaInfo(candidate_id=one, candidate_directory_id=directory_ids.get(one, NO_DIRECTORY))
-                for one in asked.successors
+                end_quorum_epoch.ReplicaInfo(
+                    candidate_id=node_id, candidate_directory_id=directory_ids.get(node_id, NO_DIRECTORY)
+                )
+                for node_id in asked.successors
             ],
         )
         host, port = self._addresses[self._node_id]
@@ -163,9 +165,9 @@ class Wire:
     def leader_address(self, message: Any, leader_id: int) -> Address | None:
         """Return the leader's address from a response, or from a BeginQuorumEpoch or EndQuorumEpoch request, if it has one."""
         if isinstance(message, KafkaResponse):
-            found = [one for one in getattr(message, "node_endpoints", ()) if one.node_id == leader_id]
+            found = [endpoint for endpoint in getattr(message, "node_endpoints", ()) if endpoint.node_id == leader_id]
         else:
-            found = [one for one in message.leader_endpoints if one.name.upper() == self._listener]
+            found = [endpoint for endpoint in message.leader_endpoints if endpoint.name.upper() == self._listener]
         return (found[0].host, found[0].port) if found else None
 
     # Requests about this node's entry among the voters.
@@ -176,7 +178,10 @@ class Wire:
             timeout_ms=timeout_ms,
             voter_id=voter.node_id,
             voter_directory_id=voter.directory_id,
-            listeners=[add_raft_voter.Listener(name=one.name, host=one.host, port=one.port) for one in voter.endpoints],
+            listeners=[
+                add_raft_voter.Listener(name=endpoint.name, host=endpoint.host, port=endpoint.port)
+                for endpoint in voter.endpoints
+            ],
         )
 
     def remove_voter_request(self, voter: Voter) -> KafkaRequest:
@@ -191,7 +196,10 @@ class Wire:
             current_leader_epoch=epoch,
             voter_id=voter.node_id,
             voter_directory_id=voter.directory_id,
-            listeners=[update_raft_voter.Listener(name=one.name, host=one.host, port=one.port) for one in voter.endpoints],
+            listeners=[
+                update_raft_voter.Listener(name=endpoint.name, host=endpoint.host, port=endpoint.port)
+                for endpoint in voter.endpoints
+            ],
             k_raft_version_feature=update_raft_voter.KRaftVersionFeature(
                 min_supported_version=lowest, max_supported_version=highest
             ),
@@ -218,7 +226,7 @@ class Wire:
         if isinstance(request, begin_quorum_epoch.BeginQuorumEpochRequest):
             self._check_voter(request.voter_id)
             return BeginEpoch(data.leader_id, data.leader_epoch, data.voter_directory_id)
-        successors = data.preferred_successors or [one.candidate_id for one in data.preferred_candidates]
+        successors = data.preferred_successors or [candidate.candidate_id for candidate in data.preferred_candidates]
         return EndEpoch(data.leader_id, data.leader_epoch, tuple(successors))
 
     def _fetch_of(self, request: fetch.FetchRequest, api_version: int) -> Fetch:
