@@ -139,7 +139,7 @@ class ReplicaFetcher:
         self._include(self.throttled.release())
 
     def _include(self, partitions: Iterable[Partition]) -> None:
-        self._changed.update(((one.topic_id, one.index), None) for one in partitions)
+        self._changed.update(((partition.topic_id, partition.index), None) for partition in partitions)
 
     def remove(self, partition: Partition) -> None:
         key = (partition.topic_id, partition.index)
@@ -265,18 +265,26 @@ class ReplicaFetcher:
         is_full = self._asks_for_nothing
         for key in changed:
             dropped.pop(key, None)
-            one = self._partitions[key]
-            asked = (one.log.log_end_offset, one.log.epochs.latest, one.log.log_start_offset, one.leader_epoch, is_full)
-            if self._sent_positions.get(key) != asked:
-                self._sent_positions[key] = asked
-                offset, last_epoch, start, leader_epoch, _ = asked
+            partition = self._partitions[key]
+            position = (
+                partition.log.log_end_offset,
+                partition.log.epochs.latest,
+                partition.log.log_start_offset,
+                partition.leader_epoch,
+                is_full,
+            )
+            if self._sent_positions.get(key) != position:
+                self._sent_positions[key] = position
+                offset, last_epoch, start, leader_epoch, _ = position
                 data = FetchPartition(
                     partition=key[1],
                     current_leader_epoch=leader_epoch,
                     fetch_offset=offset,
                     last_fetched_epoch=last_epoch,
                     log_start_offset=start,
-                    partition_max_bytes=0 if is_full else self.throttled.admitted.get(one, self._limits.partition_max_bytes),
+                    partition_max_bytes=0
+                    if is_full
+                    else self.throttled.admitted.get(partition, self._limits.partition_max_bytes),
                 )
                 topics.setdefault(key[0], FetchTopic(topic_id=key[0])).partitions.append(data)
         forgotten: dict[UUID, ForgottenTopic] = {}
@@ -396,20 +404,17 @@ class ReplicaFetcher:
         self._skew_ms[key] = rest_ms * 2
         return rest_ms
 
-    def _pause(self, key: Key, partition: Partition, why: str, rest_ms: int | None = None) -> None:
+    def _pause(self, key: Key, partition: Partition, reason: str, rest_ms: int | None = None) -> None:
         """Leave a partition out of the requests for `rest_ms`, by default the configured backoff."""
         if key not in self._partitions:
             return  # It was taken offline.
-        log.debug("%s pauses fetching from its leader %d: %s", partition, self.leader_id, why)
+        log.debug("%s pauses fetching from its leader %d: %s", partition, self.leader_id, reason)
         self._paused_until[key] = self._clock.monotonic_ms() + (self._limits.backoff_ms if rest_ms is None else rest_ms)
         self.throttled.end_turn(partition)
         self._drop(key)
 
     def _out_of_range(self, partition: Partition, data: PartitionData) -> None:
-        """Restart the log at the leader's start offset if that is past our end, or else back off.
-
-        This corresponds to Kafka's ``AbstractFetcherThread.fetchOffsetAndTruncate``.
-        """
+        """Restart the log at the leader's start if that is past our end, or else back off (``fetchOffsetAndTruncate``)."""
         if data.log_start_offset > partition.log.log_end_offset:
             # It is normal for a new replica, which begins at offset 0.
             level = logging.INFO if partition.is_being_added else logging.WARNING

@@ -16,8 +16,7 @@ from typing import NamedTuple
 
 from tinykraft_wire.protocol.types import UUID
 
-# How a fetch names a partition: (topic id, topic name, index). A request that uses names has a zero id, and one that uses ids has
-# an empty name.
+# How a fetch names a partition: (topic id, topic name, index). Either the id is zero or the name is empty.
 PartitionKey = tuple[UUID, str, int]
 LONG_AGO_MS = -(2**62)
 # How often `recheck` runs, and how many partitions it takes each time (a few milliseconds of work).
@@ -26,8 +25,6 @@ RECHECK_PARTITIONS = 500
 
 
 class PartitionKeys(NamedTuple):
-    """The two keys of one partition: by topic id and by topic name."""
-
     by_id: PartitionKey
     by_name: PartitionKey
 

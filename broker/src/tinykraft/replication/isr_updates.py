@@ -53,10 +53,7 @@ class ControllerChannel(Protocol):
 
 
 class IsrUpdates:
-    """The queue of ISR proposals.
-
-    `own_epoch` returns this broker's broker epoch. `on_settled` is called with a partition whose proposal took effect or failed.
-    """
+    """The queue of ISR proposals. `own_epoch` returns our broker epoch; `on_settled` reports each decided proposal."""
 
     def __init__(
         self,
@@ -121,7 +118,7 @@ class IsrUpdates:
     def _on_response(self, response: AlterPartitionResponse) -> None:
         """Apply the controller's decisions, and queue undecided proposals again. Those of an earlier leader epoch are ignored."""
         sent, self._sent = self._sent, {}
-        responses = {(topic.topic_id, one.partition_index): one for topic in response.topics for one in topic.partitions}
+        responses = {(topic.topic_id, data.partition_index): data for topic in response.topics for data in topic.partitions}
         failed = response.error_code != ErrorCode.NONE
         again = False
         for key, (partition, epoch) in sent.items():

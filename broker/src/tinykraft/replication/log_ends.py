@@ -12,7 +12,7 @@ from tinykraft.replication.partition import NO_EPOCH, Partition
 
 
 def log_ends(partitions: Iterable[Partition]) -> list[ReplicaLogEnd]:
-    return [_end_of(one) for one in partitions if one.image is not None and one.image.leader == NO_LEADER]
+    return [_end_of(partition) for partition in partitions if partition.image is not None and partition.image.leader == NO_LEADER]
 
 
 def _end_of(partition: Partition) -> ReplicaLogEnd:

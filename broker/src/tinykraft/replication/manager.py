@@ -122,7 +122,9 @@ class ReplicaManager:
             for name, topic in image.topics.items():
                 config = TopicConfig.from_overrides(self._config, image.config(TOPIC_RESOURCE, name), dynamic)
                 yield from (
-                    ((name, index), topic.topic_id, config) for index, one in topic.partitions.items() if node_id in one.replicas
+                    ((name, index), topic.topic_id, config)
+                    for index, state in topic.partitions.items()
+                    if node_id in state.replicas
                 )
 
         return self._logs.preload(wanted(), cluster_has_transactions=TRANSACTION_STATE in image.topics)

@@ -57,8 +57,6 @@ class FollowerFetch:
 
 @dataclass(slots=True)
 class Limits:
-    """The topic and broker settings that a partition obeys."""
-
     min_insync_replicas: int
     lag_max_ms: int
     flush_messages: int = NEVER
