@@ -1,1 +1,1 @@
-"""The broker's side of SASL: mechanisms, and which of them a listener has. Only a node with a SASL listener imports this."""
+"""The broker's side of SASL: the mechanisms, and their set-up for each listener. Only a node with a SASL listener imports it."""

@@ -1,6 +1,6 @@
-"""The messages of OAUTHBEARER (RFC 7628). Source: ``OAuthBearerSaslServer``.
+"""Implements the message exchange of SASL/OAUTHBEARER (RFC 7628), as Kafka's ``OAuthBearerSaslServer`` does.
 
-Leaves out: validating a token, which `oauthbearer` does for signed ones and `unsigned` for the others.
+Subclasses validate the token: `oauthbearer` for signed ones, and `unsigned` for the others.
 """
 
 import re
@@ -16,7 +16,7 @@ _BEARER = re.compile(rb"(?:^|\x01)auth=(?i:bearer) +([-\w~+/.]+=*)\x01")
 
 
 class BearerExchange(ABC):
-    """One login. A refusal takes two steps: the error is a challenge, which the client acknowledges."""
+    """One login. A rejection takes two steps: the error is sent as a challenge, which the client acknowledges."""
 
     # The groups are the authorization id, and the key-value pairs with the token and the extensions.
     _message = re.compile(rb"n,(?:a=(%b))?,\x01((?:[A-Za-z]+=[^\0\x01]+\x01)*)\x01" % SASL_NAME)
@@ -32,9 +32,9 @@ class BearerExchange(ABC):
         try:
             proven = self._validate(bearer[1])
         except Rejected as error:
-            told = error.told or INVALID_TOKEN
-            self._refusal = Rejected(str(error), told)
-            return told.encode()
+            client_message = error.told or INVALID_TOKEN
+            self._refusal = Rejected(str(error), client_message)
+            return client_message.encode()
         acts_as = unescape_name((message[1] or b"").decode(errors="replace"))
         if proven is not None and acts_as not in ("", proven.user):
             # The names are cut because the response's string has a limit.

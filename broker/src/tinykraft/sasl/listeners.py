@@ -1,8 +1,8 @@
-"""From a node's settings: the mechanisms of each SASL listener, and the login with which this node asks other nodes.
+"""Builds from a node's settings the mechanisms of each SASL listener, and this node's own login at other nodes.
 
-What is missing or not supported is a ConfigError at the start, which names the setting and no secret. The JAAS entry of a
-mechanism is `listener.name.LISTENER.MECHANISM.sasl.jaas.config`, else a section of the JAAS file, else (beyond Kafka) a
-`sasl.jaas.config` that names no mechanism. Source: ``JaasContext``, ``ChannelBuilders``.
+A missing or unsupported setting raises ConfigError at the start, with its name but no secret. The JAAS entry of a mechanism is
+`listener.name.LISTENER.MECHANISM.sasl.jaas.config`, else a section of the JAAS file, else (unlike in Kafka) a `sasl.jaas.config`
+that names no mechanism. Source: ``JaasContext``, ``ChannelBuilders``.
 """
 
 import logging
@@ -44,7 +44,7 @@ _ABOUT_SIGNATURES = re.compile(r"oauth|jw[kt]|issuer|audience|clientid|publickey
 
 
 class Offer(NamedTuple):
-    """One mechanism of a listener: what begins a login, and how long a session lasts at most; 0 has no end."""
+    """One mechanism of a listener: a factory for its logins, and the longest duration of a session, or 0 for no limit."""
 
     begin: Callable[[], Mechanism]
     session_ms: int
@@ -53,7 +53,7 @@ class Offer(NamedTuple):
 def offers_of(
     config: BrokerConfig, listener: str, clock: Clock, randomness: Randomness, image: Callable[[], MetadataImage]
 ) -> dict[str, Offer]:
-    """By the name of the mechanism."""
+    """Return the listener's enabled mechanisms by name."""
 
     session_ms = partial(config.listener_value, listener, "connections.max.reauth.ms")
 
@@ -72,7 +72,7 @@ def offers_of(
 
 
 def login_of(config: BrokerConfig, listener: str, randomness: Randomness) -> SaslLogin | None:
-    """For the same listener of other nodes. A node that is alone needs none."""
+    """Return this node's login at the same listener of other nodes. A node that is alone may have none."""
     in_quorum = listener in config.controller_listener_names
     setting = CONTROLLER_MECHANISM if in_quorum else INTER_BROKER_MECHANISM
     mechanism = config.value(setting).upper()
@@ -104,7 +104,7 @@ def enabled_mechanisms(config: BrokerConfig, listener: str) -> list[str]:
 
 
 def _modules(config: BrokerConfig, listener: str, mechanism: str) -> list[jaas.LoginModule]:
-    """The entries that apply; those of the mechanism's own class come first."""
+    """Return the JAAS entries that apply, with those of the mechanism's own login module first."""
     name = override_name(listener, JAAS_CONFIG, mechanism)
     modules = config.jaas_sections.get(f"{listener.lower()}.{SERVER_SECTION}") or config.jaas_sections.get(SERVER_SECTION)
     if name in config.given or not modules:
@@ -137,7 +137,7 @@ def _passwords(modules: list[jaas.LoginModule], listener: str) -> Mapping[str, P
 
 
 def _unsigned_options(config: BrokerConfig, listener: str, modules: list[jaas.LoginModule]) -> ValidatorOptions:
-    """For a listener without a JWKS URL. Raises ConfigError if that may be a mistake, which would let everybody in."""
+    """Return the options of a listener without a JWKS URL. Raises ConfigError if it may be open to everybody by mistake."""
     problem = f"the listener {listener} has OAUTHBEARER: set {JWKS_URL} to the https or file URL of the signing keys"
     if not modules or modules[0].name != MODULES[OAUTHBEARER]:
         raise ConfigError(
@@ -167,14 +167,14 @@ def _settings_for_signed_tokens(config: BrokerConfig, module: jaas.LoginModule) 
         if (misspelt_protection(name, "") or "").startswith("sasl."):
             yield variable
     # A prefix may be misspelt, so a setting counts unless it belongs to another listener that does check signatures.
-    signed = [one for one in config.sasl_listener_names if checks_signatures(config, one)]
+    signed = [listener for listener in config.sasl_listener_names if checks_signatures(config, listener)]
     for name, value in config.given.items():
         if any(is_override_of(name, other) for other in signed):
             continue
         setting = BY_NAME.get(name) or find_override(name)
         is_changed = "sasl.oauthbearer." in name and setting is not None and value != setting.default
         is_handler = str(value).endswith((".OAuthBearerValidatorCallbackHandler", ".OAuthBearerLoginCallbackHandler"))
-        # An empty URL counts too: Compose makes one of a variable that is not set.
+        # An empty URL counts too, since Compose turns an unset variable into one.
         if is_changed or is_handler or name.endswith(JWKS_URL):
             yield name
     yield from (option for option in module.options if _ABOUT_SIGNATURES.search(option) and not option.startswith("unsecured"))
@@ -217,12 +217,14 @@ def _bearer(value: Callable[[str], Any], listener: str, clock: Clock) -> Callabl
 def _login(config: BrokerConfig, listener: str, mechanism: str, randomness: Randomness) -> SaslLogin:
     modules = _modules(config, listener, mechanism)
     if mechanism == OAUTHBEARER:
-        given = {one.name: config.listener_value(listener, one.name, mechanism) for one in OAUTH_CLIENT_SETTINGS}
+        given = {setting.name: config.listener_value(listener, setting.name, mechanism) for setting in OAUTH_CLIENT_SETTINGS}
         texts = {name: value.value if isinstance(value, Password) else value for name, value in given.items()}
         if not texts[spelling.TOKEN_URL] and not config.listener_value(listener, JWKS_URL, mechanism):
             return _unsigned_login(modules, listener)
         return _bearer_login(spelling.sasl_for_librdkafka(texts, modules[0] if modules else None))
-    options = next((one.options for one in modules if one.options.get("username") and one.options.get("password")), None)
+    options = next(
+        (module.options for module in modules if module.options.get("username") and module.options.get("password")), None
+    )
     if options is None:
         raise ConfigError(
             f"this node has no login for the listener {listener} of other nodes: "

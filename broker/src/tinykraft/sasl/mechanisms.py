@@ -1,8 +1,8 @@
-"""What a SASL mechanism is to the broker, and two of them: PLAIN (RFC 4616) and SCRAM (RFC 5802).
+"""Defines the broker's interface of a SASL mechanism, and implements PLAIN (RFC 4616) and SCRAM (RFC 5802).
 
-One object checks one login. A check costs microseconds: the slow hash of SCRAM is the client's work. Clients get Kafka's words,
-which do not tell an unknown user from a wrong password. The log gets the reason, and a name only if it is that of a user:
-people type passwords into the wrong field. Source: ``PlainSaslServer``, ``ScramSaslServer``.
+One object checks one login, which costs microseconds, since the client computes SCRAM's slow hash. Clients get Kafka's error
+messages, which do not distinguish an unknown user from a wrong password. The log gets the reason, but a name only if that user
+exists, because people type passwords into the wrong field. Source: ``PlainSaslServer``, ``ScramSaslServer``.
 """
 
 import base64
@@ -24,7 +24,7 @@ log = logging.getLogger("tinykraft.connection")
 STRICT_SCRAM = "sasl.scram.strict.enable"
 WARNINGS_MAX = 1000
 OTHER_IDENTITY = "Authentication failed: Client requested an authorization id that is different from username"
-# What a login holds of a message until the next one comes.
+# The largest SCRAM message. A login holds parts of the first one in memory until the second arrives.
 SCRAM_MESSAGE_BYTES_MAX = 4096
 SASL_NAME = rb"(?:[^\0=,]|=2C|=3D)+"
 _NONCE = rb"[\x21-\x2b\x2d-\x7e]+"
@@ -38,7 +38,7 @@ _CLIENT_FINAL = re.compile(
 
 
 class Proven(NamedTuple):
-    """The end of a login: who it is, the broker's last token, and the wall time at which the credential expires."""
+    """A successful login: the user, the broker's final token, and the wall time at which the credential expires."""
 
     user: str
     reply: bytes = b""
@@ -46,7 +46,7 @@ class Proven(NamedTuple):
 
 
 class Rejected(Exception):
-    """The text is for the log. `told` is for the client; without it, the client hears of invalid credentials."""
+    """A failed login. `reason` is for the log, and `told` for the client, which otherwise gets "invalid credentials"."""
 
     def __init__(self, reason: str, told: str | None = None) -> None:
         super().__init__(reason)
@@ -54,17 +54,14 @@ class Rejected(Exception):
 
 
 class Mechanism(Protocol):
-    """One login."""
+    """The broker's side of one SASL login."""
 
     def evaluate(self, token: bytes) -> bytes | Proven | None:
-        """The next challenge, or the end; None when the same token is to be given again a little later.
-
-        Raises Rejected if the login fails.
-        """
+        """Return the next challenge, the result, or None to be called again soon with the same token. Raises Rejected."""
 
 
 class PlainMechanism:
-    """`passwords`: by user, from the JAAS configuration."""
+    """Checks a SASL/PLAIN login against `passwords`, which come from the JAAS configuration."""
 
     def __init__(self, passwords: Mapping[str, Password]) -> None:
         self._passwords = passwords
@@ -79,7 +76,7 @@ class PlainMechanism:
                 raise Rejected(f"no {what}", f"Authentication failed: {what} not specified")
         user = name.decode(errors="surrogateescape")
         known = self._passwords.get(user)
-        # Hashes have one length, so the time of a comparison says nothing about the password.
+        # Hashes have a fixed length, so the time of the comparison reveals nothing about the password.
         expected = hashlib.sha256((known.value if known else "").encode(errors="surrogateescape")).digest()
         if not hmac.compare_digest(hashlib.sha256(password).digest(), expected) or not known:
             reason = f"a wrong password for user {user!r}" if known else "an unknown user"
@@ -120,7 +117,7 @@ class ScramPolicy:
 
 
 class ScramMechanism:
-    """`credential_of` looks a user up in the metadata. The logins of a listener share its `policy`."""
+    """Checks a SCRAM login. `credential_of` looks a user up in the metadata. The logins of a listener share its `policy`."""
 
     def __init__(
         self,
@@ -158,7 +155,7 @@ class ScramMechanism:
         self._incompatibilities += _incompatibilities_of_first(found)
         self._policy.enforce(credential.name, self._incompatibilities)
         nonce = found["nonce"] + self._randomness.uuid4().hex.encode()
-        # librdkafka before 2.6.1 puts its own part in front once more.
+        # librdkafka before 2.6.1 prepends its own nonce a second time.
         self._credential, self._nonces = credential, (nonce, found["nonce"] + nonce)
         challenge = b"r=%b,s=%b,i=%d" % (nonce, base64.b64encode(credential.salt), credential.iterations)
         self._first_messages = found["bare"] + b"," + challenge

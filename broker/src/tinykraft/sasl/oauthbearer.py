@@ -1,8 +1,8 @@
-"""OAUTHBEARER (RFC 7628, KIP-768): the client's token is a JWT, signed with a key of the identity provider's JWKS.
+"""Validates signed OAUTHBEARER tokens (RFC 7628, KIP-768): JWTs signed with a key from the identity provider's JWKS.
 
-PyJWT checks signature, times, audience and issuer. A token without a signature is never accepted. The JWKS is read beside the
-loop, when a login finds it old or lacking a key; that login waits for it, for at most `WAIT_MS`. Keys stay while their source
-fails. Source: ``BrokerJwtValidator``.
+PyJWT checks the signature, times, audience and issuer, and an unsigned token is never accepted. The JWKS is read in a background
+thread when a login finds it stale or lacking its key; that login waits for at most `WAIT_MS`. The cached keys stay in use while
+their source fails. Source: ``BrokerJwtValidator``.
 """
 
 import json
@@ -18,10 +18,10 @@ from tinykraft.sasl.bearer import INVALID_TOKEN, BearerExchange
 from tinykraft.sasl.mechanisms import Proven, Rejected
 
 WAIT_MS = 3000
-# Anybody can name an unknown key, so the source is asked no more often than this. A file is as often.
+# Anybody can name an unknown key, so the JWKS is read at most this often. It is also the refresh interval of a file.
 READ_EVERY_MS = 1000
 KEYS_MAX = 100
-# By the type of a key. With a shared secret, whoever can read the JWKS could sign.
+# The allowed algorithms by key type. Shared secrets are excluded, since anybody who can read the JWKS could then sign.
 ALGORITHMS = {
     "RSA": ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512"),
     "EC": ("ES256", "ES384", "ES512"),
@@ -30,8 +30,6 @@ ALGORITHMS = {
 
 
 class Key(NamedTuple):
-    """One public key of a JWKS."""
-
     key_id: str | None
     algorithms: tuple[str, ...]
     public_key: Any
@@ -52,12 +50,12 @@ class KeySet:
         else:
             self._refresh_ms = max(refresh_ms, READ_EVERY_MS)
             self._job.start()
-        # When the keys were last asked for with success, which the loop notices by a new tuple.
+        # The last keys that `find` has seen, and when they were requested. A successful read shows as a new tuple.
         self._noticed: tuple[Key, ...] = self._keys
         self._fresh_ms = self._asked_ms
 
     def find(self, key_id: object, since_ms: int) -> list[Key] | None:
-        """The keys that a token can mean; None while a login that began at `since_ms` should wait for newer ones."""
+        """Return the keys that match `key_id`, or None while a login that began at `since_ms` should wait for newer ones."""
         now, is_reading = self._clock.monotonic_ms(), self._job.is_running
         keys = self._keys
         if keys is not self._noticed:
@@ -85,9 +83,9 @@ class KeySet:
 
 
 def _key_of(entry: Any) -> Key | None:
-    """None for an entry that cannot check a signature: providers also list keys for encryption."""
+    """Convert a JWKS entry. Return None if it cannot verify signatures; providers also list keys for encryption."""
     try:
-        algorithms = tuple(one for one in ALGORITHMS[entry["kty"]] if entry.get("alg", one) == one)
+        algorithms = tuple(algorithm for algorithm in ALGORITHMS[entry["kty"]] if entry.get("alg", algorithm) == algorithm)
         if not algorithms or entry.get("use", "sig") != "sig":
             return None
         return Key(entry.get("kid"), algorithms, jwt.PyJWK({name: entry[name] for name in entry if name != "d"}).key)
@@ -107,8 +105,6 @@ class Expectations:
 
 
 class BearerMechanism(BearerExchange):
-    """One login with a signed token."""
-
     def __init__(self, expected: Expectations, clock: Clock) -> None:
         self._expected = expected
         self._clock = clock

@@ -1,7 +1,7 @@
 """OAUTHBEARER with unsigned JWTs (KIP-255), which is Kafka's default and is meant for tests: anybody can make such a token.
 
-Like Kafka, it refuses a token that has a signature, and ignores `nbf`, `aud` and `iss`. Leaves out: deciding whether a listener
-may use it (`listeners`). Source: ``OAuthBearerUnsecuredValidatorCallbackHandler``, ``OAuthBearerUnsecuredJws``.
+Like Kafka, it refuses a token that has a signature, and ignores `nbf`, `aud` and `iss`. `listeners` decides whether a listener
+may use it. Source: ``OAuthBearerUnsecuredValidatorCallbackHandler``, ``OAuthBearerUnsecuredJws``.
 """
 
 import base64
@@ -27,8 +27,6 @@ _SCOPES = re.compile(r"[ !#-\[\]-~]*")
 
 @dataclass(frozen=True)
 class ValidatorOptions:
-    """What a listener demands of an unsigned token."""
-
     user_claim: str
     scope_claim: str
     required_scopes: tuple[str, ...]
@@ -97,8 +95,8 @@ class UnsignedMechanism(BearerExchange):
             raise Rejected("a token whose scope is neither a string nor a list")
         if not set(self._options.required_scopes) <= {str(scope).strip() for scope in scopes}:
             required = ", ".join(self._options.required_scopes)
-            told = f'{{"status":"insufficient_scope", "scope":"[{required}]"}}'
-            raise Rejected(f"a token that lacks one of the scopes {required}", told)
+            client_message = f'{{"status":"insufficient_scope", "scope":"[{required}]"}}'
+            raise Rejected(f"a token that lacks one of the scopes {required}", client_message)
 
 
 def _decode(part: bytes) -> dict[str, Any]:
