@@ -1,1 +1,1 @@
-"""Share groups (KIP-932) beyond their membership: who holds which record, and the state that outlives a leader."""
+"""The record delivery of share groups (KIP-932): which member holds which record, and the stored state that outlives a leader."""

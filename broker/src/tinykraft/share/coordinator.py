@@ -1,6 +1,6 @@
-"""The share coordinator of one node: finds the shard of a share partition, and runs the background work of all shards.
+"""Runs a node's share coordinator: routes each share partition to its shard, and runs the background work of all shards.
 
-A node without share groups pays for none of it: it is made when first asked for. Source: ``ShareCoordinatorService``.
+It is created on first use, so it costs nothing on a node without share groups. Source: ``ShareCoordinatorService``.
 """
 
 from collections.abc import Callable, Iterator
@@ -29,8 +29,6 @@ OPERATIONS: dict[int, Callable[[ShareStateShard, SharePartitionKey, ShareState, 
 
 
 class ShareCoordinator:
-    """A node's share coordinator, which routes each share partition to its shard."""
-
     def __init__(self, config: BrokerConfig, topic: ShareStateLog, slices: Slices, image: Callable[[], MetadataImage]) -> None:
         self.node = Node(topic, slices, image, config.value("share.coordinator.snapshot.update.records.per.snapshot"))
         self.runtime = CoordinatorRuntime(topic, slices, partial(ShareStateShard, self.node))
@@ -43,14 +41,11 @@ class ShareCoordinator:
         self._repeat(config.value("share.coordinator.state.topic.prune.interval.ms"), ShareStateShard.trim)
 
     def leader_of(self, key: SharePartitionKey) -> int:
-        """The node that coordinates a key; raises KafkaError(COORDINATOR_NOT_AVAILABLE) while there is none.
-
-        Creates the topic.
-        """
+        """Return the node that coordinates a key, or raise COORDINATOR_NOT_AVAILABLE. Creates the topic if it is missing."""
         return self.runtime.leader_of(str(key))
 
     def leader_of_text(self, text: str) -> int:
-        """As `leader_of`, for the key of a FindCoordinator request. Raises KafkaError(INVALID_REQUEST) if it is none."""
+        """Like `leader_of`, for the key in a FindCoordinator request. Raises KafkaError (INVALID_REQUEST) if it is malformed."""
         try:
             group_id, topic_id, partition = text.rsplit(":", 2)
             key = SharePartitionKey(group_id, uuid_from_base64(topic_id), int(partition))
@@ -61,10 +56,7 @@ class ShareCoordinator:
         return self.leader_of(key)
 
     def run(self, api_key: int, key: SharePartitionKey, given: ShareState, done: OnState) -> None:
-        """Do what an API of the share coordinator asks for one key.
-
-        Either it raises KafkaError, or `done` is called once, perhaps at once.
-        """
+        """Run a share coordinator API for one key. It either raises KafkaError or calls `done` once, possibly at once."""
         shard = self.runtime.find(str(key))
         if key.partition < 0:
             raise KafkaError(ErrorCode.INVALID_REQUEST, f"partition {key.partition} is negative")
@@ -84,7 +76,7 @@ class ShareCoordinator:
         self.runtime.close()
 
     def _repeat(self, interval_ms: int, work: Work) -> None:
-        """The interval counts from the end of the last run."""
+        """Run `work` on all shards periodically. The interval counts from the end of the previous run."""
 
         def run() -> Iterator[None]:
             yield from self._in_each_shard(work)

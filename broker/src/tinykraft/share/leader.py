@@ -1,8 +1,8 @@
-"""A share partition at its leader: loads and stores its state, ends its locks, and wakes the fetches that wait for it.
+"""Runs a share partition at its leader: loads and stores its state, expires its locks, and wakes the fetches that wait for it.
 
-It lives for one leader epoch and one state epoch; then it closes, and the next fetch loads another. Nothing is given out before
-the start offset is stored. Fetches are woken in the order in which they began to wait, and only while there is something to
-give out. There is a timer only while records are held. Leaves out: the rules (`partition`), reading the log (`reading`).
+A `ShareLeader` lives for one leader epoch and one state epoch. Then it closes, and the next fetch loads another. No record is
+delivered before the start offset is stored. Fetches are woken in FIFO order, and only while records are available. The timer runs
+only while records are locked. The rules are in `partition`, and `reading` reads the log.
 """
 
 import logging
@@ -28,13 +28,13 @@ from tinykraft.share.truncation import FirstRead
 
 log = logging.getLogger("tinykraft.share")
 OnAcknowledged = Callable[[KafkaError | None], None]
-# Before the state is asked for again, when its coordinator was not available.
+# The backoff before the state is read again, if its coordinator was not available.
 RETRY_MS = 500
 
 
 @dataclass
 class ShareMetrics:
-    """Since the start of the node, in records."""
+    """Counts of records since the start of the node."""
 
     acknowledged: Counter[int] = field(default_factory=Counter)
     lock_timeouts: int = 0
@@ -42,8 +42,6 @@ class ShareMetrics:
 
 @dataclass(frozen=True)
 class Node:
-    """What all share partitions of a node use."""
-
     clock: Clock
     persister: Persister
     decoders: WorkPool
@@ -53,8 +51,6 @@ class Node:
 
 
 class ShareLeader:
-    """Runs one share partition at its leader: it loads and stores the state, expires locks, and wakes fetches."""
-
     def __init__(self, key: SharePartitionKey, partition: Partition, config: GroupConfig, node: Node) -> None:
         self.key, self.partition, self._node = key, partition, node
         self._leader_epoch = partition.leader_epoch
@@ -63,11 +59,11 @@ class ShareLeader:
         # The last state that is known to be stored, and the highest start offset that may be.
         self._confirmed, self._highest_start = NO_STATE, UNSET
         self.is_closed = False
-        # Why it is closed, if a fetch has to report that rather than load another.
+        # The reason for closing, if a fetch must report it instead of loading the state again.
         self.error: KafkaError | None = None
         self.waiters: dict[Callable[[], None], None] = {}
         self._is_reading = self._is_writing = self._is_retiring = self._will_wake = False
-        # Who hears of the next write, and of the one under way.
+        # The callbacks of the acknowledgements in the next write, and in the write in flight.
         self._acknowledged: list[OnAcknowledged] = []
         self._being_stored: list[OnAcknowledged] = []
         self._timer: Timer | None = None
@@ -92,10 +88,8 @@ class ShareLeader:
         """Whether this node still leads in the epoch in which the state was loaded. In any other, it may have changed."""
         return self.partition.is_leader and self.partition.leader_epoch == self._leader_epoch
 
-    # Loading.
-
     def load(self) -> None:
-        """Read the stored state. If it is loaded already, only see whether an administrator has moved or deleted it since."""
+        """Read the stored state. If it is already loaded, only check whether an administrator has reset or deleted it since."""
         self._is_retiring = False
         if not self._is_reading:
             self._is_reading = True
@@ -108,7 +102,7 @@ class ShareLeader:
             self._node.persister.read(self.key, self._leader_epoch, self._loaded)
 
     def _is_open(self) -> bool:
-        """It closes here if its leader epoch is over."""
+        """Return whether it is still open, after closing it if its leader epoch has ended."""
         if not self.is_current:
             self.close()
         return not self.is_closed
@@ -117,7 +111,7 @@ class ShareLeader:
         if self.is_closed:
             return
         if code is ErrorCode.COORDINATOR_NOT_AVAILABLE and self.state is None:
-            # Java's consumer throws at this error, so its fetch only finds nothing.
+            # Java's consumer throws on this error, so its fetch gets no records instead, and the read is retried.
             self._node.clock.call_at(self._node.clock.monotonic_ms() + RETRY_MS, self._read)
         elif code is ErrorCode.COORDINATOR_NOT_AVAILABLE:
             self._serve()
@@ -136,7 +130,7 @@ class ShareLeader:
             self._serve()
 
     def _is_own(self, stored: ShareState) -> bool:
-        """Whether this leader's writes can have led to it. The epoch cannot tell: a group that is made again counts anew."""
+        """Return whether this leader's writes can explain `stored`. The epoch is not enough: a recreated group counts anew."""
         known = self._confirmed
         if stored.state_epoch != known.state_epoch or not known.start_offset <= stored.start_offset <= self._highest_start:
             return False
@@ -179,19 +173,17 @@ class ShareLeader:
         self._node.cached_reads().run(check, lambda search: self._node.decoders.add(decode(search)))
 
     def _begin_at(self, stored: ShareState, start_offset: int) -> None:
-        """Store it first: the next leader would choose a later one, and skip the records between."""
+        """Store the start offset before serving. Otherwise the next leader would choose a later one, and skip records."""
         first = stored._replace(start_offset=start_offset, batches=())
         if not self.is_closed:
             self._node.persister.write(self.key, first, lambda code: self._loaded(code, first))
-
-    # Fetching.
 
     @property
     def is_ready(self) -> bool:
         return not self._is_reading and not self.is_closed
 
     def next_offset(self) -> int | None:
-        """Where a fetch would find records now, if anywhere."""
+        """Return the offset at which a fetch would find records now, or None."""
         state, partition = self.state, self.partition
         if state is None or not self.is_ready:
             return None
@@ -213,7 +205,7 @@ class ShareLeader:
         return acquired
 
     def wait(self, waiter: Callable[[], None]) -> None:
-        """Call `waiter` whenever there is something to give out, and when this closes; until `leave`."""
+        """Call `waiter` whenever records are available, and when this closes, until `leave` is called."""
         self.waiters[waiter] = None
         self.partition.consumers[self._log_changed] = None
 
@@ -242,10 +234,8 @@ class ShareLeader:
             if waiter in self.waiters:
                 waiter()
 
-    # Acknowledging, and the end of locks.
-
     def acknowledge(self, member_id: str, batches: Sequence[AcknowledgementBatch], done: OnAcknowledged) -> None:
-        """`done` is called when they are stored or refused, which may be at once."""
+        """Apply acknowledgements. `done` is called when they are stored or rejected, which may be at once."""
         now_ms = self._node.clock.monotonic_ms()
         if self.state is None:
             done(KafkaError(ErrorCode.INVALID_RECORD_STATE, "this leader has not given out any record yet"))
@@ -287,8 +277,6 @@ class ShareLeader:
         self._store()
         self._wake_soon()
 
-    # Storing.
-
     def _store(self) -> None:
         if self.state is not None and self.state.has_changes and not self._is_writing and not self.is_closed:
             self._is_writing = True
@@ -309,18 +297,18 @@ class ShareLeader:
         elif not self.is_closed:
             self.state.end_write(is_stored=not code)
             if code:
-                # The locks that have ended meanwhile.
+                # Release the locks that expired during the write.
                 self._expire()
             self._store()
             if self._is_retiring:
                 self.retire()
-            # Those who wait come before the member whose acknowledgement has made room.
+            # Waiting fetches go before the member whose acknowledgement has made room.
             self._wake()
         for done in waiting:
             done(error)
 
     def _error_for(self, code: ErrorCode) -> KafkaError:
-        """What a client is told of the share coordinator's error."""
+        """Translate the share coordinator's error into one for the client."""
         if code in (ErrorCode.FENCED_LEADER_EPOCH, ErrorCode.FENCED_STATE_EPOCH):
             return _lost()
         if code in (ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION):
@@ -332,16 +320,14 @@ class ShareLeader:
         log.warning("the share coordinator of %s answered %s", self.key, code.name)
         return KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR, f"the share coordinator answered {code.name}")
 
-    # The end.
-
     def retire(self) -> None:
-        """The group has no session here: close when all is stored, unless `load` comes first."""
+        """Close once everything is stored, because the group has no session here. A `load` before that cancels this."""
         self._is_retiring = True
         if not self._is_writing:
             self.close()
 
     def close(self, error: KafkaError | None = None) -> None:
-        """A write that is under way still gets its response."""
+        """Close and fail the pending acknowledgements. A write in flight still gets its response."""
         if self.is_closed:
             return
         self.is_closed, self.error = True, error

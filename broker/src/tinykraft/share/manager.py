@@ -1,7 +1,7 @@
-"""The share sessions of this broker, and the share partitions that it leads for them.
+"""Manages this broker's share sessions, and the share partitions that it leads for them. Source: ``SharePartitionManager``.
 
 A share partition is loaded by the first fetch that needs it. It closes with its leader epoch, or when its group has no session
-left here. When a session ends, everything that its member holds is released. Source: ``SharePartitionManager``.
+left here. When a session ends, all records that its member holds are released.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -25,8 +25,6 @@ from tinykraft.share.sessions import ShareSession, ShareSessions
 
 
 class SharePartitionManager:
-    """Owns this broker's share sessions and the share partitions that it leads."""
-
     def __init__(
         self,
         config: BrokerConfig,
@@ -43,7 +41,7 @@ class SharePartitionManager:
         self.metrics = ShareMetrics()
         self._node = Node(self._clock, persister, decoders, cached_reads, self._forget, self.metrics)
         self.sessions = ShareSessions(config.value("group.share.max.share.sessions"), self.end_session)
-        # By group.
+        # The open share partitions, by group id.
         self._leaders: dict[str, dict[SharePartitionKey, ShareLeader]] = {}
         metadata.subscribe(self._follow)
 
@@ -54,10 +52,10 @@ class SharePartitionManager:
         return self._configs.of(self._metadata.image, group_id)
 
     def open(self, key: SharePartitionKey, topic: str, *, is_new: bool) -> ShareLeader:
-        """For a fetch; it may still be loading. Raises KafkaError if this node does not lead the partition.
+        """Return a share partition for a fetch; it may still be loading. Raises KafkaError if this node does not lead it.
 
-        `is_new`: the session has not fetched it before. An administrator can move only a group without members, so whoever
-        fetches after that is new.
+        `is_new` means that the session has not fetched it before, and reloads the state. That detects every offset reset, because
+        only a group without members can be reset.
         """
         leader = self._current(key)
         if leader is None:
@@ -90,7 +88,7 @@ class SharePartitionManager:
         leader.acknowledge(member_id, batches, count)
 
     def end_session(self, session: ShareSession) -> None:
-        """Also what the member holds of partitions that its session has forgotten is released."""
+        """End a session and release its member's records, even in partitions that the session has forgotten."""
         self.sessions.remove(session)
         for leader in list(self._leaders.get(session.group_id, {}).values()):
             leader.release(session.member_id)
@@ -98,7 +96,7 @@ class SharePartitionManager:
                 leader.retire()
 
     def close(self) -> None:
-        """The node stops, or the cluster has no share groups any more."""
+        """Close everything, because the node stops or share groups were turned off."""
         for leader in list(self.leaders()):
             leader.close()
         for session in [session for members in self.sessions.groups.values() for session in members.values()]:

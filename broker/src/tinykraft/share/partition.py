@@ -218,7 +218,7 @@ class SharePartition:
         It returns False if there are only renewals (not stored) or offsets before the window. The batches must be in order,
         each with one type or one per offset. Raises KafkaError, with nothing changed, if any part is refused.
         """
-        ranges = [one for batch in batches for one in self._ranges(batch)]
+        ranges = [offsets for batch in batches for offsets in self._ranges(batch)]
         # Validate everything first: the member must hold each record, and must not have acknowledged it already.
         before = -1
         for first, last, kind in ranges:

@@ -1,8 +1,8 @@
-"""The client of the share coordinators: for the leaders of share partitions, and for the coordinators of share groups.
+"""The client of the share coordinators, used by the leaders of share partitions and by the group coordinator.
 
-Each share partition has one call under way, so that a retry never overtakes. Its writes that queue up meanwhile become one. The
-calls of one group for one broker leave as one request, and those for this node go straight to its coordinator.
-Bounds: `DEADLINE_MS`, `QUEUE_MAX`, `KEYS_AT_ONCE`. Source: ``DefaultStatePersister``, ``PersisterStateManager``.
+Each share partition has one call in flight, so that a retry never overtakes a later call. Its writes that queue up meanwhile are
+merged. One group's calls to one broker are sent as one request, and those for this node go straight to its coordinator. Source:
+``DefaultStatePersister``, ``PersisterStateManager``.
 """
 
 from collections import deque
@@ -35,17 +35,17 @@ from tinykraft.share.ports import (
 )
 from tinykraft.share.state_requests import make_request, read_response
 
-# No try begins later than this after a call. It outlasts the election that follows a silent broker's death.
+# No attempt starts later than this after a call. It outlasts the election that follows a silent broker's death.
 DEADLINE_MS = 15_000
 BACKOFF_MIN_MS, BACKOFF_MAX_MS = 5, 250
-# Calls that wait for one share partition; share partitions in one request, and in one turn of the loop.
+# The most calls that wait for one share partition, and the most share partitions in one request or one turn of the loop.
 QUEUE_MAX, KEYS_AT_ONCE = 1000, 50
 PASSING = frozenset({ErrorCode.NOT_COORDINATOR, ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS})
 
 
 @dataclass(slots=True)
 class _Call:
-    """What is asked for one share partition, and all who wait for it."""
+    """An operation on one share partition, and the callbacks that wait for it."""
 
     kind: type[Request]
     given: ShareState
@@ -54,17 +54,17 @@ class _Call:
     tries: int = 0
 
     def absorb(self, kind: type[Request], given: ShareState) -> bool:
-        """Do the work of the next call as well, if that can be."""
-        mine = self.given
+        """Merge the next call into this one if possible, and return whether it was."""
+        pending = self.given
         if self.tries or kind is not self.kind:
             return False
         if kind is not WriteShareGroupStateRequest:
-            return given == mine
-        same_epochs = (given.state_epoch, given.leader_epoch) == (mine.state_epoch, mine.leader_epoch)
-        if not same_epochs or len(mine.batches) + len(given.batches) > BATCHES_MAX:
+            return given == pending
+        same_epochs = (given.state_epoch, given.leader_epoch) == (pending.state_epoch, pending.leader_epoch)
+        if not same_epochs or len(pending.batches) + len(given.batches) > BATCHES_MAX:
             return False
-        start_offset = max(mine.start_offset, given.start_offset)
-        self.given = given._replace(start_offset=start_offset, batches=(*mine.batches, *given.batches))
+        start_offset = max(pending.start_offset, given.start_offset)
+        self.given = given._replace(start_offset=start_offset, batches=(*pending.batches, *given.batches))
         return True
 
 
@@ -87,7 +87,7 @@ class StatePersister:
         self._node_id = node_id
         self._clock = clock
         self._send = send
-        # The first call of each queue is due, or under way, or waits for its next try.
+        # The first call of each queue is due, in flight, or waiting for its retry.
         self._queues: dict[SharePartitionKey, deque[_Call]] = {}
         self._due: deque[SharePartitionKey] = deque()
         # The routes that have a request in flight or about to leave, and what waits for them.
@@ -106,10 +106,13 @@ class StatePersister:
     def write(self, key: SharePartitionKey, change: ShareState, done: Callable[[ErrorCode], None]) -> None:
         self._submit(WriteShareGroupStateRequest, key, change, lambda code, _: done(code))
 
-    # For the coordinator of a group, and a leader that mends a state. `done` is called once, with the outcome of every partition.
+    # For the group coordinator, and a leader that repairs a state. `done` is called once, with the outcome of every partition.
 
     def initialize(self, group_id: str, state_epoch: int, start_offsets: Mapping[TopicPartition, int], done: OnCodes) -> None:
-        given = {one: NO_STATE._replace(state_epoch=state_epoch, start_offset=start) for one, start in start_offsets.items()}
+        given = {
+            partition: NO_STATE._replace(state_epoch=state_epoch, start_offset=start)
+            for partition, start in start_offsets.items()
+        }
         self._submit_all(InitializeShareGroupStateRequest, group_id, given, partial(_only_codes, done))
 
     def delete(self, group_id: str, partitions: Collection[TopicPartition], done: OnCodes) -> None:
@@ -122,7 +125,13 @@ class StatePersister:
     def find_missing(self, group_id: str, partitions: Collection[TopicPartition], done: OnCodes) -> None:
         def summarized(outcomes: Outcomes) -> None:
             # With an error the state is `NO_STATE` too.
-            done({one: code for one, (code, state) in outcomes.items() if (state.state_epoch, state.start_offset) == (0, UNSET)})
+            done(
+                {
+                    partition: code
+                    for partition, (code, state) in outcomes.items()
+                    if (state.state_epoch, state.start_offset) == (0, UNSET)
+                }
+            )
 
         self.summarize(group_id, partitions, summarized)
 
@@ -191,7 +200,7 @@ class StatePersister:
             return
         queue = self._queues[key]
         call = queue[0]
-        # The coordinator may hear of a new topic later than this node.
+        # The coordinator may learn of a new topic later than this node.
         if code in PASSING or (code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION and self.coordinator.node.has(key)):
             due_ms = self._clock.monotonic_ms() + min(BACKOFF_MIN_MS * call.tries**2, BACKOFF_MAX_MS)
             if due_ms <= call.deadline_ms:
@@ -221,7 +230,7 @@ class StatePersister:
     def _on_response(self, route: _Route, keys: list[SharePartitionKey], outcome: Outcome) -> None:
         results = {}
         if isinstance(outcome, RequestFailed):
-            # They look for their coordinator anew, rather than each wait for a time-out of this one.
+            # The queued calls look up their coordinator again, instead of each waiting for a timeout of this one.
             keys += self._routes.pop(route)
         else:
             results = read_response(route.group_id, outcome)

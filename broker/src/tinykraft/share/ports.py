@@ -1,4 +1,4 @@
-"""What the leader of a share partition stores, and the port through which it does so. Source: ``Persister``."""
+"""Defines the stored state of a share partition, and `Persister`, through which its leader stores it, as in Kafka."""
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import NamedTuple, Protocol
@@ -8,28 +8,26 @@ from tinykraft_wire.protocol.types import UUID, uuid_to_base64
 
 # A start offset, a count or an epoch that was never set.
 UNSET = -1
-# The widest window. Not even a larger batch of the log goes out beyond it: each record may need a range of its own when stored.
+# The most offsets in flight. Even a larger batch is cut off here, since each record may need a range of its own when stored.
 IN_FLIGHT_MAX = 10_000
-# Of one write: those ranges, and one for the offsets without records behind them.
+# The most ranges in one write: one for each offset in flight, and one for the gap after them.
 BATCHES_MAX = IN_FLIGHT_MAX + 1
 # The stored count of finished records has 32 bits, and compaction can leave larger gaps.
 COMPLETE_COUNT_MAX = 2**31 - 1
 
 
 class SharePartitionKey(NamedTuple):
-    """One partition of a topic, as one share group sees it."""
-
     group_id: str
     topic_id: UUID
     partition: int
 
     def __str__(self) -> str:
-        """What FindCoordinator is asked, and whose hash chooses the partition of `__share_group_state`."""
+        """Return the FindCoordinator key, whose hash selects the partition of `__share_group_state`."""
         return f"{self.group_id}:{uuid_to_base64(self.topic_id)}:{self.partition}"
 
 
 class StoredBatch(NamedTuple):
-    """Offsets, both ends included, with one state: 0 available, 2 acknowledged or 4 archived."""
+    """An inclusive range of offsets with one state: 0 available, 2 acknowledged or 4 archived."""
 
     first_offset: int
     last_offset: int
@@ -40,14 +38,14 @@ class StoredBatch(NamedTuple):
 class ShareState(NamedTuple):
     """The stored state of a share partition, or a change to it."""
 
-    # It rises when the state is made anew, as when an administrator moves the group.
+    # This grows when the state is initialized again, as when an administrator resets the group's offsets.
     state_epoch: int
     leader_epoch: int
-    # All before it is finished.
+    # All records before this offset are finished.
     start_offset: int
     # How many records from the start offset on are acknowledged or archived: they do not count as lag.
     delivery_complete_count: int
-    # When read: sorted, without overlaps, none before the start offset. Nothing is known of the offsets between them.
+    # In a state that was read, these are sorted, disjoint and not before the start offset. Gaps between them have no state.
     batches: Sequence[StoredBatch]
 
 
@@ -60,16 +58,16 @@ OnCodes = Callable[[dict[TopicPartition, ErrorCode]], None]
 
 
 class Persister(Protocol):
-    """The share coordinator of each key, wherever it runs.
+    """The interface to the share coordinator of each key, wherever it runs.
 
     `done` is called once, never before the call has returned, and not after the node has stopped. The calls for one key take
-    effect and end in their order. What may pass is retried for some seconds, and then ends with COORDINATOR_NOT_AVAILABLE; such a
-    write may have been stored all the same. Other errors: FENCED_LEADER_EPOCH, FENCED_STATE_EPOCH, UNKNOWN_TOPIC_OR_PARTITION,
-    and INVALID_REQUEST for a share partition that the group coordinator has not initialized, or has deleted.
+    effect and complete in order. Transient errors are retried for some seconds, and then end with COORDINATOR_NOT_AVAILABLE; such
+    a write may still have been stored. Other errors are FENCED_LEADER_EPOCH, FENCED_STATE_EPOCH, UNKNOWN_TOPIC_OR_PARTITION, and
+    INVALID_REQUEST for a share partition that the group coordinator has not initialized, or has deleted.
     """
 
     def read(self, key: SharePartitionKey, leader_epoch: int, done: OnState) -> None:
-        """The committed state. From then on leaders of earlier epochs are fenced."""
+        """Read the committed state, and fence the leaders of earlier epochs."""
 
     def write(self, key: SharePartitionKey, change: ShareState, done: Callable[[ErrorCode], None]) -> None:
         """Add `change.batches` to the state. Where they overlap others, the higher delivery count wins, then the higher state.
@@ -78,7 +76,7 @@ class Persister(Protocol):
         """
 
     def summarize(self, group_id: str, partitions: Collection[TopicPartition], done: Callable[[Outcomes], None]) -> None:
-        """The states without batches, each with the epoch of the last leader that has read it. This fences nobody."""
+        """Read the states without batches, each with the epoch of the last leader that read it. This fences nobody."""
 
     def initialize(self, group_id: str, state_epoch: int, start_offsets: Mapping[TopicPartition, int], done: OnCodes) -> None:
         """Replace the states by empty ones that begin at these offsets."""

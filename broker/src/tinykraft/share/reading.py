@@ -1,9 +1,9 @@
-"""Reads the log for a share fetch: which batches there are, and afterwards the bytes of those whose records were acquired.
+"""Reads the log for a share fetch: first the headers of the batches, and then the bytes of those whose records were acquired.
 
-Only headers are read, and no more of them than the fetch can use; the records stay in their file until they are sent. With
-read_committed the broker leaves out aborted batches, since a share consumer is not told of them. Transaction markers are never
-acquired, so their offsets are archived as gaps. Apache Kafka gives them out like records, but librdkafka does not acknowledge a
-response that has only markers, which stalls the partition. Source: ``DelayedShareFetch``, ``ShareFetchUtils``.
+No more headers are read than the fetch can use, and the records stay in their file until they are sent. With read_committed the
+broker drops aborted batches, since a share consumer is not told of them. Transaction markers are never acquired, so their offsets
+are archived as gaps. Apache Kafka delivers them like records, but librdkafka does not acknowledge a response that has only
+markers, which stalls the partition. Source: ``DelayedShareFetch``, ``ShareFetchUtils``.
 """
 
 import sys
@@ -22,20 +22,20 @@ from tinykraft.share.partition import Found
 
 
 class Read(NamedTuple):
-    """The batches from an offset to the end of their segment, and what is known of the first of them."""
+    """The batches from an offset to the end of their segment, with the offsets of those whose headers were read."""
 
     found: Found
     batches: Batches
-    # For each batch that was looked at: its first offset, and where it begins among `batches`. One more position ends the last.
+    # The first offset of each such batch, and its position in `batches`. An extra position marks the end of the last.
     base_offsets: list[int]
     positions: list[int]
 
     def records(self, acquired: Sequence[AcquiredRecords]) -> list[Batches]:
         """The whole batches that have these offsets."""
         parts: list[tuple[int, int]] = []
-        for one in acquired:
-            begin = self.positions[bisect_right(self.base_offsets, one.first_offset) - 1]
-            end = self.positions[bisect_right(self.base_offsets, one.last_offset)]
+        for offsets in acquired:
+            begin = self.positions[bisect_right(self.base_offsets, offsets.first_offset) - 1]
+            end = self.positions[bisect_right(self.base_offsets, offsets.last_offset)]
             if parts and begin <= parts[-1][1]:
                 begin, _ = parts.pop()
             parts.append((begin, end))
@@ -46,12 +46,9 @@ class Read(NamedTuple):
 def read_log(
     partition: Partition, offsets: range, max_bytes: int, max_batches: int, *, at_least_one: bool, read_committed: bool
 ) -> Read | None:
-    """The batches that have `offsets`, or else the next one.
-
-    None when there is none that a consumer may see. Raises KafkaError if the log cannot be read there.
-    """
+    """Read the batches that hold `offsets`, or else the next; None if none is visible. Raises KafkaError on failure."""
     read = partition.read_stable if read_committed else partition.read
-    # To the end of the segment: where fewer bytes end, the index would have to say.
+    # Slice to the end of the segment, since a byte limit would need an index lookup.
     batches = read(offsets.start, sys.maxsize, at_least_one=True)
     if batches is None:
         return None
@@ -69,14 +66,14 @@ def read_log(
 
 
 def _without_aborted(headers: list[BatchHeader], aborted: Sequence[AbortedTransaction]) -> list[BatchHeader]:
-    """`aborted` is in the order of the markers."""
+    """Drop the headers of aborted batches. `aborted` must be in the order of the markers."""
     by_producer: dict[int, list[AbortedTransaction]] = {}
-    for one in aborted:
-        by_producer.setdefault(one.producer_id, []).append(one)
+    for transaction in aborted:
+        by_producer.setdefault(transaction.producer_id, []).append(transaction)
 
     def is_aborted(header: BatchHeader) -> bool:
         own = by_producer.get(header.producer_id, [])
-        following = bisect_left(own, header.base_offset, key=lambda one: one.last_offset)
+        following = bisect_left(own, header.base_offset, key=lambda transaction: transaction.last_offset)
         return following < len(own) and own[following].first_offset <= header.base_offset
 
     return [header for header in headers if not (header.is_transactional and is_aborted(header))]

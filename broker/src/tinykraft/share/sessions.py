@@ -1,7 +1,7 @@
-"""Share sessions: for each member the partitions that it fetches from this broker, and the epoch of its next request.
+"""Tracks share sessions: the partitions that each member fetches from this broker, and the epoch of its next request.
 
-A session belongs to the connection that opened it, and none is ever evicted for another. Locks belong to the member, so they
-outlive a session that is replaced. Leaves out: releasing them (`manager`). Source: ``ShareSessionCache``, ``ShareSession``.
+A session belongs to the connection that opened it, and is never evicted for another. Record locks belong to the member, so they
+outlive a session that is replaced; `manager` releases them. Source: ``ShareSessionCache``, ``ShareSession``.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -12,9 +12,9 @@ from tinykraft_wire.protocol.messages.share_acknowledge import FINAL_EPOCH, INIT
 
 from tinykraft.share.ports import SharePartitionKey
 
-# Of one session, and of all together. Clients may name partitions that do not exist.
+# The most partitions in one session, and in all together. Clients may name partitions that do not exist.
 PARTITIONS_MAX, ALL_PARTITIONS_MAX = 10_000, 500_000
-# What a connection calls when it ends.
+# The callbacks that a connection calls when it ends.
 OnClose = dict[Callable[[], None], None]
 
 
@@ -28,8 +28,6 @@ class SessionPartition:
 
 @dataclass(eq=False)
 class ShareSession:
-    """The partitions that one member fetches from this broker, and the epoch of its next request."""
-
     group_id: str
     member_id: str
     on_close: OnClose
@@ -43,7 +41,7 @@ class ShareSession:
         self.end(self)
 
     def serve_last(self, key: SharePartitionKey) -> None:
-        """It has just had its turn."""
+        """Move a partition that was just served to the end of the round-robin order."""
         self.partitions[key] = self.partitions.pop(key)
 
     def move_on(self) -> None:
@@ -53,7 +51,7 @@ class ShareSession:
 
 
 class ShareSessions:
-    """At most `limit` sessions. `on_disconnect` hears of each whose connection has ended."""
+    """Holds at most `limit` sessions. `on_disconnect` is called with each one whose connection has ended."""
 
     def __init__(self, limit: int, on_disconnect: Callable[[ShareSession], None]) -> None:
         self._limit, self._on_disconnect = limit, on_disconnect
@@ -65,7 +63,7 @@ class ShareSessions:
         return self.groups.get(session.group_id, {}).get(session.member_id) is session
 
     def open(self, group_id: str, member_id: str, on_close: OnClose) -> ShareSession:
-        """In place of the member's last one. Raises KafkaError if there are too many."""
+        """Open a session, replacing the member's previous one. Raises KafkaError if there are too many."""
         if before := self.groups.get(group_id, {}).get(member_id):
             self.remove(before)
         if self.count >= self._limit:
@@ -78,7 +76,7 @@ class ShareSessions:
         return session
 
     def resume(self, group_id: str, member_id: str, epoch: int) -> ShareSession:
-        """Count a request of a session. Raises KafkaError if there is none, or it expects another epoch."""
+        """Advance a session's epoch for a request. Raises KafkaError if there is no session, or it expects another epoch."""
         session = self.groups.get(group_id, {}).get(member_id)
         if epoch == INITIAL_EPOCH:
             raise KafkaError(ErrorCode.INVALID_SHARE_SESSION_EPOCH, "only a ShareFetch opens a share session")
@@ -92,7 +90,7 @@ class ShareSessions:
     def update(
         self, session: ShareSession, named: Mapping[SharePartitionKey, object], forgotten: Iterable[SharePartitionKey]
     ) -> None:
-        """Raises KafkaError, with nothing changed, if that would be too many partitions."""
+        """Add and remove partitions. Raises KafkaError, with nothing changed, if there would be too many."""
         partitions, before = session.partitions, len(session.partitions)
         added = [key for key in named if key not in partitions]
         if before + len(added) > PARTITIONS_MAX:

@@ -1,7 +1,7 @@
-"""The offsets that a share partition has in flight, as ranges that are split when their records go different ways.
+"""Holds the offsets that a share partition has in flight, as ranges that are split when their records' states diverge.
 
-Invariant: the spans are sorted and cover every offset from `start` up to `end` exactly once.
-Leaves out: what may happen to a span (`partition`). Source: ``InFlightBatch``, ``InFlightState``.
+The spans are sorted, and cover every offset from `start` up to `end` exactly once. The rules for changing a span are in
+`partition`. Source: ``InFlightBatch``, ``InFlightState``.
 """
 
 from bisect import bisect_right
@@ -12,7 +12,7 @@ from operator import attrgetter
 
 
 class RecordState(IntEnum):
-    """With the numbers under which they are stored. ACQUIRED is never stored."""
+    """The delivery state of a record, numbered as it is stored. ACQUIRED is never stored."""
 
     AVAILABLE = 0
     ACQUIRED = 1
@@ -27,7 +27,7 @@ _FIRST = attrgetter("first")
 
 @dataclass(slots=True)
 class Span:
-    """Offsets from `first` to `last`, both included, that are alike in everything."""
+    """An inclusive range of offsets whose records have the same state."""
 
     first: int
     last: int
@@ -38,7 +38,7 @@ class Span:
     # While ACQUIRED: who holds it, and when the lock ends.
     member_id: str = ""
     expires_ms: int = 0
-    # What its member has acknowledged it as. That becomes its state when it is stored.
+    # The state that its member's acknowledgement gives it, once that is stored.
     outcome: RecordState | None = None
     # The number of the write that carries its last change.
     write: int = 0
@@ -49,8 +49,6 @@ class Span:
 
 
 class Spans:
-    """The in-flight offsets of a share partition, as ranges of records with the same state."""
-
     def __init__(self, start: int) -> None:
         # The first offset that is not finished, and the first that has never been in flight.
         self.start = self.end = start
@@ -67,7 +65,6 @@ class Spans:
         return span
 
     def overlapping(self, first: int, last: int) -> list[Span]:
-        """The spans that have any of these offsets."""
         if first > last or first >= self.end:
             return []
         return self._spans[max(self._index(first), 0) : self._index(last) + 1]
@@ -79,13 +76,13 @@ class Spans:
         return self.overlapping(first, last)
 
     def drop_before(self, offset: int) -> None:
-        """Begin at `offset`, whatever the state of the offsets before it."""
+        """Move the start to `offset`, whatever the state of the offsets before it."""
         self._split(offset)
         del self._spans[: self._index(offset - 1) + 1]
         self.start, self.end = offset, max(offset, self.end)
 
     def tidy(self) -> None:
-        """Move the start over what is finished, and join finished neighbours that are alike."""
+        """Move the start past finished spans, and merge equal finished neighbours."""
         kept: list[Span] = []
         for span in self._spans:
             if span.state not in FINISHED:
@@ -99,11 +96,11 @@ class Spans:
         self._spans = kept
 
     def _index(self, offset: int) -> int:
-        """Of the last span that begins at `offset` or before it; -1 when none does."""
+        """Return the index of the last span that begins at or before `offset`, or -1."""
         return bisect_right(self._spans, offset, key=_FIRST) - 1
 
     def _split(self, offset: int) -> None:
-        """Let a span begin at `offset`, if that is in flight."""
+        """Split a span so that one begins at `offset`, if that is in flight."""
         if self.start < offset < self.end:
             index = self._index(offset)
             span = self._spans[index]

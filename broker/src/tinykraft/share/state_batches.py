@@ -1,6 +1,6 @@
-"""Joins the batches of a share partition's snapshot and updates. Source: ``PersisterStateBatchCombiner``.
+"""Merges the state batches of a share partition's snapshot and updates, as Kafka's ``PersisterStateBatchCombiner`` does.
 
-Invariant: the order of the batches does not matter, so a write that is repeated or comes late takes nothing back.
+The order of the batches does not matter, so a repeated or late write undoes nothing.
 """
 
 from collections.abc import Iterable
@@ -11,17 +11,17 @@ from tinykraft.share.spans import AVAILABLE
 
 
 def count_finished(batches: Iterable[StoredBatch]) -> int:
-    """How many offsets are acknowledged or archived, as far as the stored count goes. The batches do not overlap."""
+    """Count the acknowledged and archived offsets in disjoint batches, capped at what can be stored."""
     return min(sum(last - first + 1 for first, last, state, _ in batches if state != AVAILABLE), COMPLETE_COUNT_MAX)
 
 
 def merge(batches: Iterable[StoredBatch], start_offset: int) -> list[StoredBatch]:
-    """Sorted batches from `start_offset` on, in which no two overlap and equal neighbours are one.
+    """Return sorted, disjoint batches from `start_offset` on, with equal neighbours joined.
 
-    Each offset gets the highest delivery count that a batch has for it, and with that count the highest state. Unlike in Kafka,
-    what is finished stays so: a leader that has loaded again may count from less than a write of its own that is still under way.
+    Each offset gets the highest delivery count that a batch has for it, and with that count the highest state. Unlike in Kafka, a
+    finished record stays finished, since a leader that has reloaded may count from less than its own write still in flight.
     """
-    ahead = sorted((one for one in batches if one.last_offset >= start_offset), reverse=True)
+    ahead = sorted((stored for stored in batches if stored.last_offset >= start_offset), reverse=True)
     merged: list[StoredBatch] = []
     # A heap of the batches that begin at `offset` or before it; the one that wins is first.
     begun: list[tuple[bool, int, int, StoredBatch]] = []

@@ -1,4 +1,4 @@
-"""Records of `__share_group_state` in Kafka's schemas. Source: ``ShareCoordinatorRecordHelpers``."""
+"""Encodes and decodes the records of `__share_group_state` in Kafka's schemas. Source: ``ShareCoordinatorRecordHelpers``."""
 
 from collections.abc import Iterable
 
@@ -30,7 +30,7 @@ def encode_value(value: Value) -> bytes:
 
 
 def decode(key: bytes, value: bytes | None) -> tuple[SharePartitionKey, Value | None]:
-    """None is a tombstone. Raises MalformedMessage for broken bytes, and for a record of a later release."""
+    """Decode a record; a value of None is a tombstone. Raises MalformedMessage if it is damaged or from a later release."""
     if not key.startswith((SNAPSHOT, UPDATE)):
         raise MalformedMessage(f"the key has type {int.from_bytes(key[:PREFIX_BYTES])}, and only 0 and 1 are known")
     if value is not None and not value.startswith(VERSION):
@@ -53,4 +53,4 @@ def to_wire(batches: Iterable[StoredBatch]) -> list[StateBatch]:
 
 
 def from_wire(batches: Iterable[StateBatch]) -> list[StoredBatch]:
-    return [StoredBatch(one.first_offset, one.last_offset, one.delivery_state, one.delivery_count) for one in batches]
+    return [StoredBatch(batch.first_offset, batch.last_offset, batch.delivery_state, batch.delivery_count) for batch in batches]

@@ -1,6 +1,6 @@
-"""The five APIs of the share coordinator, between their messages and `ShareState`.
+"""Converts between `ShareState` and the requests and responses of the share coordinator's five APIs.
 
-All have one shape: a group, its topics, their partitions, and for each partition some of the fields of a state.
+All have the same shape: a group, its topics, their partitions, and for each partition some of the fields of a state.
 """
 
 from collections.abc import Iterable, Iterator
@@ -29,33 +29,38 @@ def read_request(request: Any) -> Iterator[tuple[SharePartitionKey, ShareState]]
 
 def make_response(cls: type[Response], outcomes: Iterable[tuple[SharePartitionKey, ShareState | KafkaError]]) -> Response:
     values = (
-        (key, {"error_code": one.code, "error_message": one.message} if isinstance(one, KafkaError) else _values(one))
-        for key, one in outcomes
+        (
+            key,
+            {"error_code": outcome.code, "error_message": outcome.message}
+            if isinstance(outcome, KafkaError)
+            else _values(outcome),
+        )
+        for key, outcome in outcomes
     )
     return cls(results=_topics(cls, values))
 
 
 def read_response(group_id: str, response: Any) -> dict[SharePartitionKey, tuple[ErrorCode, ShareState]]:
     return {
-        SharePartitionKey(group_id, topic.topic_id, one.partition): (
-            KNOWN_CODES.get(one.error_code, ErrorCode.UNKNOWN_SERVER_ERROR),
-            _state(one),
+        SharePartitionKey(group_id, topic.topic_id, partition.partition): (
+            KNOWN_CODES.get(partition.error_code, ErrorCode.UNKNOWN_SERVER_ERROR),
+            _state(partition),
         )
         for topic in response.results
-        for one in topic.partitions
+        for partition in topic.partitions
     }
 
 
 def _topics(cls: type[Message], partitions: Iterable[tuple[SharePartitionKey, dict[str, Any]]]) -> list[Struct]:
-    """The last field of a message is its list of topics, and that of a topic its list of partitions."""
+    """Build a message's topics. Its last field is always the list of topics, and a topic's last is its partitions."""
     topic_class = cls.FIELDS[-1].element
     partition_class = topic_class.FIELDS[-1].element
     names = {field.name for field in partition_class.FIELDS}
     topics: dict[UUID, list[Struct]] = {}
     for key, values in partitions:
-        made = partition_class(partition=key.partition, **{name: value for name, value in values.items() if name in names})
-        topics.setdefault(key.topic_id, []).append(made)
-    return [topic_class(topic_id=topic_id, partitions=those) for topic_id, those in topics.items()]
+        entry = partition_class(partition=key.partition, **{name: value for name, value in values.items() if name in names})
+        topics.setdefault(key.topic_id, []).append(entry)
+    return [topic_class(topic_id=topic_id, partitions=entries) for topic_id, entries in topics.items()]
 
 
 def _values(state: ShareState) -> dict[str, Any]:

@@ -1,8 +1,8 @@
-"""The share partitions of one partition of `__share_group_state`: a state machine on the coordinator runtime.
+"""The share coordinator's state machine for one partition of `__share_group_state`. Source: ``ShareCoordinatorShard``.
 
-A state is its last snapshot and the updates behind it. Invariants: within a state epoch the start offset never falls; the log
-is trimmed only before snapshots that are committed and on this node's disk. Every operation takes and gives a `ShareState`, of
-which it uses the fields that its API has. Source: ``ShareCoordinatorShard``.
+A share partition's state is its last snapshot and the updates after it. Within a state epoch the start offset never decreases.
+The log is trimmed only before snapshots that are committed and fsynced on this node. Every operation takes and returns a
+`ShareState`, of which it uses the fields that its API has.
 """
 
 from collections.abc import Callable, Iterator
@@ -24,7 +24,7 @@ from tinykraft.share.ports import BATCHES_MAX, NO_STATE, UNSET, OnState, SharePa
 from tinykraft.share.state_batches import merge
 from tinykraft.share.state_records import SNAPSHOT, UPDATE, encode_key, encode_value, from_wire, to_wire
 
-# After so many records that are not needed the log is trimmed, whatever the intervals say: a new coordinator reads them all.
+# After this many obsolete records the log is trimmed regardless of the intervals, since a new coordinator reads them all.
 SPARE_RECORDS_MAX = 5_000
 
 
@@ -35,7 +35,7 @@ class ShareStateLog(CoordinatorLog, Protocol):
         """Call `done` once: when all that the partition has now is fsynced on this node, or that has failed."""
 
     def delete_before(self, partition: int, offset: int) -> None:
-        """Let the log begin at a committed offset."""
+        """Move the log start offset to a committed offset."""
 
 
 @dataclass(frozen=True)
@@ -62,7 +62,7 @@ class _Stored:
     snapshot_offset: int
     created_ms: int
     written_ms: int
-    # The highest leader epoch ever. That of `state` begins anew with each state epoch.
+    # The highest leader epoch ever seen. The one in `state` starts anew with each state epoch.
     fence: int
     update_key: bytes
     updates: int = 0
@@ -82,10 +82,7 @@ class _Stored:
 
 
 class ShareStateShard:
-    """The state machine for the share partitions in one partition of `__share_group_state`.
-
-    An operation raises KafkaError, or calls `done` once when its outcome is committed.
-    """
+    """Each operation either raises KafkaError, or calls `done` once when its outcome is committed."""
 
     def __init__(self, node: Node, journal: Journal) -> None:
         self.states: dict[SharePartitionKey, _Stored] = {}
@@ -112,47 +109,47 @@ class ShareStateShard:
             times = (value.create_timestamp, value.write_timestamp)
             self.states[key] = _Stored(state, value.snapshot_epoch, record.offset, *times, fence, encode_key(UPDATE, key))
         elif known is not None:
-            # Else its snapshot is trimmed away, and a later one follows.
+            # An update without a known state is ignored: its snapshot was trimmed, and a later one follows.
             known.update(ShareState(UNSET, *numbers, from_wire(value.state_batches)))
 
     def replay_marker(self, producer_id: int, *, committed: bool) -> None:
-        """Nothing here is written in a transaction."""
+        """Do nothing, since this topic has no transactions."""
 
     def on_loaded(self) -> Iterator[None]:
         return self.forget_deleted_topics()
 
     def on_unloaded(self) -> None:
-        """All that waits, waits for the journal or the disk."""
+        """Do nothing, since requests wait only for the journal or the disk."""
 
     # Operations.
 
     def initialize(self, key: SharePartitionKey, wanted: ShareState, done: OnState) -> None:
-        """Begin anew at `wanted.start_offset`."""
+        """Replace the state by an empty one that starts at `wanted.start_offset`."""
         known = self.states.get(key)
         if known is not None and UNSET != wanted.state_epoch < known.state.state_epoch:
             raise KafkaError(ErrorCode.FENCED_STATE_EPOCH)
         self._check_exists(key)
 
         def committed(code: ErrorCode) -> None:
-            # The group remembers that this was done and never asks again, so a loss of power must not take it back.
+            # The group records that this was done and never asks again, so it must survive a power cut.
             if code is ErrorCode.NONE:
                 self._node.topic.when_durable(self._journal.partition, partial(_complete, done, NO_STATE))
             else:
                 done(code, NO_STATE)
 
         if known is not None and (wanted.state_epoch, wanted.start_offset) == (known.state.state_epoch, UNSET):
-            # A copy of the request that made this state. It may come after records were acknowledged.
+            # This is a duplicate of the request that created the state. It may arrive after records were acknowledged.
             self._journal.when_committed(committed)
         elif wanted.start_offset == UNSET:
             self._snapshot(key, ShareState(wanted.state_epoch, 0, UNSET, UNSET, ()), committed)
         else:
-            # The offset is one of today's log. With Kafka's 0, a leader could take it for a lost one (`truncation`).
+            # The offset is of the current epoch. With Kafka's 0, a leader could take it for a lost one (`truncation`).
             image = self._node.image()
             leader_epoch = image.topics[image.names_by_id[key.topic_id]].partitions[key.partition].leader_epoch
             self._snapshot(key, ShareState(wanted.state_epoch, leader_epoch, wanted.start_offset, 0, ()), committed)
 
     def read(self, key: SharePartitionKey, asked: ShareState, done: OnState) -> None:
-        """The whole state. A new leader's epoch is written, which fences the earlier ones."""
+        """Return the whole state. A new leader's epoch is written, which fences earlier leaders."""
         known = self._led_by(key, asked.leader_epoch)
         self._check_exists(key)
         respond = partial(_complete, done, known.whole())
@@ -169,7 +166,7 @@ class ShareStateShard:
         self._check_exists(key)
         if len(change.batches) > BATCHES_MAX:
             raise KafkaError(ErrorCode.INVALID_REQUEST, f"{len(change.batches)} state batches; at most {BATCHES_MAX} are allowed")
-        # A write that was given up may arrive behind later ones.
+        # A write that timed out may arrive after later ones.
         newer = state if UNSET != change.start_offset < state.start_offset else change
         start_offset = max(change.start_offset, state.start_offset)
         batches = merge(change.batches, 0)
@@ -204,7 +201,7 @@ class ShareStateShard:
     # Writing.
 
     def _change(self, key: SharePartitionKey, known: _Stored, change: ShareState, done: Done) -> None:
-        """`change` has every number as it is to be, and the batches to add."""
+        """Write an update, or a snapshot if one is due. `change` has the new value of every number, and the batches to add."""
         if self._records > SPARE_RECORDS_MAX + 2 * len(self.states):
             self._records = 0
             self._node.slices.add(self._shorten())
@@ -247,14 +244,14 @@ class ShareStateShard:
                 yield
 
     def snapshot_cold(self, before_ms: int) -> Iterator[None]:
-        """Write snapshots of that time or older again, so that the log can be trimmed. A log of only snapshots is left alone."""
+        """Rewrite the snapshots from `before_ms` or earlier, so that the log can be trimmed, unless it has only snapshots."""
         if self._records > len(self.states):
             if all(known.written_ms <= before_ms for known in self.states.values()):
                 self._records = 0
             yield from self._snapshot_each(lambda known: known.written_ms <= before_ms)
 
     def trim(self) -> Iterator[None]:
-        """Drop what lies before the oldest snapshot."""
+        """Delete the log before the oldest snapshot."""
         journal, topic = self._journal, self._node.topic
         yield
         offset = min((known.snapshot_offset for known in self.states.values()), default=journal.uncommitted().stop)
@@ -268,7 +265,7 @@ class ShareStateShard:
             journal.on_commit(lambda: topic.when_durable(journal.partition, durable))
 
     def _shorten(self) -> Iterator[None]:
-        # Not within the operation that began this, which holds a state that a snapshot replaces.
+        # Wait for the calling operation to end, since it holds a state that a snapshot would replace.
         yield
         yield from self._snapshot_each(lambda known: True)
         yield from self.trim()

@@ -1,8 +1,8 @@
-"""Reads the stored state for a new leader, and first takes out of it what the log has lost to a power cut or an unclean election.
+"""Reads a share partition's state for a new leader, after removing the offsets lost to a power cut or an unclean election.
 
-Other records get those offsets, and would count as finished. A state names the epoch of its last leader, so it cannot
-know anything beyond the end of that epoch in the log. A read in a new epoch overwrites this evidence, and so comes last.
-Apache Kafka does not do this, but its share coordinator understands every request.
+New records will get those offsets, and would otherwise count as finished. A state names the epoch of its last leader, so nothing
+in it past that epoch's end in the log can be valid. A read in the new epoch overwrites this evidence, and so comes last. Apache
+Kafka has no such repair, but its share coordinator supports every request used here.
 """
 
 import logging
@@ -19,10 +19,7 @@ log = logging.getLogger("tinykraft.share")
 
 
 class FirstRead:
-    """Reads a share partition's stored state for a new leader, without the offsets that the log has lost.
-
-    `done` is called as by `Persister.read`, or never once `is_wanted` says no.
-    """
+    """One such read. `done` is called as by `Persister.read`, or never once `is_wanted` returns False."""
 
     def __init__(
         self, key: SharePartitionKey, partition: Partition, persister: Persister, is_wanted: Callable[[], bool], done: OnState
@@ -47,7 +44,7 @@ class FirstRead:
             self._persister.read(self._key, self._last.leader_epoch, partial(self._check, is_fenced=False))
 
     def _check(self, code: ErrorCode, stored: ShareState, *, is_fenced: bool) -> None:
-        """Before the last leader is fenced, and again afterwards: it may have written until then."""
+        """Look for lost offsets, before the last leader is fenced and again afterwards, since it may write until then."""
         if code is ErrorCode.FENCED_LEADER_EPOCH:
             # That was not the last leader after all, so its epoch proves nothing.
             self._read(ErrorCode.NONE)
@@ -61,22 +58,24 @@ class FirstRead:
             self._persister.read(self._key, self._epoch, partial(self._check, is_fenced=True))
 
     def _find_cut(self, stored: ShareState) -> int | None:
-        """The first offset whose record is not the one that the state means, if there is any."""
+        """Return the first offset of the state whose record the log has lost, or None."""
         leader, last = self._partition.leader, self._last
         if leader is None or stored.state_epoch != last.state_epoch:
             return None
         _, cut = self._partition.log.end_offset_for_epoch(last.leader_epoch)
-        # Apache Kafka also stores 0 when it moves a group, in any epoch: then only what reaches into this one proves a cut.
+        # Apache Kafka also stores epoch 0 on an offset reset in any epoch. Then only offsets in the current epoch prove a loss.
         bound = cut if last.leader_epoch else leader.epoch_start_offset
         end = stored.batches[-1].last_offset + 1 if stored.batches else stored.start_offset
         return cut if cut >= 0 and end > bound else None
 
     def _mend(self, stored: ShareState, cut: int) -> None:
-        """Writes only add to a state, so it is made anew, in its own epoch: higher ones are the group's to give."""
+        """Initialize the state again, since writes can only add. It keeps its state epoch, which only the group may raise."""
         log.warning(
             "%s has lost records from offset %d on; share group %r forgets them", self._partition, cut, self._key.group_id
         )
-        kept = [one._replace(last_offset=min(one.last_offset, cut - 1)) for one in stored.batches if one.first_offset < cut]
+        kept = [
+            batch._replace(last_offset=min(batch.last_offset, cut - 1)) for batch in stored.batches if batch.first_offset < cut
+        ]
         mended = ShareState(stored.state_epoch, self._epoch, min(stored.start_offset, cut), count_finished(kept), kept)
 
         def initialized(codes: dict[TopicPartition, ErrorCode]) -> None:
@@ -90,7 +89,7 @@ class FirstRead:
             self._persister.read(self._key, self._epoch, self._done)
 
     def _goes_on(self, code: ErrorCode) -> bool:
-        """An error of the step before ends the read."""
+        """Return whether to continue. An error of the previous step is reported, and ends the read."""
         if not self._is_wanted():
             return False
         if code:
