@@ -1,1 +1,1 @@
-"""Disk: the port, its real implementation and a simulated implementation that knows what was fsynced."""
+"""The disk interface of a node (`port`), with a real implementation and a simulated one that knows what was fsynced."""

@@ -1,4 +1,4 @@
-"""Which bytes of a file are in memory, so that the node's thread never waits for a read from disk.
+"""Finds out which bytes of a file are in the page cache, so that the event loop never blocks on a disk read.
 
 A read with RWF_NOWAIT returns only cached bytes. Where that is not supported (overlayfs and tmpfs, systems other than Linux), and
 for bytes that the kernel itself will send, mincore(2) reports the cached pages. A page may still be evicted right afterwards.
@@ -25,7 +25,7 @@ _LOWEST_BIT = bytes(number & 1 for number in range(256))
 
 
 def cached_bytes(descriptor: int, length: int, position: int) -> int:
-    """How many bytes from `position` on are in memory, at most `length`. `length` where the kernel does not report it."""
+    """Return how many bytes from `position` on are cached, at most `length`; all of them if the kernel cannot tell."""
     length = min(length, PROBE_BYTES_MAX)
     start = position - position % mmap.PAGESIZE
     size = position + length - start
@@ -40,10 +40,7 @@ def cached_bytes(descriptor: int, length: int, position: int) -> int:
 
 
 def read_without_waiting(descriptor: int, length: int, position: int) -> bytes | None:
-    """The bytes up to the first that is not in memory; None where such reads are not supported.
-
-    Raises OSError if the read fails.
-    """
+    """Read up to the first uncached byte. Return None if such reads are unsupported, and raise OSError if it fails."""
     if not NOWAIT:
         return None
     buffer = bytearray(length)

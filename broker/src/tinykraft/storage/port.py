@@ -1,7 +1,7 @@
-"""The storage port: the operations on files and directories that the log needs, with explicit durability.
+"""Defines the storage interface: the operations on files and directories that the log needs, with explicit durability.
 
-`append` returns after write(2): the bytes survive a crash of the process, not of the machine. Only `fsync`,
-`fsync_soon` and `write_atomically` make bytes durable. Paths are absolute strings.
+`append` returns after write(2), so its bytes survive a crash of the process but not of the machine. Only `fsync`, `fsync_soon`
+and `write_atomically` make bytes durable. Paths are absolute strings.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -50,16 +50,10 @@ class File(Protocol):
         """Bytes in the file."""
 
     def append(self, buffers: Sequence[Buffer]) -> int:
-        """Write all buffers at the end and return the position they start at.
-
-        On OSError (ENOSPC, EIO) a partial write is removed before the error is raised.
-        """
+        """Append all buffers and return their position. On OSError (ENOSPC, EIO), a partial write is removed first."""
 
     def pread(self, length: int, position: int) -> bytes:
-        """Up to `length` bytes from `position`; shorter only at the end of the file.
-
-        Raises ReadError if the disk fails to read.
-        """
+        """Read `length` bytes from `position`, or fewer at the end of the file. Raises ReadError if the disk fails."""
 
     def pread_cached(self, length: int, position: int) -> bytes:
         """As `pread`, but only up to the first byte that is not in memory: this never waits for the disk."""
@@ -74,10 +68,7 @@ class File(Protocol):
         """Cut the file to `size` bytes."""
 
     def fsync(self) -> None:
-        """Make what was written durable, blocking; for start, shutdown and small files.
-
-        Raises FsyncError if the disk reports an error.
-        """
+        """Make the file durable, blocking; for start, shutdown and small files. Raises FsyncError if the disk fails."""
 
     def close(self) -> None:
         """Release the descriptor."""
@@ -105,7 +96,7 @@ class Storage(Protocol):
         """Open for append and read, creating the file when it is absent."""
 
     def read(self, path: str) -> bytes:
-        """The whole of a small file; raises FileNotFoundError if absent, ReadError when the disk fails to read."""
+        """Read a whole small file. Raises FileNotFoundError if it is absent, and ReadError if the disk fails."""
 
     def write_atomically(self, path: str, data: bytes, *, durable: bool = True) -> None:
         """Replace a small file as one step: temporary file, fsync, rename, fsync of the directory."""
@@ -119,18 +110,18 @@ class Storage(Protocol):
         """When the file was last written, in milliseconds since the Unix epoch; raises FileNotFoundError if absent."""
 
     def list_directory(self, path: str) -> list[str]:
-        """Sorted names; raises FileNotFoundError if absent."""
+        """Return the sorted names in a directory. Raises FileNotFoundError if it is absent."""
 
     def make_directory(self, path: str) -> None:
-        """With parents; harmless when present."""
+        """Create a directory with its parents, unless it exists."""
 
     def rename(self, source: str, target: str) -> None: ...
 
     def remove(self, path: str) -> None:
-        """A file; raises FileNotFoundError if absent."""
+        """Remove a file. Raises FileNotFoundError if it is absent."""
 
     def remove_tree(self, path: str) -> None:
-        """A directory with its contents; harmless when absent."""
+        """Remove a directory with its contents, if it exists."""
 
     def remove_soon(self, paths: Sequence[str], done: OnDone) -> None:
         """Remove files and directories with their contents on a worker thread; then `done`, with the first error.
@@ -139,13 +130,10 @@ class Storage(Protocol):
         """
 
     def read_soon(self, file: File, length: int, position: int, done: OnDone) -> None:
-        """Bring bytes of a file into memory on a worker thread; then `done`, with a ReadError when the disk fails to read.
-
-        The file may be closed as soon as this returns.
-        """
+        """Load bytes into the page cache on a worker thread; `done` gets None or a ReadError. The file may close at once."""
 
     def fsync_directory(self, path: str) -> None:
-        """Make the names in it durable, blocking. Raises FsyncError if the disk reports an error."""
+        """Make a directory's entries durable, blocking. Raises FsyncError if the disk reports an error."""
 
     def fsync_all(self, paths: Sequence[str]) -> None:
         """Make many files and directories durable, blocking, several at a time. Raises FsyncError that names one that failed."""

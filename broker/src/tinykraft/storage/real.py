@@ -1,12 +1,9 @@
-"""The real implementation of the storage port: files of the operating system, and a worker thread for each lane of fsyncs.
+"""Implements the storage interface on the operating system's files, with a worker thread for each lane of fsyncs.
 
-Invariants: a file's size is tracked here and every write goes to that position, so that a partial write can be cut off
-and nothing depends on O_APPEND; after an error the bytes beyond `size` are never seen by a reader. The workers make
-single calls that release the interpreter lock, on duplicates of the descriptors, so a file may be closed meanwhile.
-Of the files that a process may have open (RLIMIT_NOFILE, `ulimit -n`), a quarter is for log files, the rest for connections and
-for files that are open for a moment.
-
-Not done: direct I/O, pre-allocation, memory maps.
+A file's size is tracked here and every write goes to that position, so that a partial write can be cut off, nothing depends on
+O_APPEND, and no reader sees bytes beyond `size` after an error. The workers make single system calls that release the GIL, on
+duplicates of the descriptors, so a file may be closed meanwhile. Log files may use a quarter of the descriptor limit (`ulimit
+-n`); the rest is for connections and briefly opened files. There is no direct I/O, preallocation or memory mapping.
 """
 
 import contextlib
@@ -27,9 +24,9 @@ from tinykraft.storage.worker import Worker
 
 # POSIX lets writev take this many buffers at once (IOV_MAX on Linux).
 WRITE_BUFFERS_MAX = 1024
-# Not on macOS before 11.
+# macOS before 11 has no pwritev.
 HAS_PWRITEV = hasattr(os, "pwritev")
-# How a file system says that it has no F_FULLFSYNC, as network shares do.
+# The errors with which a file system, such as a network share, reports that it has no F_FULLFSYNC.
 _NO_FULL_FSYNC = frozenset({errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY, errno.EINVAL})
 # The share of the process's descriptors that log files may take, and how many are enough for any broker.
 OPEN_FILES_SHARE = 4
@@ -56,7 +53,6 @@ def raise_descriptor_limit() -> int:
 
 
 def descriptor_limit() -> int:
-    """How many open files this process may have."""
     soft, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
     return soft if soft != resource.RLIM_INFINITY else OPEN_FILES_SHARE * OPEN_FILES_MAX
 
@@ -144,7 +140,6 @@ class RealFile:
         _fsync(self._descriptor, self.path)
 
     def duplicate(self) -> int:
-        """A second descriptor of the same file, for the worker."""
         return os.dup(self._descriptor)
 
     def close(self) -> None:
@@ -177,8 +172,6 @@ class RealLock:
 
 
 class _FsyncLane:
-    """The fsyncs of one lane: one call at a time, in their order."""
-
     def __init__(self, lane: Lane, call_soon_threadsafe: Callable[[Callable[[], None]], object]) -> None:
         self.worker = Worker(f"fsync-{lane.value}", call_soon_threadsafe)
         # Each counter is increased by one thread, and never decreased.
@@ -348,7 +341,7 @@ class RealStorage:
                 descriptors.append((self._open(path, os.O_RDONLY | os.O_DIRECTORY), path))
         except OSError as error:
             _close_all(descriptors)
-            # Without the frames: they hold `files`, and with them a file that is open until the next is asked for.
+            # Drop the traceback, whose frames hold `files`, and with it a file that stays open until the next is requested.
             failure = error.with_traceback(None)
             self._call_soon_threadsafe(lambda: done(failure))
             return
@@ -361,7 +354,7 @@ class RealStorage:
         self._readers.take(lambda: _read_and_close(descriptor, length, position, path), done)
 
     def close(self, *, finish: bool = True) -> None:
-        """Without `finish`, do not wait for a call that hangs: its thread does not keep the process alive."""
+        """End the workers. Without `finish`, do not wait for a call that hangs; its thread does not keep the process alive."""
         self._remover.close(finish=finish)
         self._readers.close(finish=finish)
         for lane in self._lanes.values():
@@ -435,7 +428,7 @@ class _Remover:
             raise failure
 
     def _remove(self, path: str) -> None:
-        """File by file, so that `close` waits for one file at most."""
+        """Remove a tree file by file, so that `close` waits for one file at most."""
         if self._closed:
             return
         if not os.path.isdir(path):

@@ -1,6 +1,6 @@
-"""Replacing a file off the event loop: write a temporary file, fsync, rename, fsync the directory; works on any storage.
+"""Replaces a file atomically without blocking the event loop: write a temporary file, fsync, rename, and fsync the directory.
 
-Invariant: `done` is called once, whatever fails. Used by votes, snapshots and checkpoints.
+Votes, snapshots and checkpoints use this, on any `Storage`. `done` is called exactly once, whatever fails.
 """
 
 import posixpath

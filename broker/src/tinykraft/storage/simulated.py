@@ -5,13 +5,13 @@ and the operations since. `crash(rng, "process")` keeps what was written; `crash
 of the rest, a prefix of the bytes (sometimes followed by zeros or garbage) and a prefix of each directory's operations.
 Handles and callbacks from before a crash are dead after it. `die_after` makes the node die during an operation: a write has
 happened in part or as a whole, a replaced file still has its temporary name, an fsync has not returned.
-The arguments decide everything: the disk has no clock and no randomness of its own.
+The disk has no clock and no randomness of its own, so it is deterministic.
 
 Only fsyncs and reads take time: each file or directory with unsynced changes takes `fsync_delay_ms`, one after the other in each
 lane, so that a thousand take a thousand times as long as one. Reads take `read_delay_ms` when the bytes are not in memory:
 written or read bytes stay in memory until `drop_caches`.
 
-Not done: reordering of writes within one file, damage to bytes that were fsynced (tests flip bits themselves).
+Writes within one file are never reordered, and fsynced bytes are never damaged; tests flip bits themselves.
 """
 
 import errno
@@ -29,10 +29,7 @@ CrashMode = Literal["process", "torn"]
 
 
 class NodeDied(BaseException):
-    """The node died within an operation; the simulation catches this and crashes the rest of the node.
-
-    Not an `Exception`, so that no error handler of the dead node catches it.
-    """
+    """Raised when the node dies within an operation. Only the simulation catches it, since it is not an `Exception`."""
 
     def __init__(self, storage: "SimulatedStorage") -> None:
         super().__init__()
@@ -46,7 +43,7 @@ LONG_QUEUE_MS = 1000
 
 
 class Clock(Protocol):
-    """The part of the clock that the simulated disk needs (`tinykraft.clock` is a sibling, so its port is not imported)."""
+    """The part of `tinykraft.clock.port.Clock` that is used here. This layer may not import it."""
 
     def monotonic_ms(self) -> int: ...
 
@@ -86,7 +83,7 @@ class SimulatedStorage:
         self.incarnation = 0
         # The number of changes, for observers.
         self.changes = 0
-        # How many operations the node survives, and the chance that decides how much of the last one happens.
+        # How many more operations the node survives. `_death` decides how much of the fatal one happens.
         self._operations_left: int | None = None
         # Whether the node has died within an operation, until its crash is carried out.
         self.is_interrupted = False
@@ -125,7 +122,7 @@ class SimulatedStorage:
         return self.read_from(inode, 0, len(inode.content), path)
 
     def read_from(self, inode: Inode, start: int, end: int, path: str) -> bytes:
-        """Some bytes of a file, unless one of them is on a bad sector."""
+        """Return bytes of a file, or raise ReadError if one of them is on a bad sector."""
         bad, end = inode.unreadable, min(end, len(inode.content))
         if max(start, bad.start) < min(end, bad.stop):
             self.occurred["read error"] += 1
@@ -156,7 +153,6 @@ class SimulatedStorage:
             directory.sync()
 
     def write(self, inode: Inode, data: bytes, path: str) -> None:
-        """Append to a file, within the capacity of the disk."""
         if self._is_last_operation():
             assert self._death is not None
             # Part of the write has happened, or all of it, but the caller never learns that.
@@ -294,7 +290,7 @@ class SimulatedStorage:
         *,
         lane: Lane = Lane.PARTITIONS,
     ) -> None:
-        """Covers all writes before the call, and takes simulated time, after the earlier calls of the lane."""
+        """Make all earlier writes durable after a simulated delay, queued behind the earlier calls of the lane."""
         self.operate()
         incarnation = self.incarnation
         synced: list[tuple[Inode, int]] = []
@@ -351,19 +347,17 @@ class SimulatedStorage:
         if self.fail_fsync:
             raise kind(self.fsync_errno, "simulated fsync error", path)
 
-    # Faults that others make.
+    # Fault injection.
 
     def fail_reads(self, path: str, start: int = 0, stop: int | None = None) -> None:
         """Make these bytes of a file unreadable until they are rewritten; without `stop` also those appended later."""
         self._file(path).unreadable = range(start, sys.maxsize if stop is None else stop)
 
     def heal_reads(self) -> None:
-        """Make every file readable again."""
         for inode in self._inodes():
             inode.unreadable = range(0)
 
     def drop_caches(self) -> None:
-        """Remove all bytes of all files from memory."""
         for inode in self._inodes():
             inode.forget_pages()
 
@@ -382,10 +376,9 @@ class SimulatedStorage:
 
     @property
     def queued_fsyncs_ms(self) -> int:
-        """How long the fsyncs that are queued now will take."""
         return max(0, max(self._fsyncs_end_ms.values()) - self._clock.monotonic_ms())
 
-    # Endings.
+    # Crashes.
 
     def die_after(self, operations: int, rng: RandomSource) -> None:
         """Let the node survive this many further operations that change something, and die in the next one (`NodeDied`)."""
@@ -441,7 +434,7 @@ class SimulatedStorage:
         self.used_bytes = _bytes(self._root)
 
     def close(self, *, finish: bool = True) -> None:
-        """Nothing to end: there is no worker."""
+        """Do nothing, since there are no worker threads."""
 
     # Paths
 

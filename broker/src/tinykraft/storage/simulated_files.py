@@ -1,4 +1,4 @@
-"""The open files and locks of the simulated disk. A crash of the node ends them all."""
+"""Implements the open files and locks of the simulated disk. A crash of the node invalidates them all."""
 
 import errno
 from collections.abc import Sequence
@@ -9,8 +9,6 @@ from tinykraft.storage.simulated_nodes import Inode
 
 
 class Disk(Protocol):
-    """What open files and locks need of `SimulatedStorage`."""
-
     incarnation: int
     used_bytes: int
     descriptors: int
@@ -26,8 +24,6 @@ class Disk(Protocol):
 
 
 class SimulatedFile:
-    """An open file of `SimulatedStorage`."""
-
     __slots__ = ("_incarnation", "_storage", "inode", "path")
 
     def __init__(self, storage: Disk, path: str, inode: Inode) -> None:
@@ -85,8 +81,6 @@ class SimulatedFile:
 
 
 class SimulatedLock:
-    """A claim that a crash releases."""
-
     def __init__(self, storage: Disk, file: SimulatedFile) -> None:
         self._storage = storage
         self._file = file

@@ -1,12 +1,9 @@
-"""The files and directories of a simulated disk: they know what was fsynced, and what a power cut leaves of the rest.
-
-Leaves out: paths, faults, time (`simulated`).
-"""
+"""Models the files and directories of the simulated disk, which know what was fsynced and what a power cut leaves."""
 
 from collections.abc import Sequence
 from typing import Protocol
 
-# Small, as the simulated files are.
+# Pages are small, because the simulated files are.
 PAGE_BYTES = 256
 # A torn tail of a file: how often nothing, zeros or garbage follows the surviving bytes.
 _TAILS = ("none", "none", "zeros", "garbage")
@@ -21,10 +18,10 @@ class RandomSource(Protocol):
 
 
 class Inode:
-    """A file: what was written, and what was fsynced. `common` bytes at the start of both are equal; it was cut `cuts` times.
+    """A file's written and fsynced content. Their first `common` bytes are equal, and `cuts` counts its truncations.
 
-    `unreadable`: the bytes on bad sectors, from one position to another. Rewritten bytes go to other sectors.
-    `cold`: the numbers of the pages that are not in memory.
+    `unreadable` is the range of bytes on bad sectors; rewritten bytes go to other sectors. `cold` has the numbers of the pages
+    that are not in the page cache.
     """
 
     __slots__ = ("cold", "common", "content", "cuts", "durable", "modified_ms", "unreadable")
@@ -48,7 +45,6 @@ class Inode:
             self.cold.difference_update(range(start // PAGE_BYTES, -(-end // PAGE_BYTES)))
 
     def cached_bytes(self, length: int, position: int) -> int:
-        """How many bytes from `position` on are in memory, of at most `length`."""
         end = min(position + length, len(self.content))
         missing = min((page for page in self.cold if (page + 1) * PAGE_BYTES > position), default=None)
         return max(0, (end if missing is None else min(end, missing * PAGE_BYTES)) - position)
@@ -95,7 +91,7 @@ class Inode:
 
 
 class Directory:
-    """Names to files and directories, as they are and as they were at the last fsync."""
+    """A directory's entries, as they are now and as they were at the last fsync."""
 
     __slots__ = ("durable", "entries", "operations")
 

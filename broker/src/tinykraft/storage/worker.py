@@ -1,6 +1,6 @@
-"""Threads for calls that wait for the disk: each job is one or more system calls that release the interpreter lock.
+"""Runs blocking disk calls on worker threads. Each job is one or more system calls that release the GIL.
 
-A callback on the node's thread receives the result of each job. The threads are daemons: a call that hangs does not keep the
+A callback on the node's thread receives the result of each job. The threads are daemons, so a call that hangs does not keep the
 process alive.
 """
 
@@ -51,7 +51,7 @@ class Worker:
             self._call_soon_threadsafe(lambda: done(failure))
 
     def close(self, *, finish: bool) -> None:
-        """Run what was taken, then end; wait for that with `finish`."""
+        """End the threads after the queued jobs. With `finish`, wait for that."""
         for _ in self._threads:
             self._jobs.put(None)
         if finish:
