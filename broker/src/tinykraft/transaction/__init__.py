@@ -1,1 +1,1 @@
-"""The transaction coordinator: who holds a transactional id, what its transaction has written to, and how that ends."""
+"""The transaction coordinator, which tracks each transactional id's producer and partitions, and ends its transactions."""

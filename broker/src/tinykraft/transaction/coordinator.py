@@ -1,6 +1,6 @@
-"""The transaction coordinator of one node: finds the shard of a transactional id, and runs the background work of all shards.
+"""Runs a node's transaction coordinator: routes each transactional id to its shard, and runs the shards' background work.
 
-A node without transactions pays for none of it: the shards' code is loaded, and the timers start, with the first election.
+The shards' code is imported and the timers start with the first election, so it costs nothing on a node without transactions.
 """
 
 from collections.abc import Callable, Iterator
@@ -25,8 +25,6 @@ Work = Callable[["TransactionShard"], Iterator[None]]
 
 
 class TransactionCoordinator:
-    """A node's transaction coordinator, which routes each transactional id to its shard."""
-
     def __init__(self, config: BrokerConfig, topic: CoordinatorLog, slices: Slices, node: Node) -> None:
         self.runtime = CoordinatorRuntime(topic, slices, self._make_shard)
         self.metrics = node.figures
@@ -35,18 +33,15 @@ class TransactionCoordinator:
         self._node = node
         self._timers: dict[Work, Timer] = {}
         self._is_closed = False
-        # Grows with each change of leaders, which ends the work that the last one began.
+        # This grows with each change of leaders, which cancels the work that the previous change began.
         self._changes = 0
 
     def leader_of(self, transactional_id: str) -> int:
-        """The node that coordinates an id; raises KafkaError(COORDINATOR_NOT_AVAILABLE) while there is none.
-
-        Creates the topic.
-        """
+        """Return the node that coordinates an id, or raise COORDINATOR_NOT_AVAILABLE. Creates the topic if it is missing."""
         return self.runtime.leader_of(transactional_id)
 
     def find(self, transactional_id: str) -> "TransactionShard":
-        """Raises KafkaError if the id is empty, or if this node is not its coordinator or is still loading."""
+        """Return an id's shard. Raises KafkaError if the id is empty, or this node is not its coordinator or is loading."""
         if not transactional_id:
             raise KafkaError(ErrorCode.INVALID_REQUEST)
         return self.runtime.find(transactional_id)
@@ -84,7 +79,7 @@ class TransactionCoordinator:
                 return
 
     def _repeat(self, interval_ms: int, work: Work) -> None:
-        """The interval counts from the end of the last run. It is the node's, so that elections do not put the work off."""
+        """Run `work` at an interval after its last run. The timer is per node, so that elections do not postpone it."""
 
         def run() -> Iterator[None]:
             yield from self._in_each_shard(work)

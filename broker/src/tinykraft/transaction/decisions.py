@@ -1,7 +1,7 @@
-"""What a request does to one transactional id: pure functions from its metadata to a response, and the metadata to write.
+"""Decides what a request does to one transactional id, as pure functions from its metadata to a response and new metadata.
 
-They refuse with KafkaError, and check in Kafka's order, since the error code tells a client whether to retry, abort or stop.
-Leaves out: writing, waiting and markers (`shard`). Source: ``TransactionCoordinator``.
+They reject a request with KafkaError, and check in Kafka's order, since the error code tells a client whether to retry, abort or
+stop. `shard` does the writing, the waiting and the markers. Source: ``TransactionCoordinator``.
 """
 
 from collections.abc import Callable
@@ -27,12 +27,12 @@ from tinykraft.transaction.metadata import (
 
 
 class ResponseData(NamedTuple):
-    """What the response says."""
+    """The content of a response, independent of its API."""
 
     error: ErrorCode = ErrorCode.NONE
-    # The id and epoch to go on with, for the requests that give one.
+    # The producer id and epoch to continue with, for the requests that return one.
     producer: Producer = NO_PRODUCER
-    # Of the partitions to verify, those that the transaction does not have.
+    # The partitions of a verification that are not part of the transaction.
     missing: frozenset[TopicPartition] = NO_PARTITIONS
 
 
@@ -40,11 +40,11 @@ Decision = Result[TransactionMetadata, ResponseData]
 
 
 class NeedsProducerId(Exception):
-    """Decide again with a `spare_producer_id`, for which the controller may have to be asked."""
+    """The decision must be repeated with a `spare_producer_id`, which may have to come from the controller."""
 
 
 class StillEnding(Exception):
-    """Decide again when the previous transaction is complete, or refuse with CONCURRENT_TRANSACTIONS."""
+    """The decision must be repeated when the previous transaction is complete, or fail with CONCURRENT_TRANSACTIONS."""
 
 
 class Situation(NamedTuple):
@@ -68,7 +68,7 @@ class Situation(NamedTuple):
         return self.current
 
     def settled(self) -> TransactionMetadata:
-        """As `known`. Nothing is checked before the markers are written: the producer may have the id that comes after them."""
+        """Like `known`, but raise StillEnding until the markers are written, since the producer may already have its next id."""
         current = self.known()
         if current.state in PREPARED:
             raise StillEnding
@@ -80,7 +80,7 @@ OnResponse = Callable[[ResponseData], None]
 
 
 def init_producer_id(situation: Situation, timeout_ms: int, expected: Producer) -> Decision:
-    """A new producer takes the id over and fences the last one; or, as `expected`, the same one goes on in a new epoch."""
+    """Give the id to a new producer and fence the previous one, or bump the epoch of the same producer, `expected`."""
     if situation.current is None:
         current = TransactionMetadata(situation.new_producer_id())
     else:
@@ -89,7 +89,7 @@ def init_producer_id(situation: Situation, timeout_ms: int, expected: Producer) 
         if expected != NO_PRODUCER and expected.producer_id != current.producer_id and not was_replaced:
             raise KafkaError(ErrorCode.PRODUCER_FENCED)
     if current.state is State.ONGOING:
-        # The producer gets its epoch by asking again, when these markers are written.
+        # The producer gets its epoch when it retries, after these markers are written.
         return Result(ResponseData(ErrorCode.CONCURRENT_TRANSACTIONS), [_fenced(situation, current)])
     producer_id, epoch, last_epoch = current.producer_id, current.producer_epoch, current.last_epoch
     if expected == NO_PRODUCER or epoch in (NO_PRODUCER_EPOCH, expected.epoch):
@@ -110,7 +110,7 @@ def add_partitions(situation: Situation, producer: Producer, partitions: frozens
 
 
 def verify_partitions(situation: Situation, producer: Producer, partitions: frozenset[TopicPartition]) -> Decision:
-    """A leader asks before a transaction's first batch: one that no marker follows would stay open for ever (KIP-890)."""
+    """Verify a transaction's first batch for a leader. A batch that no marker follows would stay open for ever (KIP-890)."""
     current = situation.known()
     _check_producer(current, producer)
     if current.state in PREPARED:
@@ -119,7 +119,7 @@ def verify_partitions(situation: Situation, producer: Producer, partitions: froz
 
 
 def end_in_version_0(situation: Situation, producer: Producer, *, commit: bool) -> Decision:
-    """All transactions of a producer have the same epoch: a retry is known only by finding its outcome in place."""
+    """Decide EndTxn where all transactions of a producer have the same epoch, so a retry shows only by its outcome."""
     current = situation.known()
     _check_producer(current, producer)
     if current.state is State.ONGOING:
@@ -132,7 +132,7 @@ def end_in_version_0(situation: Situation, producer: Producer, *, commit: bool) 
 
 
 def end_in_version_2(situation: Situation, producer: Producer, *, commit: bool) -> Decision:
-    """Each transaction has its own epoch. A producer that cannot know whether it has begun one may always abort."""
+    """Decide EndTxn where each transaction has its own epoch. A producer may always abort, even if none has begun."""
     current = situation.settled()
     if is_retry(current, producer):
         if current.state not in COMPLETE:
@@ -147,7 +147,7 @@ def end_in_version_2(situation: Situation, producer: Producer, *, commit: bool) 
 
 
 def is_retry(current: TransactionMetadata, producer: Producer) -> bool:
-    """Whether an EndTxn of version 2 is for the transaction before. Delayed in the network, it must not end the next one."""
+    """Return whether an EndTxn of version 2 is for the previous transaction. A delayed one must not end the next."""
     if producer.producer_id == current.producer_id:
         return producer.epoch + 1 == current.producer_epoch
     return producer == (current.previous_producer_id, LAST_CLIENT_EPOCH) and current.producer_epoch == 0
@@ -159,7 +159,7 @@ def abort_if_timed_out(situation: Situation) -> Decision:
 
 
 def _fenced(situation: Situation, current: TransactionMetadata) -> TransactionMetadata:
-    """The coordinator aborts, with a new epoch in either protocol: the producer does not know of it, and may go on writing."""
+    """Abort with a new epoch in either protocol version, because the producer does not know and may keep writing."""
     if situation.level >= VERSION_2:
         return _prepared_in_version_2(situation, current, commit=False)
     bumped = current._replace(producer_epoch=current.bumped_epoch, last_epoch=NO_PRODUCER_EPOCH)

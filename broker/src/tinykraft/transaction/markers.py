@@ -1,7 +1,7 @@
-"""Brings the outcome of one transaction to the leaders of its partitions, until each has committed its marker or is deleted.
+"""Sends one transaction's commit or abort markers to its partitions' leaders, until each has committed one or is deleted.
 
-Invariants: a partition is in at most one request at a time; nothing is sent once the journal is closed, since the next
-coordinator begins again. Source: ``TransactionMarkerChannelManager``, ``TransactionMarkerRequestCompletionHandler``.
+A partition is in at most one request at a time. Nothing is sent once the journal is closed, since the next coordinator starts
+over. Source: ``TransactionMarkerChannelManager``, ``TransactionMarkerRequestCompletionHandler``.
 """
 
 import logging
@@ -23,17 +23,14 @@ from tinykraft.transaction.metadata import State, TopicPartition, TransactionMet
 from tinykraft.transaction.ports import Node
 
 log = logging.getLogger("tinykraft.transaction")
-# The wait doubles with each try. It begins short: a new leader hears of its election about when the coordinator does.
+# The backoff doubles with each attempt. It starts short, as a new leader learns of its election when the coordinator does.
 RETRY_MS_MIN, RETRY_MS_MAX = 5, 500
 # After these no marker can ever be written, and none is needed: the partition has none of the transaction's records open.
 NEEDS_NO_MARKER = (ErrorCode.INVALID_PRODUCER_EPOCH, ErrorCode.UNSUPPORTED_FOR_MESSAGE_FORMAT, ErrorCode.UNSUPPORTED_VERSION)
 
 
 class MarkerDelivery:
-    """Sends the markers of one transaction to the leaders of its partitions, until each is committed.
-
-    It starts when all that the journal has is committed, and calls `on_written` at the end.
-    """
+    """The markers of one prepared transaction. `on_written` is called when all are committed."""
 
     def __init__(self, node: Node, journal: Journal, prepared: TransactionMetadata, on_written: Callable[[], None]) -> None:
         self._node = node
@@ -47,11 +44,11 @@ class MarkerDelivery:
         self._retry_ms = RETRY_MS_MIN
 
     def start(self) -> None:
-        """An outcome that a failover can still take back must not reach any partition."""
+        """Send the markers once the outcome is committed. One that a failover can still undo must not reach any partition."""
         self._journal.on_commit(partial(self._send, sorted(self.remaining)))
 
     def hurry(self) -> None:
-        """Leaders may have changed: do not wait for the next try."""
+        """Retry now, because leaders may have changed."""
         self._retry_ms = RETRY_MS_MIN
         if self._retry is not None and self._journal.is_open:
             self._retry.cancel()
@@ -82,22 +79,24 @@ class MarkerDelivery:
             producer_id=prepared.producer_id,
             producer_epoch=prepared.producer_epoch,
             transaction_result=prepared.state is State.PREPARE_COMMIT,
-            topics=[WritableTxnMarkerTopic(name=name, partition_indexes=each) for name, each in by_topic(partitions).items()],
+            topics=[
+                WritableTxnMarkerTopic(name=name, partition_indexes=indexes) for name, indexes in by_topic(partitions).items()
+            ],
             coordinator_epoch=self._journal.epoch,
             transaction_version=prepared.client_version,
         )
         return WriteTxnMarkersRequest(markers=[marker])
 
     def _on_response(self, asked: list[TopicPartition], outcome: Outcome) -> None:
-        """All other errors are tried again: also TRANSACTION_COORDINATOR_FENCED, until this node hears of its successor."""
+        """Retry all errors but `NEEDS_NO_MARKER`, even TRANSACTION_COORDINATOR_FENCED until this node learns of the new one."""
         if not self._journal.is_open:
             return
         results = outcome.markers if isinstance(outcome, WriteTxnMarkersResponse) else []
         errors = {
-            (topic.name, one.partition_index): one.error_code
+            (topic.name, partition.partition_index): partition.error_code
             for result in results
             for topic in result.topics
-            for one in topic.partitions
+            for partition in topic.partitions
         }
         for key in asked:
             error = errors.get(key)

@@ -1,6 +1,6 @@
-"""What the coordinator knows about one transactional id, as an immutable value, and the steps from one state to the next.
+"""Defines the coordinator's immutable state of one transactional id, and its transitions.
 
-Leaves out: which step a request may take (`decisions`). Source: ``TransactionMetadata``, ``TransactionState``.
+`decisions` decides which transition a request may cause. Source: ``TransactionMetadata``, ``TransactionState``.
 """
 
 from collections.abc import Iterable
@@ -22,7 +22,7 @@ TWO_PHASE_TIMEOUT_MS = 2**31 - 1
 
 
 class State(IntEnum):
-    """With its number in `__transaction_state`. Kafka is in the last two only in memory, for a moment; we never are."""
+    """A transaction's state, numbered as in `__transaction_state`. The last two are Kafka's in-memory states, and unused."""
 
     EMPTY = 0
     ONGOING = 1
@@ -41,8 +41,6 @@ COMPLETE = (State.COMPLETE_COMMIT, State.COMPLETE_ABORT)
 
 
 class Producer(NamedTuple):
-    """As a request names it."""
-
     producer_id: int
     epoch: int
 
@@ -51,7 +49,7 @@ NO_PRODUCER = Producer(NO_PRODUCER_ID, NO_PRODUCER_EPOCH)
 
 
 class TransactionMetadata(NamedTuple):
-    """Times are those of the wall clock. A new id begins with `NO_PRODUCER_EPOCH`, which is never written."""
+    """The state of one transactional id. Times are wall times. A new id has `NO_PRODUCER_EPOCH`, which is never written."""
 
     producer_id: int
     producer_epoch: int = NO_PRODUCER_EPOCH
@@ -94,7 +92,7 @@ class TransactionMetadata(NamedTuple):
         )
 
     def with_partitions(self, added: frozenset[TopicPartition], client_version: int, now_ms: int) -> "TransactionMetadata":
-        """The first partitions begin the transaction."""
+        """Add partitions. The first ones begin the transaction."""
         return self._replace(
             state=State.ONGOING,
             partitions=self.partitions | added,
@@ -105,7 +103,7 @@ class TransactionMetadata(NamedTuple):
         )
 
     def prepared(self, client_version: int, next_producer_id: int, now_ms: int, *, commit: bool) -> "TransactionMetadata":
-        """The outcome is decided. In version 2 the markers get a new epoch, which shuts out whatever comes late."""
+        """Decide the outcome. In version 2 the markers get a new epoch, which fences late requests."""
         bumps = client_version >= VERSION_2
         return self._replace(
             state=State.PREPARE_COMMIT if commit else State.PREPARE_ABORT,
@@ -126,7 +124,7 @@ class TransactionMetadata(NamedTuple):
         return Producer(self.producer_id, self.producer_epoch)
 
     def completed(self, now_ms: int) -> "TransactionMetadata":
-        """Every partition has its marker."""
+        """Complete the transaction, once every partition has its marker."""
         producer_id, epoch = self.next_producer
         return self._replace(
             state=State.COMPLETE_COMMIT if self.state is State.PREPARE_COMMIT else State.COMPLETE_ABORT,
@@ -140,7 +138,7 @@ class TransactionMetadata(NamedTuple):
 
 
 def by_topic(partitions: Iterable[TopicPartition]) -> dict[str, list[int]]:
-    """In order, as messages and records list them."""
+    """Group partitions by topic, sorted, as messages and records list them."""
     topics: dict[str, list[int]] = {}
     for topic, index in sorted(partitions):
         topics.setdefault(topic, []).append(index)

@@ -1,4 +1,4 @@
-"""What the partitions of the transaction coordinator get from their node, and what they count together."""
+"""Defines the services that the transaction coordinator's shards get from their node, and the metrics that they share."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -13,7 +13,7 @@ from tinykraft.metadata.image import MetadataImage
 
 @dataclass(slots=True)
 class TransactionMetrics:
-    """Of all partitions of `__transaction_state` that this node leads. The first two are what its bounds are about."""
+    """Totals over the partitions of `__transaction_state` that this node leads. The first two have limits (see `shard`)."""
 
     id_bytes: int = 0
     open_partitions: int = 0
@@ -21,18 +21,16 @@ class TransactionMetrics:
     aborts: int = 0
     timeouts: int = 0
     load_ms_max: int = 0
-    # When a refusal for a bound was last logged, by the monotonic clock.
+    # The monotonic time at which a rejection due to a limit was last logged.
     warned_ms: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class Node:
-    """The services and metrics that the shards of a node's transaction coordinator share."""
-
     clock: Clock
     image: Callable[[], MetadataImage]
     # Sends a request to a broker by its id, once; the response or the failure comes in a later turn of the loop.
     send: Callable[[int, Request, OnDone], None]
-    # Calls back with an error code and a producer id that nobody has had.
+    # Calls back with an error code and an unused producer id.
     next_producer_id: Callable[[Callable[[ErrorCode, int], None]], None]
     figures: TransactionMetrics = field(default_factory=TransactionMetrics)

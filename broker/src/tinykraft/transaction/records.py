@@ -1,6 +1,6 @@
-"""Records of `__transaction_state` in Kafka's schemas: the key is a transactional id, and the value all that is known about it.
+"""Encodes and decodes the records of `__transaction_state` in Kafka's schemas, as its ``TransactionLog`` does.
 
-Source: ``TransactionLog``.
+The key is a transactional id, and the value is its whole state.
 """
 
 from tinykraft_wire.protocol import codec
@@ -19,7 +19,7 @@ def encode_key(transactional_id: str) -> bytes:
 
 
 def encode_value(metadata: TransactionMetadata, level: int) -> bytes:
-    """`level` is the cluster's `transaction.version`; at 0 the value has no room for what version 2 of the protocol adds."""
+    """Encode a state. At `transaction.version` (`level`) 0, the value lacks the fields of protocol version 2."""
     topics = [PartitionsSchema(topic=topic, partition_ids=indexes) for topic, indexes in by_topic(metadata.partitions).items()]
     value = TransactionLogValue(
         producer_id=metadata.producer_id,
@@ -47,7 +47,7 @@ def check_known(key: bytes, value: bytes | None) -> None:
 
 
 def decode(key: bytes, value: bytes) -> tuple[str, TransactionMetadata]:
-    """A record that `check_known` has passed. Raises MalformedMessage if its bytes are broken."""
+    """Decode a record that has passed `check_known`. Raises MalformedMessage if it is damaged."""
     transactional_id = codec.decode_prefix(TransactionLogKey, 0, key, PREFIX_BYTES)[0].transactional_id
     stored = codec.decode_prefix(TransactionLogValue, int.from_bytes(value[:PREFIX_BYTES]), value, PREFIX_BYTES)[0]
     if not State.EMPTY <= stored.transaction_status <= State.COMPLETE_ABORT:
@@ -59,7 +59,7 @@ def decode(key: bytes, value: bytes) -> tuple[str, TransactionMetadata]:
         stored.producer_epoch,
         stored.transaction_timeout_ms,
         state,
-        frozenset((one.topic, index) for one in topics for index in one.partition_ids) if topics else NO_PARTITIONS,
+        frozenset((topic.topic, index) for topic in topics for index in topic.partition_ids) if topics else NO_PARTITIONS,
         stored.transaction_start_timestamp_ms,
         stored.transaction_last_update_timestamp_ms,
         stored.client_transaction_version,

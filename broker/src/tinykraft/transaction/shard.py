@@ -1,8 +1,7 @@
-"""The transactional ids of one partition of `__transaction_state`: a state machine on the coordinator runtime.
+"""The transaction coordinator's state machine for one partition of `__transaction_state`. Source: ``TransactionStateManager``.
 
-It writes what `decisions` decides, and takes every prepared transaction to its end: markers, then the Complete record.
-Invariants: no response leaves before all that it was decided on is committed; an id is in `endings` exactly while it is prepared.
-Bounds: `ID_BYTES_MAX`, `OPEN_PARTITIONS_MAX`, `HOLD_MS`, `HELD_MAX`. Source: ``TransactionStateManager``.
+It writes what `decisions` decides, and completes every prepared transaction: first the markers, then the Complete record. No
+response is sent before everything that it depends on is committed. An id is in `endings` exactly while it is prepared.
 """
 
 import logging
@@ -25,15 +24,15 @@ from tinykraft.transaction.metadata import PREPARED, State, TransactionMetadata
 from tinykraft.transaction.ports import Node
 
 log = logging.getLogger("tinykraft.transaction")
-# A client that is told CONCURRENT_TRANSACTIONS sleeps far longer than markers take. So requests wait for them, until this long
-# after the outcome was decided: a transaction that is stuck holds up nobody after that (docs/adr/0054).
+# A client that gets CONCURRENT_TRANSACTIONS backs off far longer than markers take. So requests wait for them, but only until
+# this long after the outcome was decided, so that a stuck transaction blocks nobody (docs/adr/0054).
 HOLD_MS, HELD_MAX = 200, 1000
 COMPLETE_RETRY_MS = 100
 # For the whole node: the memory of ids, each counted as its name and `BYTES_PER_ID`; and the partitions of open transactions.
 ID_BYTES_MAX, BYTES_PER_ID = 256 * 1024 * 1024, 350
 OPEN_PARTITIONS_MAX = 1_000_000
 WARNING_INTERVAL_MS = 60_000
-# What one step of background work decodes, and what it only looks at.
+# How many records one step of background work decodes, and how many ids it scans.
 DECODED_PER_STEP, SEEN_PER_STEP = 50, 500
 TOMBSTONE_BYTES_PER_STEP = 4096
 
@@ -59,10 +58,7 @@ class Ending:
 
 
 class TransactionShard:
-    """The state machine for the transactional ids in one partition of `__transaction_state`.
-
-    Others only read `transactions`, `ongoing` and `endings`.
-    """
+    """The transactional ids of one partition. Other classes may only read `transactions`, `ongoing` and `endings`."""
 
     def __init__(self, node: Node, journal: Journal) -> None:
         self.journal = journal
@@ -92,7 +88,7 @@ class TransactionShard:
             self._loaded[key] = record.value
 
     def replay_marker(self, producer_id: int, *, committed: bool) -> None:
-        """No transaction writes to this topic."""
+        """Do nothing, since this topic has no transactions."""
 
     def on_loaded(self) -> Iterator[None]:
         while self._loaded:
@@ -153,10 +149,10 @@ class TransactionShard:
         if ending.hold_timer is None:
             ending.hold_timer = self.journal.after(left_ms, partial(ending.refuse, ErrorCode.CONCURRENT_TRANSACTIONS))
 
-    # Changing.
+    # Writing.
 
     def _write(self, transactional_id: str, metadata: TransactionMetadata) -> None:
-        """Raises KafkaError if the log refuses it; then nothing has changed."""
+        """Write and apply a new state. Raises KafkaError, with nothing changed, if the log rejects it."""
         record = records.encode_key(transactional_id), records.encode_value(metadata, transaction_version(self._node.image()))
         code = self.journal.write([record], apply=partial(self._put, transactional_id, metadata))
         if code is not ErrorCode.NONE:
@@ -182,7 +178,7 @@ class TransactionShard:
             self.endings.pop(transactional_id, None)
 
     def _complete(self, transactional_id: str) -> None:
-        """Nobody waits for this record alone: those that were held write behind it, and all is committed together."""
+        """Write the Complete record and resume the held requests. They write after it, and share its commit."""
         ending, completed = (
             self.endings[transactional_id],
             self.transactions[transactional_id].completed(self._node.clock.wall_ms()),
@@ -208,14 +204,14 @@ class TransactionShard:
         self._node.figures.open_partitions += open_partitions
 
     def _check_room(self, transactional_id: str, metadata: TransactionMetadata) -> None:
-        """Only what adds is refused: known ids go on working, and transactions can always end."""
+        """Raise KafkaError if a change would exceed a limit. Known ids keep working, and transactions can always end."""
         metrics, before = self._node.figures, self.transactions.get(transactional_id)
         if before is None and metrics.id_bytes + _bytes_of(transactional_id) > ID_BYTES_MAX:
             self._warn(
                 f"refused the new transactional id {transactional_id[:100]!r}: those of this broker fill "
                 f"{ID_BYTES_MAX >> 20} MiB; let producers reuse their ids, or lower transactional.id.expiration.ms"
             )
-            # The only refusal of an id on which every client stops.
+            # This is the only error for an id on which every client stops.
             raise KafkaError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
         added = len(metadata.partitions) - len(before.partitions) if before is not None else 0
         if added > 0 and metrics.open_partitions + added > OPEN_PARTITIONS_MAX:
@@ -233,7 +229,7 @@ class TransactionShard:
     # Background work, in steps.
 
     def scan(self, ids: list[str]) -> Iterator[tuple[str, TransactionMetadata] | None]:
-        """Those of `ids` that are still known when their turn comes, and None wherever a step should end."""
+        """Yield each of `ids` that is still known when it is reached, and None wherever a step should end."""
         for number, transactional_id in enumerate(ids, start=1):
             if not self.journal.is_open:
                 return
@@ -243,7 +239,7 @@ class TransactionShard:
                 yield None
 
     def abort_timed_out(self) -> Iterator[None]:
-        """One that cannot be written now is found again next time."""
+        """Abort the transactions that have timed out. One whose write fails is found again in the next run."""
         now_ms = self._node.clock.wall_ms()
         for found in self.scan(list(self.ongoing)):
             if found is None:
@@ -267,7 +263,7 @@ class TransactionShard:
                 key = keys[found[0]] = records.encode_key(found[0])
                 size += len(key)
             if found is None or size >= TOMBSTONE_BYTES_PER_STEP:
-                # Before the step ends: after it, one of them may be in use again.
+                # Delete them before the step ends, since one of them may be in use again afterwards.
                 self._forget(keys)
                 keys, size = {}, 0
                 yield
