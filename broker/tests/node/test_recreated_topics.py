@@ -35,7 +35,7 @@ def test_a_coordinator_that_is_elected_with_the_update_of_a_recreated_topic_keep
     commit(machines, "old", 1)
     successor = machines[2].broker
     with monkeypatch.context() as held_back:
-        held_back.setattr(successor.metadata, "_tell", lambda: None)
+        held_back.setattr(successor.metadata, "_publish", lambda: None)
         machines.ask(1, DeleteTopicsRequest(topics=[DeleteTopicState(name="t")], timeout_ms=10_000))
         machines.until(lambda: all("t" not in machine.broker.metadata.image.topics for machine in machines.up))
         machines.create("t", (1, 3))

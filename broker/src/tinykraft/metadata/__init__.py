@@ -1,1 +1,1 @@
-"""The metadata of the cluster: the encoding of its records, the immutable image, and its publication."""
+"""The cluster's metadata: the encoding of its records, the immutable image built from them, and its delivery to subscribers."""

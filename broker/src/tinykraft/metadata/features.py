@@ -1,7 +1,7 @@
-"""What the feature levels in an image allow (KIP-584). The controller changes them in `controller/features.py`.
+"""Tells what the feature levels in a metadata image allow (KIP-584). `controller/features.py` changes the levels.
 
 Transactions work at every `transaction.version`: 1 selects the flexible records of `__transaction_state`, and 2 lets clients use
-the protocol of KIP-890. They need every broker, since any of them may come to lead a partition of a transaction.
+the protocol of KIP-890. Every broker must support transactions, since any of them may come to lead a partition of one.
 """
 
 from collections.abc import Iterable, Mapping
@@ -19,18 +19,18 @@ from tinykraft.metadata.records import (
 )
 from tinykraft.metadata.releases import KRAFT_FEATURE
 
-# What a new cluster begins with. `kraft.version` is not metadata: it belongs to the quorum (`raft.kraft_version`).
+# The levels of a new cluster. `kraft.version` is not metadata: it belongs to the quorum (`raft.kraft_version`).
 NEWEST_LEVELS = {name: highest for name, (_, highest) in SUPPORTED_FEATURES.items() if highest and name != KRAFT_FEATURE}
 
 
 def within_support(levels: Mapping[str, int]) -> dict[str, int]:
-    """These levels as far as this release has them, without the features that are off."""
+    """Cap the levels at what this release supports, and drop the features that are off or unknown."""
     return {name: min(level, NEWEST_LEVELS[name]) for name, level in levels.items() if level > 0 and name in NEWEST_LEVELS}
 
 
 def supported_levels(features: Iterable[FeatureRange], name: str) -> tuple[int, int]:
     """The lowest and highest level that a node has registered; one that does not know the feature supports only 0."""
-    return next(((one.lowest, one.highest) for one in features if one.name == name), (0, 0))
+    return next(((feature.lowest, feature.highest) for feature in features if feature.name == name), (0, 0))
 
 
 def metadata_version(image: MetadataImage) -> int:
@@ -49,11 +49,13 @@ def transaction_version(image: MetadataImage) -> int:
 
 
 def why_no_transactions(image: MetadataImage) -> str | None:
-    """Why transactional ids have to be refused, for a log or an error message; None when every registered broker has them."""
+    """Return the reason to reject transactional ids, or None if every registered broker supports transactions."""
     if transaction_version(image):
         # No broker can register that does not support a finalised level.
         return None
-    lacking = sorted(key for key, one in image.brokers.items() if supported_levels(one.features, TRANSACTION_FEATURE) == (0, 0))
+    lacking = sorted(
+        key for key, broker in image.brokers.items() if supported_levels(broker.features, TRANSACTION_FEATURE) == (0, 0)
+    )
     if not lacking:
         return None
     return (
@@ -63,14 +65,14 @@ def why_no_transactions(image: MetadataImage) -> str | None:
 
 
 def why_no_consumer_groups(image: MetadataImage, config: BrokerConfig) -> str | None:
-    """Why the protocol of KIP-848 has to be refused, for a log or an error message; None when it is served."""
+    """Return the reason to reject the consumer protocol of KIP-848, or None if it is enabled."""
     if "consumer" not in config.value("group.coordinator.rebalance.protocols"):
         return "group.coordinator.rebalance.protocols does not name consumer: add it, or set group.protocol=classic"
     return _why_off(image, GROUP_FEATURE, "consumer groups of KIP-848")
 
 
 def why_no_share_groups(image: MetadataImage) -> str | None:
-    """As `why_no_consumer_groups`, for KIP-932."""
+    """Return the reason to reject share groups (KIP-932), or None if they are enabled."""
     return _why_off(image, SHARE_FEATURE, "share groups")
 
 

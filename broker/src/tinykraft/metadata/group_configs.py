@@ -1,4 +1,4 @@
-"""The settings of each group as of a metadata image. They are asked for with every heartbeat and fetch, so they are kept."""
+"""Caches each group's settings for the current metadata image, since every heartbeat and share fetch reads them."""
 
 from collections.abc import Mapping
 

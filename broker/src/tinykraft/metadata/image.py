@@ -1,7 +1,7 @@
-"""The metadata image: an immutable picture of the cluster at an offset of the metadata log.
+"""Defines the metadata image: an immutable view of the cluster's topics, brokers and settings at one metadata log offset.
 
-`apply` makes the next image from the records that were committed together; what did not change is shared between images.
-Delegation tokens and the like have no effect here and are only kept (`metadata.passthrough`).
+`apply` builds the next image from a batch of records, and shares the unchanged parts with the previous one. Records without
+effect on this broker, such as delegation tokens, are only stored (`metadata.passthrough`).
 """
 
 import uuid
@@ -26,8 +26,6 @@ ResourceKey = tuple[int, str]
 
 @dataclass(frozen=True, slots=True)
 class PartitionImage:
-    """One partition: its replicas, ISR and leader."""
-
     replicas: tuple[int, ...]
     isr: tuple[int, ...]
     leader: int
@@ -38,15 +36,13 @@ class PartitionImage:
     last_known_elr: tuple[int, ...] = ()
     # 1 after an unclean election, until the ISR changes again (KIP-704).
     leader_recovery_state: int = 0
-    # Those of `replicas` that a reassignment in progress removes and adds.
+    # The `replicas` that a reassignment in progress removes and adds.
     removing: tuple[int, ...] = ()
     adding: tuple[int, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
 class TopicImage:
-    """One topic with its partitions by number."""
-
     name: str
     topic_id: uuid.UUID
     partitions: Mapping[int, PartitionImage] = field(default_factory=dict)
@@ -54,7 +50,7 @@ class TopicImage:
 
 @dataclass(frozen=True, slots=True)
 class EndpointImage:
-    """A listener of a node as others reach it. `security_protocol`: ``SecurityProtocol``, 0 is PLAINTEXT."""
+    """An advertised listener of a node. `security_protocol` is the id of a ``SecurityProtocol``; 0 is PLAINTEXT."""
 
     name: str
     host: str
@@ -64,8 +60,6 @@ class EndpointImage:
 
 @dataclass(frozen=True, slots=True)
 class FeatureRange:
-    """The levels of a feature that a node supports."""
-
     name: str
     lowest: int
     highest: int
@@ -73,8 +67,6 @@ class FeatureRange:
 
 @dataclass(frozen=True, slots=True)
 class BrokerImage:
-    """One registered broker."""
-
     broker_id: int
     epoch: int
     incarnation_id: uuid.UUID
@@ -83,10 +75,10 @@ class BrokerImage:
     fenced: bool = True
     in_controlled_shutdown: bool = False
     directories: tuple[uuid.UUID, ...] = ()
-    # Directories that get no new partitions; None when it never said so (KIP-1066).
+    # The directories that get no new partitions; None if the broker has never reported any (KIP-1066).
     cordoned_directories: tuple[uuid.UUID, ...] | None = None
     features: tuple[FeatureRange, ...] = ()
-    # Where its registration stands in the metadata log.
+    # The offset of its registration in the metadata log.
     registered_at: int = -1
 
     @property
@@ -113,8 +105,6 @@ class ControllerImage:
 
 @dataclass(frozen=True, slots=True)
 class MetadataImage:
-    """The whole picture."""
-
     offset: int = -1
     topics: Mapping[str, TopicImage] = field(default_factory=dict)
     names_by_id: Mapping[uuid.UUID, str] = field(default_factory=dict)
@@ -123,10 +113,10 @@ class MetadataImage:
     configs: Mapping[ResourceKey, Mapping[str, str]] = field(default_factory=dict)
     features: Mapping[str, int] = field(default_factory=dict)
     next_producer_id: int = 0
-    # By user and the code of the mechanism.
+    # SCRAM credentials by user and mechanism code.
     scram: Mapping[tuple[str, int], records.UserScramCredentialRecord] = field(default_factory=dict)
     kept: Mapping[Key, Record] = field(default_factory=dict)
-    # While a transaction of the controller lasts: what holds again if it is aborted (KIP-868).
+    # During a metadata transaction, the image that is restored if it is aborted (KIP-868).
     before_transaction: "MetadataImage | None" = None
     acls: Mapping[uuid.UUID, Acl] = field(default_factory=dict)
     quotas: Mapping[Entity, Mapping[str, float]] = field(default_factory=dict)
@@ -140,14 +130,13 @@ class MetadataImage:
 
     @classmethod
     def from_snapshot(cls, batches: Iterable[Sequence[Record]], last_offset: int) -> "MetadataImage":
-        """The image that a snapshot of everything up to `last_offset` holds."""
         image = cls()
         for batch in batches:
             image = image.apply(batch, last_offset)
         return replace(image, offset=last_offset)
 
     def apply(self, batch: Sequence[Record], last_offset: int) -> "MetadataImage":
-        """The image after these records, the last of which stands at `last_offset`."""
+        """Return the image after these records, the last of which is at `last_offset`."""
         builder = _Builder(self)
         first_offset = last_offset - len(batch) + 1
         for number, record in enumerate(batch):
@@ -156,7 +145,7 @@ class MetadataImage:
 
 
 class _Builder:
-    """Copies a part of the image when the first record touches it."""
+    """Applies records to an image, copy-on-write. Each record type that has an effect has a method `_<RecordType>`."""
 
     def __init__(self, image: MetadataImage) -> None:
         self._begin_from(image)
@@ -173,7 +162,7 @@ class _Builder:
         return replace(self.image, **changed)
 
     def _part(self, name: str) -> dict[Any, Any]:
-        """A part of the image that can be changed."""
+        """Return a mutable copy of one field of the image."""
         if name not in self._parts:
             self._parts[name] = dict(getattr(self.image, name))
         return self._parts[name]
@@ -203,7 +192,6 @@ class _Builder:
         return self._part("features")
 
     def apply(self, record: Record, offset: int) -> None:
-        """One method per record type that has an effect."""
         method = getattr(self, f"_{type(record).__name__}", None)
         if method is not None:
             method(record, offset)
@@ -368,11 +356,11 @@ class _Builder:
 
 
 def _endpoints(found: Iterable[records.BrokerEndpoint | records.ControllerEndpoint]) -> tuple[EndpointImage, ...]:
-    return tuple(EndpointImage(one.name, one.host, one.port, one.security_protocol) for one in found)
+    return tuple(EndpointImage(endpoint.name, endpoint.host, endpoint.port, endpoint.security_protocol) for endpoint in found)
 
 
 def _ranges(found: Iterable[records.BrokerFeature | records.ControllerFeature]) -> tuple[FeatureRange, ...]:
-    return tuple(FeatureRange(one.name, one.min_supported_version, one.max_supported_version) for one in found)
+    return tuple(FeatureRange(feature.name, feature.min_supported_version, feature.max_supported_version) for feature in found)
 
 
 def _cordoned(directories: Sequence[uuid.UUID] | None) -> tuple[uuid.UUID, ...] | None:

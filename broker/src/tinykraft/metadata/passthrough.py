@@ -1,6 +1,6 @@
-"""Metadata that this broker stores but does not use: delegation tokens.
+"""Handles metadata records that this broker stores but does not use: delegation tokens and the ZooKeeper migration state.
 
-It is kept for the Apache Kafka nodes that the cluster has, had or will have.
+They are kept in snapshots for the Apache Kafka nodes that the cluster has or may get.
 """
 
 from typing import Any
@@ -8,20 +8,20 @@ from typing import Any
 from tinykraft_wire.protocol.message import Record
 from tinykraft_wire.protocol.messages import metadata_records as records
 
-# The type of a record, and the fields that tell it from others of its type.
+# The type of a record, and the values of the fields that identify it.
 Key = tuple[Any, ...]
 FIELDS: dict[type[Record], tuple[str, ...]] = {
     records.DelegationTokenRecord: ("token_id",),
     records.ZkMigrationStateRecord: (),
 }
-# These have the same fields as what they remove.
+# A removal record has the same identifying fields as the record that it removes.
 REMOVALS: dict[type[Record], type[Record]] = {
     records.RemoveDelegationTokenRecord: records.DelegationTokenRecord,
 }
 
 
 def passthrough_change(record: Record) -> tuple[Key, Record | None] | None:
-    """What a record sets, or removes when that is None; None for a record that sets nothing of this kind."""
+    """Return (key, record) to store, (key, None) for a removal, or None if the record is not of a passthrough type."""
     cls = REMOVALS.get(type(record), type(record))
     if cls not in FIELDS:
         return None

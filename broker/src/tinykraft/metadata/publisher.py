@@ -1,4 +1,4 @@
-"""Keeps the current image and passes every new one to its subscribers, in the order of their subscription."""
+"""Holds the current metadata image, and passes every new one to its subscribers, in the order of their subscription."""
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
@@ -10,14 +10,14 @@ Subscriber = Callable[[MetadataImage, MetadataImage], None]
 
 
 class MetadataPublisher:
-    """`image` is what this node knows to be committed. It listens to the Raft driver.
+    """Listens to the Raft driver, and keeps in `image` the metadata that this node knows to be committed.
 
-    Subscribers hear nothing before `begin`: a node that starts replays its whole log first and follows the result alone.
+    Subscribers are not called before `begin`: a starting node first replays its whole log, and acts only on the result.
     """
 
     def __init__(self) -> None:
         self.image = MetadataImage()
-        self._told = self.image
+        self._published = self.image
         self._begun = False
         self._subscribers: list[Subscriber] = []
 
@@ -32,24 +32,23 @@ class MetadataPublisher:
             return
         self.image = self.image.apply([decode_record(value) for value in values], last_offset)
         if self._begun:
-            self._tell()
+            self._publish()
 
     def handle_snapshot(self, batches: Iterable[Sequence[bytes]], last_offset: int, last_epoch: int) -> None:
-        """Replace the image by that of a snapshot."""
         records = ([decode_record(value) for value in values] for values in batches)
         self.image = MetadataImage.from_snapshot(records, last_offset)
         if self._begun:
-            self._tell()
+            self._publish()
 
     def handle_leader_change(self, leader_id: int, epoch: int) -> None:
-        """Leaders of the quorum concern the controller and the node alone."""
+        """Ignore changes of the quorum's leader, which do not affect the image."""
 
     def begin(self) -> None:
-        """The image has caught up with the log: publish it, and every change from now on."""
+        """Publish the image, which has caught up with the log, and every change from now on."""
         self._begun = True
-        self._tell()
+        self._publish()
 
-    def _tell(self) -> None:
-        before, self._told = self._told, self.image
+    def _publish(self) -> None:
+        before, self._published = self._published, self.image
         for subscriber in self._subscribers:
             subscriber(before, self.image)

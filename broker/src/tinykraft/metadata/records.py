@@ -1,6 +1,6 @@
-"""Metadata records as bytes: frame version, record type, version, message. Source: ``AbstractApiMessageSerde``.
+"""Encodes and decodes metadata records: frame version, record type, version, message. Source: ``AbstractApiMessageSerde``.
 
-Which version of a record is written follows from the finalised metadata.version, so that every node of the cluster can read it.
+The finalised metadata.version selects the version in which a record is written, so that every node of the cluster can read it.
 """
 
 from bisect import bisect_right
@@ -21,7 +21,7 @@ ELR_VERSION = 1
 TRANSACTION_FEATURE = "transaction.version"
 TRANSACTION_VERSION = 2
 GROUP_FEATURE, SHARE_FEATURE = "group.version", "share.version"
-# The levels that this release could finalise: no more than what is built. Apache Kafka 4.3 begins with 3.3-IV3 as well.
+# The range of levels that this release implements. As in Apache Kafka 4.3, the lowest metadata version is 3.3-IV3.
 SUPPORTED_FEATURES = {
     METADATA_VERSION_FEATURE: (7, METADATA_VERSION),
     "kraft.version": (0, 1),
@@ -55,7 +55,7 @@ def encode_record(record: Record, metadata_version: int = METADATA_VERSION) -> b
     try:
         return _encode(record, bisect_right(VERSIONS_SINCE[cls], metadata_version))
     except codec.UnsupportedField:
-        # Earlier releases wrote the newest records at any metadata version; what these said must not be lost.
+        # Earlier releases wrote the newest record versions at any metadata version, and their fields must not be lost.
         return _encode(record, RECORD_VERSIONS[cls])
 
 
@@ -72,12 +72,12 @@ NO_OP = encode_record(records.NoOpRecord())
 
 
 def is_no_op(values: Sequence[bytes]) -> bool:
-    """Whether records say nothing: those of an idle controller are not decoded one by one."""
+    """Return whether all records are no-ops, without decoding them. An idle controller writes these all the time."""
     return all(value == NO_OP for value in values)
 
 
 def decode_record(value: Buffer) -> Record:
-    """Raises MalformedMessage if the bytes are no record of a known type."""
+    """Decode a record. Raises MalformedMessage if the bytes are not a record of a known type."""
     try:
         frame, position = read_uvarint(value, 0)
         key, position = read_uvarint(value, position)

@@ -1,6 +1,6 @@
-"""Apache Kafka's releases as feature levels: the name of each metadata.version, and the levels that go with it (KIP-1022).
+"""Maps Apache Kafka's releases to feature levels: the name of each metadata.version, and its default levels (KIP-1022).
 
-What this broker supports of them is `records.SUPPORTED_FEATURES`. Source: ``MetadataVersion``, ``Feature``.
+The levels that this broker supports are in `records.SUPPORTED_FEATURES`. Source: ``MetadataVersion``, ``Feature``.
 """
 
 from collections.abc import Mapping
@@ -25,7 +25,7 @@ RELEASES = dict(
         start=7,
     )
 )
-# The metadata versions that brought new records or fields: there is no way back across one.
+# The metadata versions that added records or fields. A downgrade cannot cross one.
 CHANGED_RECORDS = frozenset({8, 11, 13, 14, 15, 17, 23, 30})
 # Each feature's highest level, and the metadata version from which a new cluster has it.
 FEATURES = {
@@ -41,10 +41,7 @@ DEPENDENCIES = {(ELR_FEATURE, 1): ELR_RECORDS_SINCE}
 
 
 def level_of_release(text: str) -> int:
-    """The metadata version of `4.1-IV0`, or the last one of `4.1` or `4.1.2`.
-
-    Raises ValueError, which lists the names, for any other.
-    """
+    """Return the metadata version of `4.1-IV0`, or the last one of `4.1` or `4.1.2`. Raises ValueError for an unknown name."""
     wanted = ".".join(text.split(".")[:2])
     found = [level for level, name in RELEASES.items() if wanted in (name, name.partition("-")[0])]
     if not found:
@@ -59,7 +56,7 @@ def levels_of_release(metadata_version: int) -> dict[str, int]:
 
 
 def unmet_dependency(name: str, levels: Mapping[str, int]) -> str | None:
-    """Why a feature cannot have its level beside the other `levels`; None when it can."""
+    """Return why a feature's level conflicts with the other `levels`, or None if it does not."""
     needed = DEPENDENCIES.get((name, levels[name]), 0)
     if levels[METADATA_VERSION_FEATURE] >= needed:
         return None

@@ -1,6 +1,6 @@
-"""An image as the records that make an equal one: what a metadata snapshot holds. Source: ``MetadataImage.write``.
+"""Converts a metadata image into the records of a snapshot, whose replay restores it. Source: ``MetadataImage.write``.
 
-Where a broker's registration stood in the log is not in them: it is before the end of the snapshot, which is all that counts.
+The offset of a broker's registration is not preserved. It lies before the end of the snapshot, which is all that matters.
 """
 
 from collections.abc import Iterator
@@ -28,13 +28,13 @@ from tinykraft.metadata.features import metadata_version
 from tinykraft.metadata.image import BrokerImage, ControllerImage, MetadataImage, PartitionImage, TopicImage
 from tinykraft.metadata.records import METADATA_VERSION_FEATURE, encode_record
 
-# So many records are written together.
+# The number of records in one batch.
 BATCH_RECORDS = 250
 NO_BROKER = -1
 
 
 def image_records(image: MetadataImage) -> Iterator[Record]:
-    """The features first, of these the metadata version, as Kafka needs it; then nodes, topics, settings and all else."""
+    """Yield the image's records. Features come first, beginning with the metadata version, as Kafka requires."""
     for name in sorted(image.features, key=lambda name: (name != METADATA_VERSION_FEATURE, name)):
         yield FeatureLevelRecord(name=name, feature_level=image.features[name])
     for broker_id in sorted(image.brokers):
@@ -58,7 +58,6 @@ def image_records(image: MetadataImage) -> Iterator[Record]:
 
 
 def image_batches(image: MetadataImage) -> Iterator[list[bytes]]:
-    """The records as they stand in the log, some at a time."""
     records = image_records(image)
     while batch := [encode_record(record, metadata_version(image)) for record in islice(records, BATCH_RECORDS)]:
         yield batch
@@ -70,12 +69,14 @@ def _broker(broker: BrokerImage) -> RegisterBrokerRecord:
         incarnation_id=broker.incarnation_id,
         broker_epoch=broker.epoch,
         end_points=[
-            BrokerEndpoint(name=one.name, host=one.host, port=one.port, security_protocol=one.security_protocol)
-            for one in broker.endpoints
+            BrokerEndpoint(
+                name=endpoint.name, host=endpoint.host, port=endpoint.port, security_protocol=endpoint.security_protocol
+            )
+            for endpoint in broker.endpoints
         ],
         features=[
-            BrokerFeature(name=one.name, min_supported_version=one.lowest, max_supported_version=one.highest)
-            for one in broker.features
+            BrokerFeature(name=feature.name, min_supported_version=feature.lowest, max_supported_version=feature.highest)
+            for feature in broker.features
         ],
         rack=broker.rack,
         fenced=broker.fenced,
@@ -90,12 +91,14 @@ def _controller(controller: ControllerImage) -> RegisterControllerRecord:
         controller_id=controller.controller_id,
         incarnation_id=controller.incarnation_id,
         end_points=[
-            ControllerEndpoint(name=one.name, host=one.host, port=one.port, security_protocol=one.security_protocol)
-            for one in controller.endpoints
+            ControllerEndpoint(
+                name=endpoint.name, host=endpoint.host, port=endpoint.port, security_protocol=endpoint.security_protocol
+            )
+            for endpoint in controller.endpoints
         ],
         features=[
-            ControllerFeature(name=one.name, min_supported_version=one.lowest, max_supported_version=one.highest)
-            for one in controller.features
+            ControllerFeature(name=feature.name, min_supported_version=feature.lowest, max_supported_version=feature.highest)
+            for feature in controller.features
         ],
     )
 

@@ -1,4 +1,4 @@
-"""The rules for topic names. Source: ``Topic.validate``."""
+"""Validates topic names, as Kafka's ``Topic.validate`` does, and names the internal topics."""
 
 NAME_MAX = 249
 CHARACTERS = frozenset("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-")
@@ -6,12 +6,11 @@ CONSUMER_OFFSETS = "__consumer_offsets"
 TRANSACTION_STATE = "__transaction_state"
 SHARE_GROUP_STATE = "__share_group_state"
 CLUSTER_METADATA = "__cluster_metadata"
-# Topics of the cluster itself: clients may read and not write them.
+# Clients may read these topics, but not write to them.
 INTERNAL = frozenset({CONSUMER_OFFSETS, TRANSACTION_STATE, SHARE_GROUP_STATE})
 
 
 def problem(name: str) -> str | None:
-    """What is wrong with a topic's name; None when nothing is."""
     if not name:
         return "Topic name is invalid: the empty string is not allowed"
     if name in (".", ".."):
