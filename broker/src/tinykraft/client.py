@@ -1,8 +1,8 @@
-"""An `exchange` on the network and clock ports: how one broker asks another.
+"""Sends requests from one node to another, by running a wire-protocol `Exchange` on the network and clock ports.
 
-Opens on the first request, and again on the first request after it was lost. One timer per connection, at or before
-its earliest deadline: it stays when a response arrives, so a follower does not set one for each fetch.
-Bound: a connection attempt lasts no longer than the requests that wait for it, and than `connect_ms`.
+The connection opens on the first request, and reopens on the first request after it was lost. It has one timer, set at or before
+its earliest deadline. The timer stays when a response arrives, so that a follower does not set one for each fetch. A connection
+attempt ends after `connect_ms`, or earlier if all requests that wait for it have timed out.
 """
 
 import asyncio
@@ -20,15 +20,15 @@ log = logging.getLogger("tinykraft.connection")
 SCRATCH_BYTES = 64 << 10
 # Kafka's socket.connection.setup.timeout.ms.
 CONNECT_MS = 10_000
-# How long a connection attempt between nodes lasts: after a cut the next one gets through, the old one may not.
+# The connect timeout between nodes is short: when a network partition heals, a new attempt succeeds but an old one may hang.
 PEER_CONNECT_MS = 2_000
-# Nodes try again many times a second: a refused login is logged once in this time.
+# Nodes retry many times a second, so a rejected login is logged only once in this interval.
 REFUSAL_EVERY_MS = 60_000
 
 
 @dataclass(frozen=True)
 class LinkSecurity:
-    """What secures connections to one listener of other nodes. `tls(protocol, host, port)` puts TLS below a protocol."""
+    """The TLS and SASL set-up for one listener of other nodes. `tls(protocol, host, port)` wraps a protocol in TLS."""
 
     tls: Callable[[asyncio.BufferedProtocol, str, int], asyncio.BufferedProtocol] | None = None
     login: Login | None = None
@@ -38,7 +38,7 @@ UNSECURED = LinkSecurity()
 
 
 class _Link(asyncio.BufferedProtocol):
-    """One incarnation of the connection; a later one is another object, so nothing late can reach it."""
+    """One TCP connection. A reconnect creates a new object, so late events of the old connection cannot affect it."""
 
     def __init__(self, owner: "ClientConnection", exchange: Exchange, connect_by_ms: int) -> None:
         self.exchange = exchange
@@ -66,7 +66,7 @@ class _Link(asyncio.BufferedProtocol):
                 self.exchange.filled(nbytes)
             self._owner.progressed(self)
         except OSError as error:
-            # The loop would take it for an error of the socket, and say nothing.
+            # The event loop would take an OSError for a socket error, and log nothing.
             raise RuntimeError(f"failed to handle a response: {error}") from error
 
     def connection_lost(self, exc: Exception | None) -> None:
@@ -81,10 +81,7 @@ class _Link(asyncio.BufferedProtocol):
 
 
 class ClientConnection:
-    """Requests to one address. `on_lost` gets the reason each time a connection fails, or ends without `close`.
-
-    `reuse_buffer` is that of `Exchange`.
-    """
+    """Sends requests to one address. `on_lost` gets the reason each time a connection fails, or ends without `close`."""
 
     def __init__(
         self,
@@ -117,13 +114,13 @@ class ClientConnection:
 
     @property
     def connected(self) -> bool:
-        """The broker answered with its versions and requests flow."""
+        """Whether the broker has reported its API versions, so that requests can be sent."""
         return self._link is not None and self._link.exchange.ready
 
     def submit(
         self, request: Request, timeout_ms: int, on_done: OnDone, *, version_max: int | None = None, answered: bool = True
     ) -> None:
-        """Ask; `on_done` gets the response or a `RequestFailed`, exactly once. `answered` is False for acks=0."""
+        """Send a request. `on_done` gets the response or a `RequestFailed`, exactly once. `answered` is False for acks=0."""
         if self._closed:
             raise RuntimeError(f"the connection to {self._address[0]}:{self._address[1]} is closed")
         link = self._link or self._open()
@@ -133,12 +130,12 @@ class ClientConnection:
         self._wake_by(link, deadline_ms)
 
     def close(self) -> None:
-        """No more requests; those that are open fail."""
+        """Close the connection for good, and fail the pending requests."""
         self._closed = True
         if self._link is not None:
             self._drop(self._link, "this side closed the connection")
 
-    # The link's side.
+    # Called by `_Link`.
 
     def opened(self, link: _Link) -> None:
         link.exchange.start(self._clock.monotonic_ms())
@@ -146,7 +143,7 @@ class ClientConnection:
         self._wake_by(link, link.exchange.next_deadline())
 
     def progressed(self, link: _Link) -> None:
-        """Write what is to be written, or drop a link that has failed."""
+        """Write the pending output, or drop the link if it has failed."""
         if link.exchange.failure is not None:
             if isinstance(link.exchange.failure, LoginFailed):
                 self._log_refusal(link.exchange.failure)

@@ -1,14 +1,8 @@
-"""The shape of the controller's core: decide, then replay.
+"""Defines `Result`, which the controller's decisions return, like Kafka's ``ControllerResult`` and ``CoordinatorResult``.
 
-The core is a plain class without clock, disk, network or randomness of its own:
-
-- ``decide``-like methods take a request and ``now`` and return a `Result`; they change no hard state;
-- hard state moves only in ``replay(record)``, which leader, follower and restart share;
-- soft state (heartbeats, deadlines, followers' offsets) moves in ``observe_*`` methods and is never written;
-- ``next_deadline()`` and ``on_deadline(now)`` are the only notion of a timer.
-
-The active core replays its records when they are appended; the response waits until they are committed.
-The idea is Kafka's ``ControllerResult`` / ``CoordinatorResult``.
+A decision has no clock, disk, network or randomness of its own, and changes no durable state. That changes only when records are
+replayed, in the same way on the leader, on followers and after a restart. Soft state, such as heartbeats and deadlines, is never
+written. The active controller replays records when it appends them, and the response waits until they are committed.
 """
 
 from dataclasses import dataclass, field

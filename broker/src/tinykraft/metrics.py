@@ -1,7 +1,7 @@
-"""Metrics of a node: how often something happened, how long it took, and the text in which Prometheus reads that.
+"""Provides the building blocks of a node's metrics: quantile summaries, request metrics, and Prometheus's text format.
 
-A metric belongs to the object that it describes, and is read there when somebody asks; nothing is pushed anywhere. Counters are
-plain integers. Leaves out: which metrics there are, and their names (`node.metrics_page`).
+A metric belongs to the object that it describes, and is read there on each scrape; nothing is pushed. Counters are plain
+integers. `node.metrics_page` lists and names the metrics.
 """
 
 import math
@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from itertools import accumulate
 from operator import add
 
-# Those of Kafka's histograms.
+# These are the quantiles of Kafka's histograms.
 QUANTILES = ("0.50", "0.75", "0.95", "0.98", "0.99", "0.999")
 # Values below 16 have a bucket each, then each power of two has 8: a quantile is at most an eighth too large. Enough for 2^34:
 # half a year in milliseconds, 16 GiB in bytes.
@@ -19,17 +19,14 @@ CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 
 
 class Summary:
-    """Whole numbers, not negative: how many, their sum, and their quantiles since the last call of `turn` but one.
-
-    One thread observes; another may read.
-    """
+    """A histogram of integers from 0 up, with quantiles over the last two periods. One thread writes; another may read."""
 
     __slots__ = ("_buckets_before", "_forgotten", "buckets", "sum")
 
     def __init__(self) -> None:
         self.sum = 0
         self.buckets, self._buckets_before = [0] * BUCKETS, [0] * BUCKETS
-        # How many are in no bucket any more.
+        # The number of values in the periods that were dropped.
         self._forgotten = 0
 
     def observe(self, value: int) -> None:
@@ -37,7 +34,7 @@ class Summary:
         self.buckets[_bucket(value)] += 1
 
     def rotate(self) -> None:
-        """Begin a new period, and forget the one before the last."""
+        """Start a new period, and drop the one before the previous."""
         self._forgotten += sum(self._buckets_before)
         self._buckets_before, self.buckets = self.buckets, [0] * BUCKETS
 
@@ -46,7 +43,7 @@ class Summary:
         return self._forgotten + sum(self._buckets_before) + sum(self.buckets)
 
     def quantiles(self) -> dict[str, float]:
-        """By `QUANTILES`, the largest value of the bucket that it lies in; NaN when nothing was observed lately."""
+        """Return the upper bound of each quantile's bucket, or NaN if nothing was observed in the last two periods."""
         buckets = list(map(add, self.buckets, self._buckets_before))
         seen = list(accumulate(buckets))
         if not seen[-1]:
@@ -60,13 +57,13 @@ def _bucket(value: int) -> int:
 
 
 def _largest(bucket: int) -> int:
-    """The largest value in it."""
+    """Return the largest value that falls into a bucket."""
     shift = max(bucket // 8 - 1, 0)
     return ((bucket - shift * 8 + 1) << shift) - 1
 
 
 class ApiMetrics:
-    """Requests of one kind: milliseconds until they ran, milliseconds until they were answered, and all their bytes."""
+    """The metrics of one API: queue time and total time in milliseconds, and the bytes of all requests."""
 
     __slots__ = ("bytes", "queued_ms", "total_ms")
 
@@ -74,7 +71,7 @@ class ApiMetrics:
         self.queued_ms, self.total_ms, self.bytes = Summary(), Summary(), 0
 
     def observe(self, queued_ms: int, total_ms: int, size: int) -> None:
-        """A request is answered. Every one comes here, and most take less than a millisecond, so those call nothing else."""
+        """Record an answered request. This is a hot path, so those under a millisecond, the majority, make no further call."""
         self.bytes += size
         if total_ms:
             self.total_ms.observe(total_ms)
@@ -85,18 +82,18 @@ class ApiMetrics:
 
 
 class RequestMetrics(dict[str, ApiMetrics]):
-    """By API. Bound: there are as many as this node serves."""
+    """The metrics by API name. The number of served APIs bounds its size."""
 
     def __missing__(self, api: str) -> ApiMetrics:
-        self[api] = made = ApiMetrics()
-        return made
+        self[api] = metrics = ApiMetrics()
+        return metrics
 
 
 class Page:
-    """Text in the format of Prometheus, one metric after the other.
+    """Builds a page in Prometheus's text format, one metric after the other.
 
-    Samples are one number, or numbers by the value of `label`. Those are names of APIs, listeners, nodes and topics: nothing in
-    them has to be escaped.
+    `samples` is one number, or numbers by the value of `label`. Label values are not escaped, since they are only the names of
+    APIs, listeners, nodes and topics.
     """
 
     def __init__(self) -> None:
@@ -109,7 +106,7 @@ class Page:
         self._add("gauge", name, meaning, samples, label)
 
     def gauge_by_partition(self, name: str, meaning: str, samples: Mapping[tuple[str, int], float]) -> None:
-        """By topic and partition. Without any it is a plain 0, so that a dashboard finds the name."""
+        """Add a gauge by topic and partition. Without samples it is a plain 0, so that a dashboard finds the name."""
         self._begin("gauge", name, meaning)
         for (topic, index), number in samples.items():
             self._sample(name, f'topic="{topic}",partition="{index}"', number)

@@ -1,9 +1,9 @@
-"""Requests to other brokers, addressed by node id: transaction markers, requests to coordinators, and the state of share groups.
+"""Sends requests to other brokers by node id: transaction markers, requests to coordinators, and share group state.
 
-A broker runs the requests of a connection one after another, so each kind of request has its own connection, with one request
-in flight. Those that queue up meanwhile leave as one, and each sender gets its own part of the response. A request to this node
-goes straight to its handler. After a failure the sender tries again, because only it can tell who leads by then.
-Bounds: `WAITING_MAX`, `MERGED_MAX`, and a time-out for each kind. Source: ``InterBrokerSendThread``.
+A broker handles the requests of a connection one at a time, so each kind of request has its own connection, with one request in
+flight. Those that queue up meanwhile are merged into one, and each sender gets its own part of the response. A request to this
+node goes straight to its handler. The sender retries after a failure, because only it can tell who leads by then. Source:
+``InterBrokerSendThread``.
 """
 
 from collections import deque
@@ -22,13 +22,13 @@ from tinykraft.metadata.image import MetadataImage
 from tinykraft.metadata.publisher import MetadataPublisher
 from tinykraft.network.port import Network
 
-# Requests of one kind that wait for one broker, and how many of them leave as one.
+# The most requests of one kind that may wait for one broker, and that are merged into one.
 WAITING_MAX, MERGED_MAX = 10_000, 100
 RunLocally = Callable[[Request, OnDone], None]
 
 
 class Purpose(NamedTuple):
-    """A kind of request: its list of `items`, the response's list of `results`, and the field that pairs them.
+    """A kind of request, with the field names for merging: its `items`, the response's `results`, and the `key` that pairs them.
 
     Requests of a kind without `items` are not merged.
     """
@@ -61,10 +61,7 @@ class _Asked(NamedTuple):
 
 
 class Peers:
-    """Sends requests to other brokers, addressed by node id.
-
-    `run_locally(request, on_done)` hands a request to this node's handler.
-    """
+    """The connections to other brokers. `run_locally(request, on_done)` passes a request to this node's own handler."""
 
     def __init__(
         self,
@@ -86,9 +83,9 @@ class Peers:
         self._stopped = False
 
     def send(self, node_id: int, request: Request, on_done: OnDone) -> None:
-        """Send it once, in the newest version that both brokers know.
+        """Send a request once, in the newest version that both brokers support.
 
-        `on_done` gets the response or a `RequestFailed`: once, in a later turn of the loop, and not after `stop`.
+        `on_done` gets the response or a `RequestFailed`. It is called once, in a later turn of the loop, and never after `stop`.
         """
         respond = partial(self._unless_stopped, on_done)
         if node_id == self._config.node_id:
@@ -101,9 +98,9 @@ class Peers:
     def follow(self, before: MetadataImage, after: MetadataImage) -> None:
         """Stop waiting for a broker that was fenced or has started again."""
         for key in list(self._lines) if after.brokers is not before.brokers else ():
-            was, now = before.brokers.get(key[0]), after.brokers.get(key[0])
-            if was is None or now is None or now.fenced or now.epoch != was.epoch:
-                # Later: those who hear of the failure look for a new leader, and others may not have this image yet.
+            old, new = before.brokers.get(key[0]), after.brokers.get(key[0])
+            if old is None or new is None or new.fenced or new.epoch != old.epoch:
+                # Close later: the failed senders look for a new leader, and other subscribers may not have this image yet.
                 self._clock.call_soon(self._lines.pop(key).close)
 
     def stop(self) -> None:
@@ -162,7 +159,7 @@ class _Line:
         self._fail([], ConnectionFailed("this side closed the connection"))
 
     def _send_next(self) -> None:
-        """Merge those in front, up to one that repeats a key: the response could not tell the two apart."""
+        """Merge and send the oldest requests, stopping at one that repeats a key, which would make the response ambiguous."""
         merged: list[_Asked] = []
         keys: set[Any] = set()
         most = MERGED_MAX if self._purpose.items else 1
@@ -177,7 +174,7 @@ class _Line:
             self._connection.submit(request, self._purpose.timeout_ms, partial(self._on_response, merged))
 
     def _on_response(self, merged: list[_Asked], outcome: Outcome) -> None:
-        # Not at once: a connection that has failed is dropped only after this call.
+        # Send in the next turn, because a failed connection is dropped only after this call.
         self._clock.call_soon(self._send_next)
         if isinstance(outcome, RequestFailed):
             self._fail(merged, outcome)
@@ -186,12 +183,14 @@ class _Line:
             asked.on_done(outcome if len(merged) == 1 else self._part_of(outcome, asked.keys))
 
     def _fail(self, merged: list[_Asked], failure: RequestFailed) -> None:
-        """Those that wait fail as well, so none waits for more than two time-outs of a silent broker."""
+        """Fail these requests and all queued ones, so that none waits for more than two timeouts of a silent broker."""
         waiting, self._waiting = self._waiting, deque()
         for asked in (*merged, *waiting):
             asked.on_done(failure)
 
     def _part_of(self, response: Response, keys: set[Any]) -> Response:
         values = {field.name: getattr(response, field.name) for field in response.FIELDS}
-        values[self._purpose.results] = [one for one in values[self._purpose.results] if getattr(one, self._purpose.key) in keys]
+        values[self._purpose.results] = [
+            result for result in values[self._purpose.results] if getattr(result, self._purpose.key) in keys
+        ]
         return type(response)(**values)

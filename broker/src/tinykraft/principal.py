@@ -1,4 +1,4 @@
-"""Who is at the other end of a connection, as TLS or SASL has proven it, and where. Source: ``KafkaPrincipal``."""
+"""Identifies the sender of a request: its host, and the principal that TLS or SASL has authenticated (``KafkaPrincipal``)."""
 
 import ipaddress
 from functools import lru_cache
@@ -15,14 +15,14 @@ class Principal(NamedTuple):
         return f"{self.type}:{self.name}"
 
 
-# Whoever has proven nothing.
+# The principal of an unauthenticated client.
 ANONYMOUS = Principal("ANONYMOUS")
-# Of requests that a node sends to itself, without a connection. Logins give the type User, so none gives this.
+# The principal of a node's requests to itself. Logins always give the type User, so no client can obtain it.
 THIS_NODE = Principal("this node", type="Node")
 
 
 class Caller(Protocol):
-    """Who has sent a request."""
+    """The sender of a request."""
 
     principal: Principal
     client_host: str
@@ -30,7 +30,7 @@ class Caller(Protocol):
 
 
 def address_of(host: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
-    """A client's address: that of IPv4 also when it came to a listener of IPv6. None for a name, which the simulation has."""
+    """Parse a client's address, unwrapping an IPv4-mapped one. Return None for a host name, as in the simulation."""
     try:
         address = ipaddress.ip_address(host)
     except ValueError:
