@@ -148,5 +148,5 @@ def board(database: Any, server: ValkeyServer, settings: Any) -> Iterator[Board]
     for user_id, name in enumerate(("민지", "Jun", "철수"), 1):
         found.join(user_id, name)
     yield found
-    badges.touched.take(0)
+    badges.changed_members.take(0)
     badges.valkey().connection_pool.disconnect()

@@ -6,7 +6,7 @@ import pytest
 from django.test import Client
 from django.utils import timezone
 from notification import badges, selectors, services
-from notification.announcing import Announcer
+from notification.badge_updater import BadgeUpdater
 from service_suite import NOBODY, client_of
 from servicekit.consuming.positions import Progress
 
@@ -112,8 +112,8 @@ def announced() -> dict[int, int]:
 
 
 def test_valkey_has_the_counts_after_every_change(board: Any) -> None:
-    announcer, post = Announcer(), board.post(MINJI)
-    announcer.run_once(set())
+    updater, post = BadgeUpdater(), board.post(MINJI)
+    updater.run_once(set())
     comment = board.comment(JUN, post, "@철수")
     for change, expected in (
         (lambda: None, {MINJI: 1, CHULSU: 1}),
@@ -126,21 +126,21 @@ def test_valkey_has_the_counts_after_every_change(board: Any) -> None:
         (lambda: board.leave(JUN), {}),
     ):
         change()
-        announcer.run_once(badges.touched.take(0))
+        updater.run_once(badges.changed_members.take(0))
         assert announced() == expected
 
 
 def test_while_the_worker_is_stopped_or_behind_the_list_says_so_and_shows_no_text(board: Any) -> None:
     board.comment(JUN, board.post(MINJI))
-    announcer = Announcer()
+    updater = BadgeUpdater()
 
     def shown() -> tuple[bool, str, str]:
         found = board.ask(MINJI, "get", "notifications")
         return found["delayed"], found["items"][0]["title"], found["items"][0]["excerpt"]
 
     for position, end, is_delayed in ((7, 7, True), (7, 5000, True), (4990, 5000, False), (5000, 5000, False)):
-        announcer.hear_progress({("topic", 0): Progress(position, end, is_at_end=False)})
-        announcer.run_once(set())
+        updater.record_consumer_progress({("topic", 0): Progress(position, end, is_at_end=False)})
+        updater.run_once(set())
         assert shown() == ((True, None, None) if is_delayed else (False, "제목", "댓글"))
     (line,) = board.lines(MINJI)
     badges.valkey().delete(badges.ALIVE)
@@ -151,16 +151,16 @@ def test_while_the_worker_is_stopped_or_behind_the_list_says_so_and_shows_no_tex
 
 
 def test_counts_that_were_missed_are_corrected(board: Any, settings: Any) -> None:
-    announcer, url = Announcer(), settings.VALKEY_URL
-    announcer.run_once(set())
+    updater, url = BadgeUpdater(), settings.VALKEY_URL
+    updater.run_once(set())
     badges.valkey().hset(badges.COUNTS, str(CHULSU), "5")
     settings.VALKEY_URL = f"redis://{NOBODY}/0"
     board.comment(JUN, board.post(MINJI))
-    announcer.run_once(badges.touched.take(0))
-    assert announcer.warning() is not None and board.ask(JUN, "post", "notifications/seen", {})["unseen"] == 0
+    updater.run_once(badges.changed_members.take(0))
+    assert updater.warning() is not None and board.ask(JUN, "post", "notifications/seen", {})["unseen"] == 0
     settings.VALKEY_URL = url
-    announcer.run_once(set())
-    assert (announced(), announcer.warning()) == ({MINJI: 1}, None)
+    updater.run_once(set())
+    assert (announced(), updater.warning()) == ({MINJI: 1}, None)
 
 
 def test_a_slow_count_does_not_replace_a_later_one(board: Any, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -174,7 +174,7 @@ def test_a_slow_count_does_not_replace_a_later_one(board: Any, monkeypatch: pyte
         return found
 
     monkeypatch.setattr(selectors, "unseen_counts", overtaken)
-    badges.announce([MINJI])
+    badges.publish_counts([MINJI])
     assert announced() == {}
 
 

@@ -9,7 +9,7 @@ from django.apps import apps
 from django.db import transaction
 from django.utils import timezone
 from notification import rebuilding
-from notification.models import KEEP, Block, Decision, Member, Mention, Mute, Notification, Text
+from notification.models import RETENTION, Block, Decision, Member, Mention, Mute, Notification, Text
 from notification.notifying import MENTIONS_MAX, RECIPIENTS_MAX
 from repeats import soak_after
 
@@ -94,9 +94,9 @@ def test_what_is_hidden_shows_nothing_and_comes_back_as_it_was(board: Any) -> No
 
 def test_history_and_imports_are_read_and_what_only_waited_is_not(board: Any) -> None:
     now = timezone.now()
-    board.join(4, "old", at=now - 2 * KEEP)
-    post = board.post(4, at=now - 2 * KEEP)
-    board.comment(JUN, post, at=now - KEEP - timedelta(hours=1))
+    board.join(4, "old", at=now - 2 * RETENTION)
+    post = board.post(4, at=now - 2 * RETENTION)
+    board.comment(JUN, post, at=now - RETENTION - timedelta(hours=1))
     board.comment(JUN, post, at=now - timedelta(days=3))
     board.comment(JUN, post, at=now - timedelta(hours=3), id="77")
     board.comment(JUN, post, at=now - timedelta(hours=30))
@@ -193,7 +193,7 @@ def test_a_rebuild_follows_a_log_that_has_lost_its_end_and_makes_what_is_missing
     Notification.objects.filter(recipient_id=CHULSU).delete()
     logged: rebuilding.Versions = {}
     for event in log:
-        rebuilding.note_version(logged, event)
+        rebuilding.record_version(logged, event)
     rebuilding.rewind(rebuilding.stored_versions(), logged, forgets_members=True)
     rebuilding.apply(log)
     assert (board.told(MINJI), board.told(CHULSU)) == ([("comment", 1, True)], [("mention", 1, False)])

@@ -8,7 +8,7 @@ import pytest
 from django.test import Client
 from django.utils import timezone
 from notification import badges, consumers, fan_out, rebuilding
-from notification.announcing import Announcer
+from notification.badge_updater import BadgeUpdater
 from notification.models import Broadcast, Follow, Notification, Text
 from private_reading import Reading, reading
 from service_suite import client_of
@@ -92,7 +92,7 @@ def test_a_notice_reaches_all_once_and_lets_others_go_first(board: Any, monkeypa
         pass
     staff.put(f"/v1/notices/{post}")
     assert not take_turn() and notices.count() == 10
-    consumers.forget(MINJI)
+    consumers.erase_member(MINJI)
     assert Broadcast.objects.get().actor_id == 0
 
 
@@ -124,15 +124,15 @@ def test_the_badge_of_a_backlog_is_capped_and_exact_below_the_cap(board: Any, mo
     monkeypatch.setattr(badges, "COUNT_MAX", 2)
     post = board.post(MINJI)
     comments = [board.comment(JUN, post) for _ in range(4)]
-    badges.announce([MINJI])
+    badges.publish_counts([MINJI])
     assert badge(MINJI) == 4
     board.comment(JUN, post)
-    badges.announce([MINJI])
+    badges.publish_counts([MINJI])
     assert (badge(MINJI), board.unseen(MINJI)) == (2, 5)
     assert int(badges.valkey().hget(badges.THREADS, "1")) >> int(post) % badges.FILTER_BITS & 1
     for comment in comments:
         board.remove_comment(comment)
-    badges.announce([MINJI])
+    badges.publish_counts([MINJI])
     assert badge(MINJI) == 1
 
 
@@ -149,7 +149,7 @@ def test_a_post_that_becomes_private_leaves_every_response_and_the_badge(board: 
         assert "secret" not in str(board.ask(JUN, "get", path))
     assert board.ask(JUN, "post", "notifications/selection", selection)["items"] == []
     assert client_of(JUN).put(f"/v1/notifications/{line['id']}/read").status_code == 404
-    Announcer().run_once(set())
+    BadgeUpdater().run_once(set())
     assert (board.told(JUN), board.unseen(JUN), badge(JUN)) == ([("decision", 1, False)], 1, 1)
     as_web("put", "staff", {"user_ids": ["2"], "reports": []})
     assert badge(JUN) == 2

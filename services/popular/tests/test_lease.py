@@ -79,15 +79,15 @@ def test_only_a_process_that_can_do_without_the_response_waits_less_for_it(
 ) -> None:
     monkeypatch.setenv("READING_CHECKS", "strict")
     article_service = Mock(**{"get.return_value": {"site": site, "boards": {}, "revision": "1"}})
-    monkeypatch.setattr(leases, "_patient", article_service)
-    monkeypatch.setattr(leases, "_impatient", impatient := Mock(wraps=article_service))
+    monkeypatch.setattr(leases, "_client", article_service)
+    monkeypatch.setattr(leases, "_short_timeout_client", short_timeout_client := Mock(wraps=article_service))
     own = leases.Lease()
     own.scope(MEMBERS)
     if announced:
         announce(Policy(announced))
     clock.now = now
     own.scope(MEMBERS)
-    assert (article_service.get.call_count, impatient.get.call_count) == (2, is_optional)
+    assert (article_service.get.call_count, short_timeout_client.get.call_count) == (2, is_optional)
 
 
 @pytest.mark.parametrize(

@@ -141,5 +141,9 @@ def test_only_one_rebuild_runs(index: Index) -> None:
         finally:
             connection.close()
 
-    with rebuilding.alone(0), ThreadPoolExecutor() as pool, pytest.raises(CommandError, match="another rebuild is running"):
+    with (
+        rebuilding.rebuild_lock(0),
+        ThreadPoolExecutor() as pool,
+        pytest.raises(CommandError, match="another rebuild is running"),
+    ):
         pool.submit(other).result()

@@ -116,16 +116,16 @@ def hurry_snapshots(module):
 
 def hurry_heartbeat(module):
     """A jump expires the key by which the notification worker says that it runs, and mail waits until it is set again."""
-    run_once, take = module.Announcer.run_once, module.badges.touched.take
-    module.badges.touched.take = lambda seconds: take(min(seconds, POLL_SECONDS))
+    run_once, take = module.BadgeUpdater.run_once, module.badges.changed_members.take
+    module.badges.changed_members.take = lambda seconds: take(min(seconds, POLL_SECONDS))
 
     def hurried_run_once(self, member_ids):
         before, self.wall_time = getattr(self, "wall_time", 0), time.time()
-        if self.wall_time - before > module.BEAT_SECONDS:
-            self._beat_at = float("-inf")
+        if self.wall_time - before > module.HEARTBEAT_SECONDS:
+            self._heartbeat_at = float("-inf")
         run_once(self, member_ids)
 
-    module.Announcer.run_once = hurried_run_once
+    module.BadgeUpdater.run_once = hurried_run_once
 
 
 def shrink_text_caches(module):
@@ -159,7 +159,7 @@ PATCHES = {
     "celery.beat": hurry_beat,
     "tinykraft.clock.real": hurry_broker,
     "tinykraft.raft.snapshotting": hurry_snapshots,
-    "notification.announcing": hurry_heartbeat,
+    "notification.badge_updater": hurry_heartbeat,
     "board_web.memoize": shrink_text_caches,
     "board_web.clients.comment_cache": shrink_comment_cache,
     "board_web.pages.templatetags.board": shrink_time_caches,

@@ -198,8 +198,8 @@ class ArticlesView(APIView):
     )
     def post(self, request: Request) -> Response:
         """Write an article."""
-        given = ArticleCreateInput.read(request)
-        article = services.article_create(by=caller_of(request), request_key=idempotency.key_of(request), **given)
+        fields = ArticleCreateInput.read(request)
+        article = services.article_create(by=caller_of(request), request_key=idempotency.key_of(request), **fields)
         return Response(ArticleOutput(article).data, status=status.HTTP_201_CREATED)
 
     @extend_schema(operation_id="articles_list", parameters=[ArticleListQuery], responses=ArticleListOutput)
@@ -270,9 +270,9 @@ class ArticleView(APIView):
     @extend_schema(request=ArticleUpdateInput, responses=ArticleOutput)
     def patch(self, request: Request, article_id: int) -> Response:
         """Change an article. For its author; 403 while it is locked. 409 when `version` is given and is not the present one."""
-        given = ArticleUpdateInput.read(request)
+        fields = ArticleUpdateInput.read(request)
         try:
-            article = services.article_update(article_id=article_id, by=caller_of(request), **given)
+            article = services.article_update(article_id=article_id, by=caller_of(request), **fields)
         except services.VersionChanged as changed:
             raise Conflict(str(changed), current=ArticleOutput(changed.article).data) from changed
         return Response(ArticleOutput(article).data)

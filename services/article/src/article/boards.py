@@ -21,7 +21,7 @@ def board_change(board_id: int, *, by: Caller, position: int | None = None, **ch
     # A move renumbers all boards, so all are locked, in the order of their ids to avoid a deadlock. With `no_key`, PostgreSQL
     # still lets other transactions insert articles that refer to them.
     boards = list(Board.objects.select_for_update(no_key=True).order_by("id"))
-    board = next((one for one in boards if one.id == board_id), None)
+    board = next((candidate for candidate in boards if candidate.id == board_id), None)
     if board is None:
         raise NotFound(f"board not found: {board_id}")
     if "reading" in changes:
@@ -30,10 +30,10 @@ def board_change(board_id: int, *, by: Caller, position: int | None = None, **ch
         setattr(board, name, value)
     board.save(update_fields=list(changes))
     if position is not None:
-        ordered = sorted((one for one in boards if one is not board), key=lambda one: one.position)
+        ordered = sorted((other for other in boards if other is not board), key=lambda other: other.position)
         ordered.insert(position - 1, board)
-        for place, one in enumerate(ordered, start=1):
-            one.position = place
+        for place, renumbered in enumerate(ordered, start=1):
+            renumbered.position = place
         Board.objects.bulk_update(ordered, ["position"])
     if "reading" in changes:
         audiences.revise()

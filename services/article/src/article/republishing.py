@@ -50,22 +50,22 @@ class Articles(Table):
         if event_type == types.MODERATED:
             return Fact(article_id, types.MODERATION, [data["locked"], data["pinned"]])
         # The event of a hidden article has a `reason` and no texts. A deletion has nothing to compare, so its value is None.
-        said = [data.get(name) for name in ("board_id", *POST_TEXTS, "modified_at", "reason")]
+        values = [data.get(name) for name in ("board_id", *POST_TEXTS, "modified_at", "reason")]
         # If the database has lost the article, its deletion is built from these two values.
         keep = {"board_id": data["board_id"], "created_at": data["created_at"]}
-        return Fact(article_id, types.ARTICLE, None if event_type == types.DELETED else said, keep)
+        return Fact(article_id, types.ARTICLE, None if event_type == types.DELETED else values, keep)
 
     def restate(self, logged: Mapping[int, Logged]) -> Iterator[Restated]:
         """Lock these articles, and yield the events for their current state. A deleted article yields `article.deleted`."""
         # The order is the same as in `writers.articles_remove`, so that the two cannot deadlock.
-        articles = {one.id: one for one in Article.objects.select_for_update().filter(id__in=logged).order_by("-id")}
+        articles = {article.id: article for article in Article.objects.select_for_update().filter(id__in=logged).order_by("-id")}
         tombstones = Tombstone.objects.in_bulk(logged.keys() - articles.keys())
-        recent = [one.id for one in articles.values() if one.like_version and is_recent(one.created_at)]
+        recent = [article.id for article in articles.values() if article.like_version and is_recent(article.created_at)]
         first_likes = first_counts(Like.objects.filter(article_id__in=recent), "article_id")
         policy = audiences.policy()
         for article_id, in_log in logged.items():
             if article_id in articles:
-                yield from _present(articles[article_id], in_log, first_likes.get(article_id), policy)
+                yield from _restate_article(articles[article_id], in_log, first_likes.get(article_id), policy)
             elif tombstone := tombstones.get(article_id) or _tombstone_from(article_id, in_log):
                 # Note whether the log still shows the article, and raise the deletion's version above the log's if necessary.
                 in_log.note_deletion(events.deleted(tombstone))
@@ -73,7 +73,7 @@ class Articles(Table):
                 yield Restated(events.deleted(tombstone))
 
 
-def _present(article: Article, in_log: Logged, first_likes: Count | None, policy: Policy) -> Iterator[Restated]:
+def _restate_article(article: Article, in_log: Logged, first_likes: Count | None, policy: Policy) -> Iterator[Restated]:
     """Yield the events for an existing article.
 
     Consumers ignore an event unless its version is higher than theirs. So if the log is ahead of the database or disagrees with
@@ -102,11 +102,11 @@ def _tombstone_from(article_id: int, in_log: Logged) -> Tombstone | None:
 
     The database has lost such an article, or a release without tombstones has deleted it.
     """
-    said = in_log.parts.get(types.ARTICLE)
-    if said is None:
+    logged_part = in_log.parts.get(types.ARTICLE)
+    if logged_part is None:
         return None
-    board_id, created_at = int(said.keep["board_id"]), datetime.fromisoformat(said.keep["created_at"])
-    known = {"board_id": board_id, "created_at": created_at, "version": said.version}
+    board_id, created_at = int(logged_part.keep["board_id"]), datetime.fromisoformat(logged_part.keep["created_at"])
+    known = {"board_id": board_id, "created_at": created_at, "version": logged_part.version}
     return Tombstone.objects.get_or_create(id=article_id, defaults=known)[0]
 
 

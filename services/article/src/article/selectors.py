@@ -67,7 +67,7 @@ def articles_for_access(article_ids: Sequence[int]) -> list[Article]:
 
 def articles_by_id(article_ids: Sequence[int], scope: Scope = UNRESTRICTED) -> list[Article]:
     """Return those of the articles that exist and are not hidden, in no particular order."""
-    return [one for one in _shown().filter(id__in=article_ids) if scope.may_read_board(one.board_id)]
+    return [article for article in _shown().filter(id__in=article_ids) if scope.may_read_board(article.board_id)]
 
 
 def gone_ids(article_ids: Sequence[int]) -> list[int]:
@@ -125,7 +125,7 @@ def article_slice(
     order = ("like_count", "id") if by_likes else ("id",)
     ids = [row[-1] for row in sorted((row for part in parts for row in part.values_list(*order)), reverse=True)[skip:stop]]
     articles = _listed(whole=whole).in_bulk(ids)
-    return [articles[one] for one in ids if one in articles]
+    return [articles[article_id] for article_id in ids if article_id in articles]
 
 
 def _readable(scope: Scope, filters: dict[str, int]) -> list[QuerySet[Article]]:
@@ -134,9 +134,10 @@ def _readable(scope: Scope, filters: dict[str, int]) -> list[QuerySet[Article]]:
     if scope.board_ids is None:
         return [found]
     if filters:
-        return [found.filter(board_id__in=[one for one in scope.board_ids if filters.get("board_id", one) == one])]
+        board_ids = [board_id for board_id in scope.board_ids if filters.get("board_id", board_id) == board_id]
+        return [found.filter(board_id__in=board_ids)]
     # Each board's query reads its own range of an index. A single query would scan past all private articles.
-    return [found.filter(board_id=one) for one in scope.board_ids]
+    return [found.filter(board_id=board_id) for board_id in scope.board_ids]
 
 
 def article_total(*, before_id: int | None = None, scope: Scope = UNRESTRICTED, **filters: int) -> int:
@@ -154,7 +155,7 @@ def article_cursors(*, every: int, limit: int, scope: Scope = UNRESTRICTED) -> l
     # Cached cursors stay usable, because a deletion only shortens a part. So only the articles after the last one are counted.
     key = f"article-cursors:{every}:{scope.cache_key}"
     known: list[int] = cache.get(key, [])
-    closed = [one for one in scope.policy.boards if not scope.may_read_board(one)]
+    closed = [board_id for board_id in scope.policy.boards if not scope.may_read_board(board_id)]
     where = "id >= %s" + " AND board_id <> %s" * len(closed)
     sql = f"""SELECT id FROM (SELECT id, ROW_NUMBER() OVER (ORDER BY id) - 1 AS older FROM article WHERE {where}) numbered
         WHERE older > 0 AND older / %s * %s = older ORDER BY id LIMIT %s"""  # noqa: S608 - only %s placeholders

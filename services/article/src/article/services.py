@@ -90,12 +90,7 @@ def article_create(
             raise PermissionDenied(f"only staff may write on the board {board.slug}")
         limits.count(by, "posts")
         article = Article.objects.create(
-            id=article_id,
-            board_id=board_id,
-            writer_id=by.id,
-            created_at=time,
-            modified_at=time,
-            **texts,
+            id=article_id, board_id=board_id, writer_id=by.id, created_at=time, modified_at=time, **texts
         )
         reading = scope.policy.audience_of_board(board_id)
         publish(events.created(article, reading), time=time)

@@ -160,10 +160,10 @@ class CommentsView(APIView):
 
         410 for a deleted article, 403 for a hidden one, and for members also for a locked one.
         """
-        given = CommentCreateInput.read(request)
-        _require_writable(request, given["article_id"])
+        fields = CommentCreateInput.read(request)
+        _require_writable(request, fields["article_id"])
         caller = caller_of(request)
-        comment = services.comment_create(writer_id=caller.id, by=caller, request_key=idempotency.key_of(request), **given)
+        comment = services.comment_create(writer_id=caller.id, by=caller, request_key=idempotency.key_of(request), **fields)
         return Response(for_caller(request, CommentOutput, comment), status=status.HTTP_201_CREATED)
 
     @extend_schema(operation_id="comments_list", parameters=[CommentListQuery], responses=ThreadOutput)
@@ -177,7 +177,7 @@ class CommentsView(APIView):
         article_id, size = query["article_id"], query["page_size"]
         articles.require(article_id, token_of(request), scope_of(request))
         # Before the comments are read, so that a tag is never newer than its page.
-        for_all, for_this_caller = _tags(request, article_id)
+        for_all, for_this_caller = _etags(request, article_id)
         if (known := request.META.get("HTTP_IF_NONE_MATCH")) in (for_all, for_this_caller):
             return HttpResponseNotModified(headers={"ETag": known})
         found = selectors.comment_list(article_id=article_id, after_path=query["cursor"], limit=size + 1)
@@ -188,7 +188,7 @@ class CommentsView(APIView):
         return Response(for_caller(request, ThreadOutput, listed(items, next_cursor) | counts), headers={"ETag": tag})
 
 
-def _tags(request: Request, article_id: int) -> tuple[str, str]:
+def _etags(request: Request, article_id: int) -> tuple[str, str]:
     """The ETags of a page of comments: of one that all callers get alike, and of one with hidden comments."""
     reader = reader_of(request)
     state = f"{request.META['QUERY_STRING']} {selectors.thread_state(article_id)}"
@@ -202,9 +202,9 @@ class StatesView(APIView):
     @extend_schema(operation_id="comments_states", parameters=[StatesQuery], responses=StateListOutput)
     def get(self, request: Request) -> Response:
         """Those of the comments that are not deleted, and that the caller may read."""
-        found = selectors.comments_by_id(query_of(request, StatesQuery)["ids"])
+        found, reader = selectors.comments_by_id(query_of(request, StatesQuery)["ids"]), reader_of(request)
         readable = articles.readable((comment.article_id for comment in found), token_of(request), scope_of(request))
-        items = [one for one in found if one.article_id in readable and selectors.may_read(one, reader_of(request))]
+        items = [comment for comment in found if comment.article_id in readable and selectors.may_read(comment, reader)]
         return Response(for_caller(request, StateListOutput, {"items": items}))
 
 
@@ -218,10 +218,10 @@ class CommentView(APIView):
     @extend_schema(request=CommentUpdateInput, responses=CommentOutput)
     def patch(self, request: Request, comment_id: int) -> Response:
         """Change the text of a comment. For its author. 409 when `version` is given and is not the present one."""
-        given = CommentUpdateInput.read(request)
+        fields = CommentUpdateInput.read(request)
         _comment(request, comment_id, to_write=True)
         try:
-            comment = services.comment_update(comment_id=comment_id, by=caller_of(request), **given)
+            comment = services.comment_update(comment_id=comment_id, by=caller_of(request), **fields)
         except services.VersionChanged as changed:
             raise Conflict(str(changed), current=for_caller(request, CommentOutput, changed.comment)) from changed
         return Response(for_caller(request, CommentOutput, comment))

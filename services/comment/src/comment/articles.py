@@ -90,36 +90,37 @@ class Articles:
 
     def readable(self, article_ids: Iterable[int], authorization: str | None, scope: Scope = UNRESTRICTED) -> set[int]:
         """Those whose comments the caller may read."""
-        return {one for one, access in self.access(article_ids, authorization, scope).items() if access.may_read}
+        return {key for key, access in self.access(article_ids, authorization, scope).items() if access.may_read}
 
     def access(self, article_ids: Iterable[int], authorization: str | None, scope: Scope = UNRESTRICTED) -> dict[int, Access]:
         """Of up to 100 articles. One that was never written is open, unless a board is closed to `scope`."""
         wanted = set(article_ids)
-        response = self._ask(f"{settings.ARTICLE_URL}/v1/articles/access", wanted, authorization)
+        response = self._fetch(f"{settings.ARTICLE_URL}/v1/articles/access", wanted, authorization)
         found = {int(item["id"]): _access(item) for item in response["items"]} if response is not None else {}
         missing = wanted - found.keys()
         if not scope.sees_all:
             if missing and response is None:
                 raise Unavailable("the article service does not say who may read these articles")
             deleted = scope.readable(missing)
-            return found | {one: Access.GONE if one in deleted else Access.PRIVATE for one in missing}
+            return found | {key: Access.GONE if key in deleted else Access.PRIVATE for key in missing}
         # A guest's view is the whole one only on a public board.
         reader = None if scope.policy.is_public else authorization
-        view = self._ask(f"{settings.READ_VIEW_URL}/v1/articles", missing, reader, view=SHORT)
+        view = self._fetch(f"{settings.READ_VIEW_URL}/v1/articles", missing, reader, view=SHORT)
         if view is not None:
             # To read-view a hidden article is deleted. One that it still shows, and its owner lacks, was deleted just now.
             gone = view["deleted"] + ([item["id"] for item in view["items"]] if response is not None else [])
             # read-view may be behind or empty, so only the article service opens what was found closed.
-            seen = {int(item["id"]): _open_or_locked(item) for item in view["items"]}
+            from_view = {int(item["id"]): _open_or_locked(item) for item in view["items"]}
             found |= {
-                one: Access.GONE if str(one) in gone else self._closed.get(one, seen.get(one, Access.OPEN)) for one in missing
+                key: Access.GONE if str(key) in gone else self._closed.get(key, from_view.get(key, Access.OPEN))
+                for key in missing
             }
         else:
-            found |= {one: Access.GONE if response is not None else self._closed.get(one, Access.OPEN) for one in missing}
+            found |= {key: Access.GONE if response is not None else self._closed.get(key, Access.OPEN) for key in missing}
         self._cache(found)
         return found
 
-    def _ask(self, url: str, ids: set[int], authorization: str | None, **query: str) -> dict[str, Any] | None:
+    def _fetch(self, url: str, ids: set[int], authorization: str | None, **query: str) -> dict[str, Any] | None:
         """Return the response's body, or None if there are no ids or the service does not respond."""
         began = time.monotonic()
         if not ids or self._breaker.is_open(url):

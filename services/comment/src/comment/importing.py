@@ -31,9 +31,9 @@ def comments_import(records: Iterable[dict[str, Any]]) -> int:
     threads: dict[int, Thread] = {}
     with unit_of_work():
         for record in records:
-            given = CommentInput(data=record)
-            given.is_valid(raise_exception=True)
-            comment = Comment(**given.validated_data)
+            serializer = CommentInput(data=record)
+            serializer.is_valid(raise_exception=True)
+            comment = Comment(**serializer.validated_data)
             parent = comments.get(comment.parent_id) if comment.parent_id is not None else None
             if comment.parent_id is not None and (parent is None or parent.depth >= DEPTH_MAX):
                 raise serializers.ValidationError(f"comment {comment.id}: parent {comment.parent_id} is not there, or too deep")

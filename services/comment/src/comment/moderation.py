@@ -53,11 +53,11 @@ def comments_remove(*, writer_id: int, by: Caller, reason: str) -> tuple[int, in
     decision = log.draft("remove_comments", log.USER, writer_id, staff_id=by.id, reason=reason)
     written = Comment.objects.filter(writer_id=writer_id, deleted=False)
     with unit_of_work():
-        places = dict(written.order_by("-id").values_list("id", "article_id")[:BATCH])
+        article_by_comment = dict(written.order_by("-id").values_list("id", "article_id")[:BATCH])
         # Locked in one order, so that two removals cannot wait for each other.
-        threads = {article_id: thread_for_update(article_id) for article_id in sorted(set(places.values()))}
+        threads = {article_id: thread_for_update(article_id) for article_id in sorted(set(article_by_comment.values()))}
         # Read again: another may have hidden or deleted some before the locks were ours.
-        batch = list(written.filter(id__in=places).order_by("-id"))
+        batch = list(written.filter(id__in=article_by_comment).order_by("-id"))
         if batch and by.id != writer_id and not log.is_repeated(decision):
             decision_record(decision)
         for comment in batch:

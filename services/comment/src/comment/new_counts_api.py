@@ -46,9 +46,9 @@ class NewCountsView(APIView):
     @extend_schema(operation_id="comment_counts_new", parameters=[NewCountsQuery], responses=NewsOutput)
     def get(self, request: Request) -> Response:
         """How many comments each person wrote below some articles after a time; none for one that the caller may not read."""
-        visits = [one.split("-") for one in query_of(request, NewCountsQuery)["since"].split(",")]
+        visits = [visit.split("-") for visit in query_of(request, NewCountsQuery)["since"].split(",")]
         since = {int(article_id): datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=int(at)) for article_id, at in visits}
         readable = articles.readable(since, token_of(request), scope_of(request))
-        found = selectors.counts_by_writer({one: since[one] for one in readable}, limit=ITEMS_MAX + 1)
-        items = [dict(zip(("article_id", "writer_id", "count"), one, strict=True)) for one in found[:ITEMS_MAX]]
+        found = selectors.counts_by_writer({article_id: since[article_id] for article_id in readable}, limit=ITEMS_MAX + 1)
+        items = [dict(zip(("article_id", "writer_id", "count"), row, strict=True)) for row in found[:ITEMS_MAX]]
         return Response(NewsOutput({"items": items, "has_more": len(found) > ITEMS_MAX}).data)

@@ -23,8 +23,8 @@ class Threads(Table):
         return Fact(int(data["article_id"]), types.COMMENTS, data["comment_count"], is_count=True)
 
     def restate(self, logged: Mapping[int, Logged]) -> Iterator[Restated]:
-        threads = _locked(logged)
-        active = [key for key, one in threads.items() if one.last_comment_at is not None and is_recent(one.last_comment_at)]
+        threads = _lock_threads(logged)
+        active = [key for key, thread in threads.items() if thread.last_comment_at and is_recent(thread.last_comment_at)]
         firsts = first_counts(Comment.objects.filter(article_id__in=active, deleted=False, hidden_reason=""), "article_id")
         for article_id, thread in threads.items():
             in_log = logged[article_id]
@@ -32,8 +32,8 @@ class Threads(Table):
             if not thread.comment_version:
                 continue
             if first := in_log.first(types.COMMENTS, firsts.get(article_id)):
-                then = Thread(article_id, first.number, first.version, thread.last_comment_at)
-                yield Restated(events.counted(then), first.time)
+                first_day = Thread(article_id, first.number, first.version, thread.last_comment_at)
+                yield Restated(events.counted(first_day), first.time)
             yield Restated(events.counted(thread))
 
 
@@ -48,9 +48,9 @@ class Comments(Table):
         return Fact(int(data["comment_id"]), TEXT, texts, {"article_id": data["article_id"]})
 
     def restate(self, logged: Mapping[int, Logged]) -> Iterator[Restated]:
-        articles = {one: int(in_log.parts[TEXT].keep["article_id"]) for one, in_log in logged.items() if in_log.parts}
+        articles = {key: int(in_log.parts[TEXT].keep["article_id"]) for key, in_log in logged.items() if in_log.parts}
         articles |= dict(Comment.objects.filter(id__in=logged).values_list("id", "article_id"))
-        threads = _locked(set(articles.values()))
+        threads = _lock_threads(set(articles.values()))
         # Read now that the locks are ours.
         shown = Comment.objects.filter(deleted=False, hidden_reason="").in_bulk(articles)
         for comment_id, article_id in sorted(articles.items()):
@@ -62,11 +62,11 @@ class Comments(Table):
                 yield Restated(event(comment, thread))
 
 
-def _locked(article_ids: Collection[int]) -> dict[int, Thread]:
+def _lock_threads(article_ids: Collection[int]) -> dict[int, Thread]:
     """A thread that only the log has is made: its version must go on above the log's."""
     missing = set(article_ids) - set(Thread.objects.filter(pk__in=article_ids).values_list("pk", flat=True))
-    Thread.objects.bulk_create([Thread(article_id=one) for one in sorted(missing)], ignore_conflicts=True)
-    return {one.article_id: one for one in Thread.objects.select_for_update().filter(pk__in=article_ids).order_by("pk")}
+    Thread.objects.bulk_create([Thread(article_id=article_id) for article_id in sorted(missing)], ignore_conflicts=True)
+    return {thread.article_id: thread for thread in Thread.objects.select_for_update().filter(pk__in=article_ids).order_by("pk")}
 
 
 PUBLISHER = Publisher(types.SOURCE, [Threads(), Comments()])

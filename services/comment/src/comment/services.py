@@ -40,7 +40,7 @@ def comment_create(
     comment_id = next_id()
     with unit_of_work():
         given = (article_id, parent_id, content)
-        before = claim(request_key, caller_id=writer_id, new_id=comment_id, given=given, find=_living)
+        before = claim(request_key, caller_id=writer_id, new_id=comment_id, given=given, find=_find_undeleted)
         if before is not None:
             return before
         thread = thread_for_update(article_id)
@@ -118,11 +118,11 @@ def erase(comment: Comment, thread: Thread) -> None:
     for name in COMMENT_TEXTS:
         setattr(comment, name, "")
     comment.save(update_fields=["deleted", "hidden_reason", *COMMENT_TEXTS])
-    _sweep(comment)
+    _remove_placeholders(comment)
     publish(event, time=now())
 
 
-def _living(comment_id: int) -> Comment | None:
+def _find_undeleted(comment_id: int) -> Comment | None:
     """The comment unless it was deleted, be it that its tombstone is there."""
     return Comment.objects.filter(id=comment_id, deleted=False).first()
 
@@ -131,7 +131,7 @@ def comment_for_update(comment_id: int) -> tuple[Thread, Comment]:
     """Lock a comment's thread until the transaction ends, and return both. Raises NotFound if the comment is deleted."""
     thread = thread_for_update(comment_get(comment_id).article_id)
     # Read again: another may have deleted it before the lock was ours.
-    comment = _living(comment_id)
+    comment = _find_undeleted(comment_id)
     if comment is None:
         raise NotFound(f"comment not found: {comment_id}")
     return thread, comment
@@ -156,7 +156,7 @@ def _parent(article_id: int, parent_id: int) -> Comment:
     return parent
 
 
-def _sweep(comment: Comment) -> None:
+def _remove_placeholders(comment: Comment) -> None:
     """Remove the tombstone, and those above it, as far as no reply is left below."""
     current: Comment | None = comment
     while current is not None and current.deleted and not current.children.exists():

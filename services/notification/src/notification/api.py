@@ -139,25 +139,25 @@ def _article(article_id: int | None, article: Text | None, blocked: set[int], *,
     return {"article_id": article_id, "title": "" if is_blocked else title, **state}
 
 
-def _comment_id(one: Notification) -> int | None:
-    return one.text.subject_id if one.text is not None and one.text.is_comment else None
+def _comment_id(notification: Notification) -> int | None:
+    return notification.text.subject_id if notification.text is not None and notification.text.is_comment else None
 
 
 def _notifications(member_id: int, found: Sequence[Notification]) -> list[Json]:
-    muted = selectors.muted_among(member_id, {one.text.article_id for one in found if one.text is not None})
+    muted = selectors.muted_among(member_id, {row.text.article_id for row in found if row.text is not None})
     items, blocked = [], selectors.blocked_by(member_id)
-    for one in found:
-        article_id = one.text.article_id if one.text is not None else None
-        item = _article(article_id, one.article, blocked, is_muted=article_id in muted)
-        excerpt = one.text.excerpt if one.text is not None and one.text.is_comment and item["article_shown"] else ""
+    for row in found:
+        article_id = row.text.article_id if row.text is not None else None
+        item = _article(article_id, row.article, blocked, is_muted=article_id in muted)
+        excerpt = row.text.excerpt if row.text is not None and row.text.is_comment and item["article_shown"] else ""
         item |= {
-            "comment_id": _comment_id(one),
+            "comment_id": _comment_id(row),
             "excerpt": excerpt,
-            "created_at": one.at,
-            "seen": one.is_seen,
-            "read": one.is_read,
+            "created_at": row.at,
+            "seen": row.is_seen,
+            "read": row.is_read,
         }
-        items.append(item | {name: getattr(one, name) for name in ("id", "kind", "cause", "actor_id", "action", "reason")})
+        items.append(item | {name: getattr(row, name) for name in ("id", "kind", "cause", "actor_id", "action", "reason")})
     return items
 
 
@@ -209,7 +209,7 @@ class CausesView(OwnView):
         """One for each cause except the staff's queues, the last one first; also those that a mute or a block hides."""
         query, member_id = query_of(request, IdQuery), caller_of(request).id
         found = selectors.causes(member_id, before_id=query["cursor"], limit=query["page_size"] + 1, only=_readable(request))
-        items, next_cursor = page(found, query["page_size"], lambda one: str(one.id))
+        items, next_cursor = page(found, query["page_size"], lambda notification: str(notification.id))
         return self.respond(CauseListOutput, listed(_notifications(member_id, items), next_cursor))
 
 
@@ -248,7 +248,7 @@ class MutesView(OwnView):
         found = selectors.mutes(caller_of(request).id, before_id=query["cursor"], limit=query["page_size"] + 1)
         ids, next_cursor = page([mute.article_id for mute in found], query["page_size"], str)
         articles, blocked = selectors.articles(ids), selectors.blocked_by(caller_of(request).id)
-        items = [_article(one, articles.get(one), blocked, is_muted=True) for one in ids]
+        items = [_article(article_id, articles.get(article_id), blocked, is_muted=True) for article_id in ids]
         return self.respond(MuteListOutput, listed(items, next_cursor))
 
 
@@ -310,13 +310,13 @@ class FollowsView(OwnView):
         """What the caller has chosen to follow or not to follow, the latest first. Automatic follows are not listed."""
         query, member_id = query_of(request, IdQuery), caller_of(request).id
         found = selectors.follows(member_id, before_id=query["cursor"], limit=query["page_size"] + 1)
-        follows, next_cursor = page(found, query["page_size"], lambda one: str(one.id))
-        ids = [one.article_id for one in follows if one.article_id]
+        follows, next_cursor = page(found, query["page_size"], lambda follow: str(follow.id))
+        ids = [follow.article_id for follow in follows if follow.article_id]
         articles, muted, blocked = selectors.articles(ids), selectors.muted_among(member_id, ids), selectors.blocked_by(member_id)
         items = [
-            _article(one.article_id, articles.get(one.article_id or 0), blocked, is_muted=one.article_id in muted)
-            | {"board_id": one.board_id, "following": one.is_following, "since": one.since}
-            for one in follows
+            _article(follow.article_id, articles.get(follow.article_id or 0), blocked, is_muted=follow.article_id in muted)
+            | {"board_id": follow.board_id, "following": follow.is_following, "since": follow.since}
+            for follow in follows
         ]
         return self.respond(FollowListOutput, listed(items, next_cursor))
 

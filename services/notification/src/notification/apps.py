@@ -5,4 +5,4 @@ from django.apps import AppConfig
 
 class NotificationConfig(AppConfig):
     name = "notification"
-    worker_components = ("notification.announcing.make_announcer", "notification.fan_out.make_fan_out")
+    worker_components = ("notification.badge_updater.make_badge_updater", "notification.fan_out.make_fan_out")

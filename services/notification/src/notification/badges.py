@@ -26,7 +26,7 @@ COUNTS = CHANNEL = "notification:unseen"
 # `article id % FILTER_BITS` is set for each. A post page asks this service only if its bit is set.
 THREADS, FILTER_BITS = "notification:threads", 509
 # The last number that was drawn, and by member that of their count.
-DRAWN, NUMBERS = "notification:drawn", "notification:numbers"
+SEQUENCE, MEMBER_SEQUENCES = "notification:drawn", "notification:numbers"
 # A sorted set of the workers that have partitions, as "STATE WORKER", by the second at which each report expires.
 WORKERS = "notification:workers"
 # Exists while a worker runs: CURRENT, or BEHIND while any of them catches up.
@@ -37,7 +37,7 @@ BATCH = 200
 # An update must not cost more for a member who never reads. Beyond BACKLOG unread notifications, the count ends at COUNT_MAX,
 # which pages show as "99+", and all bits of the filter are set.
 BACKLOG, COUNT_MAX = 500, 100
-_ANNOUNCE = """
+_PUBLISH_COUNTS = """
 local function update(key, member, value)
   if (redis.call('HGET', key, member) or '0') ~= value then
     if value == '0' then redis.call('HDEL', key, member) else redis.call('HSET', key, member, value) end
@@ -64,7 +64,7 @@ return redis.call('SET', KEYS[1], overall, 'EX', seconds, 'GET')
 """
 
 
-class Touched:
+class ChangedMembers:
     """The members whose counts the consumer has changed. Another thread announces them, so no event waits for Valkey."""
 
     def __init__(self) -> None:
@@ -91,17 +91,17 @@ class Touched:
         return taken
 
 
-touched = Touched()
+changed_members = ChangedMembers()
 
 
-def touch(member_id: int) -> None:
+def mark_changed(member_id: int) -> None:
     """In a transaction that may change the member's count."""
-    transaction.on_commit(partial(touched.add, member_id))
+    transaction.on_commit(partial(changed_members.add, member_id))
 
 
-def touch_recipients(notifications: QuerySet[Notification]) -> None:
+def mark_recipients_changed(notifications: QuerySet[Notification]) -> None:
     for member_id in notifications.filter(is_read=False).values_list("recipient_id", flat=True).distinct():
-        touch(member_id)
+        mark_changed(member_id)
 
 
 @cache
@@ -113,17 +113,18 @@ def valkey() -> Redis:
     return _client(settings.VALKEY_URL)
 
 
-def announce(member_ids: Collection[int]) -> None:
+def publish_counts(member_ids: Collection[int]) -> None:
     """Write these members' counts to Valkey. Raises RedisError, DatabaseError or Unavailable if a dependency fails."""
     ids = sorted(member_ids)
     for first in range(0, len(ids), BATCH):
-        number, some = valkey().incr(DRAWN), ids[first : first + BATCH]
-        behind = selectors.with_backlog(some, BACKLOG)
-        others = [one for one in some if one not in behind]
-        counts = selectors.unseen_counts(others) | {one: selectors.unseen_count_up_to(one, COUNT_MAX) for one in behind}
-        threads = _thread_filters(others) | dict.fromkeys(behind, (1 << FILTER_BITS) - 1)
-        values = (str(part) for one in some for part in (one, counts.get(one, 0), threads[one]))
-        valkey().eval(_ANNOUNCE, 3, COUNTS, NUMBERS, THREADS, str(number), *values)
+        sequence, batch = valkey().incr(SEQUENCE), ids[first : first + BATCH]
+        backlogged = selectors.with_backlog(batch, BACKLOG)
+        others = [member_id for member_id in batch if member_id not in backlogged]
+        counts = selectors.unseen_counts(others)
+        counts |= {member_id: selectors.unseen_count_up_to(member_id, COUNT_MAX) for member_id in backlogged}
+        threads = _thread_filters(others) | dict.fromkeys(backlogged, (1 << FILTER_BITS) - 1)
+        values = (str(part) for member_id in batch for part in (member_id, counts.get(member_id, 0), threads[member_id]))
+        valkey().eval(_PUBLISH_COUNTS, 3, COUNTS, MEMBER_SEQUENCES, THREADS, str(sequence), *values)
 
 
 def _thread_filters(member_ids: list[int]) -> dict[int, int]:
@@ -140,15 +141,15 @@ def members_with_badges() -> set[int]:
     return in_valkey.union(Notification.objects.filter(is_read=False).values_list("recipient_id", flat=True).distinct())
 
 
-def announce_all() -> None:
+def publish_all_counts() -> None:
     """Correct every count that differs. It raises the same errors as `announce`."""
-    announce(members_with_badges())
+    publish_counts(members_with_badges())
 
 
-def try_to_announce(member_id: int) -> None:
+def try_to_publish_count(member_id: int) -> None:
     """The worker announces all counts when Valkey is back."""
     try:
-        announce([member_id])
+        publish_counts([member_id])
     except (RedisError, Unavailable) as error:
         log.warning("a badge is not updated: %s", error)
 

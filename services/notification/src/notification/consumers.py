@@ -46,8 +46,8 @@ before_handlers.connect(locking.lock_for)
 
 def _on(*types: str) -> Callable[[Effect], Effect]:
     def register(effect: Effect) -> Effect:
-        for one in types:
-            HANDLERS[one] = handles(one, topic=CATALOG[one].topic)(lambda event: effect(event, notifying.begin()))
+        for name in types:
+            HANDLERS[name] = handles(name, topic=CATALOG[name].topic)(lambda event: effect(event, notifying.make_notifier()))
         return effect
 
     return register
@@ -63,28 +63,28 @@ def text_changed(event: Envelope, notifier: Notifier) -> None:
     data, key, version = event.data, text_key(event), event.aggregateversion or 0
     stored = next(iter(where(Text, '"key" = %s', key)), None)
     text = stored or Text(key=key, article_id=int(data["article_id"]))
-    before, is_introduced = (
+    before, is_writer_new = (
         (text.version, text.is_shown, text.excerpt, text.board_id),
         text.writer_id is None and "writer_id" in data,
     )
-    was_shown, is_moved = text.is_shown, not is_introduced and _is_move(text, event)
-    if is_introduced:
+    was_shown, is_moved = text.is_shown, not is_writer_new and _is_move(text, event)
+    if is_writer_new:
         text.writer_id, text.created_at = int(data["writer_id"]), datetime.fromisoformat(data["created_at"])
         text.parent = key_of(COMMENT, data["parent_id"]) if data.get("parent_id") else ""
     if version >= text.version:
         text.version = version
-        _take_words(text, event, notifier, is_new=stored is None)
+        _update_content(text, event, notifier, is_new=stored is None)
     # Most of what a purge republishes changes nothing.
-    if is_introduced or before != (text.version, text.is_shown, text.excerpt, text.board_id):
+    if is_writer_new or before != (text.version, text.is_shown, text.excerpt, text.board_id):
         text.save(force_insert=stored is None)
-    notifier.settle(text, is_new=stored is None)
-    if is_introduced:
-        notifier.settle_dependents(text)
-        notifier.tell_followers(text, data.get("board_id", ""))
+    notifier.sync_notifications(text, is_new=stored is None)
+    if is_writer_new:
+        notifier.sync_dependents(text)
+        notifier.notify_followers(text, data.get("board_id", ""))
     if is_moved:
-        notifier.tell_of_move(text, event.time)
+        notifier.notify_of_move(text, event.time)
     if text.is_shown != was_shown and not (stored is None and text.is_comment):
-        badges.touch_recipients(Notification.objects.filter(Q(cause=key) if text.is_comment else Q(article=key)))
+        badges.mark_recipients_changed(Notification.objects.filter(Q(cause=key) if text.is_comment else Q(article=key)))
 
 
 def _is_move(text: Text, event: Envelope) -> bool:
@@ -98,38 +98,38 @@ def _is_move(text: Text, event: Envelope) -> bool:
     return text.is_shown and event.republished is None and event.time > datetime.fromisoformat(data["modified_at"])
 
 
-def _take_words(text: Text, event: Envelope, notifier: Notifier, *, is_new: bool) -> None:
+def _update_content(text: Text, event: Envelope, notifier: Notifier, *, is_new: bool) -> None:
     data = event.data
-    has_words = "content" in data and not notifier.has_left(text.writer_id)
+    has_content = "content" in data and not notifier.has_left(text.writer_id)
     # The article of somebody who has left stays for the comments of others.
-    text.is_shown = has_words if text.is_comment else "content" in data
+    text.is_shown = has_content if text.is_comment else "content" in data
     if text.is_shown and not text.is_comment:
         text.board_id = int(data["board_id"])
-    text.excerpt = (data.get("title") or excerpt(data["content"])) if has_words else ""
-    words = mentions.words_in(f"{data.get('title', '')}\n\n{data['content']}") if has_words else []
-    known = set() if is_new else {one.word for one in where(Mention, "text_id = %s", text.key)}
+    text.excerpt = (data.get("title") or excerpt(data["content"])) if has_content else ""
+    words = mentions.words_in(f"{data.get('title', '')}\n\n{data['content']}") if has_content else []
+    known = set() if is_new else {mention.word for mention in where(Mention, "text_id = %s", text.key)}
     if gone := known - set(words):
         text.mentions.filter(word__in=gone).delete()
     if added := [word for word in words if word not in known]:
         at = datetime.fromisoformat(data.get("modified_at") or data["created_at"])
-        Mention.objects.bulk_create(_with_members([Mention(text_id=text.key, word=word, at=at) for word in added]))
+        Mention.objects.bulk_create(_resolve_members([Mention(text_id=text.key, word=word, at=at) for word in added]))
 
 
-def _with_members(found: list[Mention]) -> list[Mention]:
+def _resolve_members(found: list[Mention]) -> list[Mention]:
     """Each means the longest name that somebody had at its time: who signs up later is not meant by older texts."""
-    names = [mentions.names_in(one.word) for one in found]
-    members = Member.objects.filter(name__in={name for some in names for name in some}).order_by("joined_at")
+    names = [mentions.names_in(mention.word) for mention in found]
+    members = Member.objects.filter(name__in={name for candidates in names for name in candidates}).order_by("joined_at")
     by_name: dict[str, list[Member]] = {}
     for member in members:
         by_name.setdefault(member.name, []).insert(0, member)
-    for mention, some in zip(found, names, strict=True):
-        meant = (one.id for name in some for one in by_name.get(name, ()) if one.joined_at and one.joined_at <= mention.at)
-        mention.member_id = next(meant, None)
+    for mention, candidates in zip(found, names, strict=True):
+        matches = (member for name in candidates for member in by_name.get(name, ()))
+        mention.member_id = next((member.id for member in matches if member.joined_at and member.joined_at <= mention.at), None)
     return found
 
 
 @_on(article.DECIDED, comment.DECIDED)
-def decided(event: Envelope, notifier: Notifier) -> None:
+def decision_made(event: Envelope, notifier: Notifier) -> None:
     data = event.data
     decision = Decision(
         key=key_of(event.type, data["decision_id"]),
@@ -140,47 +140,47 @@ def decided(event: Envelope, notifier: Notifier) -> None:
         at=datetime.fromisoformat(data["created_at"]),
     )
     if decision.action in ABOUT_ALL_TEXTS:
-        notifier.tell_decision(decision, int(data["subject_id"]), None)
+        notifier.notify_of_decision(decision, int(data["subject_id"]), None)
     elif data["kind"] in (ARTICLE, COMMENT):
         text = Text.objects.filter(key=decision.subject).first()
         if text is None or text.writer_id is None:
             decision.save()
         else:
-            notifier.tell_decision(decision, text.writer_id, text)
+            notifier.notify_of_decision(decision, text.writer_id, text)
 
 
 @_on(user.CREATED)
-def joined(event: Envelope, notifier: Notifier) -> None:
+def member_joined(event: Envelope, notifier: Notifier) -> None:
     data = event.data
     name, joined_at = mentions.fold(data["name"])[:NAME_MAX], datetime.fromisoformat(data["created_at"])
-    member, known = Member(int(event.subject), name, joined_at, data["version"]), notifier.member(int(event.subject))
+    member, known = Member(int(event.subject), name, joined_at, data["version"]), notifier.find_member(int(event.subject))
     if known is not None and known.version > member.version:
         return
-    notifier.note(member)
+    notifier.save_member(member)
     if known is not None and (known.name, known.joined_at) == (name, joined_at):
         return
     if Notification.objects.filter(recipient_id=member.id, at__lt=joined_at).update(is_seen=True, is_read=True):
-        badges.touch(member.id)
-    for mention in _with_members(list(Mention.objects.filter(at__gte=joined_at, word__startswith=name))):
+        badges.mark_changed(member.id)
+    for mention in _resolve_members(list(Mention.objects.filter(at__gte=joined_at, word__startswith=name))):
         if mention.member_id == member.id:
             mention.save()
-            notifier.settle(mention.text)
+            notifier.sync_notifications(mention.text)
 
 
 @_on(user.DELETED)
-def left(event: Envelope, notifier: Notifier) -> None:
-    known = notifier.member(int(event.subject))
+def member_left(event: Envelope, notifier: Notifier) -> None:
+    known = notifier.find_member(int(event.subject))
     if known is None or known.version <= event.data["version"]:
-        notifier.note(Member(int(event.subject), "", None, event.data["version"]))
+        notifier.save_member(Member(int(event.subject), "", None, event.data["version"]))
         if known is None or not known.has_left:
-            forget(int(event.subject))
+            erase_member(int(event.subject))
 
 
-def forget(member_id: int) -> None:
+def erase_member(member_id: int) -> None:
     """All that somebody wrote, was told and chose. Their texts are deleted as well, but those events may come much later."""
-    theirs = Notification.objects.filter(Q(recipient_id=member_id) | Q(actor_id=member_id))
-    badges.touch_recipients(theirs)
-    theirs.delete()
+    notifications = Notification.objects.filter(Q(recipient_id=member_id) | Q(actor_id=member_id))
+    badges.mark_recipients_changed(notifications)
+    notifications.delete()
     Follow.objects.filter(member_id=member_id).delete()
     Broadcast.objects.filter(actor_id=member_id).exclude(kind=Kind.NOTICE).delete()
     # A notice still has to reach everybody, and only once. No member has the id 0.

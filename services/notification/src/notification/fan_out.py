@@ -33,7 +33,7 @@ _HAS_OPTED_OUT = """SELECT member_id FROM follow WHERE subject = %s AND (NOT is_
     UNION SELECT member_id FROM mute WHERE article_id = %s"""
 
 
-def begin(broadcast: Broadcast) -> None:
+def start_broadcast(broadcast: Broadcast) -> None:
     """Store a broadcast, unless it has no recipients. Call it in the transaction of its cause."""
     if _recipients(broadcast, limit=1, is_for_staff=False):
         broadcast.save()
@@ -49,17 +49,17 @@ def readable_by_members(article_ids: Collection[int]) -> set[int]:
     return readable
 
 
-def has_left_out(notice: Broadcast, now: datetime) -> bool:
+def has_unnotified_readers(notice: Broadcast, now: datetime) -> bool:
     """Whether a notice has ended, and more members may read its post than it has reached. Raises Unavailable in doubt."""
     if notice.after_id is not None:
         return False
-    is_for_staff, again = not readable_by_members([notice.article_id]), copy(notice)
-    again.after_id = 0
-    told_members = Notification.objects.filter(cause=notice.cause).exclude(recipient_id__in=Staff.objects.values("id"))
+    is_for_staff, repeated = not readable_by_members([notice.article_id]), copy(notice)
+    repeated.after_id = 0
+    notified_members = Notification.objects.filter(cause=notice.cause).exclude(recipient_id__in=Staff.objects.values("id"))
     # Those who have joined since then count only while the notice has reached nobody but staff.
-    if not is_for_staff and not told_members.exists():
-        again.at = now
-    return bool(_recipients(again, limit=1, is_for_staff=is_for_staff))
+    if not is_for_staff and not notified_members.exists():
+        repeated.at = now
+    return bool(_recipients(repeated, limit=1, is_for_staff=is_for_staff))
 
 
 def _recipients(broadcast: Broadcast, *, limit: int, is_for_staff: bool) -> list[int]:
@@ -79,7 +79,7 @@ def _recipients(broadcast: Broadcast, *, limit: int, is_for_staff: bool) -> list
     if is_for_staff:
         conditions["id IN (SELECT id FROM staff)"] = ()
     query = f"SELECT id FROM member WHERE {' AND '.join(conditions)} ORDER BY id LIMIT %s"  # noqa: S608 - the conditions are literals
-    return [member_id for (member_id,) in rows(query, *(value for some in conditions.values() for value in some), limit)]
+    return [member_id for (member_id,) in rows(query, *(value for values in conditions.values() for value in values), limit)]
 
 
 def _advance(broadcast: Broadcast, *, is_for_staff: bool) -> list[int]:
@@ -129,23 +129,23 @@ class FanOut(Periodic):
         if any(broadcast.kind == Kind.NOTICE and broadcast.after_id == 0 for broadcast in waiting):
             # The lease may not know the post's board yet, and members would use up a notice that they cannot read.
             lease.expire()
-        for_members = readable_by_members([one.article_id for one in waiting])
+        for_members = readable_by_members([broadcast.article_id for broadcast in waiting])
         notified: set[int] = set()
         try:
             for broadcast in waiting:
                 notified.update(_advance(broadcast, is_for_staff=broadcast.article_id not in for_members))
         finally:
-            _announce(notified)
-        return len(waiting) == BROADCASTS_PER_TURN or any(one.after_id is not None for one in waiting)
+            _update_badges(notified)
+        return len(waiting) == BROADCASTS_PER_TURN or any(broadcast.after_id is not None for broadcast in waiting)
 
 
-def _announce(member_ids: set[int]) -> None:
+def _update_badges(member_ids: set[int]) -> None:
     """Update the badges in this thread, so that those of other notifications do not queue behind them."""
     try:
-        badges.announce(member_ids)
+        badges.publish_counts(member_ids)
     except (RedisError, Unavailable):
         for member_id in member_ids:
-            badges.touched.add(member_id)
+            badges.changed_members.add(member_id)
 
 
 def make_fan_out() -> FanOut:

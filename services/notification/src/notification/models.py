@@ -11,7 +11,7 @@ from typing import TypeVar
 from django.db import models
 
 # Older causes have no notification. So one that was removed for its age is not made again by a republish.
-KEEP = timedelta(days=90)
+RETENTION = timedelta(days=90)
 ARTICLE, COMMENT, BOARD = "article", "comment", "board"
 KEY_MAX = 40
 NAME_MAX = 64

@@ -32,15 +32,15 @@ BATCH = 50
 Versions = dict[str | int, int]
 
 
-class _Reading:
+class _LogReader:
     """A projection without positions: see `servicekit.consuming.runner.Projection`."""
 
-    def __init__(self, take: Callable[[Envelope], None]) -> None:
-        self.store, self._take = self, take
+    def __init__(self, handle: Callable[[Envelope], None]) -> None:
+        self.store, self._handle = self, handle
         self.types: Container[str] = consumers.HANDLERS.keys()
 
     def apply(self, step: Step, envelope: Envelope) -> None:
-        self._take(envelope)
+        self._handle(envelope)
 
     def begin(self, partitions: Iterable[Partition]) -> dict[Partition, int]:
         return dict.fromkeys(partitions, 0)
@@ -61,7 +61,7 @@ def rebuild(*, is_republished: bool, progress: Callable[[int, int], None]) -> Re
     # Before the log is read: whatever the worker has written by now is in it.
     stored = stored_versions()
     try:
-        survey = Filling(_Reading(lambda event: note_version(logged, event)), lambda done, total: progress(done, 2 * total))
+        survey = Filling(_LogReader(lambda event: record_version(logged, event)), lambda done, total: progress(done, 2 * total))
         survey.run(servers, TOPICS)
         require_complete(servers, survey.coverages, None if is_republished else TablePositions())
         rewind(stored, logged, forgets_members=is_republished)
@@ -70,11 +70,11 @@ def rebuild(*, is_republished: bool, progress: Callable[[int, int], None]) -> Re
             apply(waiting)
             progress(total + done, 2 * total)
 
-        found = Filling(_Reading(waiting.append), after_each_read).run(servers, TOPICS)
+        found = Filling(_LogReader(waiting.append), after_each_read).run(servers, TOPICS)
     except (TopicMissing, NewerVersion) as error:
         raise RebuildFailed(str(error)) from error
     try:
-        badges.announce_all()
+        badges.publish_all_counts()
     except Unavailable as error:
         log.warning("the worker updates the badges when the article service is back: %s", error)
     except RedisError as error:
@@ -90,7 +90,7 @@ def stored_versions() -> Versions:
         )
 
 
-def note_version(logged: Versions, event: Envelope) -> None:
+def record_version(logged: Versions, event: Envelope) -> None:
     if event.type not in (article.DECIDED, comment.DECIDED):
         key = int(event.subject) if event.type in (user.CREATED, user.DELETED) else consumers.text_key(event)
         logged[key] = max(logged.get(key, 0), event.aggregateversion or 0)
@@ -110,7 +110,7 @@ def rewind(stored: Versions, logged: Versions, *, forgets_members: bool) -> None
             elif key in logged:
                 Member.objects.filter(id=key, version=version).update(version=logged[key])
             elif forgets_members and Member.objects.filter(id=key, version=version).update(version=0, name="", joined_at=None):
-                consumers.forget(key)
+                consumers.erase_member(key)
 
 
 def _rewind_text(key: str, version: int, logged: int | None) -> None:
@@ -139,5 +139,5 @@ def apply(events: list[Envelope]) -> None:
 def _transaction() -> Iterator[None]:
     with guarded(), write_lock(), transaction.atomic():
         locking.lock_everything()
-        notifying.begin()
+        notifying.make_notifier()
         yield

@@ -8,7 +8,7 @@ from django.utils import timezone
 from servicekit.db.sqlite_lock import write_lock
 
 from notification import badges, locking
-from notification.models import KEEP, OF_STAFF, Kind, Member, Notification, Priority, Staff, key_of
+from notification.models import OF_STAFF, RETENTION, Kind, Member, Notification, Priority, Staff, key_of
 
 
 def synchronize(
@@ -20,22 +20,22 @@ def synchronize(
         key_of(kind, f"{key}-{at.timestamp():.0f}"): (at, kind)
         for kind, entries in ((Kind.REPORT, open_reports), (Kind.APPLICANT, applicants))
         for key, at in entries
-        if at > timezone.now() - KEEP
+        if at > timezone.now() - RETENTION
     }
     with write_lock(), transaction.atomic():
         locking.lock_everything()
         former = set(Staff.objects.values_list("id", flat=True))
         staff = set(staff_ids).difference(Member.objects.filter(id__in=staff_ids, name="").values_list("id", flat=True))
         Staff.objects.filter(id__in=former - staff).delete()
-        Staff.objects.bulk_create(Staff(id=one) for one in staff - former)
+        Staff.objects.bulk_create(Staff(id=staff_id) for staff_id in staff - former)
         reports = Notification.objects.filter(recipient_id__in=staff, kind__in=OF_STAFF)
         reports.filter(is_read=False).exclude(cause__in=causes).update(is_seen=True, is_read=True)
         known = set(reports.filter(cause__in=causes).values_list("recipient_id", "cause"))
         Notification.objects.bulk_create(
-            Notification(recipient_id=one, cause=cause, kind=kind, at=at, mail_priority=Priority.PERSONAL)
+            Notification(recipient_id=staff_id, cause=cause, kind=kind, at=at, mail_priority=Priority.PERSONAL)
             for cause, (at, kind) in sorted(causes.items(), key=lambda entry: entry[1])
-            for one in staff
-            if (one, cause) not in known
+            for staff_id in staff
+            if (staff_id, cause) not in known
         )
     for member_id in former | staff:
-        badges.try_to_announce(member_id)
+        badges.try_to_publish_count(member_id)

@@ -17,7 +17,7 @@ from notification.models import ARTICLE, OF_STAFF, Block, Broadcast, Follow, Kin
 POSITION = "[01]-[0-9]{1,14}-[0-9]{1,18}"
 EVERYTHING = Q()
 # These say nothing of a post's content, so they do not depend on it.
-_STANDS_ALONE = Q(kind__in=(Kind.DECISION, *OF_STAFF))
+_INDEPENDENT_OF_POST = Q(kind__in=(Kind.DECISION, *OF_STAFF))
 _EPOCH, _MILLISECOND = datetime.fromtimestamp(0, UTC), timedelta(milliseconds=1)
 
 
@@ -33,8 +33,8 @@ class Entry:
     is_seen: bool
 
     @classmethod
-    def alone(cls, one: Notification) -> Self:
-        return cls(one, one, one.at, 1, int(one.actor_id is not None), one.is_seen)
+    def alone(cls, notification: Notification) -> Self:
+        return cls(notification, notification, notification.at, 1, int(notification.actor_id is not None), notification.is_seen)
 
     @property
     def position(self) -> str:
@@ -43,7 +43,7 @@ class Entry:
 
 def _existing() -> QuerySet[Notification]:
     """A decision stays when its text is gone: that is what it tells."""
-    return Notification.objects.filter(_STANDS_ALONE | Q(text__is_shown=True, article__is_shown=True), is_withdrawn=False)
+    return Notification.objects.filter(_INDEPENDENT_OF_POST | Q(text__is_shown=True, article__is_shown=True), is_withdrawn=False)
 
 
 def shown() -> QuerySet[Notification]:
@@ -59,7 +59,8 @@ def readable(scope: Scope, among: QuerySet[Notification]) -> Q:
         return condition
     # The condition lists what is allowed, so a notification that arrives in between is left out rather than shown unchecked.
     article_ids = among.filter(article__is_shown=True).values_list("article__article_id", flat=True).distinct()
-    return condition & (_STANDS_ALONE | Q(article__in=[key_of(ARTICLE, one) for one in scope.readable(article_ids)]))
+    keys = [key_of(ARTICLE, article_id) for article_id in scope.readable(article_ids)]
+    return condition & (_INDEPENDENT_OF_POST | Q(article__in=keys))
 
 
 def unread(member_ids: Iterable[int] | None = None, only: Q = EVERYTHING) -> QuerySet[Notification]:
@@ -91,17 +92,16 @@ def unseen_count_up_to(member_id: int, limit: int) -> int:
 
 def counts(member_id: int, only: Q = EVERYTHING) -> dict[str, int]:
     """`unseen`, `unread`, and `up_to`, the highest id."""
-    mine = shown().filter(only, recipient_id=member_id)
-    return mine.aggregate(unseen=Count("id", Q(is_seen=False)), unread=Count("id", Q(is_read=False)), up_to=Max("id"))
+    visible = shown().filter(only, recipient_id=member_id)
+    return visible.aggregate(unseen=Count("id", Q(is_seen=False)), unread=Count("id", Q(is_read=False)), up_to=Max("id"))
 
 
-def folded_with(one: Notification) -> QuerySet[Notification]:
+def folded_with(notification: Notification) -> QuerySet[Notification]:
     """Itself, and the earlier ones that are in one line with it."""
-    if one.kind == Kind.DECISION:
-        return Notification.objects.filter(id=one.id)
-    return shown().filter(
-        recipient_id=one.recipient_id, article=one.article_id, kind=one.kind, is_read=one.is_read, id__lte=one.id
-    )
+    if notification.kind == Kind.DECISION:
+        return Notification.objects.filter(id=notification.id)
+    earlier = shown().filter(recipient_id=notification.recipient_id, id__lte=notification.id)
+    return earlier.filter(article=notification.article_id, kind=notification.kind, is_read=notification.is_read)
 
 
 def notification_get(member_id: int, notification_id: int, only: Q = EVERYTHING) -> Notification:
@@ -112,9 +112,9 @@ def notification_get(member_id: int, notification_id: int, only: Q = EVERYTHING)
     return found
 
 
-def entry_of(one: Notification) -> Entry:
+def entry_of(notification: Notification) -> Entry:
     """The line that ends with this one."""
-    return _entries(_folds(folded_with(one)))[0]
+    return _entries(_folds(folded_with(notification)))[0]
 
 
 def entries(member_id: int, *, after: str | None, limit: int, only: Q = EVERYTHING) -> list[Entry]:
@@ -204,4 +204,5 @@ def blocked_by(member_id: int) -> set[int]:
 
 def articles(article_ids: Iterable[int]) -> dict[int, Text]:
     """Those of them that are known here."""
-    return {one.article_id: one for one in Text.objects.filter(key__in=[key_of(ARTICLE, one) for one in article_ids])}
+    keys = [key_of(ARTICLE, article_id) for article_id in article_ids]
+    return {article.article_id: article for article in Text.objects.filter(key__in=keys)}

@@ -28,7 +28,7 @@ def _changing(member_id: int) -> Iterator[None]:
         if Member.objects.filter(id=member_id, name="").exists():
             raise PermissionDenied("this account was deleted")
         yield
-    badges.try_to_announce(member_id)
+    badges.try_to_publish_count(member_id)
 
 
 def mark(member_id: int, *, up_to: int | None, as_read: bool, only: Q = selectors.EVERYTHING) -> None:
@@ -42,10 +42,10 @@ def mark(member_id: int, *, up_to: int | None, as_read: bool, only: Q = selector
 def read(member_id: int, notification_id: int, only: Q = selectors.EVERYTHING) -> selectors.Entry:
     """This one and those that are folded with it. Returns their line as it was. Raises NotFound if it is gone."""
     with _changing(member_id):
-        one = selectors.notification_get(member_id, notification_id, only)
-        entry = selectors.entry_of(one)
-        if not one.is_read:
-            selectors.folded_with(one).update(is_seen=True, is_read=True)
+        notification = selectors.notification_get(member_id, notification_id, only)
+        entry = selectors.entry_of(notification)
+        if not notification.is_read:
+            selectors.folded_with(notification).update(is_seen=True, is_read=True)
     return entry
 
 
@@ -54,7 +54,7 @@ def read_thread(member_id: int, article_id: int, comment_ids: Collection[int] | 
     article = key_of(ARTICLE, article_id)
     found = Notification.objects.filter(recipient_id=member_id, article=article, is_read=False).exclude(kind=Kind.DECISION)
     if comment_ids is not None:
-        found = found.filter(text__in=[article, *(key_of(COMMENT, one) for one in comment_ids)])
+        found = found.filter(text__in=[article, *(key_of(COMMENT, comment_id) for comment_id in comment_ids)])
     if found.exists():
         with _changing(member_id):
             found.update(is_seen=True, is_read=True)
@@ -87,7 +87,7 @@ def follow_set(member_id: int, kind: str, subject_id: int, *, is_following: bool
 def has_reached_all(article_id: int) -> bool:
     """Whether a post has been announced, and has gained no readers since then. Raises Unavailable in doubt."""
     notices = Broadcast.objects.filter(cause=key_of(Kind.NOTICE, article_id))
-    return selectors.is_announced(article_id) and not any(fan_out.has_left_out(notice, _now()) for notice in notices)
+    return selectors.is_announced(article_id) and not any(fan_out.has_unnotified_readers(notice, _now()) for notice in notices)
 
 
 def announce_notice(staff_id: int, article_id: int) -> None:
@@ -122,7 +122,8 @@ def blocks_set(member_id: int, blocked_ids: Collection[int]) -> None:
     """Make these the people whom the member has blocked. What somebody wrote while blocked causes no notification later."""
     with _changing(member_id):
         ended = Block.objects.filter(member_id=member_id).exclude(blocked_id__in=blocked_ids)
-        theirs = Notification.objects.filter(recipient_id=member_id, actor_id__in=ended.values("blocked_id"))
-        theirs.update(is_seen=True, is_read=True)
+        while_blocked = Notification.objects.filter(recipient_id=member_id, actor_id__in=ended.values("blocked_id"))
+        while_blocked.update(is_seen=True, is_read=True)
         ended.delete()
-        Block.objects.bulk_create([Block(member_id=member_id, blocked_id=one) for one in blocked_ids], ignore_conflicts=True)
+        blocks = [Block(member_id=member_id, blocked_id=blocked_id) for blocked_id in blocked_ids]
+        Block.objects.bulk_create(blocks, ignore_conflicts=True)

@@ -28,28 +28,28 @@ class Rules:
         assert comments is not None, "the comment service has a count for every id"
         counts = {part: known[part] for part in projection.COUNTED if part in known}
         if article is not None:
-            made = projection.take_content(counts, article, self._zone, deleted=False)
-            made = self._counted(made, "likes", article["like_version"], article["like_count"])
+            expected = projection.take_content(counts, article, self._zone, deleted=False)
+            expected = self._with_count(expected, "likes", article["like_version"], article["like_count"])
         elif projection.is_shown(known):
             # Deleted in the article service; its event has the next version.
             content = {name: value for name, value in known["content"].items() if name not in ("title", "writer_id")}
-            made = {**counts, "content": {**content, "deleted": True, "version": content["version"] + 1}}
+            expected = {**counts, "content": {**content, "deleted": True, "version": content["version"] + 1}}
         else:
-            made = known
+            expected = known
         # That of a deleted or hidden article stays as its events have left it.
         if not comments.get("withheld"):
-            made = self._counted(made, "comments", comments["comment_version"], comments["comment_count"])
+            expected = self._with_count(expected, "comments", comments["comment_version"], comments["comment_count"])
         # What is dropped is not to come back, and what will be is not worth a repair.
-        return known if projection.is_over(made, projection.first_day(self._today())) else made
+        return known if projection.is_over(expected, projection.first_day(self._today())) else expected
 
-    def _counted(self, document: Document, part: str, version: int, count: int) -> Document:
+    def _with_count(self, document: Document, part: str, version: int, count: int) -> Document:
         """The document with the count that its service has now: on the day that has this version, or else today."""
         days = document.get(part, {})
         day = next((day for day, known in days.items() if known[0] == version), self._today().isoformat())
         older = {day: known for day, known in days.items() if known[0] < version}
         others = {name: value for name, value in document.items() if name != part}
-        made = {**others, part: older} if older else others
-        return projection.take_count(made, part, date.fromisoformat(day), version, count)
+        expected = {**others, part: older} if older else others
+        return projection.take_count(expected, part, date.fromisoformat(day), version, count)
 
     def version(self, part: Any) -> int:
         if part is None:
@@ -61,8 +61,8 @@ class Rules:
 
     def ends_before(self, item: dict[str, Any]) -> bool:
         """The list begins with the newest article."""
-        made = projection.take_content({}, item, self._zone, deleted=False)
-        return projection.is_over(made, projection.first_day(self._today()))
+        expected = projection.take_content({}, item, self._zone, deleted=False)
+        return projection.is_over(expected, projection.first_day(self._today()))
 
     def change(self, document: Document) -> Change:
         return projection.change(document)

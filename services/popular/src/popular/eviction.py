@@ -23,19 +23,19 @@ class PastDays:
 
     def __init__(self) -> None:
         # The generations that the current pass has yet to scan, and its cursor in the last of them.
-        self._left: list[EvictingStore] = []
+        self._unscanned: list[EvictingStore] = []
         self._cursor: str | None = None
         self._next_pass_at = self._seconds = 0.0
         self._evicted = 0
 
     def evict(self, store: EvictingStore) -> bool:
         began = time.monotonic()
-        if not self._left and began >= self._next_pass_at:
-            self._left, self._seconds, self._evicted = store.generations(), 0.0, 0
-        if not self._left:
+        if not self._unscanned and began >= self._next_pass_at:
+            self._unscanned, self._seconds, self._evicted = store.generations(), 0.0, 0
+        if not self._unscanned:
             return False
-        ids, self._cursor = self._left[-1].scan(projection.ARTICLE, self._cursor, SCAN_COUNT)
-        generation = self._left.pop() if self._cursor is None else self._left[-1]
+        ids, self._cursor = self._unscanned[-1].scan(projection.ARTICLE, self._cursor, SCAN_COUNT)
+        generation = self._unscanned.pop() if self._cursor is None else self._unscanned[-1]
         self._evicted += _evict(generation, ids)
         self._seconds += time.monotonic() - began
         self._next_pass_at = 0 if self._evicted else began + max(REST_SECONDS, REST_FACTOR * self._seconds)
@@ -50,7 +50,7 @@ def _evict(store: EvictingStore, ids: list[str]) -> int:
     first = projection.first_day(today())
     evicted = store.evict(projection.ARTICLE, ids, partial(projection.is_over, first=first), projection.change)
     # A new like or comment of an article that has gone starts a document of counts alone. Only its id tells that it is old.
-    old = [one for one in ids if made_at(int(one)).date() < first]
+    old = [article_id for article_id in ids if made_at(int(article_id)).date() < first]
     return evicted + store.evict(projection.ARTICLE, old, lambda document: "content" not in document, projection.change)
 
 

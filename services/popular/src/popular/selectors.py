@@ -61,13 +61,13 @@ def popular_list(day: date, scope: Scope = UNRESTRICTED) -> list[dict[str, Any]]
         except DependencyDown as error:
             raise Unavailable(str(error)) from error
         # A document that was damaged is passed over.
-        known = {one.id: one.document for one in found if one.document is not None and projection.is_shown(one.document)}
-        readable = scope.readable(key for key, one in known.items() if scope.may_read_board(one["content"]["board_id"]))
-        shown |= {key: one for key, one in known.items() if key in readable}
+        known = {row.id: row.document for row in found if row.document is not None and projection.is_shown(row.document)}
+        readable = scope.readable(key for key, document in known.items() if scope.may_read_board(document["content"]["board_id"]))
+        shown |= {key: document for key, document in known.items() if key in readable}
         if len(found) < ranking.limit:
             break
         ranking = replace(ranking, skip=ranking.skip + ranking.limit, limit=BATCH)
-    return [_item(rank, *one) for rank, one in enumerate(list(shown.items())[:SIZE], start=1)]
+    return [_item(rank, *article) for rank, article in enumerate(list(shown.items())[:SIZE], start=1)]
 
 
 def _item(rank: int, article_id: str, document: Document) -> dict[str, Any]:

@@ -47,11 +47,11 @@ class LeastRecentlyActive:
         documents = store.documents(ARTICLE, ids)
         articles = self._by_id(f"{settings.ARTICLE_URL}/v1/articles/states", "id", ids)
         threads = self._by_id(f"{settings.COMMENT_URL}/v1/comment-counts", "article_id", ids)
-        for one, before in zip(ids, documents, strict=True):
-            if one in articles:
-                store.merge(ARTICLE, one, partial(_refreshed, articles[one], threads.get(one), cutoff))
+        for article_id, before in zip(ids, documents, strict=True):
+            if article_id in articles:
+                store.merge(ARTICLE, article_id, partial(_refreshed, articles[article_id], threads.get(article_id), cutoff))
             elif before is not None:
-                store.merge(ARTICLE, one, partial(_removed, before))
+                store.merge(ARTICLE, article_id, partial(_removed, before))
         store.mark_fresh(ARTICLE, stale)
         return len(ids)
 
@@ -71,17 +71,17 @@ def _evict_batch(store: EvictingStore) -> bool:
     """Evict the least recently active articles, and return whether there were any."""
     skip = highest_id = 0
     while batch := store.lowest(BY_ACTIVITY, skip, BATCH, KEPT_MIN):
-        ids, score = [one for one, _ in batch], batch[-1][1]
+        ids, score = [article_id for article_id, _ in batch], batch[-1][1]
         # The cutoff lies above all articles up to this activity, also those that stay, because lists continue from it.
         highest_id = max(highest_id, store.highest_id(BY_ACTIVITY, score), *map(int, ids))
         cutoff = Cutoff(highest_id + 1, score)
-        if store.evict(ARTICLE, ids, partial(_can_go, cutoff), projection.change, cutoff):
+        if store.evict(ARTICLE, ids, partial(_is_evictable, cutoff), projection.change, cutoff):
             return True
         skip += BATCH
     return False
 
 
-def _can_go(cutoff: Cutoff, document: Document) -> bool:
+def _is_evictable(cutoff: Cutoff, document: Document) -> bool:
     if not projection.is_known(document) or projection.is_deleted(document):
         return False
     return projection.score(document, ACTIVE) <= cutoff.score and not projection.moderation(document)["pinned"]
@@ -89,7 +89,7 @@ def _can_go(cutoff: Cutoff, document: Document) -> bool:
 
 def _refreshed(article: dict[str, Any], thread: dict[str, Any] | None, cutoff: Cutoff, stored: Document | None) -> Change | None:
     after = projection.take_responses(stored, article, thread)
-    if after == stored or (stored is None and _can_go(cutoff, after)):
+    if after == stored or (stored is None and _is_evictable(cutoff, after)):
         return None
     return replace_document(projection.change, stored, after)
 

@@ -102,7 +102,7 @@ class OwningServices:
         An article that is hidden or does not exist gives None. Raises Unavailable if the article service does not respond in
         time, and DependencyDown if Valkey is down.
         """
-        if all(self._absent.get(one, 0.0) > time.monotonic() for one in article_ids):
+        if all(self._absent.get(article_id, 0.0) > time.monotonic() for article_id in article_ids):
             return [None] * len(article_ids)
         with self._waiting():
             try:
@@ -129,8 +129,11 @@ class OwningServices:
         articles = {article["id"]: article for article in (response or {"items": []})["items"]}
         counts = self._comment_counts(list(articles))
         crash_points.reach("projection.after-origin-before-write")
-        self._cache_absent([one for one in article_ids if one not in articles])
-        return [self._merge(articles[one], counts.get(one)) if one in articles else None for one in article_ids]
+        self._cache_absent([article_id for article_id in article_ids if article_id not in articles])
+        return [
+            self._merge(articles[article_id], counts.get(article_id)) if article_id in articles else None
+            for article_id in article_ids
+        ]
 
     def _comment_counts(self, article_ids: Sequence[str]) -> dict[str, dict[str, Any]]:
         """Return the comment counts by article id, or none if the comment service is down: articles are shown without them."""
@@ -189,7 +192,7 @@ class OwningServices:
             counts = self._comment_counts([article["id"] for article in items])
             # The pinned articles need a second request, because a full page already has as many ids as one request allows.
             counts |= self._comment_counts([article["id"] for article in pinned if article not in items])
-        items, pinned = ([(article, counts.get(article["id"])) for article in some] for some in (items, pinned))
+        items, pinned = ([(article, counts.get(article["id"])) for article in group] for group in (items, pinned))
         return Page(items, found["next_cursor"], pinned)
 
     def slice(self, *, whole: bool, **query: Any) -> tuple[Listed, bool]:

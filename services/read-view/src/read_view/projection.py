@@ -221,7 +221,7 @@ def change(document: Document) -> Change:
     content = document["content"]
     scores = dict.fromkeys(SORTS) if is_deleted(document) else {sort: score(document, sort) for sort in SORTS}
     lists = (f"board:{content['board_id']}", ALL_BOARDS)
-    places = {index(one, sort): place for one in lists for sort, place in scores.items()}
+    places = {index(list_name, sort): place for list_name in lists for sort, place in scores.items()}
     if WRITER in document:
         places[f"writer:{document[WRITER]['writer_id']}"] = scores[NEW]
     if MODERATION in document:

@@ -251,24 +251,24 @@ def articles_by_id(article_ids: Sequence[str], *, whole: bool = False) -> Result
                 log.warning("some articles may be missing: %s", error)
     found, source = _with_texts(read.found, source) if whole else (read.found, source)
     items = _items(found, whole=whole)
-    deleted = [
-        one.id for one in found if one.document and projection.is_known(one.document) and projection.is_deleted(one.document)
-    ]
+    deleted = [article.id for article in found if projection.is_known(article.document) and not _is_shown(article.document)]
     return Result({"items": items, "next_cursor": None, "total": len(items), "deleted": deleted}, _provenance(source, read))
 
 
 def _with_fetched(read: ReadResult, missing: Sequence[str]) -> ReadResult:
     """Return `read` with these articles from the owning services. A second read could miss them, if Valkey has no room."""
     fetched = dict(zip(missing, _owners().articles(missing), strict=True))
-    writer_ids = {one: document["content"]["writer_id"] for one, document in fetched.items() if _is_shown(document)}
+    writer_ids = {article_id: document["content"]["writer_id"] for article_id, document in fetched.items() if _is_shown(document)}
     writers = dict(zip(writer_ids, _store().documents(USER, list(writer_ids.values())), strict=True))
     # A purge deletes the comments of what is reported as deleted, so it is not enough that the owner lacks an article.
-    gone = _owners().gone([one for one in missing if not fetched[one] and (read.is_full or may_be_evicted(one, read.cutoff))])
+    absent = [article_id for article_id in missing if not fetched[article_id]]
+    gone = _owners().gone([article_id for article_id in absent if read.is_full or may_be_evicted(article_id, read.cutoff)])
 
-    def completed(one: Found) -> Found:
-        return replace(one, document=fetched[one.id] or (GONE if one.id in gone else one.document), other=writers.get(one.id))
+    def completed(article: Found) -> Found:
+        document = fetched[article.id] or (GONE if article.id in gone else article.document)
+        return replace(article, document=document, other=writers.get(article.id))
 
-    return replace(read, found=[completed(one) if one.id in fetched else one for one in read.found])
+    return replace(read, found=[completed(article) if article.id in fetched else article for article in read.found])
 
 
 def article_list(board_id: str | None, page: Page, sort: str = NEW) -> Result:
@@ -302,7 +302,7 @@ def _list_names(board_id: str | None, scope: Scope) -> list[str]:
     """Return the lists to merge. Filtering the list of all boards would cost more with every private article."""
     if board_id is not None:
         return [f"board:{board_id}"] if scope.may_read_board(board_id) else []
-    return [ALL_BOARDS] if scope.board_ids is None else [f"board:{one}" for one in scope.board_ids]
+    return [ALL_BOARDS] if scope.board_ids is None else [f"board:{board_id}" for board_id in scope.board_ids]
 
 
 def _indexes(names: Sequence[str], sort: str) -> str | tuple[str, ...]:
@@ -319,11 +319,12 @@ def only_readable(result: Result, scope: Scope) -> Result:
         return result
     body = dict(result.body)
     items = [*body["items"], *body.get("pinned", ())]
-    readable = scope.readable([*(one["id"] for one in items if scope.may_read_board(one["board_id"])), *body.get("deleted", ())])
+    ids = [item["id"] for item in items if scope.may_read_board(item["board_id"])]
+    readable = scope.readable([*ids, *body.get("deleted", ())])
     for name in body.keys() & {"items", "pinned"}:
-        body[name] = [one for one in body[name] if one["id"] in readable]
+        body[name] = [item for item in body[name] if item["id"] in readable]
     if "deleted" in body:
-        body["deleted"] = [one for one in body["deleted"] if one in readable]
+        body["deleted"] = [article_id for article_id in body["deleted"] if article_id in readable]
     body["total"] -= len(result.body["items"]) - len(body["items"])
     return Result(body, result.provenance)
 
@@ -454,19 +455,20 @@ class _PartialList:
         Neither owning service knows the order by activity on its own. A cursor into the second part has the score 0.
         """
         page, skip = self.page, (self.page.number - 1) * self.page.size
-        active = [one for one in self.read.found if one.score > cutoff.score]
+        active = [article for article in self.read.found if article.score > cutoff.score]
         if skip:
             earlier = _read_page(_indexes(self.names, ACTIVE), Page(skip, behind=page.behind)).found[:skip]
-            skip -= sum(one.score > cutoff.score for one in earlier)
+            skip -= sum(article.score > cutoff.score for article in earlier)
         before_id = page.behind.article_id if page.behind is not None and page.behind.score == 0 else str(cutoff.id)
         limit = page.size - len(active)
         listed, has_more = _owners().slice(
             whole=page.whole, authorization=page.authorization, before_id=before_id, skip=skip, limit=limit, **self.filters
         )
-        others = [one for one in listed if projection.score(projection.take_responses(None, *one), ACTIVE) <= cutoff.score]
+        others = [pair for pair in listed if projection.score(projection.take_responses(None, *pair), ACTIVE) <= cutoff.score]
         items = _items(_with_texts(active, OWNER)[0] if page.whole else active, whole=page.whole)
         shown = {item["id"] for item in items}
-        items += [one for one in _listed_items(others, self.filters.get("board_id"), whole=page.whole) if one["id"] not in shown]
+        older = _listed_items(others, self.filters.get("board_id"), whole=page.whole)
+        items += [item for item in older if item["id"] not in shown]
         last = Position(listed[-1][0]["id"] if listed else before_id, ACTIVE)
         return {"items": items, "next_cursor": last.cursor() if has_more else None}
 
@@ -478,8 +480,8 @@ def _listed_items(listed: Listed, board_id: str | None, *, whole: bool) -> list[
     known = _store().read(ARTICLE, [article["id"] for article, _ in listed], reference=WRITER, whole=whole)
     writers = _store().documents(USER, [article["writer_id"] for article, _ in listed])
     found = [
-        Found(one.id, projection.take_responses(one.document, article, comments), writer, one.event)
-        for one, (article, comments), writer in zip(known.found, listed, writers, strict=True)
+        Found(stored.id, projection.take_responses(stored.document, article, comments), writer, stored.event)
+        for stored, (article, comments), writer in zip(known.found, listed, writers, strict=True)
     ]
     items = _items(_with_texts(found, OWNER)[0] if whole else found, whole=whole)
     return [item for item in items if board_id in (None, item["board_id"])]
@@ -490,16 +492,17 @@ def _with_texts(found: Sequence[Found], source: str) -> tuple[Sequence[Found], s
 
     If the article service is down, the articles are returned without those texts.
     """
-    missing = [one.id for one in found if _is_shown(one.document) and projection.text(one.document) is None]
+    missing = [article.id for article in found if _is_shown(article.document) and projection.text(article.document) is None]
     if not missing:
         return found, source
     try:
         with _needing_the_store():
-            asked = dict(zip(missing, _owners().articles(missing), strict=True))
+            fetched = dict(zip(missing, _owners().articles(missing), strict=True))
     except Unavailable as error:
         log.warning("some articles are listed without their content: %s", error)
         return found, source
-    return [replace(one, document=asked[one.id] or GONE) if one.id in asked else one for one in found], OWNER
+    found = [replace(article, document=fetched[article.id] or GONE) if article.id in fetched else article for article in found]
+    return found, OWNER
 
 
 def _is_shown(document: Document | None) -> TypeGuard[Document]:
@@ -509,7 +512,7 @@ def _is_shown(document: Document | None) -> TypeGuard[Document]:
 def _items(found: Sequence[Found], *, whole: bool) -> list[dict[str, Any]]:
     """Build the items of a list, without the articles that turned out to be deleted or unknown."""
     return [
-        _summary(one, one.document) | ({"content": projection.text(one.document)} if whole else {})
-        for one in found
-        if _is_shown(one.document)
+        _summary(article, article.document) | ({"content": projection.text(article.document)} if whole else {})
+        for article in found
+        if _is_shown(article.document)
     ]

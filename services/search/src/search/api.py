@@ -149,7 +149,7 @@ class SearchView(APIView):
         body = listed(list(map(_hit, found.hits)), next_cursor)
         body |= {"query": found.stems or query["q"], "without_particles": found.stems is not None}
         counts = {"count": found.count, "has_more": found.has_more, "partial": found.is_partial}
-        return Response({**body, **counts, "index": {"state": selectors.state_of(found.standing), **vars(found.standing)}})
+        return Response({**body, **counts, "index": {"state": selectors.state_of(found.freshness), **vars(found.freshness)}})
 
 
 class EntriesView(APIView):

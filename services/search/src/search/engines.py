@@ -180,11 +180,11 @@ class Fts5(Engine):
     @contextmanager
     def claimed(self) -> Iterator[bool]:
         with Path(f"{connection.settings_dict['NAME']}-{self._name}").open("w") as file:
-            is_ours = False
+            is_acquired = False
             with suppress(BlockingIOError):
                 fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                is_ours = True
-            yield is_ours
+                is_acquired = True
+            yield is_acquired
 
     def forget_removed(self) -> None:
         """A removal is only a note, until all segments are merged into one. A negative number begins that merge."""
@@ -201,10 +201,10 @@ class Fts5(Engine):
 
     def shrink(self) -> None:
         """Every freed page is overwritten. Rows up to 10 describe the index, and dropping it needs them."""
-        some = f"SELECT id FROM {self._name}_data WHERE id > 10 LIMIT {STEP_PAGES}"  # noqa: S608 - fixed names
-        while run(some):
+        batch = f"SELECT id FROM {self._name}_data WHERE id > 10 LIMIT {STEP_PAGES}"  # noqa: S608 - fixed names
+        while run(batch):
             with self.writing():
-                run(f"DELETE FROM {self._name}_data WHERE id IN ({some})")  # noqa: S608 - fixed names
+                run(f"DELETE FROM {self._name}_data WHERE id IN ({batch})")  # noqa: S608 - fixed names
 
 
 class Gin(Engine):
@@ -297,12 +297,12 @@ class Gin(Engine):
     @contextmanager
     def claimed(self) -> Iterator[bool]:
         key = [crc32(f"claim {self._name}".encode())]
-        ((is_ours,),) = run("SELECT pg_try_advisory_lock(%s)", key)
+        ((is_acquired,),) = run("SELECT pg_try_advisory_lock(%s)", key)
         try:
-            yield is_ours
+            yield is_acquired
         finally:
             # A connection that was closed has taken the lock along.
-            if is_ours and connection.connection is not None:
+            if is_acquired and connection.connection is not None:
                 run("SELECT pg_advisory_unlock(%s)", key)
 
     def forget_removed(self) -> None:

@@ -89,8 +89,8 @@ class Entries:
 
         Another worker may have the partition with an article's comments, or need a new place in the same millisecond.
         """
-        articles = (f"{self._table} article {one}" for one in article_ids)
-        places = (f"{self._table} place {first_place(datetime.fromisoformat(one))}" for one in creation_times)
+        articles = (f"{self._table} article {article_id}" for article_id in article_ids)
+        places = (f"{self._table} place {first_place(datetime.fromisoformat(time))}" for time in creation_times)
         advisory_locks.lock([*articles, *places])
 
     def _where(self, condition: str, values: Sequence[int]) -> list[Entry]:
@@ -111,17 +111,18 @@ class Entries:
 
     def at(self, places: Sequence[int]) -> list[Entry]:
         """Those that are neither hidden nor deleted, in this order."""
-        found = {one.place: one for one in self._where(f"board_id IS NOT NULL AND place IN ({plain_sql.places(places)})", places)}
+        visible = self._where(f"board_id IS NOT NULL AND place IN ({plain_sql.places(places)})", places)
+        found = {entry.place: entry for entry in visible}
         return [found[place] for place in places if place in found]
 
     def within(self, scope: Scope, places: Sequence[int]) -> Iterator[int]:
         """Yield the places whose texts the scope may read, both on their board in the index and on their current one."""
         for first in range(0, len(places), CHECKED_TOGETHER):
-            some = places[first : first + CHECKED_TOGETHER]
-            rows = run(f"SELECT place, article_id, board_id FROM {self._table} WHERE place IN ({plain_sql.places(some)})", some)  # noqa: S608 - fixed names
+            batch = places[first : first + CHECKED_TOGETHER]
+            rows = run(f"SELECT place, article_id, board_id FROM {self._table} WHERE place IN ({plain_sql.places(batch)})", batch)  # noqa: S608 - fixed names
             articles = {place: article_id for place, article_id, board_id in rows if board_id and scope.may_read_board(board_id)}
             readable = scope.readable(articles.values())
-            yield from (place for place in some if articles.get(place) in readable)
+            yield from (place for place in batch if articles.get(place) in readable)
 
     def below(self, place: int, limit: int) -> list[Entry]:
         """Those that are neither hidden nor deleted, the newest first."""

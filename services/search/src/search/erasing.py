@@ -7,14 +7,14 @@ from servicekit.consuming.rebuild import RebuildFailed
 from servicekit.upkeep.erasing.projections import REBUILD_SECONDS
 from servicekit.upkeep.erasing.waiting import NotErased
 
-from search.rebuilding import alone
+from search.rebuilding import rebuild_lock
 from search.tables import LIVE
 
 
 def forget_words(began: datetime) -> None:
     """Raises NotErased if a rebuild does not end in time, or the database is down."""
     try:
-        with alone(REBUILD_SECONDS):
+        with rebuild_lock(REBUILD_SECONDS):
             LIVE.engine.forget_removed()
     except RebuildFailed as error:
         raise NotErased("the index is being rebuilt; purge when that has ended") from error

@@ -21,11 +21,11 @@ def confirm(found: Sequence[Entry]) -> tuple[list[Entry], dict[int, tuple[str, i
 
     Raises Unavailable if a service does not respond.
     """
-    articles = _states(f"{settings.ARTICLE_URL}/v1/articles/states", (one.article_id for one in found))
-    comment_ids = (one.comment_id for one in found if one.comment_id != ARTICLE and one.article_id in articles)
+    articles = _states(f"{settings.ARTICLE_URL}/v1/articles/states", (entry.article_id for entry in found))
+    comment_ids = (entry.comment_id for entry in found if entry.comment_id != ARTICLE and entry.article_id in articles)
     comments = _states(f"{settings.COMMENT_URL}/v1/comments/states", comment_ids)
 
-    def is_so(entry: Entry) -> bool:
+    def is_unchanged(entry: Entry) -> bool:
         article = articles.get(entry.article_id)
         if article is None or int(article["board_id"]) != entry.board_id:
             return False
@@ -33,7 +33,8 @@ def confirm(found: Sequence[Entry]) -> tuple[list[Entry], dict[int, tuple[str, i
             return post_texts(article) == post_texts(entry._asdict())
         return entry.comment_id in comments and comment_texts(comments[entry.comment_id]) == comment_texts(entry._asdict())
 
-    return list(filter(is_so, found)), {key: (one["title"], int(one["writer_id"])) for key, one in articles.items()}
+    headings = {key: (article["title"], int(article["writer_id"])) for key, article in articles.items()}
+    return list(filter(is_unchanged, found)), headings
 
 
 def _states(url: str, ids: Iterable[int]) -> dict[int, dict[str, Any]]:

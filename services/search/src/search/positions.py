@@ -25,7 +25,7 @@ def now_ms() -> int:
 
 
 @dataclass(frozen=True)
-class Standing:
+class Freshness:
     """`age_ms`: how long ago the index last had all that the log had; None until it has had that once. `percent`: of the log."""
 
     age_ms: int | None
@@ -126,15 +126,15 @@ class IndexPositions:
                 current_ms = (at_ms or now_ms()) if is_at_end else None
                 self._set(partition, position, "end_offset = %s, current_ms = coalesce(%s, current_ms)", end, current_ms)
 
-    def standing(self) -> Standing:
+    def freshness(self) -> Freshness:
         stored = self._rows()
         if _shape(stored) != SHAPE:
-            return Standing(None, 0)
+            return Freshness(None, 0)
         rows = [(row["first_offset"], row["next_offset"], row["end_offset"], row["current_ms"]) for row in stored]
         done = sum(min(position, end) - first for first, position, end, _ in rows if end > first)
         total = sum(end - first for first, _, end, _ in rows if end > first)
         times = [current_ms for *_, current_ms in rows]
         if None in times:
-            return Standing(None, min(99, 100 * done // (total or 1)))
+            return Freshness(None, min(99, 100 * done // (total or 1)))
         # A clock that was set back must not make it look current.
-        return Standing(max(abs(now_ms() - at) for at in times), 100 * done // total if total else 100)
+        return Freshness(max(abs(now_ms() - at) for at in times), 100 * done // total if total else 100)

@@ -48,7 +48,7 @@ def _replace_article(entries: Entries, before: Entry, after: Entry) -> None:
     entries.replace(before, after)
     if after.board_id != before.board_id or after.is_deleted:
         for comment in entries.comments(after.article_id):
-            entries.replace(comment, _below(comment, after.board_id, after.is_deleted))
+            entries.replace(comment, _with_article_state(comment, after.board_id, after.is_deleted))
 
 
 def comment_written(entries: Entries, data: Data) -> None:
@@ -60,7 +60,7 @@ def comment_written(entries: Entries, data: Data) -> None:
     if "created_at" in data and after.place is None and not after.is_deleted:
         place = entries.new_place(data["created_at"])
         after = after._replace(place=place, writer_id=int(data["writer_id"]), created_at=data["created_at"])
-    entries.replace(before, _below(after, *entries.board_of(after.article_id)))
+    entries.replace(before, _with_article_state(after, *entries.board_of(after.article_id)))
 
 
 def comment_deleted(entries: Entries, data: Data) -> None:
@@ -70,7 +70,7 @@ def comment_deleted(entries: Entries, data: Data) -> None:
         entries.replace(before, Entry(before.article_id, before.comment_id, data["comment_version"], is_deleted=True))
 
 
-def _below(comment: Entry, board_id: int | None, is_article_deleted: bool) -> Entry:
+def _with_article_state(comment: Entry, board_id: int | None, is_article_deleted: bool) -> Entry:
     """The comment as it is below an article on this board; a hidden or unknown article has none."""
     if is_article_deleted:
         return Entry(comment.article_id, comment.comment_id, comment.version, is_deleted=True)
@@ -106,8 +106,8 @@ class Indexing:
             for step in sorted(steps, key=lambda step: (step.topic, step.partition)):
                 self.store.take(step)
             self._entries.lock(
-                (int(one.data["article_id"]) for one in envelopes),
-                (one.data["created_at"] for one in envelopes if "created_at" in one.data),
+                (int(envelope.data["article_id"]) for envelope in envelopes),
+                (envelope.data["created_at"] for envelope in envelopes if "created_at" in envelope.data),
             )
             for envelope in envelopes:
                 HANDLERS[envelope.type](self._entries, envelope.data)

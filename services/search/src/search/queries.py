@@ -31,7 +31,7 @@ class Phrase:
         found = text.tokenize(self.folded)
         for first, stop, number in text.grouped_numbers(self.folded, found):
             before, after = found[:first], found[stop:]
-            fits = all(len(one.terms) <= text.NEIGHBOUR_MAX and not one.text.isdigit() for one in before + after)
+            fits = all(len(token.terms) <= text.NEIGHBOUR_MAX and not token.text.isdigit() for token in before + after)
             if fits and len(before) <= 1 and len(after) <= 1:
                 return [*before, number, *after]
         return found
@@ -92,7 +92,7 @@ def _is_spelling(token: text.Token, found: str) -> bool:
 def parse(typed: str) -> list[Phrase]:
     """Each phrase once; none when there is nothing but punctuation."""
     folded = (" ".join(text.fold(quoted or word).split()) for quoted, word in _PHRASE.findall(text.composed(typed)[:LENGTH_MAX]))
-    return [Phrase(one) for one in dict.fromkeys(folded) if one]
+    return [Phrase(words) for words in dict.fromkeys(folded) if words]
 
 
 def without_particles(typed: str) -> str:
@@ -124,4 +124,4 @@ def fallbacks(typed: str) -> Iterator[tuple[str, list[Phrase]]]:
 
     shortest = _PHRASE.sub(stem, text.composed(typed)[:LENGTH_MAX])
     if syllables:
-        yield shortest, [Phrase(one.folded, is_whole=one.folded in syllables) for one in parse(shortest)]
+        yield shortest, [Phrase(phrase.folded, is_whole=phrase.folded in syllables) for phrase in parse(shortest)]

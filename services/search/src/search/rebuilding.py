@@ -26,15 +26,15 @@ PASSES_MAX = 5
 
 
 @contextmanager
-def alone(wait_seconds: float) -> Iterator[None]:
+def rebuild_lock(wait_seconds: float) -> Iterator[None]:
     """Hold the rebuild lock. Before and after the block only the live generation exists.
 
     Raises RebuildFailed if another rebuild holds it for longer than `wait_seconds`, and DependencyDown if the database is down.
     """
     deadline = time.monotonic() + wait_seconds
     while True:
-        with guarded(), NEXT.engine.claimed() as is_ours:
-            if is_ours:
+        with guarded(), NEXT.engine.claimed() as is_acquired:
+            if is_acquired:
                 _clear()
                 try:
                     yield
@@ -53,7 +53,7 @@ def _clear() -> None:
 
 def rebuild(*, is_republished: bool, progress: Callable[[int, int], None]) -> Rebuilt:
     """See `servicekit.consuming.rebuild.Rebuild`."""
-    with alone(WAIT_SECONDS if is_republished else 0):
+    with rebuild_lock(WAIT_SECONDS if is_republished else 0):
         with NEXT.engine.writing():
             NEXT.create()
         try:

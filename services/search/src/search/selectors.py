@@ -17,7 +17,7 @@ from search import queries, ranking, text
 from search.engines import Match
 from search.entries import PLACE_MAX, Entries, Entry, first_place
 from search.marking import Marked, Marker
-from search.positions import IndexPositions, Standing
+from search.positions import Freshness, IndexPositions
 from search.ranking import Cursor
 from search.scanning import Scan
 from search.tables import LIVE
@@ -52,15 +52,15 @@ class Page:
     next_cursor: Cursor | None
     count: int
     has_more: bool
-    standing: Standing
+    freshness: Freshness
     stems: str | None = None
     is_partial: bool = False
 
 
-def state_of(standing: Standing) -> str:
-    if standing.age_ms is None:
+def state_of(freshness: Freshness) -> str:
+    if freshness.age_ms is None:
         return BUILDING
-    return BEHIND if standing.age_ms > BEHIND_MS else CURRENT
+    return BEHIND if freshness.age_ms > BEHIND_MS else CURRENT
 
 
 def search(
@@ -80,9 +80,9 @@ def search(
     Raises Unavailable if the index is behind and the owning services cannot confirm the results.
     """
     positions = IndexPositions(LIVE)
-    standing, phrases = positions.standing(), queries.parse(typed)
-    if not phrases or (state_of(standing) == BUILDING and not positions.has_current_shape()):
-        return Page([], None, 0, False, standing)
+    freshness, phrases = positions.freshness(), queries.parse(typed)
+    if not phrases or (state_of(freshness) == BUILDING and not positions.has_current_shape()):
+        return Page([], None, 0, False, freshness)
     match, stems = _match(phrases, filters, since, until, scope), None
     first = Scan([]) if by_stems else ranking.newest(match)
     if by_stems or (first.has_no_match and cursor is None):
@@ -97,12 +97,12 @@ def search(
     places = [place for place, _ in ranked[:size] if place is not None]
     next_cursor = ranked[-1][1] if len(ranked) > len(places) else None
     is_partial = first.resume_at is not None or any(place is None for place, _ in ranked)
-    hits = _hits(places, phrases, standing) if places else []
-    if not _is_trusted(standing):
+    hits = _hits(places, phrases, freshness) if places else []
+    if not _is_trusted(freshness):
         # Matches on other pages are not confirmed, and may be hidden by now.
-        return Page(hits, next_cursor, len(hits), bool(cursor or next_cursor), standing, stems, is_partial)
+        return Page(hits, next_cursor, len(hits), bool(cursor or next_cursor), freshness, stems, is_partial)
     has_more = is_partial or len(first.places) > ranking.BLOCK
-    return Page(hits, next_cursor, min(len(first.places), ranking.BLOCK), has_more, standing, stems, is_partial)
+    return Page(hits, next_cursor, min(len(first.places), ranking.BLOCK), has_more, freshness, stems, is_partial)
 
 
 def _match(
@@ -113,12 +113,12 @@ def _match(
     return Match(wanted, (), first_place(since) if since else 0, first_place(until) - 1 if until else PLACE_MAX, keep=keep)
 
 
-def _is_trusted(standing: Standing) -> bool:
-    return standing.age_ms is not None and standing.age_ms <= TRUSTED_MS
+def _is_trusted(freshness: Freshness) -> bool:
+    return freshness.age_ms is not None and freshness.age_ms <= TRUSTED_MS
 
 
-def _hits(places: Sequence[int], phrases: Sequence[queries.Phrase], standing: Standing) -> list[Hit]:
-    found, headings = _readable(places, standing)
+def _hits(places: Sequence[int], phrases: Sequence[queries.Phrase], freshness: Freshness) -> list[Hit]:
+    found, headings = _readable(places, freshness)
     marker, hits = Marker(phrases), []
     for entry in found:
         if entry.article_id in headings:
@@ -138,16 +138,16 @@ def _excerpt(entry: Entry, marker: Marker) -> Marked:
     return with_quotations if with_quotations.marks else found
 
 
-def _readable(places: Sequence[int], standing: Standing) -> tuple[list[Entry], dict[int, tuple[str, int]]]:
+def _readable(places: Sequence[int], freshness: Freshness) -> tuple[list[Entry], dict[int, tuple[str, int]]]:
     """Return the entries that may be shown, and the title and writer of their articles."""
     entries = Entries(LIVE)
     found = entries.at(places)
-    if not _is_trusted(standing):
+    if not _is_trusted(freshness):
         from search.owners import confirm  # noqa: PLC0415 - a process that is never behind needs no HTTP client
 
         try:
             return confirm(found)
         except Unavailable:
-            if state_of(standing) != CURRENT:
+            if state_of(freshness) != CURRENT:
                 raise
     return found, entries.headings(sorted({entry.article_id for entry in found}))

@@ -79,10 +79,10 @@ class Generation:
         """Drop one that nobody reads, if it exists, in transactions that are short."""
         if self.entries not in connection.introspection.table_names():
             return
-        some = f"SELECT article_id, comment_id FROM {self.entries} LIMIT {STEP_PAGES}"  # noqa: S608 - fixed names
-        while connection.vendor == "sqlite" and run(some):
+        batch = f"SELECT article_id, comment_id FROM {self.entries} LIMIT {STEP_PAGES}"  # noqa: S608 - fixed names
+        while connection.vendor == "sqlite" and run(batch):
             with self.engine.writing():
-                run(f"DELETE FROM {self.entries} WHERE (article_id, comment_id) IN ({some})")  # noqa: S608 - fixed names
+                run(f"DELETE FROM {self.entries} WHERE (article_id, comment_id) IN ({batch})")  # noqa: S608 - fixed names
         self.engine.shrink()
         with self.engine.writing():
             self.drop()

@@ -33,8 +33,8 @@ def draft(
 
 def is_repeated(decision: Decision) -> bool:
     """Whether the same decision was logged a moment ago: one that takes several requests is logged once."""
-    same = {name: getattr(decision, name) for name in ("action", "kind", "subject_id", "staff_id", "reason")}
-    return Decision.objects.filter(**same, created_at__gte=decision.created_at - REPEATED_WITHIN).exists()
+    fields = {name: getattr(decision, name) for name in ("action", "kind", "subject_id", "staff_id", "reason")}
+    return Decision.objects.filter(**fields, created_at__gte=decision.created_at - REPEATED_WITHIN).exists()
 
 
 def newest(*, before_id: int | None, limit: int) -> list[Decision]:
@@ -52,8 +52,8 @@ def readable_page(scope: Scope, *, before_id: int | None, size: int) -> tuple[li
     limit = size + 1 if scope.sees_all else BATCH
     for _ in range(BATCHES_MAX):
         batch = newest(before_id=before_id, limit=limit)
-        readable = scope.readable(one.article_id for one in batch if one.article_id is not None)
-        shown += [one for one in batch if one.article_id is None or one.article_id in readable]
+        readable = scope.readable(decision.article_id for decision in batch if decision.article_id is not None)
+        shown += [decision for decision in batch if decision.article_id is None or decision.article_id in readable]
         if len(shown) > size:
             return shown[:size], shown[size - 1].id
         if len(batch) < limit:

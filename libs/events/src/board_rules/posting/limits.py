@@ -33,18 +33,18 @@ def count(caller: Caller, kind: Literal["posts", "comments"]) -> None:
     requests wait here until it has ended.
     """
     configured = rates.configured()
-    usual, at_first = configured[kind], configured[f"new-{kind}"]
-    if caller.is_staff or not caller.is_limited or not (usual or at_first):
+    usual_rates, new_account_rates = configured[kind], configured[f"new-{kind}"]
+    if caller.is_staff or not caller.is_limited or not (usual_rates or new_account_rates):
         return
     RecentPosts.objects.bulk_create([RecentPosts(user_id=caller.id)], ignore_conflicts=True)
     recent = RecentPosts.objects.select_for_update().get(user_id=caller.id)
     now = time()
     # Without times in the future: a clock that was set back must not stop anybody for long.
-    times = [one for one in recent.times if now - rates.WINDOW_MAX.total_seconds() < one <= now]
+    times = [posted_at for posted_at in recent.times if now - rates.WINDOW_MAX.total_seconds() < posted_at <= now]
     new_until = (made_at(caller.id) + rates.NEW_FOR).timestamp()
-    free_at = max(now, _free_at(at_first, times))
+    free_at = max(now, _free_at(new_account_rates, times))
     if free_at >= new_until:
-        free_at = max(now, new_until, _free_at(usual, times))
+        free_at = max(now, new_until, _free_at(usual_rates, times))
     if free_at > now:
         who = "a new account" if now < new_until else "an account"
         raise Throttled(math.ceil(free_at - now), f"Too many {kind} for {who}.", CODE)

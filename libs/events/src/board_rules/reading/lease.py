@@ -34,12 +34,12 @@ WAIT_SECONDS = TIMEOUT_SECONDS + 2 * announcements.TIMEOUT_SECONDS
 CONNECTIONS = 8
 CACHED_POSTS_MAX = 10_000
 IN_DOUBT = "the article service does not say who may read what"
-_patient, _impatient = Neighbours(CONNECTIONS, TIMEOUT_SECONDS), Neighbours(1, PUBLIC_TIMEOUT_SECONDS)
+_client, _short_timeout_client = Neighbours(CONNECTIONS, TIMEOUT_SECONDS), Neighbours(1, PUBLIC_TIMEOUT_SECONDS)
 
 
 def _ask(path: str, *, is_optional: bool = False, **query: str) -> dict[str, Any] | None:
     """Ask the article service, at the setting ARTICLE_URL."""
-    return (_impatient if is_optional else _patient).get(f"{settings.ARTICLE_URL}/v1/{path}", **query)
+    return (_short_timeout_client if is_optional else _client).get(f"{settings.ARTICLE_URL}/v1/{path}", **query)
 
 
 class _Revision:
@@ -54,7 +54,7 @@ class _Revision:
         if len(self._posts) > CACHED_POSTS_MAX:
             self._posts = {}
         posts = self._posts
-        missing = [str(one) for one in article_ids if one not in posts]
+        missing = [str(article_id) for article_id in article_ids if article_id not in posts]
         for first in range(0, len(missing), PAGE_SIZE_MAX):
             response = _ask("reading/articles", ids=",".join(missing[first : first + PAGE_SIZE_MAX]))
             if response is None:
@@ -77,8 +77,8 @@ class Lease:
 
     def reset(self) -> None:
         """Forget everything, as in a process that has just started."""
-        self._held = _UNKNOWN
-        self._asked_at = self._expired_at = self._renew_at = self._valid_until = -math.inf
+        self._revision = _UNKNOWN
+        self._requested_at = self._expired_at = self._renew_at = self._valid_until = -math.inf
 
     def scope(self, audience: str) -> Scope:
         """Return what this audience may read. Raises Unavailable if that is in doubt, which it never is for staff."""
@@ -92,13 +92,13 @@ class Lease:
             finally:
                 self._lock.release()
         # `_renew` writes these in the opposite order, so a new lease is never paired with the former policy.
-        valid_until, held = self._valid_until, self._held
+        valid_until, revision = self._valid_until, self._revision
         if time.monotonic() < valid_until:
-            return held.scopes[audience]
+            return revision.scopes[audience]
         if audience != STAFF:
             raise Unavailable(IN_DOUBT)
         # Callers skip their checks for a public policy, so an expired one must not reach them.
-        return (_UNKNOWN if held.policy.is_public else held).scopes[STAFF]
+        return (_UNKNOWN if revision.policy.is_public else revision).scopes[STAFF]
 
     def expire(self) -> None:
         """Make the next reader ask again, because the policy has changed."""
@@ -110,10 +110,10 @@ class Lease:
             threading.Thread(target=announcements.listen, args=(self._renew_now,), name="reading", daemon=True).start()
 
     def _is_due(self) -> bool:
-        return self._asked_at <= self._expired_at or time.monotonic() >= self._renew_at
+        return self._requested_at <= self._expired_at or time.monotonic() >= self._renew_at
 
     def _is_usable(self) -> bool:
-        return self._asked_at > self._expired_at and time.monotonic() < self._valid_until
+        return self._requested_at > self._expired_at and time.monotonic() < self._valid_until
 
     def _renew_now(self) -> bool:
         self.expire()
@@ -123,32 +123,33 @@ class Lease:
     def _renew(self) -> bool:
         """Ask the article service, and return whether it has responded. The lease counts from before the request."""
         began, has_responded = time.monotonic(), True
-        is_optional = self._held.policy.is_public and (self._is_usable() or bool(_infer_public()))
+        is_optional = self._revision.policy.is_public and (self._is_usable() or bool(_infer_public()))
         try:
             response = _ask("reading", is_optional=is_optional)
         except Unavailable as error:
             log.debug("the reading policy was not renewed: %s", error)
             response, has_responded = None, False
         if response is not None:
-            policy = Policy(response["site"], {int(key): one for key, one in response["boards"].items()}, response["revision"])
-            if policy != self._held.policy:
-                self._held = _Revision(policy)
+            boards = {int(board_id): audience for board_id, audience in response["boards"].items()}
+            policy = Policy(response["site"], boards, response["revision"])
+            if policy != self._revision.policy:
+                self._revision = _Revision(policy)
         is_known = response is not None or self._stays_public(lacks_route=has_responded)
         if is_known:
             self._valid_until = began + VALID_SECONDS
-        self._asked_at, now = began, time.monotonic()
+        self._requested_at, now = began, time.monotonic()
         self._renew_at = min(now + RENEW_SECONDS, self._valid_until) if is_known else now + RETRY_SECONDS
         return has_responded
 
     def _stays_public(self, *, lacks_route: bool) -> bool:
         """Decide without a policy. A process that has heard of anything private waits for the article service."""
-        if self._held is not _UNKNOWN and not self._held.policy.is_public:
+        if self._revision is not _UNKNOWN and not self._revision.policy.is_public:
             return False
         is_public = _infer_public(lacks_route=lacks_route)
         if is_public is False:
-            self._valid_until, self._held = -math.inf, _PRIVATE
-        elif is_public and self._held is _UNKNOWN:
-            self._held = _PUBLIC
+            self._valid_until, self._revision = -math.inf, _PRIVATE
+        elif is_public and self._revision is _UNKNOWN:
+            self._revision = _PUBLIC
         return bool(is_public)
 
 

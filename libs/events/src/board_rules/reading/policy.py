@@ -85,8 +85,8 @@ class Scope:
         wanted = set(article_ids)
         if self.sees_all or not wanted:
             return wanted
-        required = self.look_up({int(one) for one in wanted})
-        return {one for one in wanted if admits(required.get(int(one), STAFF), self.audience)}
+        required = self.look_up({int(article_id) for article_id in wanted})
+        return {article_id for article_id in wanted if admits(required.get(int(article_id), STAFF), self.audience)}
 
 
 UNRESTRICTED = Scope(audience=STAFF)

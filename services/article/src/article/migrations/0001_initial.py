@@ -22,10 +22,7 @@ class Migration(migrations.Migration):
                 ("like_count", models.PositiveBigIntegerField(default=0)),
                 ("like_version", models.PositiveBigIntegerField(default=0)),
             ],
-            options={
-                "db_table": "article",
-                "indexes": [models.Index(fields=["board_id", "-id"], name="article_board")],
-            },
+            options={"db_table": "article", "indexes": [models.Index(fields=["board_id", "-id"], name="article_board")]},
         ),
         migrations.CreateModel(
             name="Like",

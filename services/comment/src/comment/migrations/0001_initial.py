@@ -30,10 +30,7 @@ class Migration(migrations.Migration):
                 (
                     "parent",
                     models.ForeignKey(
-                        null=True,
-                        on_delete=django.db.models.deletion.PROTECT,
-                        related_name="children",
-                        to="comment.comment",
+                        null=True, on_delete=django.db.models.deletion.PROTECT, related_name="children", to="comment.comment"
                     ),
                 ),
             ],

@@ -23,9 +23,7 @@ class Migration(migrations.Migration):
                 ("id", models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name="ID")),
                 ("at", models.DateTimeField()),
             ],
-            options={
-                "db_table": "beginning",
-            },
+            options={"db_table": "beginning"},
         ),
         migrations.CreateModel(
             name="Decision",
@@ -37,9 +35,7 @@ class Migration(migrations.Migration):
                 ("staff_id", models.BigIntegerField(null=True)),
                 ("at", models.DateTimeField()),
             ],
-            options={
-                "db_table": "decision",
-            },
+            options={"db_table": "decision"},
         ),
         migrations.CreateModel(
             name="Member",
@@ -49,9 +45,7 @@ class Migration(migrations.Migration):
                 ("joined_at", models.DateTimeField(null=True)),
                 ("version", models.PositiveBigIntegerField()),
             ],
-            options={
-                "db_table": "member",
-            },
+            options={"db_table": "member"},
         ),
         migrations.CreateModel(
             name="Block",
@@ -90,10 +84,7 @@ class Migration(migrations.Migration):
                 ("created_at", models.DateTimeField(null=True)),
                 ("parent", models.CharField(default="", max_length=40)),
             ],
-            options={
-                "db_table": "text",
-                "indexes": [models.Index(fields=["parent"], name="text_parent")],
-            },
+            options={"db_table": "text", "indexes": [models.Index(fields=["parent"], name="text_parent")]},
         ),
         migrations.CreateModel(
             name="Mention",
@@ -112,9 +103,7 @@ class Migration(migrations.Migration):
                     ),
                 ),
             ],
-            options={
-                "db_table": "mention",
-            },
+            options={"db_table": "mention"},
         ),
         migrations.CreateModel(
             name="Notification",

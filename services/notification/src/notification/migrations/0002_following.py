@@ -4,9 +4,7 @@ from django.db import migrations, models
 
 
 class Migration(migrations.Migration):
-    dependencies = [
-        ("notification", "0001_initial"),
-    ]
+    dependencies = [("notification", "0001_initial")]
 
     operations = [
         migrations.CreateModel(
@@ -35,9 +33,7 @@ class Migration(migrations.Migration):
                 ("at", models.DateTimeField()),
                 ("after_id", models.BigIntegerField(default=0, null=True)),
             ],
-            options={
-                "db_table": "broadcast",
-            },
+            options={"db_table": "broadcast"},
         ),
         migrations.CreateModel(
             name="Follow",
@@ -48,18 +44,12 @@ class Migration(migrations.Migration):
                 ("is_following", models.BooleanField()),
                 ("since", models.DateTimeField()),
             ],
-            options={
-                "db_table": "follow",
-            },
+            options={"db_table": "follow"},
         ),
         migrations.CreateModel(
             name="Staff",
-            fields=[
-                ("id", models.BigIntegerField(primary_key=True, serialize=False)),
-            ],
-            options={
-                "db_table": "staff",
-            },
+            fields=[("id", models.BigIntegerField(primary_key=True, serialize=False))],
+            options={"db_table": "staff"},
         ),
         migrations.AddField(
             model_name="notification",
@@ -94,7 +84,6 @@ class Migration(migrations.Migration):
             ),
         ),
         migrations.AddConstraint(
-            model_name="follow",
-            constraint=models.UniqueConstraint(fields=("subject", "member_id"), name="follow_once"),
+            model_name="follow", constraint=models.UniqueConstraint(fields=("subject", "member_id"), name="follow_once")
         ),
     ]

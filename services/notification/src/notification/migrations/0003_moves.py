@@ -4,16 +4,10 @@ from django.db import migrations, models
 
 
 class Migration(migrations.Migration):
-    dependencies = [
-        ("notification", "0002_following"),
-    ]
+    dependencies = [("notification", "0002_following")]
 
     operations = [
-        migrations.AddField(
-            model_name="text",
-            name="board_id",
-            field=models.BigIntegerField(null=True),
-        ),
+        migrations.AddField(model_name="text", name="board_id", field=models.BigIntegerField(null=True)),
         migrations.AlterField(
             model_name="broadcast",
             name="kind",

@@ -22,10 +22,10 @@ from servicekit.inbox.positions import progressed
 from servicekit.rest.problems import Unavailable
 
 from notification import badges
-from notification.models import KEEP, Broadcast, Decision, Notification
+from notification.models import RETENTION, Broadcast, Decision, Notification
 
 log = logging.getLogger(__name__)
-BEAT_SECONDS = 5.0
+HEARTBEAT_SECONDS = 5.0
 ALIVE_SECONDS = 12
 RETRY_SECONDS = 1.0
 # A consumer is behind with more records than this before it in a partition, or when it says nothing for so long.
@@ -36,7 +36,7 @@ PAUSE_SECONDS = 0.1
 COMPARE_SECONDS = 600.0
 
 
-class Announcer:
+class BadgeUpdater:
     """The worker's component that updates the members' counts in Valkey, and removes old rows.
 
     Notifications are stored without Valkey, so trouble with it is only a warning.
@@ -45,28 +45,29 @@ class Announcer:
     name = "badges"
 
     def __init__(self) -> None:
-        self._pruning = Pruning(KEEP, {Notification: "at", Decision: "at", Broadcast: "at"})
-        self._beat_at = self._compared_at = -math.inf
-        self._trouble: str | None = None
-        self._current_at, self._said = -math.inf, b""
+        self._pruning = Pruning(RETENTION, {Notification: "at", Decision: "at", Broadcast: "at"})
+        self._heartbeat_at = self._compared_at = -math.inf
+        self._last_error: str | None = None
+        self._current_at, self._reported_state = -math.inf, b""
         self._fetched: set[Partition] = set()
         self._assigned: set[Partition] = set()
-        self._worker = uuid.uuid4().hex
+        self._worker_id = uuid.uuid4().hex
         self._to_compare: list[int] = []
-        self._scope_key = ""
+        self._policy_key = ""
 
-    def hear_progress(self, progress: Mapping[Partition, Progress], **_: object) -> None:
+    def record_consumer_progress(self, progress: Mapping[Partition, Progress], **_: object) -> None:
         """In the consumer's thread."""
         # Before its first fetch, the end of a partition is given as the position.
-        self._fetched = {key for key, one in progress.items() if one.is_at_end or one.end > one.position or key in self._fetched}
-        is_current = all(key in self._fetched and one.end - one.position <= LAG_MAX for key, one in progress.items())
+        fetched = {key for key, state in progress.items() if state.is_at_end or state.end > state.position}
+        self._fetched = fetched | (self._fetched & progress.keys())
+        is_current = all(key in self._fetched and state.end - state.position <= LAG_MAX for key, state in progress.items())
         self._current_at = time.monotonic() if progress and is_current else -math.inf
         if progress.keys() - self._assigned:
             # The worker that had these partitions may have died between a commit and its announcement.
             self._compared_at = -math.inf
         self._assigned = set(progress)
-        if self._state() != self._said:
-            badges.touched.wake()
+        if self._state() != self._reported_state:
+            badges.changed_members.wake()
 
     def _state(self) -> bytes:
         if not self._assigned:
@@ -74,54 +75,54 @@ class Announcer:
         return badges.CURRENT if time.monotonic() - self._current_at < PROGRESS_TIMEOUT_SECONDS else badges.BEHIND
 
     def run(self, stop: threading.Event) -> None:
-        def wake_at_the_end() -> None:
+        def wake_on_stop() -> None:
             stop.wait()
-            badges.touched.wake()
+            badges.changed_members.wake()
 
-        threading.Thread(target=wake_at_the_end, name="end of badges", daemon=True).start()
-        progressed.connect(self.hear_progress)
+        threading.Thread(target=wake_on_stop, name="end of badges", daemon=True).start()
+        progressed.connect(self.record_consumer_progress)
         member_ids: set[int] = set()
         while not stop.is_set():
             self.run_once(member_ids)
-            if self._trouble or member_ids:
-                stop.wait(RETRY_SECONDS if self._trouble else PAUSE_SECONDS)
-            until_beat = max(0.0, self._beat_at + BEAT_SECONDS - time.monotonic())
-            member_ids = badges.touched.take(0.0 if self._to_compare else until_beat)
+            if self._last_error or member_ids:
+                stop.wait(RETRY_SECONDS if self._last_error else PAUSE_SECONDS)
+            until_heartbeat = max(0.0, self._heartbeat_at + HEARTBEAT_SECONDS - time.monotonic())
+            member_ids = badges.changed_members.take(0.0 if self._to_compare else until_heartbeat)
         with suppress(RedisError):
-            badges.report_state(self._worker, b"", ALIVE_SECONDS)
+            badges.report_state(self._worker_id, b"", ALIVE_SECONDS)
             if not badges.valkey().exists(badges.WORKERS):
                 badges.valkey().delete(badges.ALIVE)
 
     def run_once(self, member_ids: set[int]) -> None:
         try:
-            badges.announce(member_ids)
-            if time.monotonic() - self._beat_at >= BEAT_SECONDS or self._state() != self._said:
-                self._beat()
-            badges.announce(self._to_compare[: badges.BATCH])
+            badges.publish_counts(member_ids)
+            if time.monotonic() - self._heartbeat_at >= HEARTBEAT_SECONDS or self._state() != self._reported_state:
+                self._send_heartbeat()
+            badges.publish_counts(self._to_compare[: badges.BATCH])
             del self._to_compare[: badges.BATCH]
         except (RedisError, Error, Unavailable) as error:
-            if self._trouble is None:
+            if self._last_error is None:
                 log.warning("badges are not updated: %s", error)
-            self._trouble, self._beat_at, self._compared_at = str(error), -math.inf, -math.inf
+            self._last_error, self._heartbeat_at, self._compared_at = str(error), -math.inf, -math.inf
             connection.close()
         else:
-            self._trouble = None
+            self._last_error = None
 
-    def _beat(self) -> None:
-        self._beat_at, self._said = time.monotonic(), self._state()
-        was_alive = badges.report_state(self._worker, self._said, ALIVE_SECONDS)
-        scope_key = lease.scope(MEMBERS).cache_key
-        if not was_alive or scope_key != self._scope_key or self._beat_at - self._compared_at >= COMPARE_SECONDS:
+    def _send_heartbeat(self) -> None:
+        self._heartbeat_at, self._reported_state = time.monotonic(), self._state()
+        was_alive = badges.report_state(self._worker_id, self._reported_state, ALIVE_SECONDS)
+        policy_key = lease.scope(MEMBERS).cache_key
+        if not was_alive or policy_key != self._policy_key or self._heartbeat_at - self._compared_at >= COMPARE_SECONDS:
             self._to_compare = list(badges.members_with_badges())
-            self._compared_at, self._scope_key = self._beat_at, scope_key
+            self._compared_at, self._policy_key = self._heartbeat_at, policy_key
         self._pruning.prune_if_due()
 
     def problem(self) -> str | None:
         return None
 
     def warning(self) -> str | None:
-        return self._trouble
+        return self._last_error
 
 
-def make_announcer() -> Announcer:
-    return Announcer()
+def make_badge_updater() -> BadgeUpdater:
+    return BadgeUpdater()
