@@ -25,5 +25,5 @@ DECISION, DECIDED = "decision", "article.decided"
 # Published by the web service, which counts them.
 VIEWED = "article.viewed"
 LIKED, UNLIKED = "article.liked", "article.unliked"
-# Only a republish sends this. It has the number of likes, and does not say who likes the article.
+# Only a republish (which writes the database's current state to Kafka again) sends this. It has the count, and no user.
 LIKES_COUNTED = "article.likes-counted"

@@ -11,5 +11,5 @@ SOURCE = "board/comment"
 COMMENTS = "article-comments"
 CREATED, UPDATED, DELETED = "comment.created", "comment.updated", "comment.deleted"
 DECISION, DECIDED = "decision", "comment.decided"
-# Only a republish sends this. It has the number of comments and the time of the newest one, even if that one is deleted.
+# Only a republish (which writes the database's current state to Kafka again) sends this. It has the count and the latest time.
 COUNTED = "comment.counted"

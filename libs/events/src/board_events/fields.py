@@ -70,8 +70,8 @@ class Comment(CommentTexts):
 POST_HEADINGS = tuple(PostHeadings.__annotations__)
 POST_TEXTS = tuple(PostTexts.__annotations__)
 COMMENT_TEXTS = tuple(CommentTexts.__annotations__)
-# The texts that were added later. A field is never removed, so a projection adds their number to its shape number, and a new
-# text makes it read the log again.
+# The texts that were added later. Read models add their number to their format version (`SHAPE`), so a new text makes them
+# rebuild from Kafka. That works because a field is never removed.
 OPTIONAL_POST_TEXTS = tuple(name for name in POST_TEXTS if name in PostTexts.__optional_keys__)
 OPTIONAL_COMMENT_TEXTS = tuple(name for name in COMMENT_TEXTS if name in CommentTexts.__optional_keys__)
 

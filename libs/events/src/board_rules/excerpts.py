@@ -1,6 +1,7 @@
-"""Shortens a text, or puts it on one line, without changing what it says. Every service that shows a part of a text uses this.
+"""Shortens Markdown texts to one-line excerpts for lists, search results and notifications, without changing their meaning.
 
-A quotation stays marked, and gives way to the writer's own words. A cut is marked, and falls between words. Time is linear.
+Quotations stay marked, and are shortened before the writer's own words. A cut gets an ellipsis, and falls between words. A "mark"
+is Markdown punctuation, such as `>` or `~~`. All functions run in linear time.
 """
 
 import re
@@ -11,25 +12,25 @@ from operator import attrgetter
 from typing import NamedTuple
 
 LENGTH_MAX = 200
-# White space is left out, so more is read than shown. The rest is read only if the beginning has one of NEEDS_REST, because the
+# Whitespace is collapsed, so more is read than shown. The rest is read only if the beginning has one of NEEDS_REST, because the
 # reply to a quotation and the end of a strike-through may be anywhere.
 READ_MAX = 4 * LENGTH_MAX
 NEEDS_REST = (">", "~~")
-# Characters of one emoji.
+# The most code points in one emoji.
 SEQUENCE_MAX = 16
 # A longer run without white space may be a sentence, in a script that has no spaces.
 WORD_MAX = 40
 # A number may be several words, as in "+82 10 1234 5678".
 NUMBER_WORDS_MAX = 6
 ELLIPSIS, LINE_BREAK = "…", " ¶ "
-# The joiner, Hangul's vowels and final consonants, skin tones, and the tags of a region's flag. A country's flag is two letters.
+# Code points that belong to the previous one: the zero-width joiner, Hangul's vowels and finals, skin tones, and flag tags.
 _JOINS = re.compile("[\u200d\u1160-\u11ff\uff9e\uff9f\U0001f3fb-\U0001f3ff\U000e0020-\U000e007f]")
 _FLAG_LETTERS = "".join(map(chr, range(0x1F1E6, 0x1F200)))
 _VIRAMA = 9
-# The scripts without spaces, and emoji, begin here.
+# The scripts that are written without spaces, and emoji, have code points from here on.
 _THAI = "\u0e00"
 _ADDRESS = re.compile(r"://|www\.|\.[a-z]{2,6}\b|\]\(")
-# As on the pages, >_< and >>> are no quotations.
+# As on the rendered pages, the emoticon >_< and the arrow >>> are not quotations.
 _QUOTATION = re.compile(r"""(?: {0,3}|\s*+(?:[-*+]|\d{1,3}[.)])\s++)(?!>>> )>++(?:\s|[^\W_]|- |["'“‘*`\[]|$)""")
 _QUOTATION_MARK = re.compile(r"^(\s*+(?:(?:[-*+]|\d{1,3}[.)])\s++)?)>")
 _FENCE = re.compile(r"\s*+(`{3,}+(?!.*`)|~~~(?= ?[a-z]*$))(.*)")
@@ -43,7 +44,7 @@ _MARK = re.compile("[“”]|~+|`+")
 
 
 class Line(NamedTuple):
-    """A line with its indentation and its marks. A quoted one has its `>`."""
+    """A line of Markdown as it was typed, including its indentation and any `>`."""
 
     text: str
     is_quoted: bool = False
@@ -67,7 +68,7 @@ def excerpt(text: str) -> str:
 
 
 def _first_lines(markdown: str) -> Iterator[Line]:
-    """Yield lines until those of the writer alone more than fill an excerpt. Lists make one for each post on every request."""
+    """Yield lines until the unquoted ones alone fill an excerpt. Stopping early matters, since lists do this for every post."""
     own_lines = 0
     for line in lines_of(markdown):
         yield line
@@ -85,7 +86,7 @@ def first_picture(markdown: str) -> str | None:
 
 
 def with_ellipsis(stored: str) -> str:
-    """Return a result of `excerpt` for people to read. One of the full length, but for a space, is taken to be cut."""
+    """Add the missing ellipsis to a result of `excerpt`. An excerpt within one character of LENGTH_MAX is assumed to be cut."""
     is_unmarked = len(stored) >= LENGTH_MAX - 1 and not stored.rstrip("”~`").endswith(ELLIPSIS)
     return f"{stored} {ELLIPSIS}" if is_unmarked else stored
 
@@ -96,7 +97,7 @@ def shorten(lines: Iterable[Line], limit: int) -> str:
 
 
 def lines_of(markdown: str) -> Iterator[Line]:
-    """Find the quotations and the fenced code of a text, without parsing the rest of it."""
+    """Yield the lines of a text, each classified as quotation, fenced code or neither. Nothing else is parsed."""
     lines, fence = markdown.splitlines(), ""
     last_tildes = max((index for index, line in enumerate(lines) if line.strip() == "~~~"), default=0)
     for index, line in enumerate(lines):
@@ -104,7 +105,7 @@ def lines_of(markdown: str) -> Iterator[Line]:
         if fence:
             yield Line(line, is_code=True)
             fence = "" if marks and marks[1].startswith(fence) and not marks[2].strip() else fence
-        # Tildes are mostly ornaments: they begin code only when it has an end.
+        # People mostly type tildes as decoration, so they open a code block only if a closing fence follows.
         elif marks and index < (len(lines) - 1 if marks[1][0] == "`" else last_tildes):
             fence = marks[1]
             yield Line(line, is_code=True)
@@ -118,7 +119,7 @@ def _neighbours(lines: list[str], index: int) -> list[str]:
 
 
 def shorten_quotations(lines: list[Line], limit: int) -> list[Line]:
-    """Let the quotations share what the writer's own words leave of `limit` characters."""
+    """Shorten the quotations to equal shares of the room that the unquoted lines leave within `limit` characters."""
     groups = [list(group) for _, group in groupby(filter(lambda line: line.text.strip(), lines), attrgetter("is_quoted"))]
     quotations = sum(group[0].is_quoted for group in groups)
     if not quotations or len(groups) == 1 or sum(map(_length, groups)) <= limit:
@@ -164,7 +165,7 @@ def _inline(line: Line) -> str:
     if not line.is_code:
         return "" if _TABLE_RULE.fullmatch(line.text) else line.text
     marks = _FENCE.match(line.text)
-    # One word behind a fence names the language.
+    # A single word after a fence is the name of the language, and not code.
     code = (line.text if marks is None else marks[2] if " " in marks[2].strip() else "").strip()
     return code and (f"`` {code} ``" if "`" in code else f"`{code}`")
 
@@ -219,13 +220,13 @@ def _spans(text: str) -> Iterator[tuple[int, int, str, str]]:
 
 
 def boundary(text: str, position: int) -> int:
-    """Return the last place up to `position` that is not inside a word, a number, an address or a grapheme."""
+    """Return the last index up to `position` that is not inside a word, a number, a URL or a grapheme."""
     start = position
     while start and not text[position].isspace() and not text[start - 1].isspace():
         start -= 1
     if position - start > WORD_MAX and (inside := _boundary_in_run(text, start, position)):
         return inside
-    # "3" says something else than "3 million", so a part does not end with a number.
+    # Cutting "3 million" after "3" would change its meaning, so an excerpt never ends with a number.
     for word in reversed(text[:start].rsplit(None, NUMBER_WORDS_MAX)[-NUMBER_WORDS_MAX:]):
         if len(word) > WORD_MAX or not any(map(str.isdigit, word)) or _ADDRESS.search(word):
             break
@@ -234,7 +235,7 @@ def boundary(text: str, position: int) -> int:
 
 
 def _boundary_in_run(text: str, start: int, position: int) -> int:
-    """Return a place in a long run without white space, or 0 if it has none."""
+    """Return an index at which a long run without whitespace can be cut, or 0 if there is none."""
     address = _ADDRESS.search(text, start, position + WORD_MAX)
     ends = range(min(position, address.start()) if address else position, start, -1)
     for end in ends:

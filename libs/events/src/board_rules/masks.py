@@ -1,7 +1,7 @@
-"""Punctuation that is no Markdown wherever it stands: in emoticons, paths and names from programs.
+"""Hides punctuation from Markdown parsers where it is meant literally: in emoticons, file paths and identifiers.
 
-Pages, search and mentions agree on it. Their parsers get noncharacters in its place, which Unicode keeps for such use within a
-program. Unlike a backslash, they can be taken back everywhere, also in code.
+`mask` replaces it by Unicode noncharacters, and `unmask` restores it after parsing. Unlike backslash escapes, that also works
+inside code. Pages, search and mentions share these rules.
 """
 
 import re
@@ -33,7 +33,7 @@ _LITERAL = re.compile(
     """,
     re.VERBOSE,
 )
-# People type a backtick for an apostrophe. Code is read too, so that its end stays one.
+# People type a backtick as an apostrophe. The pattern also matches code spans, so that their closing backticks are not masked.
 _APOSTROPHE_OR_CODE = re.compile(
     r"""
       (?<=[A-Za-z]) `(?=(?i:[sdmt]|re|ve|ll)(?![A-Za-z`]))                    # I`m
@@ -49,7 +49,7 @@ _WORD = re.compile(r"\S+")
 
 
 def mask(text: str) -> str:
-    """The text for the parser."""
+    """Return the text with its literal punctuation masked, ready for a Markdown parser."""
     lines = _UPLOAD_LABEL.sub(_keep_escapes, _ANY_MASK.sub("\N{REPLACEMENT CHARACTER}", text)).split("\n")
     text = "\n".join(_WORD.sub(_mask_path, line) if _PATH.search(line) else line for line in lines)
     text = _LITERAL.sub(lambda found: masked(found[0]), text)
@@ -62,16 +62,16 @@ def _keep_escapes(label: re.Match[str]) -> str:
 
 
 def masked(text: str) -> str:
-    """With none of its punctuation left as a mark."""
+    """Return the text with all of its ASCII punctuation masked."""
     return text.translate(_MASK)
 
 
 def _mask_path(word: re.Match[str]) -> str:
-    """In a line with a path, which may have spaces, only a word that begins with an escape has any."""
+    """Mask the backslashes of a word in a line that has a file path, unless the word begins with a Markdown escape."""
     is_escaped = word[0].startswith("\\") and not _PATH.search(word[0])
     return word[0] if is_escaped else word[0].replace("\\", masked("\\"))
 
 
 def unmask(text: str) -> str:
-    """What was typed."""
+    """Restore the punctuation that `mask` or `masked` has replaced."""
     return text.translate(_UNMASK) if _ANY_MASK.search(text) else text

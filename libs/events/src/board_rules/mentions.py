@@ -1,4 +1,4 @@
-"""Whom `@name` means: the same for the service that notifies a member, and for the page that links to them.
+"""Parses `@name` mentions, in the same way for the notification service and for the pages that link to members.
 
 A text does not show where a name ends: names may contain spaces, and Korean puts no space behind one (`@민지님은`). So `words_in`
 returns what follows each `@`, `names_in` lists the names that this may begin with, and the caller takes the first that exists.
@@ -12,7 +12,7 @@ from board_rules.prose import prose_of
 NAME_MIN, NAME_MAX = 2, 20
 # One text notifies at most this many members.
 MENTIONS_MAX = 10
-# More words than that are examined, because many name nobody (`@Override`).
+# The most mentions that are examined in one text. It exceeds MENTIONS_MAX, because many match no member (`@Override`).
 WORDS_MAX = 50
 WORD_MAX = 40
 # The Latin letters of European languages and Vietnamese, as the inside of a character class. NFKC changes none of them.
@@ -21,7 +21,7 @@ LATIN_LETTERS = "A-Za-zÀ-ÖØ-öø-ıĴ-ľŁ-ňŊ-žƠơƯưȘ-țẠ-ỹ"
 NAME_PUNCTUATION = "\u00b7\u30fb\u05be\u05f3\u05f4\u0f0b"
 
 _JOINERS = "\u200c\u200d"
-# `\w` lacks the vowel signs and other marks of many scripts. These are the blocks that have them; `_may_follow` looks closer.
+# `\w` lacks the vowel signs and other marks of many scripts. These blocks have them; `_may_follow` checks the exact category.
 _MARKS = f"\u0300-\u1dff\u2de0-\u2dff\u3099\u309a\ua660-\uabff\U00010a00-\U0001e94f{_JOINERS}"
 # A letter or digit of any script. Single letters of Hangul (ㅋㅋ), superscripts and circled numbers end a name.
 _LETTER = r"[^\W²³¹¼-¾\u1100-\u11ff\u2070-\u2bff\u3130-\u319f\u3200-\u33ff\uffa0-\uffdc]"
@@ -32,11 +32,11 @@ _JAPANESE_OR_CHINESE_ENDING = re.compile("さん|さま|くん|ちゃん|[はが
 _EUROPEAN = "\u0386-\u0556\u0561-\u0587"
 _LATIN = f"{LATIN_LETTERS}0-9Ａ-Ｚａ-ｚ０-９"
 WORD = f"[{_LATIN}가-힣_＿－-]"
-# Behind Latin letters it is part of an e-mail address or a version, behind a backslash it is escaped.
+# After a Latin letter, an `@` is part of an e-mail address or a version. After a backslash, it is escaped.
 _AT = rf"(?<![{_LATIN}{_EUROPEAN}@＠\\])(?<![{_LATIN}][_+%-])[@＠]"
 MENTION = re.compile(rf"{_AT}(?P<word>{WORD}++)(?P<host>\.[a-z]{{2}})?")
 _PHRASE = rf"(?=[^\W\d_]){_LETTER}(?:{_LETTER}|[{_MARKS}{NAME_PUNCTUATION}.'’()＿－-]| (?={_LETTER}|\()){{1,{WORD_MAX - 1}}}"
-# An `@` with all that could belong to a name and its ending, whatever stands before it.
+# An `@` and everything that could belong to a name and its suffix, regardless of what precedes it.
 CANDIDATE = re.compile(f"[@＠]({_PHRASE})")
 # 민지@example.com is an address, even if a member is called example.com.
 _IN_PROSE = re.compile(rf"{_AT}(?!(?<=[^\W\x00-\x7f].)[A-Za-z0-9_-]++\.[a-z]{{2}})({_PHRASE})")
@@ -63,12 +63,12 @@ _DOMAIN = re.compile(r"\.[a-z]{2}")
 
 
 def is_address(found: re.Match[str]) -> bool:
-    """For a match of MENTION: 민지@example.com."""
+    """Whether a match of MENTION is the domain of an e-mail address, as in 민지@example.com."""
     return bool(found["host"]) and found["word"].isascii()
 
 
 def fold(name: str) -> str:
-    """Return the same text for every spelling of a name. Phones type curly apostrophes, and İ folds to i and a second dot."""
+    """Normalize a name for comparison. Phones type curly apostrophes, and İ casefolds to i and a combining dot."""
     return unicodedata.normalize("NFKC", name).casefold().replace("’", "'").replace("i\u0307", "i")
 
 
@@ -76,7 +76,7 @@ def words_in(text: str) -> list[str]:
     """Return what follows each `@` outside of code, quotations and addresses: folded, distinct, and at most WORDS_MAX."""
     if "@" not in text and "＠" not in text:
         return []
-    # Imported texts are not normalized. Only Hangul is: piles of other marks would take time with their square.
+    # Imported texts are not normalized. Only Hangul is composed, because NFC is quadratic on stacked combining marks.
     prose = _JAMO.sub(lambda found: unicodedata.normalize("NFC", found[0]), prose_of(text))
     words: dict[str, None] = {}
     for found in _IN_PROSE.finditer(_BEHIND_A_NAME.sub(r"\1 ", prose)):
@@ -87,7 +87,7 @@ def words_in(text: str) -> list[str]:
 
 
 def names_in(word: str) -> list[str]:
-    """Return the names that one of `words_in` may mean, the longest first: 민지님 is somebody of that name, or else 민지."""
+    """Return the names that a word from `words_in` may mean, longest first: 민지님 is that name, or 민지 with an honorific."""
     lengths = range(min(len(word), NAME_MAX), NAME_MIN - 1, -1)
     return [word[:end] for end in lengths if _may_follow(word[:end], word[end:])]
 
@@ -110,7 +110,7 @@ def _may_follow(name: str, rest: str) -> bool:
 
 
 def _may_follow_in_another_script(name: str, rest: str) -> bool:
-    """`rest` begins with a letter that is neither Latin nor Hangul."""
+    """Whether a name can end before `rest`, which begins with a letter that is neither Latin nor Hangul."""
     if not _UNSPACED.match(rest):
         # Иванов is not Иван.
         return bool(_HANGUL.match(name[-1]) or _UNSPACED.match(name[-1]))

@@ -1,6 +1,6 @@
-"""The writer's own words in a text: all but code, quotations and addresses.
+"""Extracts the prose of a Markdown text, without code, quotations and URLs, so that an `@name` in those mentions nobody.
 
-Time is linear in the length of a text. Code is recognized by the rules of the board's Markdown, without parsing the rest of it.
+It runs in linear time. Code is recognized by the rules of the board's Markdown, without parsing the rest.
 """
 
 import re
@@ -23,7 +23,7 @@ def prose_of(text: str) -> str:
 
 
 def _paragraphs(text: str) -> Iterator[str]:
-    """What is between empty lines, without blocks of code."""
+    """Yield the paragraphs of the text, leaving out fenced and indented code blocks."""
     lines: list[str] = []
     fence, is_in_list, last_tildes, position = "", False, text.rfind("~~~"), 0
     for line in text.splitlines(keepends=True):
@@ -31,7 +31,7 @@ def _paragraphs(text: str) -> Iterator[str]:
         marks = _FENCE.match(line)
         if fence:
             fence = "" if marks and marks["marks"].startswith(fence) and not marks["rest"].strip() else fence
-        # Tildes are mostly ornaments: they begin code only when it has an end.
+        # People mostly type tildes as decoration, so they open a code block only if a closing fence follows.
         elif marks and (marks["marks"][0] == "`" or position <= last_tildes):
             fence = marks["marks"]
         elif line.strip() and (lines or is_in_list or not _is_indented_code(line)):
@@ -44,18 +44,18 @@ def _paragraphs(text: str) -> Iterator[str]:
 
 
 def _is_indented_code(line: str) -> bool:
-    """People indent Korean paragraphs too."""
+    """Whether a line is indented code. A line of Korean prose is not, because people also indent Korean paragraphs."""
     return line.startswith(("    ", "\t")) and not _HANGUL.search(_STRING_OR_COMMENT.sub("", line))
 
 
 def _unless_arrow(quotation: re.Match[str]) -> str:
-    """Drop a quotation. A single line behind >> is none: pages show that as an arrow."""
+    """Drop a quotation, unless it is a single line that begins with >>, which pages show as an arrow."""
     lines = quotation[0].strip()
     return quotation[0] if lines.startswith(">>") and "\n" not in lines else "\n"
 
 
 def _without_spans(paragraph: str) -> str:
-    """Code within a line ends at the next run of as many backticks as it began with."""
+    """Remove quotations and inline code. A code span ends at the next run of as many backticks as it began with."""
     paragraph = _QUOTATION.sub(_unless_arrow, mask(paragraph))
     runs = list(_BACKTICKS.finditer(paragraph))
     last = {run[0]: run.start() for run in runs}

@@ -40,7 +40,7 @@ class BoardOutput(serializers.Serializer[Board]):
     name_ko = serializers.CharField()
     name_en = serializers.CharField()
     staff_only = serializers.BooleanField(help_text="Whether only staff may write articles on it.")
-    listed = serializers.BooleanField(help_text="Whether menus lead to it.")
+    listed = serializers.BooleanField(help_text="Whether the menu links to it.")
     reading = reading_field()
 
 
@@ -173,8 +173,6 @@ class AccessListOutput(serializers.Serializer[Any]):
 
 
 class BoardsView(APIView):
-    """All boards."""
-
     @extend_schema(operation_id="boards_list", responses=BoardListOutput)
     def get(self, request: Request) -> Response:
         """The boards that the caller may read, in the order in which they are shown."""
@@ -189,8 +187,6 @@ class BoardsView(APIView):
 
 
 class ArticlesView(APIView):
-    """All articles."""
-
     @extend_schema(
         request=ArticleCreateInput,
         parameters=[idempotency.PARAMETER, limits.RETRY_AFTER],
@@ -237,11 +233,9 @@ class StatesView(APIView):
 
 
 class AccessView(APIView):
-    """Who may read articles: for services that keep what belongs to them."""
-
     @extend_schema(operation_id="articles_access", parameters=[AccessQuery], responses=AccessListOutput)
     def get(self, request: Request) -> Response:
-        """Those of the articles that exist: whether each is hidden or locked, and whether the caller may read it.
+        """Return for each existing article whether it is hidden or locked, and whether the caller may read it.
 
         To a caller to whom any board is closed, an article that never existed looks like a private one.
         """
@@ -261,8 +255,6 @@ def _access(request: Request, article: Article) -> dict[str, Any]:
 
 
 class ArticleView(APIView):
-    """One article."""
-
     @extend_schema(responses=ArticleOutput)
     def get(self, request: Request, article_id: int) -> Response:
         return Response(ArticleOutput(selectors.article_read(article_id, reader_of(request), scope_of(request))).data)
@@ -285,17 +277,15 @@ class ArticleView(APIView):
 
 
 class TextView(APIView):
-    """The title and the content of an article."""
-
     @extend_schema(responses={204: None})
     def delete(self, request: Request, article_id: int) -> Response:
-        """Leave an empty article with the title `[deleted]`, whose comments stay readable. For its author."""
+        """Erase the texts, leaving an article with the title `[deleted]` whose comments stay readable. For its author."""
         services.article_empty(article_id=article_id, by=caller_of(request))
         return Response(status=status.HTTP_204_NO_CONTENT)
 
 
 class LikesView(APIView):
-    """How many like an article."""
+    """The number of likes of an article."""
 
     @extend_schema(operation_id="articles_likes_count", responses=LikesOutput)
     def get(self, request: Request, article_id: int) -> Response:
@@ -314,12 +304,12 @@ class MyLikeView(APIView):
 
     @extend_schema(request=None, responses=LikeOutput)
     def put(self, request: Request, article_id: int) -> Response:
-        """Like it. Doing it twice changes nothing."""
+        """Like the article. The request is idempotent."""
         return self._set(request, article_id, liked=True)
 
     @extend_schema(responses={200: LikeOutput})
     def delete(self, request: Request, article_id: int) -> Response:
-        """Take the like back. Doing it twice changes nothing."""
+        """Remove the caller's like. The request is idempotent."""
         return self._set(request, article_id, liked=False)
 
     @staticmethod

@@ -1,4 +1,4 @@
-"""The Django app."""
+"""The Django app of the article service, which owns boards, articles and likes."""
 
 from django.apps import AppConfig
 

@@ -1,7 +1,7 @@
-"""Stores the reading policy, of which this service is the owner. The rule itself is in `board_rules.reading`.
+"""Stores the reading policy: the audience (everybody, members or staff) of the site and of each board.
 
-Other services cache the audiences of posts until the policy's revision changes. So every transaction that changes the audience of
-an existing post must call `revise`.
+`board_rules.reading` evaluates it. Other services cache the audiences of posts until the policy's revision changes. So every
+transaction that changes the audience of an existing post must call `revise`.
 """
 
 import secrets
@@ -42,7 +42,7 @@ def of_article(article: Article) -> str:
 
 
 def of_articles(article_ids: Collection[int]) -> dict[int, str]:
-    """Return the audiences of those articles that exist or have existed."""
+    """Return the audience of each article by its id, including deleted ones. Unknown ids are left out."""
     ids = list(article_ids)
     sql = f"""SELECT id, board_id FROM article_tombstone WHERE id IN ({places(ids)})
         UNION ALL SELECT id, board_id FROM article WHERE id IN ({places(ids)})"""  # noqa: S608 - only %s placeholders
@@ -89,7 +89,7 @@ def prepare_for(reading: str, *, field: str = "reading") -> None:
 
 def revise(**changes: str) -> None:
     """Give the policy a new revision, as the last step of a transaction, and announce it after the commit."""
-    # A counter would repeat its numbers after a backup is restored.
+    # The revision is random, because a counter would repeat its numbers after a backup is restored.
     Site.objects.update_or_create(id=SITE_ID, defaults={"revision": secrets.token_hex(8), **changes})
     revised = policy()
     if not revised.is_public:

@@ -1,4 +1,4 @@
-"""The REST API for the reading policy. Anybody may read it, since it has only ids, and every service needs it in any outage."""
+"""The REST API of the reading policy (who may read the site and each board). It has only ids, so it needs no credentials."""
 
 from typing import Any
 
@@ -49,16 +49,14 @@ class PolicyView(APIView):
 
     @extend_schema(request=PolicyInput, responses=PolicyOutput)
     def put(self, request: Request) -> Response:
-        """Open the site to everybody, or keep it for members. For staff. 409 when BOARD_READING says otherwise."""
+        """Open the site to everybody, or restrict it to members. For staff. 409 when BOARD_READING forbids the change."""
         audiences.site_set(body_of(request, PolicyInput)["site"], by=caller_of(request))
         return self.get(request)
 
 
 class AudiencesView(APIView):
-    """Who may read some articles."""
-
     @extend_schema(operation_id="reading_articles", parameters=[AccessQuery], responses=AudienceListOutput)
     def get(self, request: Request) -> Response:
-        """The audiences of those that exist or have existed. They hold until the policy's `revision` changes."""
+        """Return who may read each of these articles, deleted ones too. This holds until the policy's `revision` changes."""
         found = audiences.of_articles(query_of(request, AccessQuery)["ids"])
         return Response({"items": [{"id": str(article_id), "reading": reading} for article_id, reading in found.items()]})

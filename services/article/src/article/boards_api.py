@@ -28,8 +28,6 @@ class BoardChangeInput(serializers.Serializer[Any]):
 
 
 class BoardView(APIView):
-    """One board."""
-
     @extend_schema(request=BoardChangeInput, responses=BoardOutput)
     def patch(self, request: Request, board_id: int) -> Response:
         """Rename a board, move it, or change who reads or writes there. For staff."""

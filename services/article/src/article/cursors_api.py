@@ -27,11 +27,9 @@ class CursorsOutput(serializers.Serializer[Any]):
 
 
 class CursorsView(APIView):
-    """Parts of all articles."""
-
     @extend_schema(operation_id="articles_cursors", parameters=[CursorsQuery], responses=CursorsOutput)
     def get(self, request: Request) -> Response:
-        """A cursor of the list of all articles for each part except the newest, the oldest first."""
+        """Return the cursors that divide the list of all articles into parts, oldest first. The newest part needs none."""
         found = selectors.article_cursors(
             every=query_of(request, CursorsQuery)["every"], limit=CURSORS_MAX, scope=scope_of(request)
         )

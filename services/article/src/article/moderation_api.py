@@ -1,4 +1,4 @@
-"""The REST API for the decisions of staff. PUT makes a decision, DELETE undoes it, and both return the whole article."""
+"""The REST API with which staff hide, lock, pin and move articles. PUT applies a decision, and DELETE undoes it."""
 
 from collections.abc import Callable
 from typing import Any
@@ -29,51 +29,43 @@ def _decide(request: Request, decide: Callable[..., Article], article_id: int, *
 
 
 class HiddenView(APIView):
-    """Whether an article is hidden from all but its author and staff."""
-
     @extend_schema(request=HideInput, responses=ArticleOutput)
     def put(self, request: Request, article_id: int) -> Response:
-        """Hide it from all but its author and staff. For staff."""
+        """Hide the article from all but its author and staff. For staff."""
         return _decide(request, moderation.article_hide, article_id, hidden=True, **body_of(request, HideInput))
 
     @UNDOING
     def delete(self, request: Request, article_id: int) -> Response:
-        """Show it again. For staff."""
+        """Show a hidden article again. For staff."""
         return _decide(request, moderation.article_hide, article_id, hidden=False, **query_of(request, ReasonInput))
 
 
 class LockedView(APIView):
-    """Whether an article is closed to comments and edits."""
-
     @extend_schema(request=ReasonInput, responses=ArticleOutput)
     def put(self, request: Request, article_id: int) -> Response:
-        """Lock it: members can no longer comment, or edit it and its comments. For staff."""
+        """Lock the article: members can no longer comment, or edit it and its comments. For staff."""
         return _decide(request, moderation.article_lock, article_id, locked=True, **body_of(request, ReasonInput))
 
     @UNDOING
     def delete(self, request: Request, article_id: int) -> Response:
-        """Unlock it. For staff."""
+        """Unlock the article. For staff."""
         return _decide(request, moderation.article_lock, article_id, locked=False, **query_of(request, ReasonInput))
 
 
 class PinnedView(APIView):
-    """Whether an article is at the top of its board."""
-
     @extend_schema(request=ReasonInput, responses=ArticleOutput)
     def put(self, request: Request, article_id: int) -> Response:
-        """Pin it to the top of its board. For staff. 409 when the board has no room for another pin."""
+        """Pin the article to the top of its board. For staff. 409 when the board has no room for another pin."""
         return _decide(request, moderation.article_pin, article_id, pinned=True, **body_of(request, ReasonInput))
 
     @UNDOING
     def delete(self, request: Request, article_id: int) -> Response:
-        """Unpin it. For staff."""
+        """Unpin the article. For staff."""
         return _decide(request, moderation.article_pin, article_id, pinned=False, **query_of(request, ReasonInput))
 
 
 class MoveView(APIView):
-    """The board that an article is on."""
-
     @extend_schema(request=MoveInput, responses=ArticleOutput)
     def put(self, request: Request, article_id: int) -> Response:
-        """Move it to another board. For staff. 409 when there is no such board, or no room for its pin."""
+        """Move the article to another board. For staff. 409 when there is no such board, or no room for its pin."""
         return _decide(request, moderation.article_move, article_id, **body_of(request, MoveInput))

@@ -19,7 +19,7 @@ from servicekit.rest.problems import NotFound
 
 from article.models import PINNED_MAX, Article, Board, Tombstone
 
-# From this many articles on, the sitemap's cursors are cached, for this long.
+# The sitemap's cursors are cached for CURSORS_SECONDS once there are at least CURSORS_CACHED_MIN articles.
 CURSORS_CACHED_MIN, CURSORS_SECONDS = 20_000, 600
 
 
@@ -71,7 +71,7 @@ def articles_by_id(article_ids: Sequence[int], scope: Scope = UNRESTRICTED) -> l
 
 
 def gone_ids(article_ids: Sequence[int]) -> list[int]:
-    """Return those of the ids whose articles are deleted or hidden."""
+    """Return the ids, among the given ones, of the articles that are deleted or hidden."""
     hidden = Article.objects.filter(id__in=article_ids).exclude(hidden_reason="").values_list("id", flat=True)
     return sorted({*hidden, *Tombstone.objects.filter(id__in=article_ids).values_list("id", flat=True)})
 

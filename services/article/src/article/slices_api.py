@@ -1,4 +1,4 @@
-"""The REST API that stands in for read-view's indexes and tombstones when old articles have been evicted from its projection."""
+"""The REST API for lists, totals and deletions that the read-view service uses after it has evicted old articles from Valkey."""
 
 from typing import Any
 
@@ -49,18 +49,14 @@ class GoneOutput(serializers.Serializer[Any]):
 
 
 class GoneView(APIView):
-    """Articles that were public once."""
-
     @extend_schema(operation_id="articles_gone", parameters=[AccessQuery], responses=GoneOutput)
     def get(self, request: Request) -> Response:
-        """Those of the ids whose articles are deleted or hidden."""
+        """Return the ids, among the given ones, of the articles that are deleted or hidden."""
         gone = selectors.gone_ids(query_of(request, AccessQuery)["ids"])
         return Response(GoneOutput({"items": sorted(scope_of(request).readable(gone))}).data)
 
 
 class SliceView(APIView):
-    """A part of a list."""
-
     @extend_schema(operation_id="articles_slice", parameters=[SliceQuery], responses=SliceOutput)
     def get(self, request: Request) -> Response:
         """Public articles of a board, of a writer or of everybody, the newest or the most liked first."""
@@ -72,8 +68,6 @@ class SliceView(APIView):
 
 
 class TotalView(APIView):
-    """The length of a list."""
-
     @extend_schema(operation_id="articles_total", parameters=[FilterQuery], responses=TotalOutput)
     def get(self, request: Request) -> Response:
         """The number of public articles. They are counted for each request, so cache the response."""

@@ -1,4 +1,4 @@
-"""The URL patterns of the article service. The converter `id` accepts a 64-bit id."""
+"""The URL patterns of the article service. `declare` sets who may use a route, and the converter `id` accepts a 64-bit id."""
 
 from board_rules.decisions.api import DecisionsView
 from board_rules.reading.routes import Rule, declare, may_read_post

@@ -34,8 +34,6 @@ class LikeListOutput(serializers.Serializer[Any]):
 
 
 class ArticlesView(APIView):
-    """What a person wrote."""
-
     permission_classes = (IsAuthenticated,)
 
     @extend_schema(operation_id="writers_articles_list", parameters=[WriterQuery], responses=StateListOutput)
@@ -56,8 +54,6 @@ class ArticlesView(APIView):
 
 
 class LikesView(APIView):
-    """What a person likes."""
-
     permission_classes = (IsAuthenticated,)
 
     @extend_schema(operation_id="writers_likes_list", parameters=[ArticlePageQuery], responses=LikeListOutput)
@@ -70,6 +66,6 @@ class LikesView(APIView):
 
     @extend_schema(parameters=[ReasonInput], responses={200: RemovalOutput})
     def delete(self, request: Request, writer_id: int) -> Response:
-        """Take a batch of a person's likes back. For that person and staff."""
+        """Remove a batch of a person's likes. For that person and staff."""
         removed, remaining = writers.likes_remove(writer_id=writer_id, by=caller_of(request), **query_of(request, ReasonInput))
         return Response({"removed": removed, "remaining": remaining})

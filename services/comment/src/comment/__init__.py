@@ -1,4 +1,4 @@
-"""The comment service: comments in threads."""
+"""The comment service. It owns the threaded comments of articles, and publishes each change as a Kafka event."""
 
 from tinykraft_wire import aliases
 

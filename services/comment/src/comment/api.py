@@ -1,4 +1,7 @@
-"""The REST API: shapes in, shapes out. No business rules."""
+"""The REST API for comments: DRF serializers and views. The business rules are in `services` and `selectors`.
+
+Comments are stored without their articles, so the views first check through `articles` that the caller may read the article.
+"""
 
 import hashlib
 from contextlib import suppress
@@ -47,7 +50,7 @@ class CommentOutput(serializers.Serializer[Comment]):
 
 
 class CommentInput(WriterInput):
-    # Code keeps its indentation.
+    # Whitespace is not trimmed, so that code keeps its indentation.
     content = TextField(max_length=CONTENT_MAX, trim_whitespace=False)
 
 
@@ -126,7 +129,7 @@ def for_caller(request: Request, output: type[serializers.Serializer[Any]], foun
 
 
 def token_of(request: Request) -> str | None:
-    """The caller's credentials, for the article service. Invalid ones have been refused by now."""
+    """Return the caller's credentials, to pass on to the article service. Invalid ones have been rejected by now."""
     return credentials_of(request)
 
 
@@ -135,7 +138,7 @@ def _require_writable(request: Request, article_id: int) -> None:
 
 
 def _comment(request: Request, comment_id: int, *, to_write: bool = False) -> Comment:
-    """Return the comment if its article allows that. A comment of a private article looks like a missing one."""
+    """Return the comment if the caller may access its article. A comment of a private article looks like a missing one."""
     comment = selectors.comment_get(comment_id)
     try:
         if to_write:
@@ -148,8 +151,6 @@ def _comment(request: Request, comment_id: int, *, to_write: bool = False) -> Co
 
 
 class CommentsView(APIView):
-    """All comments."""
-
     @extend_schema(
         request=CommentCreateInput,
         parameters=[idempotency.PARAMETER, limits.RETRY_AFTER],
@@ -176,7 +177,7 @@ class CommentsView(APIView):
         query = query_of(request, CommentListQuery)
         article_id, size = query["article_id"], query["page_size"]
         articles.require(article_id, token_of(request), scope_of(request))
-        # Before the comments are read, so that a tag is never newer than its page.
+        # The ETags are computed before the comments are read, so that a tag is never newer than its page.
         for_all, for_this_caller = _etags(request, article_id)
         if (known := request.META.get("HTTP_IF_NONE_MATCH")) in (for_all, for_this_caller):
             return HttpResponseNotModified(headers={"ETag": known})
@@ -189,7 +190,7 @@ class CommentsView(APIView):
 
 
 def _etags(request: Request, article_id: int) -> tuple[str, str]:
-    """The ETags of a page of comments: of one that all callers get alike, and of one with hidden comments."""
+    """Return two ETags of a page: a shared one, and a per-caller one for pages with hidden comments, which differ by reader."""
     reader = reader_of(request)
     state = f"{request.META['QUERY_STRING']} {selectors.thread_state(article_id)}"
     digest = hashlib.sha256(state.encode()).hexdigest()[:32]
@@ -197,11 +198,9 @@ def _etags(request: Request, article_id: int) -> tuple[str, str]:
 
 
 class StatesView(APIView):
-    """Comments by their ids: for the console, which shows of the log what can still be read."""
-
     @extend_schema(operation_id="comments_states", parameters=[StatesQuery], responses=StateListOutput)
     def get(self, request: Request) -> Response:
-        """Those of the comments that are not deleted, and that the caller may read."""
+        """Return the comments with these ids that are not deleted and that the caller may read."""
         found, reader = selectors.comments_by_id(query_of(request, StatesQuery)["ids"]), reader_of(request)
         readable = articles.readable((comment.article_id for comment in found), token_of(request), scope_of(request))
         items = [comment for comment in found if comment.article_id in readable and selectors.may_read(comment, reader)]
@@ -228,7 +227,7 @@ class CommentView(APIView):
 
     @extend_schema(parameters=[ReasonInput], responses={204: None})
     def delete(self, request: Request, comment_id: int) -> Response:
-        """Delete a comment. For its author and staff, whatever has become of the article."""
+        """Delete a comment. For its author and staff, even if the article is deleted, hidden or locked."""
         try:
             services.comment_delete(comment_id=comment_id, by=caller_of(request), **query_of(request, ReasonInput))
         except PermissionDenied:
@@ -240,7 +239,7 @@ class CommentView(APIView):
 
 
 class PlaceView(APIView):
-    """Where a comment is in the list of its article."""
+    """The cursor of the page that has a given comment."""
 
     @extend_schema(parameters=[PageQuery], responses=PlaceOutput)
     def get(self, request: Request, comment_id: int) -> Response:
@@ -250,11 +249,9 @@ class PlaceView(APIView):
 
 
 class FirstView(APIView):
-    """Where a reader who comes back goes on."""
-
     @extend_schema(parameters=[FirstQuery], responses=FirstOutput)
     def get(self, request: Request, article_id: int) -> Response:
-        """The first comment in thread order, from `cursor` on, that another than the caller wrote after `since`."""
+        """Find the first new comment: the first in thread order after `cursor` that somebody else wrote after `since`."""
         query = query_of(request, FirstQuery)
         articles.require(article_id, token_of(request), scope_of(request))
         since = datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=query["since"])
@@ -283,13 +280,13 @@ class CountView(APIView):
 
 
 class CountsView(APIView):
-    """How many comments each of some articles has; none for an article that the caller may not read."""
+    """The comment counts of several articles. The count is withheld for an article that the caller may not read."""
 
     @extend_schema(operation_id="comment_counts", parameters=[CountsQuery], responses=CountListOutput)
     def get(self, request: Request) -> Response:
         threads = selectors.threads_get(query_of(request, CountsQuery)["ids"])
         scope = scope_of(request)
-        # An empty thread is checked too if its article may be private, or `withheld` would tell that a private one has comments.
+        # An empty thread is checked too if its article may be private. Otherwise `withheld` would reveal that it has comments.
         checked = [thread.article_id for thread in threads if thread.comment_version or not scope.sees_all]
         access = articles.access(checked, token_of(request), scope)
         items = [_count(thread, access.get(thread.article_id, Access.OPEN)) for thread in threads]

@@ -1,4 +1,4 @@
-"""The Django app."""
+"""The Django app of the comment service. `before_purge` names what runs before a purge erases deleted texts from disk."""
 
 from django.apps import AppConfig
 

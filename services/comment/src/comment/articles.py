@@ -1,9 +1,9 @@
-"""Decides whose comments may be read and written: those of articles that are not deleted, hidden or private.
+"""Decides whether a caller may read or write an article's comments, by asking other services about the article.
 
-Below a locked article only staff write. Nothing about articles is stored here. The article service is asked on every request, so
-a change counts at once. read-view is asked whether an article that the article service lacks was deleted or never written, and
-for everything while that service is down. When neither responds, comments stay open, except those of articles that this process
-has cached as closed (ADR 0045). There is no such fallback for a reader to whom any board is closed (ADR 0099).
+Comments of deleted, hidden and private articles are closed, and only staff write below a locked one. The article service is asked
+on every request, so a change applies at once. read-view says whether an article that it lacks was deleted or never existed, and
+is the fallback while it is down. When neither responds, comments stay open, unless this process has cached the article as closed
+(ADR 0045). There is no such fallback for a reader to whom any board is private (ADR 0099).
 """
 
 import logging
@@ -23,7 +23,7 @@ from servicekit.rest.server import WEB_THREADS
 from servicekit.runtime.circuit_breaker import CircuitBreaker
 
 log = logging.getLogger(__name__)
-# Two requests of this length still end before a page times out on this service.
+# Two requests with this timeout still end before the web service's request to this service times out.
 TIMEOUT_SECONDS = 1.0
 # A circuit breaker: after a timeout, a service gets no requests for this long.
 CIRCUIT_OPEN_SECONDS = 5.0
@@ -31,7 +31,7 @@ CACHE_ENTRIES_MAX = 10_000
 
 
 class Access(Enum):
-    """What one caller may do with the comments of an article. `READ_ONLY`: it is hidden, and they are its author or staff."""
+    """What a caller may do with an article's comments. READ_ONLY is for the author and staff when the article is hidden."""
 
     OPEN = auto()
     LOCKED = auto()
@@ -61,7 +61,7 @@ class ArticleGone(APIException):
 
 
 class Articles:
-    """The articles as the other services know them. `authorization` is the caller's header, or None."""
+    """The client that looks up `Access` to articles. `authorization` is the caller's Authorization header, or None."""
 
     def __init__(self) -> None:
         self._neighbours = Neighbours(WEB_THREADS, TIMEOUT_SECONDS)
@@ -77,7 +77,7 @@ class Articles:
         to_write: bool = False,
         by_staff: bool = False,
     ) -> None:
-        """Raises NotFound, ArticleGone, ArticleHidden or ArticleLocked if the caller may not read the comments, or write one."""
+        """Raise NotFound, ArticleGone, ArticleHidden or ArticleLocked if the caller may not read the comments, or write one."""
         access = self.access([article_id], authorization, scope)[article_id]
         if access == Access.PRIVATE:
             raise NotFound(f"article not found: {article_id}")
@@ -89,11 +89,11 @@ class Articles:
             raise ArticleLocked(f"article {article_id} was locked by staff")
 
     def readable(self, article_ids: Iterable[int], authorization: str | None, scope: Scope = UNRESTRICTED) -> set[int]:
-        """Those whose comments the caller may read."""
+        """Return the ids of the articles whose comments the caller may read."""
         return {key for key, access in self.access(article_ids, authorization, scope).items() if access.may_read}
 
     def access(self, article_ids: Iterable[int], authorization: str | None, scope: Scope = UNRESTRICTED) -> dict[int, Access]:
-        """Of up to 100 articles. One that was never written is open, unless a board is closed to `scope`."""
+        """Return the access to up to 100 articles. One that never existed is OPEN, unless any board is private to `scope`."""
         wanted = set(article_ids)
         response = self._fetch(f"{settings.ARTICLE_URL}/v1/articles/access", wanted, authorization)
         found = {int(item["id"]): _access(item) for item in response["items"]} if response is not None else {}
@@ -103,13 +103,13 @@ class Articles:
                 raise Unavailable("the article service does not say who may read these articles")
             deleted = scope.readable(missing)
             return found | {key: Access.GONE if key in deleted else Access.PRIVATE for key in missing}
-        # A guest's view is the whole one only on a public board.
+        # Without credentials, read-view shows all articles only if the whole site is public.
         reader = None if scope.policy.is_public else authorization
         view = self._fetch(f"{settings.READ_VIEW_URL}/v1/articles", missing, reader, view=SHORT)
         if view is not None:
-            # To read-view a hidden article is deleted. One that it still shows, and its owner lacks, was deleted just now.
+            # read-view reports hidden articles as deleted. One that only read-view still has was deleted just now.
             gone = view["deleted"] + ([item["id"] for item in view["items"]] if response is not None else [])
-            # read-view may be behind or empty, so only the article service opens what was found closed.
+            # read-view may lag or be empty, so only the article service can reopen an article that is cached as closed.
             from_view = {int(item["id"]): _open_or_locked(item) for item in view["items"]}
             found |= {
                 key: Access.GONE if str(key) in gone else self._closed.get(key, from_view.get(key, Access.OPEN))
@@ -140,7 +140,7 @@ class Articles:
             if access == Access.OPEN:
                 self._closed.pop(article_id, None)
             else:
-                # The next caller may be somebody else.
+                # READ_ONLY is cached as HIDDEN, because the next caller may be somebody else.
                 self._closed[article_id] = Access.HIDDEN if access == Access.READ_ONLY else access
 
 
@@ -153,7 +153,7 @@ def _access(item: dict[str, Any]) -> Access:
 
 
 def _open_or_locked(item: dict[str, Any]) -> Access:
-    # A service of the release before does not say it.
+    # An article service of the previous release does not send `locked`.
     return Access.LOCKED if item.get("locked") else Access.OPEN
 
 

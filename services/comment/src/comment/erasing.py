@@ -1,4 +1,4 @@
-"""Before a purge: deletes the comments of deleted articles, which nobody can read, and so their writers cannot delete."""
+"""Deletes the comments of deleted articles before a purge erases deleted texts. Their writers can no longer reach them."""
 
 from contextlib import suppress
 from datetime import datetime
@@ -32,7 +32,7 @@ def delete_orphans(began: datetime) -> None:
 
 
 def _deleted(neighbours: Neighbours, ids: list[int]) -> list[int]:
-    """Return those that are both missing and gone. A missing one may never have been written, and a hidden one is gone too."""
+    """Return the ids that are both missing and gone. A missing article may never have existed, and a hidden one is gone."""
     url = f"{settings.ARTICLE_URL}/v1/articles/access"
     response = neighbours.get(url, ids=",".join(map(str, ids)))
     if response is None:
@@ -41,14 +41,14 @@ def _deleted(neighbours: Neighbours, ids: list[int]) -> list[int]:
     if not missing:
         return []
     asked = ",".join(map(str, sorted(missing)))
-    # Neither has all tombstones: a busy read-view leaves out evicted articles, and the owner lacks those of early releases.
+    # Both services are asked, because a busy read-view omits evicted articles, and the article service lacks early deletions.
     view = neighbours.get(f"{settings.READ_VIEW_URL}/v1/articles", ids=asked, view=SHORT) or {"deleted": []}
     gone = neighbours.get(f"{settings.ARTICLE_URL}/v1/articles/gone", ids=asked) or {"items": []}
     return sorted(missing & set(map(int, [*view["deleted"], *gone["items"]])))
 
 
 def _delete_thread(article_id: int) -> None:
-    """With their events, so that the log agrees. Replies go first, and leave no tombstones."""
+    """Delete an article's comments and publish their events. Replies go first, so that no parent stays as a placeholder."""
     living = Comment.objects.filter(article_id=article_id, deleted=False).order_by("-path").values_list("id", "writer_id")
     while comments := list(living[:PAGE_SIZE]):
         for comment_id, writer_id in comments:

@@ -1,4 +1,4 @@
-"""Rows as events: the only place that knows both shapes.
+"""Builds the Kafka events of this service from its model instances. Their schemas are in `board_events`.
 
 The event of a hidden comment is always `comment.deleted`, which has no text.
 """

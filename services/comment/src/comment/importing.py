@@ -1,6 +1,6 @@
-"""Comments from elsewhere, with the ids and times that they had there.
+"""Imports comments from another site, with the ids and times that they had there.
 
-The same rows and events as if they had been written here at those times; only `manage.py import_comments` may do that.
+The rows and events are the same as if they had been written here at those times. Only `manage.py import_comments` calls this.
 """
 
 from collections.abc import Iterable
@@ -15,7 +15,7 @@ from comment.models import CONTENT_MAX, DEPTH_MAX, PATH_PART, Comment, Thread
 
 
 class CommentInput(serializers.Serializer[Any]):
-    """One comment. Its id has to be larger than those of older comments: threads are in the order of ids."""
+    """One comment of an import. Threads are sorted by id, so a newer comment needs a larger id."""
 
     id = IdField()
     article_id = IdField()
@@ -26,7 +26,10 @@ class CommentInput(serializers.Serializer[Any]):
 
 
 def comments_import(records: Iterable[dict[str, Any]]) -> int:
-    """All of them or none; how many. Parents come first. ValidationError; IntegrityError for a thread that is known."""
+    """Import all records in one transaction, and return their number. A parent must come before its replies.
+
+    Raises ValidationError for an invalid record, and IntegrityError if an article already has a thread.
+    """
     comments: dict[int, Comment] = {}
     threads: dict[int, Thread] = {}
     with unit_of_work():

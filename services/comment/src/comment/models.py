@@ -1,7 +1,7 @@
-"""Rows of the comment service.
+"""The models of the comment service.
 
-A comment's `path` is the path of its parent and its own id, in hexadecimal of one length: sorted by it, comments are in
-thread order. `Thread` is the aggregate, one row per article: its lock gives the changes of an article's comments one order.
+A comment's `path` is its parent's path followed by its own id in fixed-width hexadecimal (a materialized path), so sorting by it
+gives thread order. `Thread` is the aggregate, with one row for each article. Its row lock serializes the changes of the comments.
 """
 
 from datetime import datetime
@@ -17,7 +17,7 @@ PATH_PART = 16
 
 
 class Thread(models.Model):
-    """All comments of one article: how many can be read, and the version that grows with each change."""
+    """All comments of one article: the number of visible ones, and a version that increases with each change."""
 
     article_id = models.BigIntegerField(primary_key=True)
     comment_count = models.PositiveBigIntegerField(default=0)
@@ -29,23 +29,23 @@ class Thread(models.Model):
         db_table = "thread"
 
     def grow(self, written_at: datetime) -> None:
-        """Count one more comment, written then."""
+        """Count a new or restored comment, and increase the version."""
         self.comment_count += 1
         self.comment_version += 1
         self.last_comment_at = max(written_at, self.last_comment_at or written_at)
 
     def change(self) -> None:
-        """Count as many, in a new version."""
+        """Increase the version for a change that leaves the count as it is."""
         self.comment_version += 1
 
     def shrink(self) -> None:
-        """Count one less."""
+        """Uncount a deleted or hidden comment, and increase the version."""
         self.comment_count -= 1
         self.comment_version += 1
 
 
 class Comment(models.Model):
-    """One comment. A deleted one stays, without its content, until its last reply has gone."""
+    """One comment. A deleted one stays as a placeholder without content until its last reply is deleted."""
 
     id = models.BigIntegerField(primary_key=True)
     article_id = models.BigIntegerField()
@@ -71,5 +71,5 @@ class Comment(models.Model):
 
     @property
     def depth(self) -> int:
-        """1 for a comment on the article itself."""
+        """The nesting level, which is 1 for a comment on the article itself."""
         return len(self.path) // PATH_PART

@@ -1,6 +1,6 @@
-"""What staff decide about a comment, and the removal of all comments of one person.
+"""Lets staff hide and restore a comment, and removes all comments of one person.
 
-Each function is one transaction: the comments, their events, the decision and its event.
+Each function is one transaction, which saves the change, the entry in the moderation log, and the events of both.
 """
 
 from board_rules.decisions import log
@@ -13,14 +13,14 @@ from comment.models import Comment
 from comment.selectors import require_all_of
 from comment.services import comment_for_update, decision_record, erase, thread_for_update
 
-# One transaction removes so many, and other writers wait for it.
+# How many comments one transaction removes. It is small, because other writers wait for that transaction's locks.
 BATCH = 50
 
 
 def comment_hide(*, comment_id: int, by: Caller, hidden: bool, reason: str) -> Comment:
-    """Hide the text of a comment from all but its author and staff, which needs a reason; or show it again.
+    """Hide a comment's text from all but its author and staff, or show it again. To hide, `reason` must not be empty.
 
-    Deciding what is so already changes nothing, and is not logged. NotFound, PermissionDenied.
+    A request that changes nothing is not logged. Raises NotFound, or PermissionDenied if the caller is not staff.
     """
     if not by.is_staff:
         raise PermissionDenied("only staff may hide comments and show them again")
@@ -54,9 +54,9 @@ def comments_remove(*, writer_id: int, by: Caller, reason: str) -> tuple[int, in
     written = Comment.objects.filter(writer_id=writer_id, deleted=False)
     with unit_of_work():
         article_by_comment = dict(written.order_by("-id").values_list("id", "article_id")[:BATCH])
-        # Locked in one order, so that two removals cannot wait for each other.
+        # The threads are locked in the order of their ids, so that two removals cannot deadlock.
         threads = {article_id: thread_for_update(article_id) for article_id in sorted(set(article_by_comment.values()))}
-        # Read again: another may have hidden or deleted some before the locks were ours.
+        # Read again, because another transaction may have hidden or deleted comments before the locks were acquired.
         batch = list(written.filter(id__in=article_by_comment).order_by("-id"))
         if batch and by.id != writer_id and not log.is_repeated(decision):
             decision_record(decision)

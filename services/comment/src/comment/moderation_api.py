@@ -1,4 +1,4 @@
-"""The REST API for the decisions of staff about a comment."""
+"""The REST API with which staff hide a comment and show it again."""
 
 from board_rules.decisions.api import HideInput, ReasonInput
 from drf_spectacular.utils import extend_schema
@@ -13,16 +13,14 @@ from comment.api import CommentOutput, for_caller
 
 
 class HiddenView(APIView):
-    """Whether the text of a comment is hidden from all but its author and staff."""
-
     @extend_schema(request=HideInput, responses=CommentOutput)
     def put(self, request: Request, comment_id: int) -> Response:
-        """Hide its text from all but its author and staff. For staff, whatever has become of the article."""
+        """Hide the comment's text from all but its author and staff. For staff, even if the article is deleted or hidden."""
         return _set(request, comment_id, body_of(request, HideInput)["reason"], hidden=True)
 
     @extend_schema(parameters=[ReasonInput], responses={200: CommentOutput})
     def delete(self, request: Request, comment_id: int) -> Response:
-        """Show it again. For staff."""
+        """Show a hidden comment again. For staff."""
         return _set(request, comment_id, query_of(request, ReasonInput)["reason"], hidden=False)
 
 

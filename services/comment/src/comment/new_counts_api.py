@@ -41,11 +41,11 @@ class NewsOutput(serializers.Serializer[Any]):
 
 
 class NewCountsView(APIView):
-    """By writer, so that the caller can leave people out without naming them."""
+    """The counts are grouped by writer, so that the caller can leave out blocked users without sending their ids."""
 
     @extend_schema(operation_id="comment_counts_new", parameters=[NewCountsQuery], responses=NewsOutput)
     def get(self, request: Request) -> Response:
-        """How many comments each person wrote below some articles after a time; none for one that the caller may not read."""
+        """Count each writer's comments on these articles after the given times. Unreadable articles are left out."""
         visits = [visit.split("-") for visit in query_of(request, NewCountsQuery)["since"].split(",")]
         since = {int(article_id): datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=int(at)) for article_id, at in visits}
         readable = articles.readable(since, token_of(request), scope_of(request))

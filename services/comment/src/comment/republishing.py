@@ -1,4 +1,8 @@
-"""The present state of all threads and comments as events: see `servicekit.upkeep.republishing`."""
+"""This service's part of a republish, which writes the current state of the database to Kafka again.
+
+`servicekit.upkeep.republishing` first reads the topic ("the log"), and calls `fact` to reduce each event to comparable values.
+Then `restate` yields the events to publish for a batch of ids, with versions above the log's where the two differ.
+"""
 
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any
@@ -14,7 +18,7 @@ TEXT = "text"
 
 
 class Threads(Table):
-    """How many comments each article has."""
+    """Republishes each article's comment count. A recent thread first gets the count of its first day, for the popular list."""
 
     models = (Thread,)
     types = frozenset({types.CREATED, types.UPDATED, types.DELETED, types.COUNTED})
@@ -38,7 +42,7 @@ class Threads(Table):
 
 
 class Comments(Table):
-    """Their events have the version of their thread. A deleted or hidden one is named only while the log has its text."""
+    """Republishes the texts, with their thread's version. A deletion is published only while the log still has the text."""
 
     models = (Comment,)
     types = frozenset({types.CREATED, types.UPDATED, types.DELETED})
@@ -51,7 +55,7 @@ class Comments(Table):
         articles = {key: int(in_log.parts[TEXT].keep["article_id"]) for key, in_log in logged.items() if in_log.parts}
         articles |= dict(Comment.objects.filter(id__in=logged).values_list("id", "article_id"))
         threads = _lock_threads(set(articles.values()))
-        # Read now that the locks are ours.
+        # Read the comments only now that their threads are locked.
         shown = Comment.objects.filter(deleted=False, hidden_reason="").in_bulk(articles)
         for comment_id, article_id in sorted(articles.items()):
             in_log, thread = logged[comment_id], threads[article_id]
@@ -63,7 +67,7 @@ class Comments(Table):
 
 
 def _lock_threads(article_ids: Collection[int]) -> dict[int, Thread]:
-    """A thread that only the log has is made: its version must go on above the log's."""
+    """Lock and return the threads. One that only the log has is created, because its version must continue above the log's."""
     missing = set(article_ids) - set(Thread.objects.filter(pk__in=article_ids).values_list("pk", flat=True))
     Thread.objects.bulk_create([Thread(article_id=article_id) for article_id in sorted(missing)], ignore_conflicts=True)
     return {thread.article_id: thread for thread in Thread.objects.select_for_update().filter(pk__in=article_ids).order_by("pk")}

@@ -1,4 +1,4 @@
-"""Reading."""
+"""The queries that read comments. In thread order, which sorts by `path`, each comment is followed by its replies."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime
@@ -12,14 +12,14 @@ from servicekit.rest.problems import NotFound
 
 from comment.models import Comment, Thread
 
-# Those of up to 100 articles whose comments may be read.
+# Takes up to 100 article ids, and returns those whose comments the caller may read.
 Readable = Callable[[Iterable[int]], set[int]]
-# How many batches of a writer's comments one request looks through.
+# How many batches of a writer's comments one request scans at most.
 BATCHES_MAX = 5
 
 
 def comment_get(comment_id: int) -> Comment:
-    """Raises NotFound if there is no such comment."""
+    """Return the comment. Raises NotFound if there is none."""
     comment = Comment.objects.filter(id=comment_id).first()
     if comment is None:
         raise NotFound(f"comment not found: {comment_id}")
@@ -27,23 +27,23 @@ def comment_get(comment_id: int) -> Comment:
 
 
 def may_read(comment: Comment, reader: Caller | None) -> bool:
-    """The text of a hidden comment is for its author and staff."""
+    """Whether `reader` may see the comment's text. Only its author and staff may see a hidden one."""
     return not comment.hidden_reason or (reader is not None and (reader.is_staff or reader.id == comment.writer_id))
 
 
 def require_all_of(writer_id: int, by: Caller) -> None:
-    """PermissionDenied unless the caller is this writer, or staff."""
+    """Raise PermissionDenied unless the caller may access all comments of this writer: only the writer and staff may."""
     if by.id != writer_id and not by.is_staff:
         raise PermissionDenied(f"only user {writer_id} and staff may read or remove all comments of that user")
 
 
 def comments_by_id(comment_ids: Sequence[int]) -> list[Comment]:
-    """Those of them that exist and are not deleted, in any order."""
+    """Return the comments with these ids that are not deleted, in no particular order."""
     return list(Comment.objects.filter(id__in=comment_ids, deleted=False))
 
 
 def comment_list(*, article_id: int, after_path: str | None, limit: int) -> list[Comment]:
-    """In thread order, those behind `after_path`."""
+    """Return a page of an article's comments in thread order, starting after `after_path`."""
     found = Comment.objects.filter(article_id=article_id)
     if after_path is not None:
         found = found.filter(path__gt=after_path)
@@ -51,7 +51,7 @@ def comment_list(*, article_id: int, after_path: str | None, limit: int) -> list
 
 
 def comments_by(*, writer_id: int, before_id: int | None, limit: int, containing: str = "") -> list[Comment]:
-    """Those of a writer that are not deleted, newest first, those with an id below `before_id`."""
+    """Return a page of a writer's comments that are not deleted, newest first, with ids below `before_id`."""
     found = Comment.objects.filter(writer_id=writer_id, deleted=False)
     if containing:
         found = found.filter(content__contains=containing)
@@ -63,7 +63,7 @@ def comments_by(*, writer_id: int, before_id: int | None, limit: int, containing
 def readable_comments_by(
     *, writer_id: int, before_id: int | None, size: int, readable: Readable, reader: Caller | None = None, containing: str = ""
 ) -> tuple[list[Comment], int | None]:
-    """A page of `comments_by` without what is withheld, and the id before which the next begins, if there may be one."""
+    """Return a page of `comments_by` without unreadable comments, and the `before_id` of the next page, if there may be one."""
     shown: list[Comment] = []
     for _ in range(BATCHES_MAX):
         batch = comments_by(writer_id=writer_id, before_id=before_id, limit=PAGE_SIZE_MAX, containing=containing)
@@ -78,12 +78,12 @@ def readable_comments_by(
 
 
 def last_comment_id(article_id: int) -> int | None:
-    """Of the last one in thread order."""
+    """Return the id of the article's last comment in thread order, or None."""
     return Comment.objects.filter(article_id=article_id).order_by("-path").values_list("id", flat=True).first()
 
 
 def first_comment_since(article_id: int, since: datetime, *, after_path: str | None, reader: Caller | None) -> Comment | None:
-    """The first in thread order, behind `after_path`, that everybody can read and another than the reader wrote after `since`."""
+    """Return the first visible comment in thread order after `after_path` that somebody else wrote after `since`."""
     found = Comment.objects.filter(article_id=article_id, created_at__gt=since, deleted=False, hidden_reason="")
     if after_path is not None:
         found = found.filter(path__gt=after_path)
@@ -91,7 +91,7 @@ def first_comment_since(article_id: int, since: datetime, *, after_path: str | N
 
 
 def counts_by_writer(since: Mapping[int, datetime], *, limit: int) -> list[tuple[int, int, int]]:
-    """Article, writer, and how many comments that everybody can read they wrote after the time that `since` has for it."""
+    """Return (article id, writer id, count) of the visible comments written after each article's time in `since`."""
     if not since:
         return []
     is_new = Q(*(Q(article_id=article_id, created_at__gt=at) for article_id, at in since.items()), _connector=Q.OR)
@@ -100,23 +100,23 @@ def counts_by_writer(since: Mapping[int, datetime], *, limit: int) -> list[tuple
 
 
 def path_before_page_of(comment: Comment, page_size: int) -> str | None:
-    """The path behind which the page begins that has this comment on it; None for the first page."""
+    """Return the cursor (a path) of the page that has this comment, or None for the first page."""
     before = Comment.objects.filter(article_id=comment.article_id, path__lt=comment.path).order_by("path")
     begin = before.count() // page_size * page_size
     return None if begin == 0 else before.values_list("path", flat=True)[begin - 1]
 
 
 def thread_get(article_id: int) -> Thread:
-    """An article without comments, known or not, has an empty thread."""
+    """Return the article's thread, or an unsaved empty one if it has never had a comment."""
     return Thread.objects.filter(article_id=article_id).first() or Thread(article_id=article_id)
 
 
 def thread_state(article_id: int) -> str:
-    """Another text after each change of an article's comments. With a time, since versions come again after a restore."""
+    """Return a string for ETags that changes with the comments. It includes a time, because versions repeat after a restore."""
     return str(rows("SELECT comment_version, last_comment_at FROM thread WHERE article_id = %s", article_id))
 
 
 def threads_get(article_ids: Sequence[int]) -> list[Thread]:
-    """As `thread_get`, for several articles."""
+    """Return the result of `thread_get` for each of the articles, in one query."""
     found = Thread.objects.in_bulk(article_ids)
     return [found.get(article_id) or Thread(article_id=article_id) for article_id in article_ids]

@@ -1,4 +1,4 @@
-"""Writing: each function is one transaction of rows and their event. Business rules live here, HTTP does not."""
+"""The business rules for writing comments. Each change is one transaction that also saves its event (transactional outbox)."""
 
 from board_events.fields import COMMENT_TEXTS
 from board_rules.decisions import log
@@ -17,7 +17,7 @@ from comment.selectors import comment_get
 
 
 class VersionChanged(Exception):
-    """The caller has changed a comment that was changed elsewhere meanwhile."""
+    """An edit was based on an older version of the comment (optimistic locking). `comment` is the current one."""
 
     def __init__(self, comment: Comment) -> None:
         super().__init__(f"comment {comment.id} has version {comment.version} now")
@@ -33,7 +33,7 @@ def comment_create(
     request_key: str | None = None,
     by: Caller | None = None,
 ) -> Comment:
-    """A new comment or reply, or the one that a request with this key created before. The article need not be known here.
+    """Create a comment or a reply. A repeated `request_key` (the Idempotency-Key) returns the earlier comment instead.
 
     Raises FieldConflict if the parent cannot be replied to, and Throttled if the caller `by` has reached a posting limit.
     """
@@ -44,7 +44,7 @@ def comment_create(
         if before is not None:
             return before
         thread = thread_for_update(article_id)
-        # Under the lock, so that the times of a thread's events are in the order of its versions.
+        # The time is taken under the lock, so that the times of a thread's events are in the order of its versions.
         time = now()
         parent = _parent(article_id, parent_id) if parent_id is not None else None
         if by is not None:
@@ -65,9 +65,9 @@ def comment_create(
 
 
 def comment_update(*, comment_id: int, content: str, by: Caller, version: int | None = None) -> Comment:
-    """Change the text of a comment, by its author; only in this version when one is given. The same text changes nothing.
+    """Replace the text of a comment. `version` is the version that the author was editing. An unchanged text is ignored.
 
-    Raises NotFound, PermissionDenied for anybody else, and VersionChanged if the comment has another version by now.
+    Raises NotFound, PermissionDenied if the caller is not the author, and VersionChanged if `version` is not the current one.
     """
     with unit_of_work():
         thread, comment = comment_for_update(comment_id)
@@ -97,11 +97,11 @@ def comment_delete(*, comment_id: int, by: Caller, reason: str = "") -> None:
             decision_record(decision)
 
 
-# Steps of a transaction.
+# The functions below are steps of a transaction. The caller has opened a `unit_of_work`.
 
 
 def decision_record(decision: Decision) -> None:
-    """Log a decision of staff, in the transaction that carries it out."""
+    """Save an entry of the moderation log and publish it, in the transaction that carries the decision out."""
     decision.save(force_insert=True)
     publish(events.decided(decision), time=decision.created_at)
 
@@ -123,14 +123,13 @@ def erase(comment: Comment, thread: Thread) -> None:
 
 
 def _find_undeleted(comment_id: int) -> Comment | None:
-    """The comment unless it was deleted, be it that its tombstone is there."""
     return Comment.objects.filter(id=comment_id, deleted=False).first()
 
 
 def comment_for_update(comment_id: int) -> tuple[Thread, Comment]:
     """Lock a comment's thread until the transaction ends, and return both. Raises NotFound if the comment is deleted."""
     thread = thread_for_update(comment_get(comment_id).article_id)
-    # Read again: another may have deleted it before the lock was ours.
+    # Read again, because another transaction may have deleted the comment before the lock was acquired.
     comment = _find_undeleted(comment_id)
     if comment is None:
         raise NotFound(f"comment not found: {comment_id}")
@@ -138,7 +137,7 @@ def comment_for_update(comment_id: int) -> tuple[Thread, Comment]:
 
 
 def thread_for_update(article_id: int) -> Thread:
-    """The article's thread, made when it is new, locked until the end of the transaction."""
+    """Return the article's thread, creating it if necessary, and lock it until the transaction ends."""
     Thread.objects.bulk_create([Thread(article_id=article_id)], ignore_conflicts=True)
     return Thread.objects.select_for_update().get(article_id=article_id)
 
@@ -157,7 +156,7 @@ def _parent(article_id: int, parent_id: int) -> Comment:
 
 
 def _remove_placeholders(comment: Comment) -> None:
-    """Remove the tombstone, and those above it, as far as no reply is left below."""
+    """Delete the row of a deleted comment that has no replies, and then likewise those of its deleted ancestors."""
     current: Comment | None = comment
     while current is not None and current.deleted and not current.children.exists():
         parent = current.parent

@@ -6,12 +6,12 @@ from servicekit.settings import *
 SERVICE = "comment"
 INSTALLED_APPS = [*COMMON_APPS, "servicekit.ids", "servicekit.outbox", "board_rules.decisions", "board_rules.posting", "comment"]
 DATABASES = {"default": environment.database()}
-# A topic that the broker creates by itself has too few partitions, and deletes old events.
+# The board creates its topics itself. One that the broker created by default would have too few partitions, and expire events.
 OUTBOX_CREATES_TOPICS = False
-# The pages share a post among a crowd of readers until it changes.
+# Note each change in Valkey. The web service caches a much-read post for a second, and bypasses that cache after a change.
 OUTBOX_NOTES_CHANGES = True
 REPUBLISH = "comment.republishing.PUBLISHER"
-# A day begins at midnight here.
+# The time zone in which a day begins, for the comments of an article's first day.
 BOARD_ZONE = environment.zone("BOARD_ZONE", "Asia/Seoul")
 ARTICLE_URL = environment.url("ARTICLE_URL", ("http", "https"), "http://127.0.0.1:8001")
 READ_VIEW_URL = environment.url("READ_VIEW_URL", ("http", "https"), "http://127.0.0.1:8004")

@@ -1,4 +1,4 @@
-"""Paths of the comment service."""
+"""The URL patterns of the comment service. `declare` sets who may use a route, and the converter `id` accepts a 64-bit id."""
 
 from board_rules.decisions.api import DecisionsView
 from board_rules.reading.routes import Rule, declare, may_read_post

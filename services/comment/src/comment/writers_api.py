@@ -1,4 +1,4 @@
-"""The REST API for the comments of one person."""
+"""The REST API that lists and removes the comments of one person."""
 
 from board_rules.decisions.api import ReasonInput, RemovalOutput
 from board_rules.reading.routes import scope_of
@@ -29,8 +29,6 @@ class WriterQuery(PageQuery):
 
 
 class CommentsView(APIView):
-    """What a person wrote."""
-
     @extend_schema(operation_id="writers_comments_list", parameters=[WriterQuery], responses=CommentListOutput)
     def get(self, request: Request, writer_id: int) -> Response:
         """The comments of a person that are not deleted, and that the caller may read, newest first."""

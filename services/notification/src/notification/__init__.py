@@ -1,4 +1,4 @@
-"""The notification service: what members are told of comments, replies, mentions and the decisions of staff."""
+"""The notification service. It notifies members of comments, replies, mentions, new posts and the decisions of staff."""
 
 from tinykraft_wire import aliases
 

@@ -1,4 +1,8 @@
-"""The REST API: shapes in, shapes out. No business rules. Everything is the caller's own."""
+"""The REST API with which members read their own notifications, and follow, mute and block: DRF serializers and views.
+
+A notification's cause is the article, comment or decision behind it. It is seen once it was listed, and read once it was opened.
+An entry groups ("folds") the notifications of one kind about one article. The rules are in `services` and `selectors`.
+"""
 
 from collections.abc import Sequence
 from typing import Any
@@ -38,21 +42,21 @@ class NotificationOutput(ArticleOutput):
     kind = serializers.ChoiceField(Kind.values)
     created_at = TimeField(help_text="The time of its cause.")
     comment_id = IdField(allow_null=True, help_text="Null if it is about the article itself.")
-    actor_id = IdField(allow_null=True, help_text="Who wrote the cause; null for a decision.")
+    actor_id = IdField(allow_null=True, help_text="The writer of the article or comment; null for a decision.")
     excerpt = serializers.CharField(
         allow_null=True, help_text="The beginning of the comment, in Markdown; empty if it cannot be read; null while `delayed`."
     )
     action = serializers.CharField(help_text="Of a decision, as in the log of decisions; else empty.")
     reason = serializers.CharField(help_text="Of a decision; else empty.")
     seen = serializers.BooleanField(help_text="Whether it was in a list that the caller opened.")
-    read = serializers.BooleanField(help_text="Whether the caller followed it.")
+    read = serializers.BooleanField(help_text="Whether the caller has opened it.")
 
 
 class EntryOutput(NotificationOutput):
-    """The newest of some notifications of one kind about one article."""
+    """A group of notifications of one kind about one article. The inherited fields are those of the newest."""
 
     cause = serializers.CharField(help_text="The key of what happened, such as `comment:17`.")
-    count = serializers.IntegerField(help_text="How many are folded into it.")
+    count = serializers.IntegerField(help_text="The number of notifications in the group.")
     actor_count = serializers.IntegerField(help_text="How many people wrote them.")
     first_comment_id = IdField(allow_null=True, help_text="The `comment_id` of the earliest.")
 
@@ -66,7 +70,7 @@ class CountsOutput(serializers.Serializer[Any]):
 class EntryListOutput(CountsOutput):
     items = EntryOutput(many=True)
     next_cursor = serializers.CharField(allow_null=True)
-    delayed = serializers.BooleanField(help_text="Whether events may be waiting in the log, a deletion among them.")
+    delayed = serializers.BooleanField(help_text="Whether the worker lags, and so may have missed a deletion.")
 
 
 class CauseListOutput(serializers.Serializer[Any]):
@@ -174,7 +178,7 @@ class OwnView(APIView):
     permission_classes = (IsAuthenticated,)
 
     def respond(self, output: type[serializers.Serializer[Any]], body: Json) -> Response:
-        """Build a response with titles or excerpts. They are null while a deletion may be waiting in the log."""
+        """Build a response without private titles and excerpts. All are null while the worker lags and may miss a deletion."""
         body["delayed"], items = badges.is_delayed(), body.get("items", [body])
         readable = scope_of(self.request).readable(item["article_id"] for item in items if item["article_id"])
         for item in items:
@@ -186,14 +190,12 @@ class OwnView(APIView):
 
 
 class NotificationsView(OwnView):
-    """The list as a member reads it."""
-
     @extend_schema(operation_id="notifications_list", parameters=[EntryQuery], responses=EntryListOutput)
     def get(self, request: Request) -> Response:
-        """Unread ones first, then the newest. Those of one kind about one article are folded. It marks nothing as seen."""
+        """List the caller's notifications, grouped by article and kind: unread first, then newest. Nothing is marked as seen."""
         query, member_id = query_of(request, EntryQuery), caller_of(request).id
         readable = _readable(request)
-        # First: `up_to` must not cover one that comes after the list was read.
+        # Count first, so that `up_to` does not cover a notification that arrives after the list was read.
         counts = selectors.counts(member_id, readable)
         found = selectors.entries(member_id, after=query["cursor"], limit=query["page_size"] + 1, only=readable)
         entries, next_cursor = page(found, query["page_size"], lambda entry: entry.position)
@@ -202,11 +204,9 @@ class NotificationsView(OwnView):
 
 
 class CausesView(OwnView):
-    """All that is kept for a member."""
-
     @extend_schema(operation_id="notifications_all", parameters=[IdQuery], responses=CauseListOutput)
     def get(self, request: Request) -> Response:
-        """One for each cause except the staff's queues, the last one first; also those that a mute or a block hides."""
+        """List notifications ungrouped, newest first, including muted and blocked ones. Reports and applicants are left out."""
         query, member_id = query_of(request, IdQuery), caller_of(request).id
         found = selectors.causes(member_id, before_id=query["cursor"], limit=query["page_size"] + 1, only=_readable(request))
         items, next_cursor = page(found, query["page_size"], lambda notification: str(notification.id))
@@ -216,7 +216,7 @@ class CausesView(OwnView):
 class CountsView(OwnView):
     @extend_schema(responses=CountsOutput)
     def get(self, request: Request) -> Response:
-        """How many notifications are unseen, and how many unread."""
+        """Return the numbers of unseen and of unread notifications."""
         return Response(CountsOutput(selectors.counts(caller_of(request).id, _readable(request))).data)
 
 
@@ -225,7 +225,7 @@ class MarkView(OwnView):
 
     @extend_schema(request=MarkInput, responses=CountsOutput)
     def post(self, request: Request) -> Response:
-        """Mark all notifications, up to an id. What is read is seen as well."""
+        """Mark all notifications up to an id as seen, or as read. Marking as read also marks as seen."""
         member_id = caller_of(request).id
         services.mark(member_id, as_read=self.as_read, only=_readable(request), **body_of(request, MarkInput))
         return Response(CountsOutput(selectors.counts(member_id, _readable(request))).data)
@@ -234,7 +234,7 @@ class MarkView(OwnView):
 class ReadView(OwnView):
     @extend_schema(operation_id="notification_read", request=None, responses=EntryOutput)
     def put(self, request: Request, notification_id: int) -> Response:
-        """Mark a notification as read, with the earlier ones that are folded into it."""
+        """Mark a notification as read, together with the earlier ones of its group."""
         member_id = caller_of(request).id
         (entry,) = _entries(member_id, [services.read(member_id, notification_id, _readable(request))])
         return self.respond(EntryOutput, entry | {"seen": True, "read": True})
@@ -253,7 +253,7 @@ class MutesView(OwnView):
 
 
 class MuteView(OwnView):
-    """Whether the caller hears of an article."""
+    """Whether the caller has muted an article."""
 
     @extend_schema(responses=ArticleOutput)
     def get(self, request: Request, article_id: int) -> Response:
@@ -263,13 +263,13 @@ class MuteView(OwnView):
 
     @extend_schema(request=None, responses=ArticleOutput)
     def put(self, request: Request, article_id: int) -> Response:
-        """Mute its comments, replies and mentions from now on; decisions of staff still come. 409 when too many are muted."""
+        """Mute new comments, replies and mentions. Decisions of staff are still delivered. 409 when too many are muted."""
         services.mute_set(caller_of(request).id, article_id, is_muted=True)
         return self.get(request, article_id)
 
     @extend_schema(responses={200: ArticleOutput})
     def delete(self, request: Request, article_id: int) -> Response:
-        """Unmute it. What was written meanwhile is not made up for."""
+        """Unmute the article. What was written while it was muted causes no notifications."""
         services.mute_set(caller_of(request).id, article_id, is_muted=False)
         return self.get(request, article_id)
 
@@ -277,7 +277,7 @@ class MuteView(OwnView):
 class BlocksView(OwnView):
     @extend_schema(request=BlocksInput, responses={204: None})
     def put(self, request: Request) -> Response:
-        """Say whom the caller has blocked. The pages do that after each change, and replace what a program has said."""
+        """Replace the caller's list of blocked users. The web service overwrites this list after each change on its pages."""
         services.blocks_set(caller_of(request).id, set(body_of(request, BlocksInput)["user_ids"]))
         return Response(status=204)
 
@@ -294,7 +294,7 @@ class ThreadReadView(OwnView):
 class SelectionView(OwnView):
     @extend_schema(operation_id="notifications_select", request=SelectionInput, responses=EntryListOutput)
     def post(self, request: Request) -> Response:
-        """The content of a mail: the newest entries of those causes that are unread and readable now. It changes nothing."""
+        """Return the entries for a mail: those of the given causes that are still unread and readable. Nothing is changed."""
         member_id, body = caller_of(request).id, body_of(request, SelectionInput)
         only = _readable(request, Q(cause__in=body["causes"], is_read=False))
         if body["folded"]:
@@ -322,7 +322,7 @@ class FollowsView(OwnView):
 
 
 class FollowView(OwnView):
-    """Whether the caller hears of all comments of an article, or of all new posts of a board."""
+    """Whether the caller follows an article (all of its comments) or a board (all of its new posts)."""
 
     kind = ARTICLE
 
@@ -332,13 +332,13 @@ class FollowView(OwnView):
 
     @extend_schema(request=None, responses=FollowingOutput)
     def put(self, request: Request, subject_id: int) -> Response:
-        """Follow it from now on. 409 when too many are followed."""
+        """Follow the article or board from now on. 409 when too many are followed."""
         services.follow_set(caller_of(request).id, self.kind, subject_id, is_following=True)
         return self.get(request, subject_id)
 
     @extend_schema(responses={200: FollowingOutput})
     def delete(self, request: Request, subject_id: int) -> Response:
-        """Stop following it. Replies and mentions still come."""
+        """Stop following the article or board. Replies and mentions are still delivered."""
         services.follow_set(caller_of(request).id, self.kind, subject_id, is_following=False)
         return self.get(request, subject_id)
 
@@ -354,6 +354,6 @@ class NoticeView(APIView):
 
     @extend_schema(request=None, responses=NoticeOutput)
     def put(self, request: Request, article_id: int) -> Response:
-        """Notify all members who may read it and have not been told. 409 if it is hidden, deleted or not known here yet."""
+        """Notify all members who may read the article and were not notified yet. 409 if it is hidden, deleted or unknown."""
         services.announce_notice(caller_of(request).id, article_id)
         return self.get(request, article_id)

@@ -1,4 +1,4 @@
-"""The Django app."""
+"""The Django app of the notification service, with the background components that its worker process runs."""
 
 from django.apps import AppConfig
 

@@ -1,7 +1,8 @@
-"""A component of the worker: it keeps the counts in Valkey up to date, says there whether the consumer is, and removes old rows.
+"""A background thread of the worker that updates the badges (each member's count of unseen notifications) in Valkey.
 
-All counts are compared whenever some may have been missed: at the start, after a failure, and when Valkey has lost its keys.
-So they are when the reading policy has changed. That goes a batch at a time, between the counts that events change.
+It also sends a heartbeat that reports whether the Kafka consumer lags, and deletes expired rows. All badges are compared with the
+database whenever an update may have been missed: at startup, after a failure, after Valkey has lost its keys, and after a change
+of the reading policy (who may read which board). That runs in batches, so it does not delay the updates for new events.
 """
 
 import logging
@@ -28,19 +29,16 @@ log = logging.getLogger(__name__)
 HEARTBEAT_SECONDS = 5.0
 ALIVE_SECONDS = 12
 RETRY_SECONDS = 1.0
-# A consumer is behind with more records than this before it in a partition, or when it says nothing for so long.
+# The consumer counts as behind if a partition's lag exceeds LAG_MAX records, or if it reports no progress for this long.
 LAG_MAX, PROGRESS_TIMEOUT_SECONDS = 200, 20.0
-# Changes that come faster are announced together.
+# The pause after an update, so that a burst of changes is published as one batch.
 PAUSE_SECONDS = 0.1
-# For what changes without a word: old rows are removed, and Valkey may lose its last second.
+# The interval of the full comparison. It catches changes without an event: rows expire, and Valkey may lose its last second.
 COMPARE_SECONDS = 600.0
 
 
 class BadgeUpdater:
-    """The worker's component that updates the members' counts in Valkey, and removes old rows.
-
-    Notifications are stored without Valkey, so trouble with it is only a warning.
-    """
+    """Publishes changed badges and the heartbeat. Notifications are stored without Valkey, so an outage is only a warning."""
 
     name = "badges"
 
@@ -56,14 +54,14 @@ class BadgeUpdater:
         self._policy_key = ""
 
     def record_consumer_progress(self, progress: Mapping[Partition, Progress], **_: object) -> None:
-        """In the consumer's thread."""
-        # Before its first fetch, the end of a partition is given as the position.
+        """Record whether the consumer is up to date. The signal `progressed` calls this in the consumer's thread."""
+        # Until a partition's first fetch, its end offset is reported as equal to the position, which would look like no lag.
         fetched = {key for key, state in progress.items() if state.is_at_end or state.end > state.position}
         self._fetched = fetched | (self._fetched & progress.keys())
         is_current = all(key in self._fetched and state.end - state.position <= LAG_MAX for key, state in progress.items())
         self._current_at = time.monotonic() if progress and is_current else -math.inf
         if progress.keys() - self._assigned:
-            # The worker that had these partitions may have died between a commit and its announcement.
+            # The previous owner of these partitions may have died after a commit and before updating the badges.
             self._compared_at = -math.inf
         self._assigned = set(progress)
         if self._state() != self._reported_state:

@@ -1,7 +1,7 @@
-"""How many unseen notifications each member has, in Valkey, where services/web follows them without asking this service.
+"""Publishes each member's badge (the count of unseen notifications) in Valkey, where the web service reads it.
 
-Invariant: an older count never replaces a newer one. Whoever announces draws a number first and counts then, so the count with
-the highest number has seen every transaction that was committed before any of them.
+Invariant: an older count never replaces a newer one. A publisher first takes a sequence number and then counts. So the count with
+the highest number includes every transaction that was committed before any of the publishers began.
 """
 
 import logging
@@ -20,21 +20,21 @@ from notification import selectors
 from notification.models import OF_STAFF, Kind, Notification
 
 log = logging.getLogger(__name__)
-# A hash, member id -> count above 0; and the channel that says "MEMBER COUNT" for each change.
+# A hash from member id to count, without zeros, and a pub/sub channel that gets the message "MEMBER COUNT" for each change.
 COUNTS = CHANNEL = "notification:unseen"
 # Likewise a hash and a channel, with a Bloom filter of the posts that have unread notifications: an integer in which the bit
 # `article id % FILTER_BITS` is set for each. A post page asks this service only if its bit is set.
 THREADS, FILTER_BITS = "notification:threads", 509
-# The last number that was drawn, and by member that of their count.
+# The last sequence number that was taken, and a hash from member id to the sequence number of the stored count.
 SEQUENCE, MEMBER_SEQUENCES = "notification:drawn", "notification:numbers"
 # A sorted set of the workers that have partitions, as "STATE WORKER", by the second at which each report expires.
 WORKERS = "notification:workers"
-# Exists while a worker runs: CURRENT, or BEHIND while any of them catches up.
+# This key exists while a worker runs. Its value is CURRENT, or BEHIND while any worker lags.
 ALIVE = "notification:alive"
 CURRENT, BEHIND = b"current", b"behind"
 TIMEOUT_SECONDS = 1.0
 BATCH = 200
-# An update must not cost more for a member who never reads. Beyond BACKLOG unread notifications, the count ends at COUNT_MAX,
+# An update must stay cheap for a member who never reads. Beyond BACKLOG unread notifications, the count is capped at COUNT_MAX,
 # which pages show as "99+", and all bits of the filter are set.
 BACKLOG, COUNT_MAX = 500, 100
 _PUBLISH_COUNTS = """
@@ -65,7 +65,7 @@ return redis.call('SET', KEYS[1], overall, 'EX', seconds, 'GET')
 
 
 class ChangedMembers:
-    """The members whose counts the consumer has changed. Another thread announces them, so no event waits for Valkey."""
+    """The ids of members whose badges need an update. Another thread publishes them, so the consumer never waits for Valkey."""
 
     def __init__(self) -> None:
         self._changed = threading.Condition()
@@ -73,7 +73,7 @@ class ChangedMembers:
         self._is_woken = False
 
     def wake(self) -> None:
-        """Let `take` return without any."""
+        """Make a waiting `take` return, even if no badge has changed."""
         with self._changed:
             self._is_woken = True
             self._changed.notify()
@@ -84,7 +84,7 @@ class ChangedMembers:
             self._changed.notify()
 
     def take(self, timeout_seconds: float) -> set[int]:
-        """As soon as there are any."""
+        """Wait for a change, a call of `wake` or the timeout. Then remove and return all ids."""
         with self._changed:
             self._changed.wait_for(lambda: self._ids or self._is_woken, timeout_seconds)
             taken, self._ids, self._is_woken = self._ids, set(), False
@@ -95,7 +95,7 @@ changed_members = ChangedMembers()
 
 
 def mark_changed(member_id: int) -> None:
-    """In a transaction that may change the member's count."""
+    """Queue an update of the member's badge for when the current transaction commits."""
     transaction.on_commit(partial(changed_members.add, member_id))
 
 
@@ -147,7 +147,7 @@ def publish_all_counts() -> None:
 
 
 def try_to_publish_count(member_id: int) -> None:
-    """The worker announces all counts when Valkey is back."""
+    """Publish one member's count, and only log a failure: the worker corrects all counts when Valkey is back."""
     try:
         publish_counts([member_id])
     except (RedisError, Unavailable) as error:
@@ -155,7 +155,7 @@ def try_to_publish_count(member_id: int) -> None:
 
 
 def report_state(worker: str, state: bytes, seconds: int) -> bool:
-    """Record one worker's state for so long, and derive ALIVE from those of all. Return whether ALIVE existed.
+    """Record one worker's state for `seconds`, and derive ALIVE from the states of all workers. Return whether ALIVE existed.
 
     The state is empty for a worker without partitions. Raises RedisError if Valkey fails.
     """
@@ -163,7 +163,7 @@ def report_state(worker: str, state: bytes, seconds: int) -> bool:
 
 
 def is_delayed() -> bool:
-    """Whether the worker is stopped, or behind the log, or nobody knows."""
+    """Whether notifications may be out of date: no worker runs, a worker lags, or Valkey is down."""
     try:
         return valkey().get(ALIVE) != CURRENT
     except RedisError:

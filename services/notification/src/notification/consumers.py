@@ -1,8 +1,8 @@
-"""What each event means here. The inbox calls these functions, in the transaction that moves the group's position.
+"""The handlers of Kafka events about articles, comments, accounts and moderation decisions.
 
-Invariant: the rows after some events do not depend on their order between partitions, nor on how often each came. A function
-notes what its event says, unless a newer version is known, and `notifying` then makes whatever notifications are missing. The
-inbox's ids alone would not do: a republished event has a new one.
+The inbox (`servicekit.inbox`) calls each handler in the transaction that also stores the consumer's offset. A handler stores the
+event's data, unless a newer version is known, and `notifying` then creates the missing notifications. So the result depends
+neither on the order between partitions nor on duplicates. Event ids cannot ensure that, since a republish changes them.
 """
 
 from collections.abc import Callable
@@ -37,7 +37,7 @@ from notification.models import (
 )
 from notification.notifying import Notifier
 
-# Removing likes, or dismissing reports, is no decision about a text.
+# The moderation actions that concern all texts of a member. Removing likes or dismissing reports notifies nobody.
 ABOUT_ALL_TEXTS = ("remove_articles", "remove_comments")
 Effect = Callable[[Envelope, Notifier], None]
 HANDLERS: dict[str, Handler] = {}
@@ -54,7 +54,7 @@ def _on(*types: str) -> Callable[[Effect], Effect]:
 
 
 def text_key(event: Envelope) -> str:
-    """Of the text that an event of an article or a comment is about."""
+    """Return the key of the `Text` (an article or a comment) that the event is about."""
     return key_of(COMMENT, event.data["comment_id"]) if "comment_id" in event.data else key_of(ARTICLE, event.subject)
 
 
@@ -74,7 +74,7 @@ def text_changed(event: Envelope, notifier: Notifier) -> None:
     if version >= text.version:
         text.version = version
         _update_content(text, event, notifier, is_new=stored is None)
-    # Most of what a purge republishes changes nothing.
+    # A purge republishes every text. Most are unchanged, and need no write.
     if is_writer_new or before != (text.version, text.is_shown, text.excerpt, text.board_id):
         text.save(force_insert=stored is None)
     notifier.sync_notifications(text, is_new=stored is None)
@@ -88,20 +88,20 @@ def text_changed(event: Envelope, notifier: Notifier) -> None:
 
 
 def _is_move(text: Text, event: Envelope) -> bool:
-    """Whether the event shows a known article on another board. One that is moved while hidden arrives when it is restored."""
+    """Whether the event moves a known article to another board. A move while it is hidden counts when it is restored."""
     data = event.data
     if event.type != article.UPDATED or (event.aggregateversion or 0) <= text.version:
         return False
     if text.board_id is not None:
         return text.board_id != int(data["board_id"])
-    # Without the former board: only a move changes a shown article and leaves its time of modification as it was.
+    # The former board is unknown. A move is the only change of a visible article that leaves `modified_at` as it was.
     return text.is_shown and event.republished is None and event.time > datetime.fromisoformat(data["modified_at"])
 
 
 def _update_content(text: Text, event: Envelope, notifier: Notifier, *, is_new: bool) -> None:
     data = event.data
     has_content = "content" in data and not notifier.has_left(text.writer_id)
-    # The article of somebody who has left stays for the comments of others.
+    # The article of a deleted account stays visible, because it has the comments of others.
     text.is_shown = has_content if text.is_comment else "content" in data
     if text.is_shown and not text.is_comment:
         text.board_id = int(data["board_id"])
@@ -116,7 +116,7 @@ def _update_content(text: Text, event: Envelope, notifier: Notifier, *, is_new: 
 
 
 def _resolve_members(found: list[Mention]) -> list[Mention]:
-    """Each means the longest name that somebody had at its time: who signs up later is not meant by older texts."""
+    """Set each mention's `member_id` by the longest matching name. Members who joined after the mention do not match."""
     names = [mentions.names_in(mention.word) for mention in found]
     members = Member.objects.filter(name__in={name for candidates in names for name in candidates}).order_by("joined_at")
     by_name: dict[str, list[Member]] = {}
@@ -177,7 +177,7 @@ def member_left(event: Envelope, notifier: Notifier) -> None:
 
 
 def erase_member(member_id: int) -> None:
-    """All that somebody wrote, was told and chose. Their texts are deleted as well, but those events may come much later."""
+    """Erase the notifications, settings and excerpts of a deleted account. The deletions of its texts may arrive much later."""
     notifications = Notification.objects.filter(Q(recipient_id=member_id) | Q(actor_id=member_id))
     badges.mark_recipients_changed(notifications)
     notifications.delete()

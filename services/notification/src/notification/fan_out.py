@@ -1,8 +1,8 @@
-"""Notifies the followers of a thread or a board, and all members of a notice (ADR 0100).
+"""Fan-out: notifies the followers of a thread or a board, or all members when staff announce a post (a notice). See ADR 0100.
 
-The consumer only stores a `Broadcast`. This component of the worker turns it into notifications in short transactions, and takes
-turns between broadcasts, so that one with many recipients delays neither events nor other broadcasts. Each transaction also
-moves the broadcast's position, so a crash loses and repeats nothing.
+The Kafka consumer only stores a `Broadcast` row. A background thread turns it into notifications in short transactions, and
+serves the broadcasts in turn, so that a large one delays neither events nor other broadcasts. Each transaction also advances the
+broadcast's cursor `after_id`, so a crash loses and repeats nothing.
 """
 
 import threading
@@ -25,7 +25,7 @@ from notification.models import ARTICLE, Broadcast, Kind, Notification, Priority
 
 INTERVAL_SECONDS = 0.5
 RECIPIENTS_PER_TRANSACTION, BROADCASTS_PER_TURN = 200, 20
-# With more recipients than this, the mails wait behind personal ones.
+# The mails of a broadcast with more recipients than this get bulk priority, and wait behind personal ones.
 PERSONAL_MAX = 20
 _FOLLOWS = "SELECT member_id FROM follow WHERE subject = %s AND is_following AND since <= %s"
 _HAS_WRITTEN = 'SELECT writer_id FROM "text" WHERE article_id = %s AND created_at <= %s'
@@ -34,29 +34,29 @@ _HAS_OPTED_OUT = """SELECT member_id FROM follow WHERE subject = %s AND (NOT is_
 
 
 def start_broadcast(broadcast: Broadcast) -> None:
-    """Store a broadcast, unless it has no recipients. Call it in the transaction of its cause."""
+    """Store a broadcast, unless it has no recipients. Call this in the transaction of the event that causes it."""
     if _recipients(broadcast, limit=1, is_for_staff=False):
         broadcast.save()
 
 
 def readable_by_members(article_ids: Collection[int]) -> set[int]:
-    """Return those of the posts that all members may read now. Raises Unavailable in doubt."""
+    """Return the ids of the posts that all members may read now. Raises Unavailable if the reading policy is unknown."""
     readable = lease.scope(MEMBERS).readable(article_ids)
     if readable != set(article_ids):
-        # The lease may be older than a move, and nobody asks again for whom a post has been passed over.
+        # The cached policy (the lease) may predate a move of the post, and a skipped recipient is never retried. So refresh it.
         lease.expire()
         readable = lease.scope(MEMBERS).readable(article_ids)
     return readable
 
 
 def has_unnotified_readers(notice: Broadcast, now: datetime) -> bool:
-    """Whether a notice has ended, and more members may read its post than it has reached. Raises Unavailable in doubt."""
+    """Whether a finished notice has missed members who may now read its post. Raises Unavailable if the policy is unknown."""
     if notice.after_id is not None:
         return False
     is_for_staff, repeated = not readable_by_members([notice.article_id]), copy(notice)
     repeated.after_id = 0
     notified_members = Notification.objects.filter(cause=notice.cause).exclude(recipient_id__in=Staff.objects.values("id"))
-    # Those who have joined since then count only while the notice has reached nobody but staff.
+    # Members who joined after the notice count only while it has reached nobody but staff.
     if not is_for_staff and not notified_members.exists():
         repeated.at = now
     return bool(_recipients(repeated, limit=1, is_for_staff=is_for_staff))
@@ -87,7 +87,7 @@ def _advance(broadcast: Broadcast, *, is_for_staff: bool) -> list[int]:
     article, is_notice = key_of(ARTICLE, broadcast.article_id), broadcast.kind == Kind.NOTICE
     with write_lock(), transaction.atomic():
         locking.lock_article(article)
-        # Another worker may have been faster, or a move may have begun the broadcast again.
+        # Another worker may have handled this batch, or a move of the post may have restarted the broadcast.
         stored = where(Broadcast, "cause = %s AND after_id = %s", broadcast.cause, broadcast.after_id)
         if not stored or stored[0].at != broadcast.at:
             return []
@@ -115,7 +115,7 @@ def _advance(broadcast: Broadcast, *, is_for_staff: bool) -> list[int]:
 
 
 class FanOut(Periodic):
-    """The worker's component. It waits while nobody can say who may read a post."""
+    """The background thread that works off the pending broadcasts. It pauses while the reading policy is unknown."""
 
     name = "fan-out"
 
@@ -127,7 +127,7 @@ class FanOut(Periodic):
         if not waiting:
             return False
         if any(broadcast.kind == Kind.NOTICE and broadcast.after_id == 0 for broadcast in waiting):
-            # The lease may not know the post's board yet, and members would use up a notice that they cannot read.
+            # The cached policy may not know the post's board yet, and members would get a notice that they cannot read.
             lease.expire()
         for_members = readable_by_members([broadcast.article_id for broadcast in waiting])
         notified: set[int] = set()

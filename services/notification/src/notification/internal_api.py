@@ -1,4 +1,4 @@
-"""The routes for the worker of services/web. They need the service key."""
+"""The internal REST API through which the web service collects notifications for mail, and sends the list of staff."""
 
 from typing import Any
 

@@ -1,8 +1,8 @@
-"""Lets workers handle events in parallel on PostgreSQL, without one missing what another is adding (ADR 0094).
+"""PostgreSQL advisory locks that let workers handle events in parallel, without missing each other's rows (ADR 0094).
 
-An event of a text reads and writes the rows of one article, so it locks that article. A member who joins or leaves may concern
-any article, so that event waits for all other transactions. A transaction takes all its locks before its first handler runs, and
-in a fixed order, so workers cannot deadlock.
+An event about an article or a comment reads and writes the rows of one article, so it locks that article. A new or deleted
+account may concern any article, so its event waits for all other transactions. A transaction takes all its locks before its first
+handler runs, and in a fixed order, so workers cannot deadlock.
 """
 
 from collections.abc import Sequence

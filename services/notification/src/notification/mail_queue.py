@@ -1,6 +1,6 @@
-"""The notifications that services/web has yet to collect for mail.
+"""The queue of notifications that the web service has yet to collect and send by mail.
 
-Web tries each of them once. So one whose recipient cannot read the post is withheld here, until a move may have changed that.
+The web service tries each only once. So if the recipient may not read the post, the mail is withheld until the post is moved.
 """
 
 from django.db import transaction
@@ -12,8 +12,8 @@ from notification.models import ARTICLE, Kind, Notification, Priority, Staff, ke
 
 
 def next_batch(size: int) -> tuple[list[Notification], bool]:
-    """Return the next notifications, personal ones first, and whether more may be waiting. Raises Unavailable in doubt."""
-    # A comment may arrive before its post, and a mail would have nothing to say until then.
+    """Return a batch, personal mails first, and whether more may wait. Raises Unavailable if the reading policy is unknown."""
+    # A comment's event may arrive before that of its post, whose title the mail needs.
     is_complete = Q(article=None) | Q(article__version__isnull=False)
     queued = Notification.objects.filter(is_complete, mail_priority__isnull=False, mail_priority__gt=Priority.WITHHELD)
     found = list(
@@ -26,7 +26,7 @@ def next_batch(size: int) -> tuple[list[Notification], bool]:
     for post, version in {(row.post, row.version) for row in closed}:
         with write_lock(), transaction.atomic():
             locking.lock_article(key_of(ARTICLE, post))
-            # If a move has arrived since the check, it has found nothing to release. The rows then stay for the next batch.
+            # A move since the check has changed the version, and found nothing to release. The rows then stay for the next batch.
             unchanged = Notification.objects.filter(
                 id__in=[row.id for row in closed if row.post == post], article__version=version
             )

@@ -1,8 +1,8 @@
-"""Rows of the notification service.
+"""The models of the notification service.
 
-`Member`, `Text`, `Mention` and `Decision` are what the log says. A `Notification` follows from them, and keeps what its recipient
-did with it; that, `Follow`, `Mute` and `Block` are in no event. Rows name each other without constraints, because topics are
-read in any order: a comment may come before its article.
+`Member`, `Text`, `Mention` and `Decision` are copies of what Kafka's events contain. A `Notification` is derived from them. Its
+read state, `Follow`, `Mute` and `Block` are in no event, and exist only here. Foreign keys have no database constraints, because
+topics are consumed in any order: a comment may arrive before its article.
 """
 
 from datetime import timedelta
@@ -10,7 +10,7 @@ from typing import TypeVar
 
 from django.db import models
 
-# Older causes have no notification. So one that was removed for its age is not made again by a republish.
+# Notifications are deleted after this time. Older causes create none, so a republished event does not bring one back.
 RETENTION = timedelta(days=90)
 ARTICLE, COMMENT, BOARD = "article", "comment", "board"
 KEY_MAX = 40
@@ -19,17 +19,17 @@ M = TypeVar("M", bound=models.Model)
 
 
 def key_of(kind: str, subject_id: int | str) -> str:
-    """Such as `comment:17`. Each service makes its own ids, so an id alone may name several things."""
+    """Return a key such as `comment:17`. Each service generates its own ids, so an id alone is ambiguous."""
     return f"{kind}:{subject_id}"
 
 
 def where(model: type[M], condition: str, *values: object) -> list[M]:
-    """The rows of a condition in SQL. For what each event looks up: building a query costs the ORM four times as much."""
+    """Return the rows that match a SQL condition. Event handlers use this, because an ORM query costs four times as much."""
     return list(model._default_manager.raw(f'SELECT * FROM "{model._meta.db_table}" WHERE {condition}', values))  # noqa: S608 - callers pass a literal condition
 
 
 class Beginning(models.Model):
-    """One row: when this database was made. What happened before is history."""
+    """A single row with the time when this database was created. Notifications of earlier events are created as already read."""
 
     at = models.DateTimeField()
 
@@ -38,10 +38,10 @@ class Beginning(models.Model):
 
 
 class Member(models.Model):
-    """Somebody who has an account, or had one."""
+    """An account. The row of a deleted account stays, without its name."""
 
     id = models.BigIntegerField(primary_key=True)
-    # As `mentions.fold` spells it; empty once they have left.
+    # Normalized by `mentions.fold`; empty after the account was deleted.
     name = models.CharField(max_length=NAME_MAX, db_index=True)
     joined_at = models.DateTimeField(null=True)
     version = models.PositiveBigIntegerField()
@@ -59,13 +59,13 @@ class Text(models.Model):
 
     key = models.CharField(max_length=KEY_MAX, primary_key=True)
     article_id = models.BigIntegerField(db_index=True)
-    # Of the last event that was taken.
+    # The version of the newest event that was applied.
     version = models.PositiveBigIntegerField(default=0)
     # Neither deleted nor hidden.
     is_shown = models.BooleanField(default=False)
     # An article's title, the beginning of a comment; empty unless it is shown.
     excerpt = models.TextField(default="")
-    # Null while only events are known that do not say them.
+    # These two are null until an event arrives that has them. Deletions and the edits of comments do not.
     writer_id = models.BigIntegerField(null=True, db_index=True)
     created_at = models.DateTimeField(null=True)
     # The key of the comment that it replies to.
@@ -87,11 +87,11 @@ class Text(models.Model):
 
 
 class Mention(models.Model):
-    """A word behind an `@` in a text that is shown. It is kept also when it names nobody: that account's event may be late."""
+    """A word after an `@` in a visible text. It is kept even if it matches no member, because the account's event may be late."""
 
     text = models.ForeignKey(Text, models.DO_NOTHING, db_constraint=False, related_name="mentions")
     word = models.CharField(max_length=NAME_MAX)
-    # When the text was written, or edited to have it.
+    # When the text was written, or when an edit added the word.
     at = models.DateTimeField(db_index=True)
     member_id = models.BigIntegerField(null=True)
 
@@ -100,7 +100,7 @@ class Mention(models.Model):
 
 
 class Decision(models.Model):
-    """What staff decided about a text. It waits here until the writer of that is known."""
+    """A moderation decision that arrived before its text. It is stored until the writer of the text is known."""
 
     # The type of its event, and its id.
     key = models.CharField(max_length=KEY_MAX, primary_key=True)
@@ -128,21 +128,21 @@ class Kind(models.TextChoices):
     APPLICANT = "applicant"
 
 
-# These are the staff's shared queues, and concern no post.
+# The kinds that only staff receive. They concern no post.
 OF_STAFF = (Kind.REPORT, Kind.APPLICANT)
 
 
 class Priority(models.IntegerChoices):
-    """The order in which notifications are handed over for mail."""
+    """The order in which the web service collects notifications for mail."""
 
-    # The recipient could not read the post. It is handed over only after that has been moved.
+    # The recipient may not read the post, so the mail is held back until the post is moved.
     WITHHELD = 0
     PERSONAL = 1
     BULK = 2
 
 
 class Notification(models.Model):
-    """One member is told of one cause. Whether it is shown depends on other rows: see `selectors.shown`."""
+    """One member's notification of one cause. Whether it is visible also depends on other rows: see `selectors.shown`."""
 
     recipient_id = models.BigIntegerField()
     # The key of a text or a decision.
@@ -151,16 +151,16 @@ class Notification(models.Model):
     at = models.DateTimeField(db_index=True)
     # Who wrote the cause; null for a decision.
     actor_id = models.BigIntegerField(null=True, db_index=True)
-    # What it is about, and the article on whose page that is. Null for a decision about all texts of the recipient.
+    # The text that it is about, and that text's article. Both are null for a decision about all texts of the recipient.
     text = models.ForeignKey(Text, models.DO_NOTHING, db_constraint=False, null=True, db_index=False, related_name="+")
     article = models.ForeignKey(Text, models.DO_NOTHING, db_constraint=False, null=True, related_name="+")
     action = models.TextField(default="")
     reason = models.TextField(default="")
-    # An edit took the name out again. The row stays, so that putting it back tells nobody twice.
+    # An edit has removed the mention. The row stays, so that adding the mention again does not notify twice.
     is_withdrawn = models.BooleanField(default=False)
-    # It came while its article was muted.
+    # The cause was written while the recipient had muted the article.
     is_muted = models.BooleanField(default=False)
-    # It was in a list that the recipient opened; they followed it. What is read is seen as well.
+    # Seen: it was in a list that the recipient opened. Read: the recipient opened it. A read one is also seen.
     is_seen = models.BooleanField(default=False)
     is_read = models.BooleanField(default=False)
     # Set until services/web has collected it for mail.
@@ -180,7 +180,7 @@ class Notification(models.Model):
 
 
 class Mute(models.Model):
-    """A member wants to hear nothing of what is written below an article."""
+    """A member has turned off the notifications of an article's comments, replies and mentions."""
 
     member_id = models.BigIntegerField()
     article_id = models.BigIntegerField()
@@ -192,7 +192,7 @@ class Mute(models.Model):
 
 
 class Block(models.Model):
-    """A member has blocked somebody. services/web owns that, and tells it here."""
+    """A member has blocked another one. This is a copy of the web service's data, which that sends through the REST API."""
 
     member_id = models.BigIntegerField()
     blocked_id = models.BigIntegerField()
@@ -225,7 +225,7 @@ class Follow(models.Model):
 
 
 class Broadcast(models.Model):
-    """A cause whose recipients `fan_out` has yet to notify. That of a notice stays afterwards, to show that it was sent."""
+    """A pending fan-out: a cause whose recipients are notified in batches. A notice's row stays, to record that it was sent."""
 
     cause = models.CharField(max_length=KEY_MAX, primary_key=True)
     kind = models.CharField(max_length=10, choices=Kind)
@@ -242,7 +242,7 @@ class Broadcast(models.Model):
 
 
 class Staff(models.Model):
-    """A member of staff. services/web sends the list by REST, so that it is current also while the log is not."""
+    """A member of staff. The web service sends the list through the REST API, so it is current even while the consumer lags."""
 
     id = models.BigIntegerField(primary_key=True)
 

@@ -1,7 +1,7 @@
-"""Who is told of what: the notifications that follow from the known texts, mentions and decisions.
+"""Decides who is notified of a text (an article or a comment), a mention or a moderation decision, and creates the rows.
 
-Invariant: a member has at most one notification of a cause, and nothing here makes a seen or read one unread again. So every
-method can be called again whenever something more is known.
+Invariant: a member has at most one notification for each cause, and a seen or read one never becomes unread again. So the methods
+are idempotent, and the event handlers call them again whenever a late event adds information.
 """
 
 from datetime import datetime, timedelta
@@ -32,30 +32,31 @@ from notification.models import (
     where,
 )
 
-# Over all edits of a text, at most this many are told of it.
+# The most members that one text notifies, over all of its edits.
 RECIPIENTS_MAX = 22
-# What is written on this board has its time in its id, give or take the wait for a lock.
+# The id of a text encodes its creation time. If the two differ by more than ID_TOLERANCE (which allows for waiting for a lock),
+# and the text is older than RECENT, it was imported from another site.
 ID_TOLERANCE = timedelta(minutes=1)
 RECENT = timedelta(minutes=10)
 FOLLOWER_KINDS = (Kind.THREAD.value, Kind.POST.value)
 
 
 def make_notifier() -> "Notifier":
-    """Call it in the event's transaction, which must hold the locks of `locking`."""
-    # A worker of release 0.10 or earlier knows no other lock than this row, which it takes exclusively.
+    """Return the notifier for one event. Call this in the event's transaction, which must hold the locks of `locking`."""
+    # A worker of release 0.10 or earlier locks only this row, exclusively. The shared lock excludes it during an upgrade.
     (beginning,) = where(Beginning, "TRUE FOR SHARE" if connection.features.has_select_for_update else "TRUE")
     return Notifier(beginning.at)
 
 
 class Notifier:
-    """The effects of one event. `began_at`: see `Beginning`."""
+    """Creates the notifications of one event. Causes before `began_at`, when the database was created, count as already read."""
 
     def __init__(self, began_at: datetime) -> None:
         self._began_at, self._now = began_at, timezone.now()
         self._members: dict[int, Member | None] = {}
 
     def find_member(self, member_id: int) -> Member | None:
-        """None for a writer without an account, and while its event is on the way."""
+        """Return the member, cached. Returns None for a writer without an account, or if the account's event has not arrived."""
         if member_id not in self._members:
             self._members[member_id] = next(iter(where(Member, "id = %s", member_id)), None)
         return self._members[member_id]
@@ -69,13 +70,13 @@ class Notifier:
         return member is not None and member.has_left
 
     def sync_notifications(self, text: Text, *, is_new: bool = False) -> None:
-        """Make the notifications of a text those that it calls for. `is_new`: it cannot have any yet."""
+        """Create, update or withdraw the text's notifications to match its recipients. With `is_new`, none can exist yet."""
         if text.writer_id is None or self.has_left(text.writer_id):
             return
         wanted = self._recipients(text)
         stored = [] if is_new else where(Notification, "cause = %s AND kind NOT IN (%s, %s)", text.key, *FOLLOWER_KINDS)
         if not is_new and (added := wanted.keys() - {row.recipient_id for row in stored}):
-            # Whoever was notified as a follower keeps that row, with the closer reason.
+            # A member who was already notified as a follower keeps that row, which gets the more specific kind.
             stored += Notification.objects.filter(cause=text.key, recipient_id__in=added)
         for row in stored:
             kind = wanted.pop(row.recipient_id, (None,))[0]
@@ -88,7 +89,7 @@ class Notifier:
             self._create(notification, text, is_imported=at == text.created_at and self._is_imported(text.subject_id, at))
 
     def _recipients(self, text: Text) -> dict[int, tuple[Kind, datetime]]:
-        """By recipient. Who has several reasons is told of one: a reply before a mention, and that before a comment."""
+        """Map each recipient's id to a kind and a time. A reply takes precedence over a mention, and that over a comment."""
         assert text.created_at is not None, "it comes with the writer"
         mentioned: dict[int, datetime] = {}
         for mention in where(Mention, "text_id = %s ORDER BY id", text.key):
@@ -105,7 +106,7 @@ class Notifier:
         return {member_id: reason for member_id, reason in wanted.items() if member_id != text.writer_id}
 
     def notify_followers(self, text: Text, board_id: str) -> None:
-        """Call it once, when a text becomes known. Followers are not told of history."""
+        """Start the broadcast to followers, unless the text is old or imported. Call this once, when the text becomes known."""
         at, writer_id = text.created_at, text.writer_id
         assert at is not None and writer_id is not None
         if at < max(self._began_at, self._now - RETENTION) or self._is_imported(text.subject_id, at) or self.has_left(writer_id):
@@ -118,20 +119,20 @@ class Notifier:
         )
 
     def notify_of_move(self, article: Text, at: datetime) -> None:
-        """Tell those whom an article has not reached yet: the followers of its new board, and those who could not read it."""
+        """After an article's move, notify the followers of its new board, and release the mails that were withheld."""
         assert article.created_at is not None and article.writer_id is not None and article.board_id is not None
         if at < max(self._began_at, self._now - RETENTION):
             return
         withheld = Notification.objects.filter(article=article, mail_priority=Priority.WITHHELD, is_read=False)
-        # For these recipients it happens now, and web mails nothing that is days old.
+        # The time is reset, because the web service does not mail notifications that are days old.
         withheld.update(mail_priority=Priority.PERSONAL, at=at)
-        # The notifications of an older post have been removed, so nobody could say who has been told of it.
+        # The notifications of an older post have expired, so its followers could be notified twice.
         if article.created_at >= self._now - RETENTION and not self.has_left(article.writer_id):
             fields = {"subject": key_of(BOARD, article.board_id), "article_id": article.article_id, "actor_id": article.writer_id}
             fan_out.start_broadcast(Broadcast(cause=article.key, kind=Kind.POST, at=at, **fields))
 
     def sync_dependents(self, text: Text) -> None:
-        """Now that the writer of a text is known: the comments and decisions that came before it."""
+        """Handle the comments, replies and decisions that arrived before this text, now that its writer is known."""
         assert text.writer_id is not None
         dependents = where(Text, "parent = %s", text.key) if text.is_comment else where(Text, "article_id = %s", text.article_id)
         for dependent in sorted(dependents, key=lambda dependent: dependent.created_at or self._now):
@@ -166,5 +167,5 @@ class Notifier:
             badges.mark_changed(notification.recipient_id)
 
     def _is_imported(self, text_id: int, created_at: datetime) -> bool:
-        """No event says so. Its age alone would not do: what waited while this service was stopped is old as well."""
+        """Guess whether a text was imported. Its age alone cannot tell, because events also wait while this service is down."""
         return abs(made_at(text_id) - created_at) > ID_TOLERANCE and created_at < self._now - RECENT

@@ -1,8 +1,8 @@
-"""`manage.py rebuild`: makes the rows agree with the whole log, in place and beside the worker. What members did stays.
+"""`manage.py rebuild`: repairs the rows from Kafka's whole log, in place and while the worker runs. Read marks are kept.
 
-The log is read twice. The first time finds the last version of every text and account; rows that claim a higher one, or that the
-log does not have, are from a history that a restored database has lost. The second time hands the events to the same functions
-as the worker does, which make what is missing. No older version is taken meanwhile, so nothing that was deleted shows again.
+The log is read twice. The first pass finds the last version of every text and account. A row with a higher version, or one that
+the log lacks, stems from changes that were lost when a backup was restored, and is rewound. The second pass gives the events to
+the worker's handlers, which create what is missing. They ignore older versions, so no deleted text becomes visible meanwhile.
 """
 
 import logging
@@ -27,13 +27,13 @@ from notification import badges, consumers, locking, notifying
 from notification.models import Member, Mention, Text
 
 log = logging.getLogger(__name__)
-# Events in one transaction, for which the workers wait.
+# The number of events in one transaction. It is small, because the transaction blocks all workers.
 BATCH = 50
 Versions = dict[str | int, int]
 
 
 class _LogReader:
-    """A projection without positions: see `servicekit.consuming.runner.Projection`."""
+    """Passes each event to a callback. It implements `servicekit.consuming.runner.Projection`, but stores no offsets."""
 
     def __init__(self, handle: Callable[[Envelope], None]) -> None:
         self.store, self._handle = self, handle
@@ -56,9 +56,9 @@ class _LogReader:
 
 
 def rebuild(*, is_republished: bool, progress: Callable[[int, int], None]) -> Rebuilt:
-    """See `servicekit.consuming.rebuild.Rebuild`."""
+    """Run both passes. The setting REBUILD names this function; `servicekit.consuming.rebuild.Rebuild` has its contract."""
     servers, logged, waiting = bootstrap_servers(), Versions(), list[Envelope]()
-    # Before the log is read: whatever the worker has written by now is in it.
+    # Read the versions before the log, so that the log has every event that the worker has applied by now.
     stored = stored_versions()
     try:
         survey = Filling(_LogReader(lambda event: record_version(logged, event)), lambda done, total: progress(done, 2 * total))
@@ -83,7 +83,7 @@ def rebuild(*, is_republished: bool, progress: Callable[[int, int], None]) -> Re
 
 
 def stored_versions() -> Versions:
-    """Texts by their keys, members by their ids."""
+    """Return the version of each text by its key, and of each member by its id."""
     with guarded():
         return dict(
             [*Text.objects.values_list("pk", "version").iterator(), *Member.objects.values_list("pk", "version").iterator()]
@@ -97,9 +97,9 @@ def record_version(logged: Versions, event: Envelope) -> None:
 
 
 def rewind(stored: Versions, logged: Versions, *, forgets_members: bool) -> None:
-    """Let rows that are ahead of the log take its last event. One that the worker has changed since is left alone.
+    """Lower the versions that are ahead of the log, so that its last event applies. Rows that changed since are skipped.
 
-    `forgets_members`: those whom the log lacks. Nothing brings back what they had read, so only a republish may say so.
+    `forgets_members` also erases the members that the log lacks. That cannot be undone, so only a republish may set it.
     """
     for key, version in stored.items():
         if version <= logged.get(key, 0):
@@ -123,7 +123,7 @@ def _rewind_text(key: str, version: int, logged: int | None) -> None:
 
 
 def apply(events: list[Envelope]) -> None:
-    """Take them, and empty the list."""
+    """Run the handlers of these events in batches, and empty the list."""
     for first in range(0, len(events), BATCH):
         with _transaction():
             for event in events[first : first + BATCH]:

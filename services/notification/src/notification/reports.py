@@ -1,4 +1,4 @@
-"""Tells staff of open reports and of accounts that wait for approval. No event says that, so services/web sends both lists."""
+"""Notifies staff of open abuse reports and of accounts that await approval. No event has these, so the web service sends them."""
 
 from collections.abc import Collection
 from datetime import datetime

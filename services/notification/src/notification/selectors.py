@@ -1,4 +1,8 @@
-"""Reading: which notifications a member is shown, and how they are folded."""
+"""The read queries of the notification service: which notifications a member sees, and how they are grouped.
+
+Notifications of one kind about one article are grouped ("folded") into an `Entry`. The parameter `only` is a further filter,
+usually from `readable`. Functions that need the reading policy (who may read which board) raise Unavailable if it is unknown.
+"""
 
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -16,14 +20,14 @@ from notification.models import ARTICLE, OF_STAFF, Block, Broadcast, Follow, Kin
 
 POSITION = "[01]-[0-9]{1,14}-[0-9]{1,18}"
 EVERYTHING = Q()
-# These say nothing of a post's content, so they do not depend on it.
+# These kinds reveal nothing of a post's content, so they are shown even if the post is deleted or private.
 _INDEPENDENT_OF_POST = Q(kind__in=(Kind.DECISION, *OF_STAFF))
 _EPOCH, _MILLISECOND = datetime.fromtimestamp(0, UTC), timedelta(milliseconds=1)
 
 
 @dataclass(frozen=True)
 class Entry:
-    """One line of a member's list. `newest` and `first` are of the `count` notifications in it, by `actors` people."""
+    """One line of a member's list: a group of `count` notifications from `actors` people, with its `newest` and its `first`."""
 
     newest: Notification
     first: Notification
@@ -42,18 +46,18 @@ class Entry:
 
 
 def _existing() -> QuerySet[Notification]:
-    """A decision stays when its text is gone: that is what it tells."""
+    """Return the notifications whose text is still visible. Decisions always count, because they may report its deletion."""
     return Notification.objects.filter(_INDEPENDENT_OF_POST | Q(text__is_shown=True, article__is_shown=True), is_withdrawn=False)
 
 
 def shown() -> QuerySet[Notification]:
-    """Those that their recipients get to see."""
+    """Return the notifications that their recipients see, which excludes muted and blocked ones."""
     is_blocked = Exists(Block.objects.filter(member_id=OuterRef("recipient_id"), blocked_id=OuterRef("actor_id")))
     return _existing().filter(~is_blocked, is_muted=False)
 
 
 def readable(scope: Scope, among: QuerySet[Notification]) -> Q:
-    """Return the condition for those of these notifications that a reader may know of. Raises Unavailable in doubt."""
+    """Return a filter that limits the notifications in `among` to those about posts that the scope may read."""
     condition = EVERYTHING if scope.audience == STAFF else ~Q(kind__in=OF_STAFF)
     if scope.sees_all:
         return condition
@@ -64,7 +68,7 @@ def readable(scope: Scope, among: QuerySet[Notification]) -> Q:
 
 
 def unread(member_ids: Iterable[int] | None = None, only: Q = EVERYTHING) -> QuerySet[Notification]:
-    """Return the unread notifications that these members, or all, may know of. Raises Unavailable in doubt."""
+    """Return the unread notifications that these members, or all members, may see."""
     found = shown().filter(only, is_read=False)
     if member_ids is not None:
         found = found.filter(recipient_id__in=member_ids)
@@ -72,7 +76,7 @@ def unread(member_ids: Iterable[int] | None = None, only: Q = EVERYTHING) -> Que
 
 
 def unseen_counts(member_ids: Iterable[int] | None = None) -> dict[int, int]:
-    """Of these members, or of all; those without any are left out."""
+    """Count the unseen notifications of these members, or of all members. Members without any are left out."""
     return dict(unread(member_ids, Q(is_seen=False)).values_list("recipient_id").annotate(Count("id")))
 
 
@@ -91,13 +95,13 @@ def unseen_count_up_to(member_id: int, limit: int) -> int:
 
 
 def counts(member_id: int, only: Q = EVERYTHING) -> dict[str, int]:
-    """`unseen`, `unread`, and `up_to`, the highest id."""
+    """Return the member's counts `unseen` and `unread`, and the highest id as `up_to`."""
     visible = shown().filter(only, recipient_id=member_id)
     return visible.aggregate(unseen=Count("id", Q(is_seen=False)), unread=Count("id", Q(is_read=False)), up_to=Max("id"))
 
 
 def folded_with(notification: Notification) -> QuerySet[Notification]:
-    """Itself, and the earlier ones that are in one line with it."""
+    """Return the notification and the earlier ones of its group. A decision is never grouped."""
     if notification.kind == Kind.DECISION:
         return Notification.objects.filter(id=notification.id)
     earlier = shown().filter(recipient_id=notification.recipient_id, id__lte=notification.id)
@@ -105,7 +109,7 @@ def folded_with(notification: Notification) -> QuerySet[Notification]:
 
 
 def notification_get(member_id: int, notification_id: int, only: Q = EVERYTHING) -> Notification:
-    """NotFound, also for that of somebody else."""
+    """Return one of the member's notifications. Raises NotFound if it does not exist or belongs to somebody else."""
     found = shown().filter(only, recipient_id=member_id, id=notification_id).select_related("text", "article").first()
     if found is None:
         raise NotFound(f"notification not found: {notification_id}")
@@ -113,12 +117,12 @@ def notification_get(member_id: int, notification_id: int, only: Q = EVERYTHING)
 
 
 def entry_of(notification: Notification) -> Entry:
-    """The line that ends with this one."""
+    """Return the group whose newest notification is this one."""
     return _entries(_folds(folded_with(notification)))[0]
 
 
 def entries(member_id: int, *, after: str | None, limit: int, only: Q = EVERYTHING) -> list[Entry]:
-    """Unread ones first, then the newest; behind this position. Those of one kind about one article are folded."""
+    """Return a page of groups, unread ones first and then the newest. `after` is the `Entry.position` to continue from."""
     found = _folds(shown().filter(only, recipient_id=member_id))
     if after is not None:
         is_read, milliseconds, last_id = map(int, after.split("-"))
@@ -129,7 +133,7 @@ def entries(member_id: int, *, after: str | None, limit: int, only: Q = EVERYTHI
 
 
 def unfolded(member_id: int, *, limit: int, only: Q) -> list[Entry]:
-    """Return an entry for each notification, the earliest first. Beyond `limit`, the posts with the most lose their latest."""
+    """Return an entry for each notification, oldest first. Beyond `limit`, the busiest posts lose their latest ones."""
     place = Window(RowNumber(), partition_by=("article", "kind"), order_by=("at", "id"))
     found = shown().filter(only, recipient_id=member_id).select_related("text", "article").annotate(place=place)
     chosen = found.order_by("place", "-at", "-id")[:limit]
@@ -161,14 +165,14 @@ def _entries(folds: Iterable[dict[str, Any]]) -> list[Entry]:
 
 
 def causes(member_id: int, *, before_id: int | None, limit: int, only: Q = EVERYTHING) -> list[Notification]:
-    """Each by itself, the last one first; also those that a mute or a block keeps from the member."""
+    """Return a page of ungrouped notifications, newest first, including muted and blocked ones."""
     # The staff's shared queues are not part of one member's history.
     found = _existing().filter(only, recipient_id=member_id).exclude(kind__in=OF_STAFF).select_related("text", "article")
     return list((found if before_id is None else found.filter(id__lt=before_id)).order_by("-id")[:limit])
 
 
 def mutes(member_id: int, *, before_id: int | None, limit: int) -> list[Mute]:
-    """Those of the newest articles first, below `before_id`."""
+    """Return a page of the member's mutes, newest article first. `before_id` is an article's id."""
     found = Mute.objects.filter(member_id=member_id)
     return list((found if before_id is None else found.filter(article_id__lt=before_id)).order_by("-article_id")[:limit])
 
@@ -194,7 +198,7 @@ def follows(member_id: int, *, before_id: int | None, limit: int) -> list[Follow
 
 
 def is_announced(article_id: int) -> bool:
-    """Whether a post has been announced at all, to whomever could read it then."""
+    """Whether staff have ever announced the post as a notice."""
     return Broadcast.objects.filter(cause=key_of(Kind.NOTICE, article_id)).exists()
 
 
@@ -203,6 +207,6 @@ def blocked_by(member_id: int) -> set[int]:
 
 
 def articles(article_ids: Iterable[int]) -> dict[int, Text]:
-    """Those of them that are known here."""
+    """Return the stored articles by id. Unknown ids are left out."""
     keys = [key_of(ARTICLE, article_id) for article_id in article_ids]
     return {article.article_id: article for article in Text.objects.filter(key__in=keys)}

@@ -1,4 +1,4 @@
-"""What members do with their notifications. Doing anything twice changes nothing."""
+"""The write operations of the notification service: marking, following, muting, blocking and announcing. All are idempotent."""
 
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
@@ -16,15 +16,15 @@ from notification.models import ARTICLE, BOARD, COMMENT, Block, Broadcast, Follo
 
 MUTES_MAX = 1000
 FOLLOWS_MAX = 5000
-# As services/web has it.
+# The same limit as in the web service.
 BLOCKS_MAX = 200
 
 
 @contextmanager
 def _changing(member_id: int) -> Iterator[None]:
-    """One transaction; the member's badge follows before the response is sent."""
+    """Run the block in a transaction, and then update the member's badge. Raises PermissionDenied for a deleted account."""
     with write_lock(), transaction.atomic():
-        # Their token is valid for a moment longer, and nothing would remove these rows again.
+        # The token of a deleted account stays valid for a moment, and nothing would ever remove the rows that it creates.
         if Member.objects.filter(id=member_id, name="").exists():
             raise PermissionDenied("this account was deleted")
         yield
@@ -32,7 +32,7 @@ def _changing(member_id: int) -> Iterator[None]:
 
 
 def mark(member_id: int, *, up_to: int | None, as_read: bool, only: Q = selectors.EVERYTHING) -> None:
-    """All that are shown become seen, or read. `up_to`: the highest id that the member knows of; later ones stay new."""
+    """Mark visible notifications as seen, or as read. Those with an id above `up_to` arrived later, and stay new."""
     with _changing(member_id):
         found = selectors.shown().filter(only, recipient_id=member_id, **{"is_read" if as_read else "is_seen": False})
         found = found if up_to is None else found.filter(id__lte=up_to)
@@ -40,7 +40,7 @@ def mark(member_id: int, *, up_to: int | None, as_read: bool, only: Q = selector
 
 
 def read(member_id: int, notification_id: int, only: Q = selectors.EVERYTHING) -> selectors.Entry:
-    """This one and those that are folded with it. Returns their line as it was. Raises NotFound if it is gone."""
+    """Mark a notification and its group as read, and return the group as it was before. Raises NotFound if it is gone."""
     with _changing(member_id):
         notification = selectors.notification_get(member_id, notification_id, only)
         entry = selectors.entry_of(notification)
@@ -50,7 +50,7 @@ def read(member_id: int, notification_id: int, only: Q = selectors.EVERYTHING) -
 
 
 def read_thread(member_id: int, article_id: int, comment_ids: Collection[int] | None) -> None:
-    """Mark what is about a post and these comments, or all of them. Decisions stay, because the page does not show them."""
+    """Mark the notifications of a post and these comments (None for all) as read. Decisions stay: the page does not show them."""
     article = key_of(ARTICLE, article_id)
     found = Notification.objects.filter(recipient_id=member_id, article=article, is_read=False).exclude(kind=Kind.DECISION)
     if comment_ids is not None:
@@ -73,7 +73,7 @@ def follow_set(member_id: int, kind: str, subject_id: int, *, is_following: bool
         if is_following and kind == ARTICLE:
             Mute.objects.filter(member_id=member_id, article_id=subject_id).delete()
         mine.filter(subject=subject, is_following=not is_following).delete()
-        # Only who has written in a thread needs a row in order not to follow it.
+        # Writing in a thread follows it automatically, so only then does unfollowing need a row.
         if not is_following and (kind == BOARD or not selectors.has_written_in(member_id, subject_id)):
             return
         if is_following and mine.filter(is_following=True).exclude(subject=subject).count() >= FOLLOWS_MAX:
@@ -85,15 +85,15 @@ def follow_set(member_id: int, kind: str, subject_id: int, *, is_following: bool
 
 
 def has_reached_all(article_id: int) -> bool:
-    """Whether a post has been announced, and has gained no readers since then. Raises Unavailable in doubt."""
+    """Whether a post was announced and has gained no readers since. Raises Unavailable if the reading policy is unknown."""
     notices = Broadcast.objects.filter(cause=key_of(Kind.NOTICE, article_id))
     return selectors.is_announced(article_id) and not any(fan_out.has_unnotified_readers(notice, _now()) for notice in notices)
 
 
 def announce_notice(staff_id: int, article_id: int) -> None:
-    """Notify the members who may read this post, each only once.
+    """Start the broadcast of a post to all members who may read it. Each is notified only once.
 
-    Raises FieldConflict if the post is not known here or not shown, and Unavailable if nobody can say who may read it.
+    Raises FieldConflict if the post is unknown, hidden or deleted, and Unavailable if the reading policy is unknown.
     """
     cause, is_done = key_of(Kind.NOTICE, article_id), has_reached_all(article_id)
     with _changing(staff_id):
@@ -107,7 +107,7 @@ def announce_notice(staff_id: int, article_id: int) -> None:
 
 
 def mute_set(member_id: int, article_id: int, *, is_muted: bool) -> None:
-    """It applies to what is written from now on. FieldConflict when the member has MUTES_MAX."""
+    """Mute or unmute what is written below an article from now on. Raises FieldConflict beyond MUTES_MAX."""
     with _changing(member_id):
         mine = Mute.objects.filter(member_id=member_id)
         if not is_muted:
@@ -119,7 +119,7 @@ def mute_set(member_id: int, article_id: int, *, is_muted: bool) -> None:
 
 
 def blocks_set(member_id: int, blocked_ids: Collection[int]) -> None:
-    """Make these the people whom the member has blocked. What somebody wrote while blocked causes no notification later."""
+    """Replace the member's list of blocked users. The notifications from somebody who is unblocked come back as already read."""
     with _changing(member_id):
         ended = Block.objects.filter(member_id=member_id).exclude(blocked_id__in=blocked_ids)
         while_blocked = Notification.objects.filter(recipient_id=member_id, actor_id__in=ended.values("blocked_id"))

@@ -8,12 +8,12 @@ INSTALLED_APPS = [*COMMON_APPS, "servicekit.inbox", "notification"]
 DATABASES = {"default": environment.database()}
 INBOX_GROUP = GROUP = "notification"
 INBOX_IN_BATCHES = True
-# The handlers need only the database, so waiting cures none of their failures and would only delay other notifications.
+# The handlers need only the database, so long retry delays would fix nothing and would hold up other notifications.
 INBOX_RETRY_DELAYS = (0.1, 0.2)
-# A topic that the broker creates by itself has too few partitions, and deletes old events.
+# The board creates its topics itself. One that the broker created by default would have too few partitions, and expire events.
 OUTBOX_CREATES_TOPICS = False
 REBUILD = "notification.rebuilding.rebuild"
-# The worker has read the log from its beginning, so it need not apply what a purge only repeats.
+# A purge of deleted texts republishes all other data to Kafka. The worker has applied those events before, and skips the copies.
 SKIPS_REDUNDANT_EVENTS = True
 ARTICLE_URL = environment.url("ARTICLE_URL", ("http", "https"), "http://127.0.0.1:8001")
 MIDDLEWARE = [*MIDDLEWARE, "board_rules.reading.routes.ReadingMiddleware"]

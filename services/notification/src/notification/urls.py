@@ -1,4 +1,4 @@
-"""Paths of the notification service."""
+"""The URL patterns of the notification service. `declare` gives each route the rule for who may use it."""
 
 from board_rules.reading.routes import Rule, declare
 from django.urls import path, register_converter

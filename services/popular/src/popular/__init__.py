@@ -1,1 +1,1 @@
-"""The popular service: the ten most popular articles of each day."""
+"""The popular service. It consumes Kafka events, and ranks each day's articles by their likes, comments and views in Valkey."""

@@ -1,4 +1,4 @@
-"""The REST API: shapes in, shapes out. No business rules."""
+"""The REST API of the popular service: one view that returns the ten highest-ranked articles of a day."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""The Django app of popular."""
+"""The Django app of the popular service. Its worker also runs a thread that evicts old articles when Valkey is nearly full."""
 
 from django.apps import AppConfig
 

@@ -1,7 +1,7 @@
-"""Computes what a document should be from the responses of the services that own its data.
+"""The rules of the reconciliation job, which compares each article's document in Valkey with the article and comment services.
 
-An owning service has a count as it is now, and a document has the count of the article's own day. So a count is compared only
-while it has not changed since that day. Views are left as they are, because only their events have them.
+Those services return current counts, whereas a document has the counts of the article's day of creation. So a count is compared
+only if it has not changed since that day. Views are not compared, because they exist only in events.
 """
 
 from collections.abc import Callable
@@ -17,7 +17,7 @@ from popular.projection import NO_COUNT
 
 
 class Rules:
-    """See `servicekit.consuming.comparing.Rules`."""
+    """Computes the expected document from the services' responses. It implements `servicekit.consuming.comparing.Rules`."""
 
     def __init__(self, zone: ZoneInfo, today: Callable[[], date]) -> None:
         """`today` returns the day in the zone. It is called after the requests, so no response is from a later day."""
@@ -31,19 +31,19 @@ class Rules:
             expected = projection.take_content(counts, article, self._zone, deleted=False)
             expected = self._with_count(expected, "likes", article["like_version"], article["like_count"])
         elif projection.is_shown(known):
-            # Deleted in the article service; its event has the next version.
+            # The article service has deleted the article. The event of that deletion has the next version.
             content = {name: value for name, value in known["content"].items() if name not in ("title", "writer_id")}
             expected = {**counts, "content": {**content, "deleted": True, "version": content["version"] + 1}}
         else:
             expected = known
-        # That of a deleted or hidden article stays as its events have left it.
+        # The count of a deleted or hidden article is withheld, so it stays as its events have left it.
         if not comments.get("withheld"):
             expected = self._with_count(expected, "comments", comments["comment_version"], comments["comment_count"])
-        # What is dropped is not to come back, and what will be is not worth a repair.
+        # An expired document is not repaired: it has been pruned, or soon will be.
         return known if projection.is_over(expected, projection.first_day(self._today())) else expected
 
     def _with_count(self, document: Document, part: str, version: int, count: int) -> Document:
-        """The document with the count that its service has now: on the day that has this version, or else today."""
+        """Return the document with the current count, stored under the day that has this version, or else under today."""
         days = document.get(part, {})
         day = next((day for day, known in days.items() if known[0] == version), self._today().isoformat())
         older = {day: known for day, known in days.items() if known[0] < version}
@@ -60,7 +60,7 @@ class Rules:
         return document is not None and "content" in document
 
     def ends_before(self, item: dict[str, Any]) -> bool:
-        """The list begins with the newest article."""
+        """Whether the comparison can stop at this article. The list is newest first, so all further ones have expired too."""
         expected = projection.take_content({}, item, self._zone, deleted=False)
         return projection.is_over(expected, projection.first_day(self._today()))
 

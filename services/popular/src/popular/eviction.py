@@ -1,4 +1,4 @@
-"""When Valkey is nearly full, removes at once what `tasks.prune` would remove within the hour.
+"""Evicts the articles of past days when Valkey is nearly full, without waiting for the hourly job `tasks.prune`.
 
 A rebuild or an import brings in articles of days that are no longer shown, and those must not crowd out anything that is read.
 """
@@ -19,10 +19,10 @@ REST_SECONDS, REST_FACTOR = 2.0, 10
 
 
 class PastDays:
-    """See `servicekit.consuming.eviction.Policy`."""
+    """The eviction policy (see `servicekit.consuming.eviction.Policy`). Each call of `evict` scans one batch of keys."""
 
     def __init__(self) -> None:
-        # The generations that the current pass has yet to scan, and its cursor in the last of them.
+        # The generations (complete copies of the data) that this pass has yet to scan, and its cursor in the last of them.
         self._unscanned: list[EvictingStore] = []
         self._cursor: str | None = None
         self._next_pass_at = self._seconds = 0.0
@@ -42,14 +42,14 @@ class PastDays:
         return True
 
     def refresh(self, store: EvictingStore) -> bool:
-        """No event brings an article of a past day back into a list."""
+        """Do nothing, because no event brings an article of a past day back into a list."""
         return False
 
 
 def _evict(store: EvictingStore, ids: list[str]) -> int:
     first = projection.first_day(today())
     evicted = store.evict(projection.ARTICLE, ids, partial(projection.is_over, first=first), projection.change)
-    # A new like or comment of an article that has gone starts a document of counts alone. Only its id tells that it is old.
+    # A new like or comment of an evicted article creates a document with only counts. Its age is known only from its id.
     old = [article_id for article_id in ids if made_at(int(article_id)).date() < first]
     return evicted + store.evict(projection.ARTICLE, old, lambda document: "content" not in document, projection.change)
 

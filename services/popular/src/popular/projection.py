@@ -1,9 +1,8 @@
-"""What events make of an article's document, and of its place in the list of its day. Pure functions.
+"""Pure functions that apply events to an article's document in Valkey, and compute its score in the ranking of its day.
 
-The list of day D ranks the articles created on D by what had happened before the end of D, told by the events' own times, so
-that a replay in any later week gives the same list. Counts are kept per day until the day of creation is known; from then on
-what happened on later days is passed over. An article that was deleted leaves its list, whenever that was: a list must not
-lead to what is gone.
+The list of day D ranks the articles created on D by their likes, comments and views until the end of D. It uses the events' own
+times, so a later replay gives the same list. Counts are kept per day until the day of creation is known, and from then on later
+days are ignored. A deleted article leaves its list whenever it was deleted, so that no list has a dead link.
 """
 
 from datetime import date, datetime, timedelta
@@ -18,20 +17,20 @@ from servicekit.consuming.store import Change, Document
 from servicekit.envelope import Envelope
 from servicekit.ids import made_at
 
-# What is in a document has changed when this has: see `DocumentProjection`.
+# The version of the documents' format. Raising it makes the worker rebuild them from Kafka (see `DocumentProjection`).
 SHAPE = 5
 ARTICLE = "article"
 LIKE_POINTS, COMMENT_POINTS, VIEW_POINTS = 3, 2, 1
 NOTHING: dict[str, Any] = {"version": 0}
-# [version, count]
+# A count is stored as [version, count].
 NO_COUNT = [0, 0]
 COUNTED = ("likes", "comments", "views")
-# Seven are shown, and one is about to be over.
+# Seven days are shown, and one more is kept as a margin.
 DAYS_KEPT = 8
 
 
 def handlers(zone: ZoneInfo) -> dict[str, Handler]:
-    """What each type of event makes of a document. A day is one of the zone."""
+    """Return the handler of each event type. Days are calendar days in `zone`."""
 
     def written(document: Document, envelope: Envelope) -> Document:
         return take_content(document, envelope.data, zone, deleted=False)
@@ -49,7 +48,7 @@ def handlers(zone: ZoneInfo) -> dict[str, Handler]:
 
     def viewed(document: Document, envelope: Envelope) -> Document:
         day, data = _day(envelope.time, zone), envelope.data
-        # Old articles are read for ever, and are not to come back by that. One that is not known yet has an id of today.
+        # Views of an old article must not recreate its pruned document. An article that is only late has an id of the same day.
         if "content" not in document and _day(made_at(int(envelope.subject)), zone) < day:
             return document
         return take_count(document, "views", day, data["view_version"], data["view_count"])
@@ -71,7 +70,7 @@ def handlers(zone: ZoneInfo) -> dict[str, Handler]:
 
 
 def take_content(known: Document, data: dict[str, Any], zone: ZoneInfo, *, deleted: bool) -> Document:
-    """`data` is an article as its service tells it, in an event or a response."""
+    """Merge an article from an event or from the article service's response, unless the document has that version already."""
     if data["version"] <= known.get("content", NOTHING)["version"]:
         return known
     content: dict[str, Any] = {"board_id": data["board_id"], "deleted": deleted, "version": data["version"]}
@@ -86,7 +85,7 @@ def _day(time: datetime, zone: ZoneInfo) -> date:
 
 
 def take_count(document: Document, part: str, day: date, version: int, count: int) -> Document:
-    """Keep the newest count of a day."""
+    """Store a count for a day, unless a newer one is stored or the day is after the article's day of creation."""
     created = document.get("content", {}).get("day")
     if created is not None and day.isoformat() > created:
         return document
@@ -97,16 +96,16 @@ def take_count(document: Document, part: str, day: date, version: int, count: in
 
 
 def _without_later_days(document: Document) -> Document:
-    """The day of creation is known now: what happened later does not count."""
+    """Drop the counts of the days after the article's day of creation."""
     last = document["content"]["day"]
     kept = {part: {day: count for day, count in document.get(part, {}).items() if day <= last} for part in COUNTED}
-    # A part without days is left out, so that the document is the same in whatever order the two topics come.
+    # A part without days is left out, so that the document does not depend on the order in which the two topics are read.
     others = {name: value for name, value in document.items() if name not in COUNTED}
     return others | {part: days for part, days in kept.items() if days}
 
 
 def counts(document: Document) -> tuple[int, int, int]:
-    """(likes, comments, views) at the end of the day of creation."""
+    """Return the likes, comments and views at the end of the day of creation."""
     likes, comments, views = (max(document.get(part, {}).values(), default=NO_COUNT)[1] for part in COUNTED)
     return likes, comments, views
 
@@ -117,23 +116,23 @@ def score(document: Document) -> int:
 
 
 def is_shown(document: Document) -> bool:
-    """Whether the article is known and still there."""
+    """Whether the article is known, and neither deleted nor hidden."""
     return "content" in document and not document["content"]["deleted"]
 
 
 def first_day(today: date) -> date:
-    """That of the oldest articles that are kept."""
+    """Return the oldest day whose articles are kept."""
     return today - timedelta(days=DAYS_KEPT - 1)
 
 
 def is_over(document: Document, first: date) -> bool:
-    """Whether the article was created before `first`, or had its last event before, when that is not known."""
+    """Whether the document has expired: its day of creation, or else that of its last event, is before `first`."""
     days = [document["content"]["day"]] if "content" in document else [day for part in COUNTED for day in document.get(part, {})]
     return max(days, default="") < first.isoformat()
 
 
 def change(document: Document) -> Change:
-    """The document with its place in the list of its day: none without points, or once deleted."""
+    """Return the document with its score in its day's sorted set. The score None, for no points or a deletion, removes it."""
     content = document.get("content")
     if content is None:
         return Change(document)
@@ -142,5 +141,5 @@ def change(document: Document) -> Change:
 
 
 def make_projection() -> DocumentProjection:
-    """For the setting PROJECTION."""
+    """Build the projection. The setting PROJECTION names this function."""
     return DocumentProjection(SHAPE, handlers(ZoneInfo(settings.BOARD_ZONE)), change)

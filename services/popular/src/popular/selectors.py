@@ -1,4 +1,4 @@
-"""Reading: ten are cut here; all that have points are kept."""
+"""Reads a day's ten best articles from Valkey. The ranking there has every article with points, and is cut only when read."""
 
 import re
 from dataclasses import replace
@@ -30,16 +30,16 @@ def _store() -> ProjectionStore:
 
 
 def today() -> date:
-    """The day in the board's zone."""
+    """Return today's date in the board's time zone."""
     return datetime.now(ZoneInfo(settings.BOARD_ZONE)).date()
 
 
 def parse_day(text: str | None) -> date:
-    """Today when it is left out. BadInput names `date`; NotFound for a day without a list."""
+    """Parse the parameter `date`, which defaults to today. Raises BadInput if it is invalid, and NotFound if it has no list."""
     if text is None:
         return today()
     try:
-        # Other spellings of ISO 8601, such as 2026-W09-7, are none of OpenAPI.
+        # `fromisoformat` also accepts other forms of ISO 8601, such as 2026-W09-7, which OpenAPI's date format does not.
         day = date.fromisoformat(text) if DAY.fullmatch(text) else None
     except ValueError:
         day = None
@@ -52,7 +52,7 @@ def parse_day(text: str | None) -> date:
 
 
 def popular_list(day: date, scope: Scope = UNRESTRICTED) -> list[dict[str, Any]]:
-    """The best of a day within the scope, with what their points are made of. Raises Unavailable if Valkey is down."""
+    """Return the day's best articles that the scope may read, with their counts. Raises Unavailable if Valkey is down."""
     shown: dict[str, Document] = {}
     ranking = Ranking(f"day:{day.isoformat()}", SIZE if scope.sees_all else 2 * SIZE)
     while len(shown) < SIZE and ranking.skip < CANDIDATES_MAX:
@@ -60,7 +60,7 @@ def popular_list(day: date, scope: Scope = UNRESTRICTED) -> list[dict[str, Any]]
             found = _store().read(projection.ARTICLE, ranking).found
         except DependencyDown as error:
             raise Unavailable(str(error)) from error
-        # A document that was damaged is passed over.
+        # A corrupt document is skipped.
         known = {row.id: row.document for row in found if row.document is not None and projection.is_shown(row.document)}
         readable = scope.readable(key for key, document in known.items() if scope.may_read_board(document["content"]["board_id"]))
         shown |= {key: document for key, document in known.items() if key in readable}
@@ -78,7 +78,7 @@ def _item(rank: int, article_id: str, document: Document) -> dict[str, Any]:
         "article_id": article_id,
         "board_id": content["board_id"],
         "title": content["title"],
-        # Documents of the oldest shape do not say it.
+        # Documents in the oldest format have no writer.
         "writer_id": content.get("writer_id"),
         "score": projection.score(document),
         "like_count": likes,

@@ -11,11 +11,11 @@ JOBS = {
     "popular.tasks.prune": 3600,
 }
 PROJECTION = "popular.projection.make_projection"
-# A day begins at midnight here.
+# The time zone whose midnight ends a day's ranking.
 BOARD_ZONE = environment.zone("BOARD_ZONE", "Asia/Seoul")
 ARTICLE_URL = environment.url("ARTICLE_URL", ("http", "https"), "http://127.0.0.1:8001")
 COMMENT_URL = environment.url("COMMENT_URL", ("http", "https"), "http://127.0.0.1:8002")
-# The worker has read the log from its beginning, so it need not apply what a purge only repeats.
+# A purge of deleted texts republishes all other data to Kafka. The worker has applied those events before, and skips the copies.
 SKIPS_REDUNDANT_EVENTS = True
 MIDDLEWARE = [*MIDDLEWARE, "board_rules.reading.routes.ReadingMiddleware"]
 SERVER_HOOKS = ["board_rules.reading.lease.follow"]

@@ -1,4 +1,4 @@
-"""The periodic jobs of popular, run by Celery."""
+"""The periodic Celery tasks that repair and prune the rankings in Valkey (the projection). JOBS sets their intervals."""
 
 import logging
 from functools import partial
@@ -22,7 +22,7 @@ PAGE_SIZE = 500
 
 @shared_task
 def compare() -> None:
-    """Compare the projection with the owning services, and repair what differs."""
+    """Compare the projection with the article and comment services, and repair what differs (reconciliation)."""
     owners = [
         OwnerEndpoint("article", f"{settings.ARTICLE_URL}/v1/articles/states", "id"),
         OwnerEndpoint("comments", f"{settings.COMMENT_URL}/v1/comment-counts", "article_id"),

@@ -135,13 +135,13 @@ class ReadingView(APIView):
 
 
 class ArticlesView(ReadingView):
-    """The articles of a board, or of all."""
+    """The articles of one board, or of all boards."""
 
     @extend_schema(operation_id="articles_list", parameters=[ArticleListQuery], responses=ArticleListOutput)
     def get(self, request: Request) -> HttpResponse:
         query = query_of(request, ArticleListQuery)
         if "ids" in query:
-            # Private ids are dropped first, because `X-Source` would tell them from unknown ones.
+            # Private ids are dropped first, because `X-Source` would otherwise distinguish them from unknown ones.
             readable = scope_of(request).readable(query["ids"])
             ids = [str(article_id) for article_id in query["ids"] if article_id in readable]
             return _respond_list(request, selectors.articles_by_id(ids, whole=query["view"] == FULL))

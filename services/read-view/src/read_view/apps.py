@@ -1,4 +1,4 @@
-"""The Django app of read-view."""
+"""The Django app of read-view. Its worker also runs a thread that evicts old articles when Valkey is nearly full."""
 
 from django.apps import AppConfig
 

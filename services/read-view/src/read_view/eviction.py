@@ -26,20 +26,20 @@ KEPT_MIN = 100
 
 
 class LeastRecentlyActive:
-    """See `servicekit.consuming.eviction.Policy`."""
+    """The eviction policy (see `servicekit.consuming.eviction.Policy`). A generation is one complete copy of the projection."""
 
     def __init__(self) -> None:
         self._neighbours = Neighbours(1, as_service=True)
 
     def evict(self, store: EvictingStore) -> bool:
-        # The generation with the oldest articles gives way, so a rebuild and the live projection end up with the same ones.
+        # Evict from the generation with the oldest articles, so that a rebuild and the live projection keep the same ones.
         return any(map(_evict_batch, sorted(store.generations(), key=_oldest_activity)))
 
     def refresh(self, store: EvictingStore) -> bool:
         return max(map(self._refresh_batch, store.generations()), default=0) == PAGE_SIZE_MAX
 
     def _refresh_batch(self, store: EvictingStore) -> int:
-        """Ask the owning services about articles that have missed an event, and return how many those were."""
+        """Refetch the articles that have missed an event from the article and comment services, and return their number."""
         stale = store.stale(ARTICLE, PAGE_SIZE_MAX)
         if not stale or (cutoff := store.cutoff(ARTICLE)) is None:
             return 0

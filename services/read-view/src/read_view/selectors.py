@@ -311,7 +311,7 @@ def _indexes(names: Sequence[str], sort: str) -> str | tuple[str, ...]:
 
 
 def only_readable(result: Result, scope: Scope) -> Result:
-    """Remove from a list what the reader may not read now. The projection may not have heard of a move yet.
+    """Remove from a list what the reader may not read now. The event of a move to a private board may not have arrived yet.
 
     The board in the projection counts too: a text that was edited and then moved to a public board must not show as it was.
     """
@@ -402,7 +402,7 @@ class _PartialList:
     page: Page
 
     def result(self, sort: str, *, with_pinned: bool = False) -> Result:
-        """If the article service is down, a first page has what the projection has, and others raise Unavailable."""
+        """Build the page. If the article service is down, a first page is served incomplete, and others raise Unavailable."""
         read, page = self.read, self.page
         own = _page_result(read, page, sort, with_pinned=with_pinned)
         body = own.body | {"total": self._total()}

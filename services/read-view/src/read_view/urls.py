@@ -1,4 +1,4 @@
-"""The URL patterns of the read-view service. The converter `id` accepts a 64-bit id."""
+"""The URL patterns of read-view. `declare` sets who may use a route, and the converter `id` accepts a 64-bit id."""
 
 from board_rules.reading.routes import Rule, declare
 from django.urls import path, register_converter

@@ -1,4 +1,4 @@
-"""The search service: finds articles and comments by their words."""
+"""The search service. It builds a full-text index of articles and comments from Kafka events, on SQLite or PostgreSQL."""
 
 from tinykraft_wire import aliases
 

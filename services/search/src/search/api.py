@@ -1,4 +1,7 @@
-"""The REST API: shapes in, shapes out. No business rules."""
+"""The REST API of the search service: DRF serializers and views. `selectors` runs the search itself.
+
+A query without matches is retried with "stems": its Korean words without their particles (grammatical suffixes).
+"""
 
 import hashlib
 import re
@@ -25,14 +28,14 @@ from search.ranking import BLOCK, Cursor
 from search.tables import LIVE
 
 KINDS = ("article", "comment")
-# Ends a cursor, so that the next page has the same query also when the typed one has got a match meanwhile.
+# A cursor's suffix if the results are for the stems. The next page then keeps them, even if the typed query matches by now.
 BY_STEMS = "-s"
 _RFC_3339 = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:[0-5]\d)", re.ASCII)
 
 
 @extend_schema_field(OpenApiTypes.DATETIME)
 class MomentField(serializers.Field[datetime, Any, str, Any]):
-    """A time with its zone."""
+    """An RFC 3339 timestamp with a UTC offset."""
 
     default_error_messages = {"invalid": "a time such as 2026-03-01T00:00:00Z is needed; write a + as %2B"}  # noqa: RUF012
 
@@ -62,7 +65,7 @@ class MarkedOutput(serializers.Serializer[Any]):
     text = serializers.CharField(allow_blank=True, help_text="Plain text, not HTML.")
     marks = serializers.ListField(
         child=serializers.ListField(child=serializers.IntegerField(), min_length=2, max_length=2),
-        help_text="Where the words are: from the first code point to the one behind the last, counted from 0.",
+        help_text="The matches, as half-open ranges of code points, counted from 0.",
     )
 
 
@@ -76,20 +79,20 @@ class EntryFields(serializers.Serializer[Any]):
 
 class HitOutput(EntryFields):
     article_writer_id = IdField()
-    title = MarkedOutput(help_text="That of the article; for a comment without marks.")
+    title = MarkedOutput(help_text="The article's title. It has no marks if the hit is a comment.")
     excerpt = MarkedOutput()
 
 
 class IndexOutput(serializers.Serializer[Any]):
     state = serializers.ChoiceField(selectors.STATES, help_text="Unless it is `current`, results may be missing.")
     percent = serializers.IntegerField(help_text="How much of the log it has read, as far as its consumer knows.")
-    age_ms = serializers.IntegerField(allow_null=True, help_text="Since it last had all events; null while it is `building`.")
+    age_ms = serializers.IntegerField(allow_null=True, help_text="Time since it last had no lag; null while it is `building`.")
 
 
 class SearchOutput(serializers.Serializer[Any]):
     items = HitOutput(many=True)
     next_cursor = serializers.CharField(allow_null=True, help_text="Also a page with few or no items may have one.")
-    count = serializers.IntegerField(help_text=f"Of all pages, up to {BLOCK}; of this page while the index is not up to date.")
+    count = serializers.IntegerField(help_text=f"The total, up to {BLOCK}. While the index lags, only this page is counted.")
     has_more = serializers.BooleanField(help_text="Whether there are more than `count`; with `partial`, there may be.")
     # DRF moves declared fields out of the class, so this one does not collide with the serializer's attribute `partial`.
     partial = serializers.BooleanField(  # type: ignore[assignment]
@@ -114,7 +117,7 @@ class EntriesOutput(serializers.Serializer[Any]):
 
 
 def _fields(entry: Entry) -> dict[str, Any]:
-    """As `EntryFields`, which would take longer than the search."""
+    """Return the fields of `EntryFields`. The serializer itself would take longer than the search."""
     return {
         "article_id": str(entry.article_id),
         "comment_id": None if entry.comment_id == ARTICLE else str(entry.comment_id),
@@ -134,8 +137,6 @@ def _digest(entry: Entry) -> str:
 
 
 class SearchView(APIView):
-    """Articles and comments that the caller may read."""
-
     @extend_schema(operation_id="search", parameters=[SearchQuery], responses=SearchOutput)
     def get(self, request: Request) -> Response:
         """Find words in titles, texts and comments. 503 when the index is behind and the results cannot be checked."""
@@ -153,11 +154,9 @@ class SearchView(APIView):
 
 
 class EntriesView(APIView):
-    """All that can be found, without its texts: for `board verify`."""
-
     @extend_schema(operation_id="entries_list", parameters=[EntriesQuery], responses=EntriesOutput)
     def get(self, request: Request) -> Response:
-        """The newest first. 403 unless the caller may read all boards."""
+        """List the indexed texts as digests, newest first, for `board verify`. 403 unless the caller may read all boards."""
         if not scope_of(request).sees_all:
             raise PermissionDenied("only those who may read all boards may list the index")
         query = query_of(request, EntriesQuery)

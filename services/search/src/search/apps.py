@@ -1,4 +1,4 @@
-"""The Django app."""
+"""The Django app of the search service. It names the worker's Kafka consumer, and the cleanup that runs after a purge."""
 
 from django.apps import AppConfig
 

@@ -1,4 +1,4 @@
-"""The consumer of the group `search`: a component of the worker."""
+"""Builds the Kafka consumer with which the worker process keeps the search index up to date."""
 
 from django.conf import settings
 from servicekit.consuming.log_ends import READ_AHEAD_KB
@@ -9,6 +9,6 @@ from search.projection import Indexing
 
 def make_consumer() -> GroupConsumer:
     indexing = Indexing()
-    # At its first start it has the whole log before it, of which the client would keep 64 MB in memory.
+    # The first start reads the whole log, and librdkafka would by default prefetch 64 MB of it into memory.
     limits = {"queued.max.messages.kbytes": READ_AHEAD_KB, "fetch.queue.backoff.ms": 10}
     return GroupConsumer(settings.KAFKA_BOOTSTRAP_SERVERS, settings.GROUP, indexing.topics, indexing, limits)

@@ -1,6 +1,7 @@
-"""The full-text indexes of SQLite and PostgreSQL behind one interface: terms under a number, found by phrases, highest first.
+"""One interface to the full-text indexes of SQLite (FTS5) and PostgreSQL (GIN).
 
-Neither engine reads words itself (`text` does), and neither ranks: both would look at every match for that (ADR 0057).
+An index stores a list of terms under a document number, which grows with time, and finds numbers by phrases, highest first. The
+engines neither tokenize (`text` does) nor rank, because their ranking would read every match (ADR 0057).
 """
 
 import fcntl
@@ -18,18 +19,18 @@ from servicekit.db.sqlite_lock import write_lock
 
 from search.text import SYMBOLS
 
-# Characters that no text has in its terms. They keep the terms of filters and titles apart from words.
+# Characters that never occur in the terms of words. They set the terms of filters and titles apart.
 RESERVED = ":^|"
-# How much one transaction of a long task does, so that the consumer gets the write lock between two.
+# How many pages or rows one transaction of a long task handles, so that the consumer gets the write lock in between.
 STEP_PAGES = 500
 # FTS5's distance for terms that may stand anywhere in a text.
 ANYWHERE = 100_000_000
 NO_LIMIT = -1
-# FTS5 may take so many times the steps for a phrase that it took for the phrase's candidates, and so many more.
+# A phrase query may take STEPS_FACTOR times the SQLite steps that finding its candidates took, plus STEPS_SPARE.
 STEPS_FACTOR, STEPS_SPARE = 2, 100
-# On PostgreSQL a search begins by reading so many of the newest rows. Each further window is at most so many times as wide.
+# On PostgreSQL, a search first reads the newest SAMPLE_ROWS rows. Each further time window grows by at most WINDOW_GROWTH_MAX.
 SAMPLE_ROWS, WINDOW_GROWTH_MAX = 300, 32
-# A bucket is a number without so many of its low bits: the texts of about two minutes, half an hour, and so on up to four years.
+# A time bucket is a document number shifted right by these bits. It spans about two minutes, half an hour, and up to four years.
 BUCKET_SHIFTS, BUCKETS_MAX = (29, 33, 37, 41, 45, 49), 32
 # The last two digits tell buckets of different sizes apart.
 _BUCKETS = f"(ARRAY[{', '.join(f'(number >> {shift}) * 100 + {shift}' for shift in BUCKET_SHIFTS)}])"
@@ -42,25 +43,25 @@ Condition = tuple[str, list[str]]
 
 @dataclass(frozen=True)
 class Match:
-    """What has all `phrases`, unless it also has all of `without`, and a number from `lowest` to `highest`."""
+    """A query for the numbers from `lowest` to `highest` that have all `phrases`, except those that have all of `without`."""
 
     phrases: Sequence[Terms]
     without: Sequence[Terms]
     lowest: int
     highest: int
-    # Yields those of some numbers that the reader may see, in their order. `scanning` applies it, and the engines do not.
+    # Filters numbers to those that the reader may see, keeping their order. `scanning` applies it, and the engines do not.
     keep: Callable[[Sequence[int]], Iterator[int]] | None = None
 
 
 def run(statement: str, values: Sequence[Any] | None = None) -> list[Any]:
-    """The rows of one statement; unlike `servicekit.db.plain_sql.rows` also of one that returns none."""
+    """Execute a statement and return its rows. Unlike `servicekit.db.plain_sql.rows`, it accepts statements without a result."""
     with connection.cursor() as cursor:
         cursor.execute(statement, values)
         return cursor.fetchall() if cursor.description else []
 
 
 class Engine(ABC):
-    """One index, in the table `name`."""
+    """A full-text index in the table `name`."""
 
     def __init__(self, name: str) -> None:
         self._name = name
@@ -73,7 +74,7 @@ class Engine(ABC):
 
     @abstractmethod
     def remove(self, number: int, terms: Terms) -> None:
-        """`terms`: those that it was added with."""
+        """Remove a document. `terms` must be exactly those that it was added with."""
 
     @abstractmethod
     def find(self, match: Match, limit: int) -> list[int]:
@@ -86,7 +87,7 @@ class Engine(ABC):
     @abstractmethod
     @contextmanager
     def writing(self) -> Iterator[None]:
-        """A transaction beside which nobody else writes this index."""
+        """Open a transaction that excludes all other writers of this index."""
 
     @contextmanager
     def writing_rows(self) -> Iterator[None]:
@@ -97,19 +98,19 @@ class Engine(ABC):
     @abstractmethod
     @contextmanager
     def claimed(self) -> Iterator[bool]:
-        """Whether this process alone has the name, until the block or the process ends."""
+        """Try to lock the index's name until the block or the process ends, and yield whether that succeeded."""
 
     @abstractmethod
     def forget_removed(self) -> None:
-        """Until then the terms of what was removed may stay in the index. `manage.py purge` clears the files afterwards."""
+        """Erase the terms of removed documents, which may linger in the index. `manage.py purge` clears the files afterwards."""
 
     @abstractmethod
     def shrink(self) -> None:
-        """Before the table is dropped: do in steps what would keep writers waiting then."""
+        """Empty the index in short transactions, so that dropping its table does not block writers for long."""
 
 
 class Fts5(Engine):
-    """https://www.sqlite.org/fts5.html. The table has no content: the entries have the texts."""
+    """A contentless FTS5 table (https://www.sqlite.org/fts5.html). The texts themselves are in the table of `entries`."""
 
     def create(self) -> None:
         tokenize = f"ascii tokenchars '{SYMBOLS}{RESERVED}'"
@@ -169,7 +170,7 @@ class Fts5(Engine):
 
     @staticmethod
     def _all(phrases: Sequence[Terms]) -> str:
-        """No term has a quote, and within quotes nothing is an operator."""
+        """Build an FTS5 query for all phrases. Quoting is safe: no term has a quote, and quotes disable the operators."""
         return " AND ".join(f'"{" ".join(terms)}"' for terms in phrases)
 
     @contextmanager
@@ -187,20 +188,20 @@ class Fts5(Engine):
             yield is_acquired
 
     def forget_removed(self) -> None:
-        """A removal is only a note, until all segments are merged into one. A negative number begins that merge."""
+        """Merge all segments, since FTS5 only marks a removal until then. A negative page count starts that merge."""
         pages = -STEP_PAGES
         while self._merge(pages):
             pages = STEP_PAGES
 
     def _merge(self, pages: int) -> bool:
-        """Whether there was anything to do."""
+        """Run one step of the merge, and return whether there was anything to do."""
         with self.writing():
             ((before,),) = run("SELECT total_changes()")
             run(f"INSERT INTO {self._name} ({self._name}, rank) VALUES ('merge', %s)", [pages])  # noqa: S608 - fixed names
             return bool(run("SELECT total_changes()")[0][0] - before >= 2)
 
     def shrink(self) -> None:
-        """Every freed page is overwritten. Rows up to 10 describe the index, and dropping it needs them."""
+        """Delete the data in batches, because each freed page is overwritten. Rows up to 10 are metadata that DROP needs."""
         batch = f"SELECT id FROM {self._name}_data WHERE id > 10 LIMIT {STEP_PAGES}"  # noqa: S608 - fixed names
         while run(batch):
             with self.writing():
@@ -208,9 +209,9 @@ class Fts5(Engine):
 
 
 class Gin(Engine):
-    """https://www.postgresql.org/docs/current/textsearch.html.
+    """A table with a GIN index on a tsvector (https://www.postgresql.org/docs/current/textsearch.html).
 
-    A tsvector keeps at most 256 places of a term, and none behind the 16,383rd. So the index finds what has the terms, and
+    A tsvector keeps at most 256 positions of a term, and none above 16,383. So the index finds what has the terms, and
     their order is checked in a copy of them.
 
     GIN returns its matches all at once and in no order. To avoid fetching all of them, it also indexes the time buckets of each
@@ -277,7 +278,7 @@ class Gin(Engine):
 
     @staticmethod
     def _all(phrases: Sequence[Terms]) -> tuple[str, list[str]]:
-        """No term has an apostrophe or a backslash."""
+        """Build a condition for all phrases. Quoting is safe, because no term has an apostrophe or a backslash."""
         query = " & ".join(f"'{term}'" for term in dict.fromkeys(term for terms in phrases for term in terms))
         ordered = [f" {' '.join(terms)} " for terms in phrases if len(terms) > 1]
         return "lexemes @@ %s::tsquery" + " AND strpos(terms, %s) > 0" * len(ordered), [query, *ordered]
@@ -301,15 +302,15 @@ class Gin(Engine):
         try:
             yield is_acquired
         finally:
-            # A connection that was closed has taken the lock along.
+            # Closing the connection has already released the lock.
             if is_acquired and connection.connection is not None:
                 run("SELECT pg_advisory_unlock(%s)", key)
 
     def forget_removed(self) -> None:
-        """The VACUUM FULL of the purge makes the index anew."""
+        """Do nothing, because the purge's VACUUM FULL rebuilds the index."""
 
     def shrink(self) -> None:
-        """Dropping a table holds up nobody."""
+        """Do nothing, because dropping a table does not block other writers on PostgreSQL."""
 
 
 def engine(name: str) -> Engine:

@@ -1,4 +1,4 @@
-"""The stems of English words, by the Snowball stemmer. A release of it that changes stems needs a new `tables.SHAPE`."""
+"""Stems English words for the search index with Snowball. An upgrade that changes stems needs a new `tables.SHAPE`."""
 
 import sys
 from functools import lru_cache
@@ -8,7 +8,7 @@ from typing import Any
 
 SINGULAR_MIN = 3
 CACHED_MAX = 4096
-# No stemmer knows clipped forms. Each of these also finds the words that begin with its long form.
+# Abbreviations, which stemmers do not know. A search for the short form also finds the words that begin with the long form.
 _CLIPPED = {
     "administrat": "admin",
     "application": "app",

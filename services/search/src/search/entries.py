@@ -1,6 +1,7 @@
-"""Entries: what the index knows of each article and comment.
+"""The table of entries, which has the search index's copy of each article and comment.
 
-Invariant: an entry has its terms in the engine if, and only if, it has a board. What nobody may read has none.
+An entry's `place` is its document number in the full-text engine (see `engines`), and sorts by creation time. Invariant: an entry
+has terms in the engine if and only if it has a `board_id`. Hidden and deleted texts have neither.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -17,8 +18,8 @@ from search.tables import Generation
 
 # The `comment_id` of an article.
 ARTICLE = 0
-# A place is the millisecond of the writing, and these bits, which tell entries of one millisecond apart. Ids would not do: an
-# article and a comment may have the same.
+# A place is the creation time in milliseconds, followed by these bits for a sequence number. Ids cannot be used, because an
+# article and a comment may have the same id.
 SEQUENCE_BITS = 12
 PLACE_MAX = 2**63 - 1
 CHECKED_TOGETHER = 100
@@ -26,9 +27,9 @@ _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 class Entry(NamedTuple):
-    """Of what is deleted only the version stays, so that an older event does not bring it back.
+    """An indexed article or comment. A comment has the `board_id` of its article.
 
-    `place`: its number in the engine, which orders by time. `board_id`: for a comment, that of its article.
+    A deleted text keeps only its version, so that an older event cannot bring it back.
     """
 
     article_id: int
@@ -53,18 +54,18 @@ _REPLACED = ", ".join(f"{name} = excluded.{name}" for name in Entry._fields[2:])
 
 
 def first_place(time: datetime) -> int:
-    """The lowest place of what is written at this time."""
+    """Return the lowest place that a text created at this time can have."""
     return max(0, (time - _EPOCH) // timedelta(milliseconds=1)) << SEQUENCE_BITS
 
 
 def filter_terms(kind: str | None, board_id: int | None, writer_id: int | None) -> list[str]:
-    """Filters are terms too, so the engine skips what they leave out. Each further term costs it a seek for every candidate."""
+    """Return the terms that encode these filters, so that the engine applies them. Each term costs a seek per candidate."""
     where = [f":{board_id or ''}:{writer_id or ''}"] if board_id or writer_id else []
     return [f":{kind}", *where] if kind else where
 
 
 def in_title(terms: Sequence[str]) -> list[str]:
-    """A title has its terms twice. These are found without a look at the texts that have the same words."""
+    """Return the terms with the prefix for titles. A title is indexed with and without it, so titles can be searched alone."""
     return [f"^{term}" for term in terms]
 
 
@@ -79,7 +80,7 @@ def _terms(entry: Entry) -> list[str]:
 
 
 class Entries:
-    """Those of one generation. Change them only in `Engine.writing`, or in `Engine.writing_rows` after `lock`."""
+    """The entries of one copy of the index. Change them only in `Engine.writing`, or in `Engine.writing_rows` after `lock`."""
 
     def __init__(self, generation: Generation) -> None:
         self._table, self._engine = generation.entries, generation.engine
@@ -97,7 +98,7 @@ class Entries:
         return [Entry(*row) for row in run(f"SELECT {_COLUMNS} FROM {self._table} WHERE {condition}", values)]  # noqa: S608 - a fixed table; values are parameters
 
     def get(self, article_id: int, comment_id: int) -> Entry:
-        """One of version 0 when nothing is known."""
+        """Return the entry, or an empty one with version 0 if there is none."""
         found = self._where("article_id = %s AND comment_id = %s", [article_id, comment_id])
         return found[0] if found else Entry(article_id, comment_id)
 
@@ -105,12 +106,12 @@ class Entries:
         return self._where("article_id = %s AND comment_id > %s ORDER BY place", [article_id, ARTICLE])
 
     def board_of(self, article_id: int) -> tuple[int | None, bool]:
-        """The `board_id` and `is_deleted` of an article, without reading its text."""
+        """Return the `board_id` and `is_deleted` of an article, without reading its text."""
         found = run(f"SELECT board_id, is_deleted FROM {self._table} WHERE article_id = %s AND comment_id = 0", [article_id])  # noqa: S608 - fixed names
         return found[0] if found else (None, False)
 
     def at(self, places: Sequence[int]) -> list[Entry]:
-        """Those that are neither hidden nor deleted, in this order."""
+        """Return the visible entries at these places, in the same order."""
         visible = self._where(f"board_id IS NOT NULL AND place IN ({plain_sql.places(places)})", places)
         found = {entry.place: entry for entry in visible}
         return [found[place] for place in places if place in found]
@@ -125,16 +126,16 @@ class Entries:
             yield from (place for place in batch if articles.get(place) in readable)
 
     def below(self, place: int, limit: int) -> list[Entry]:
-        """Those that are neither hidden nor deleted, the newest first."""
+        """Return the visible entries before a place, newest first."""
         return self._where("board_id IS NOT NULL AND place < %s ORDER BY place DESC LIMIT %s", [place, limit])
 
     def beginnings(self, places: Sequence[int], length: int) -> list[tuple[int, str, str]]:
-        """The place, the title and the beginning of the text of each, in any order."""
+        """Return the place, the title and the first `length` characters of the content of each entry, in any order."""
         columns = f"place, coalesce(title, ''), coalesce(substr(content, 1, {length:d}), '')"
         return run(f"SELECT {columns} FROM {self._table} WHERE place IN ({plain_sql.places(places)})", places)  # noqa: S608 - fixed names and a number
 
     def headings(self, article_ids: Sequence[int]) -> dict[int, tuple[str, int]]:
-        """The title and the writer of those that are neither hidden nor deleted."""
+        """Return the title and the writer's id of each visible article, by its id."""
         condition = f"comment_id = 0 AND board_id IS NOT NULL AND article_id IN ({plain_sql.places(article_ids)})"
         found = run(f"SELECT article_id, title, writer_id FROM {self._table} WHERE {condition}", article_ids)  # noqa: S608 - a fixed table; values are parameters
         return {article_id: (title, writer_id) for article_id, title, writer_id in found}
@@ -148,7 +149,7 @@ class Entries:
             place += size
 
     def replace(self, before: Entry, after: Entry) -> None:
-        """A republish states everything again, and leaves the terms as they are."""
+        """Store `after` in place of `before`. The terms are left alone if only the version differs, as after a republish."""
         if before == after:
             return
         insert = f"INSERT INTO {self._table} ({_COLUMNS}) VALUES ({plain_sql.places(after)})"  # noqa: S608 - fixed names

@@ -1,4 +1,4 @@
-"""After a purge has cut the log: removes the terms of deleted texts, and what a killed rebuild has left."""
+"""The search service's step of a purge: erases the terms of deleted texts from the index, and the tables of a killed rebuild."""
 
 from datetime import datetime
 
@@ -12,7 +12,7 @@ from search.tables import LIVE
 
 
 def forget_words(began: datetime) -> None:
-    """Raises NotErased if a rebuild does not end in time, or the database is down."""
+    """Erase the terms of deleted texts. Raises NotErased if a running rebuild does not end in time, or the database is down."""
     try:
         with rebuild_lock(REBUILD_SECONDS):
             LIVE.engine.forget_removed()

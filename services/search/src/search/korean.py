@@ -1,14 +1,14 @@
-"""Korean particles, and where a short word may span a space. Pure functions."""
+"""Korean rules for search: particles (grammatical suffixes of nouns), and when a short word may match across a space."""
 
 import re
 from collections.abc import Iterator, Sequence
 
-# Those that say where, whence or with whom may have one more behind them: 서울에서는.
+# Particles of place, origin or company may be followed by a second particle, as in 서울에서는.
 PARTICLE = (
     "(?:에게서|한테서|에게|한테|께서|께|에서|에|으로|(?<!으)로|부터|까지|처럼|보다|마다|이랑|랑|하고|와|과)(?:부터|[는은도만의])?"
     "|이라고|라고|이란|이나|조차|마저|밖에|[은는이가을를의도만]"
 )
-# Up to so many syllables often stand together by chance where two words meet, as 산불 does in 생산 불가.
+# Words of up to this many syllables often appear by chance across a space, as 산불 does in 생산 불가.
 SHORT_MAX = 3
 _MONOSYLLABLE = re.compile(f"[가-힣](?:{PARTICLE})?")
 # Unicode has each syllable without a final consonant, and then with each of the 27.
@@ -16,7 +16,7 @@ _FINALS = 28
 
 
 def is_monosyllable(word: str) -> bool:
-    """Whether it is one syllable, alone or with a particle that fits it: 책 and 책과, but not 사과."""
+    """Whether the word is one syllable, alone or with a particle that fits it: 책 and 책과, but not 사과."""
     if not _MONOSYLLABLE.fullmatch(word):
         return False
     has_final = (ord(word[0]) - ord("가")) % _FINALS > 0

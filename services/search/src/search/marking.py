@@ -1,4 +1,4 @@
-"""Where a text has the phrases of a query, and the part of it that shows them best. Pure functions."""
+"""Highlights the matches of a search query in a text, and chooses the excerpt that shows most of them. Pure functions."""
 
 import re
 from bisect import bisect_left, bisect_right
@@ -12,32 +12,32 @@ from search.queries import Phrase
 from search.text import FOLDING, fold
 
 __all__ = ["ELLIPSIS", "LEAD", "MATCHES_MAX", "STARTS_MAX", "STEMMED_MAX", "WORK_MAX", "Marked", "Marker", "Span"]
-# An excerpt has up to so many characters before its first mark.
+# The most characters that an excerpt has before its first match.
 LEAD = 40
-# Of each phrase in one text.
+# The most matches of one phrase that are highlighted in a text.
 MATCHES_MAX = 50
-# Of all phrases together, the matches at which an excerpt may begin. Each is compared with every phrase.
+# The most matches, of all phrases together, that are tried as the start of an excerpt. Each is compared with every phrase.
 STARTS_MAX = 250
-# Characters of a text times pieces of the query: each piece may be compared at each place. Eight get the longest text whole.
+# A bound on the text's length times the query's tokens. With up to eight tokens, even the longest text is searched in full.
 WORK_MAX = 8 << 16
-# Of all phrases together, the words of one text that are stemmed to see whether they match.
+# The most words of one text that are stemmed to test for a match, for all phrases together.
 STEMMED_MAX = 1000
 Span = tuple[int, int]
 
 
 class Marked(NamedTuple):
-    """`marks`: in order and apart, each from its first character to the one behind its last."""
+    """A text and its highlights. `marks` are half-open ranges of characters, sorted and without overlaps."""
 
     text: str
     marks: list[Span]
 
 
 class Marker:
-    """For one query. The texts are `composed`."""
+    """Highlights the phrases of one query. Texts must be normalized by `text.composed`."""
 
     def __init__(self, phrases: Sequence[Phrase]) -> None:
         self._patterns = {phrase: re.compile(phrase.pattern) for phrase in phrases}
-        # A long run counts as one piece for every four syllables.
+        # A long run of unspaced script, such as Korean, counts as one token for every four syllables.
         pieces = max(1, sum(max(len(phrase.terms) // 4, len(phrase.tokens)) for phrase in phrases))
         self._read_max, self._tries_max = WORK_MAX // pieces, max(1, STEMMED_MAX // pieces)
 
@@ -45,14 +45,14 @@ class Marker:
         return Marked(text, _merged(self._find(text)))
 
     def excerpt(self, text: str) -> Marked:
-        """Of a text in one line: around the first place that has most of the phrases; its beginning when it has none."""
+        """Return the first part of a one-line text that has the most phrases, or its beginning if it has none."""
         found = self._find(text)
         starts = sorted(start for spans in found for start, _ in spans[: STARTS_MAX // len(found)])
         first = max(starts, key=lambda start: sum(_has_one_near(spans, start) for spans in found), default=0)
         begin = 0
         if first > LEAD and len(text) > LENGTH_MAX:
             begin = boundary(text, text.find(" ", first - LEAD, first) + 1 or first - LEAD)
-            # The match is shown even if it lies deep inside an address.
+            # The match is shown even if it lies deep inside a URL.
             begin = begin + (text[begin] == " ") if first - begin <= LENGTH_MAX - LEAD else first - LEAD
         before, part, after = window(text, begin)
         end = begin + len(part)
@@ -73,12 +73,12 @@ class Marker:
                 position = match.end()
 
     def _find(self, text: str) -> list[list[Span]]:
-        """The places of each phrase."""
+        """Return the ranges in the text at which each phrase occurs."""
         folded = fold(text)[: self._read_max]
         found = [list(islice(self._spans(phrase, folded), MATCHES_MAX)) for phrase in self._patterns]
         if text.isascii() or not any(found):
             return found
-        # Where each character ends in the folded text: `ß` has become two, and what shows nothing none.
+        # Map offsets in the folded (normalized) text back: `ß` has become two characters, and invisible ones have vanished.
         ends = list(accumulate(map(len, map(FOLDING.__getitem__, map(ord, text)))))
         return [[(bisect_right(ends, start), bisect_left(ends, stop) + 1) for start, stop in spans] for spans in found]
 

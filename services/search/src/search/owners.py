@@ -1,4 +1,4 @@
-"""While the index is behind, the services that own the texts are asked which of those found may still be shown."""
+"""Checks search results against the article and comment services while the index lags, so that no deleted text is shown."""
 
 from collections.abc import Iterable, Sequence
 from typing import Any
@@ -11,7 +11,7 @@ from servicekit.rest.server import WEB_THREADS
 
 from search.entries import ARTICLE, Entry
 
-# Two requests of this length still end before a page times out on this service.
+# Two requests with this timeout still end before the web service's request to this service times out.
 TIMEOUT_SECONDS = 1.2
 _neighbours = Neighbours(WEB_THREADS, TIMEOUT_SECONDS, as_service=True)
 

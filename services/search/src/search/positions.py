@@ -1,6 +1,7 @@
-"""How far a generation has read the log, in its own database, so that positions and entries change in one transaction.
+"""Stores the Kafka offsets (positions) of the search index in its database, so that both change in one transaction.
 
-For the consumer they are `Positions`, `PositionsWithIds`, `StartsOver` and `KeepsProgress` of `servicekit.consuming`.
+`IndexPositions` implements `Positions`, `PositionsWithIds`, `StartsOver` and `KeepsProgress` of `servicekit.consuming`. A
+generation is one copy of the index, and its shape is the version of its format (see `tables`).
 """
 
 import logging
@@ -26,7 +27,7 @@ def now_ms() -> int:
 
 @dataclass(frozen=True)
 class Freshness:
-    """`age_ms`: how long ago the index last had all that the log had; None until it has had that once. `percent`: of the log."""
+    """How current the index is: the time since it last had no lag (None if never), and the share of the log that it has read."""
 
     age_ms: int | None
     percent: int
@@ -39,7 +40,7 @@ def _shape(rows: list[dict[str, Any]]) -> int:
 class IndexPositions:
     """The consumer's positions in one generation. Its methods raise DependencyDown if the database does not respond.
 
-    `standing` and `has_current_shape` serve requests, and let the database's own errors through.
+    `freshness` and `has_current_shape` serve requests, and let the database's own errors through.
     """
 
     def __init__(self, generation: Generation) -> None:
@@ -47,7 +48,7 @@ class IndexPositions:
 
     @contextmanager
     def writing(self) -> Iterator[None]:
-        """The transaction in which steps are taken. It must change positions in sorted order, or two could deadlock."""
+        """Open the transaction that applies events. It must update positions in sorted order, or two could deadlock."""
         with guarded(), self._generation.engine.writing_rows():
             yield
 
@@ -98,7 +99,7 @@ class IndexPositions:
             raise PositionMoved(f"{step.topic}-{step.partition}: {step.expected} was expected, but another is stored")
 
     def _set(self, partition: Partition, expected: int, changes: str, *values: object) -> bool:
-        """Whether the position was the expected one; nothing changes otherwise."""
+        """Update a partition's row if its offset is the expected one, and return whether it was."""
         statement = f"UPDATE {self._table} SET {changes} WHERE topic = %s AND number = %s AND next_offset = %s RETURNING 1"  # noqa: S608 - callers pass literal SQL
         return bool(run(statement, [*values, *partition, expected]))
 
@@ -117,10 +118,10 @@ class IndexPositions:
             self._generation.create()
 
     def mark_ends(self, partitions: Iterable[Partition]) -> None:
-        """`note_progress` does that, and at most once a second."""
+        """Do nothing, because `note_progress` records the ends, at most once a second."""
 
     def note_progress(self, progress: Mapping[Partition, Progress], at_ms: int | None = None) -> None:
-        """`at_ms`: when it was so, unless that is now."""
+        """Store each partition's end offset, and the time (`at_ms`, or now) if the consumer has reached it."""
         with self.writing():
             for partition, (position, end, is_at_end) in sorted(progress.items()):
                 current_ms = (at_ms or now_ms()) if is_at_end else None
@@ -136,5 +137,5 @@ class IndexPositions:
         times = [current_ms for *_, current_ms in rows]
         if None in times:
             return Freshness(None, min(99, 100 * done // (total or 1)))
-        # A clock that was set back must not make it look current.
+        # `abs` keeps a clock that was set back from making the index look current.
         return Freshness(max(abs(now_ms() - at) for at in times), 100 * done // total if total else 100)

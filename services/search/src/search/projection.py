@@ -1,7 +1,7 @@
-"""What events make of the entries.
+"""Applies the Kafka events of articles and comments to the search index, which has an `Entry` for each text.
 
-Only a higher version counts, so an event may come twice, or late. The two topics have no mutual order: a comment waits in its
-entry until its article is known, and is found only while its article is.
+Only a higher version is applied, so duplicates and late events are harmless. The two topics have no common order, so a comment
+may be stored before its article is known. It is searchable only while its article is visible.
 """
 
 from collections.abc import Callable, Container, Sequence
@@ -21,7 +21,7 @@ Data = dict[str, Any]
 
 
 def article_written(entries: Entries, data: Data) -> None:
-    """Also edited, moved, or shown again."""
+    """Index an article that was created, edited, moved or restored."""
     before = entries.get(int(data["article_id"]), ARTICLE)
     place = entries.new_place(data["created_at"]) if before.place is None else before.place
     texts: Data = {name: data.get(name) for name in ("created_at", *POST_TEXTS)}
@@ -32,7 +32,7 @@ def article_written(entries: Entries, data: Data) -> None:
 
 
 def article_hidden(entries: Entries, data: Data) -> None:
-    """Its comments keep their texts: no event repeats them when it is shown again."""
+    """Remove an article from search. Its comments keep their texts, because no event repeats them when it is restored."""
     before = entries.get(int(data["article_id"]), ARTICLE)
     _replace_article(entries, before, Entry(before.article_id, ARTICLE, data["version"]))
 
@@ -52,7 +52,7 @@ def _replace_article(entries: Entries, before: Entry, after: Entry) -> None:
 
 
 def comment_written(entries: Entries, data: Data) -> None:
-    """Also edited, or shown again. An edit names neither writer nor time, and may come before the event that does."""
+    """Index a new, edited or restored comment. An edit's event has no writer or time, and may precede the one that has."""
     before = after = entries.get(int(data["article_id"]), int(data["comment_id"]))
     if data["comment_version"] > before.version:
         texts: Data = {name: data.get(name) for name in COMMENT_TEXTS}
@@ -64,14 +64,14 @@ def comment_written(entries: Entries, data: Data) -> None:
 
 
 def comment_deleted(entries: Entries, data: Data) -> None:
-    """Or hidden."""
+    """Remove a comment that was deleted or hidden."""
     before = entries.get(int(data["article_id"]), int(data["comment_id"]))
     if data["comment_version"] > before.version:
         entries.replace(before, Entry(before.article_id, before.comment_id, data["comment_version"], is_deleted=True))
 
 
 def _with_article_state(comment: Entry, board_id: int | None, is_article_deleted: bool) -> Entry:
-    """The comment as it is below an article on this board; a hidden or unknown article has none."""
+    """Return the comment with its article's board, which is None if that is hidden or unknown. Erase it if that is deleted."""
     if is_article_deleted:
         return Entry(comment.article_id, comment.comment_id, comment.version, is_deleted=True)
     return comment._replace(board_id=board_id if comment.place is not None else None)
@@ -89,7 +89,7 @@ HANDLERS: dict[str, Callable[[Entries, Data], None]] = {
 
 
 class Indexing:
-    """A generation that is being written: a `Projection` that `TakesBatches`, see `servicekit.consuming`."""
+    """Writes events to one copy of the index. It implements `Projection` and `TakesBatches` of `servicekit.consuming`."""
 
     topics = TOPICS
     types: Container[str] = HANDLERS.keys()

@@ -1,4 +1,8 @@
-"""What somebody has typed, as phrases that must all occur. There are no operators: whatever is typed is text. Pure functions."""
+"""Parses a search query into phrases that must all occur. The only syntax is quotes; there are no operators.
+
+"Folded" text is normalized by `text.fold`. A "run" is text in a script that is indexed by syllable pairs, such as Korean, and a
+particle is a Korean grammatical suffix.
+"""
 
 import re
 from collections.abc import Iterator
@@ -11,7 +15,7 @@ LENGTH_MAX = 200
 # Phones and word processors make curly quotes. One that is not closed is punctuation.
 _QUOTES = '"\u201c\u201d\u201e\uff02'
 _PHRASE = re.compile(rf"[{_QUOTES}]([^{_QUOTES}]*)[{_QUOTES}]|([^\s{_QUOTES}]+)")
-# A stem keeps two syllables, since one is a part of too many words. A Latin letter is found whole: C를.
+# A stem keeps at least two syllables, since a single one occurs in too many words. A single Latin letter is allowed: C를.
 _WITH_PARTICLE = re.compile(rf"(\W*+(?:[A-Za-z]|\w.+?))(?:{korean.PARTICLE})\W*")
 
 
@@ -27,7 +31,7 @@ class Phrase:
 
     @cached_property
     def tokens(self) -> list[text.Token]:
-        """A number loses its separators, unless the phrase has more around it than the index keeps with such a number."""
+        """The tokens. A number loses its separators, unless the phrase has more context than the index keeps with it."""
         found = text.tokenize(self.folded)
         for first, stop, number in text.grouped_numbers(self.folded, found):
             before, after = found[:first], found[stop:]
@@ -42,7 +46,7 @@ class Phrase:
 
     @property
     def terms(self) -> list[str]:
-        """Without the syllables at its ends that a pair implies, because a run may go on in the text."""
+        """The terms to look up. A run's first and last single syllable are dropped, because it may continue in the text."""
         if self._is_short:
             return [text.short_term(self.folded, is_whole=self.is_whole)]
         found = [term for token in self.tokens for term in token.terms]
@@ -50,7 +54,7 @@ class Phrase:
 
     @property
     def pattern(self) -> str:
-        """A regular expression that finds it in a folded text. It also finds similar words, which `accepts` tells apart."""
+        """A regular expression that finds the phrase in a folded text. It also finds similar words, which `accepts` rejects."""
         if not self._is_short:
             return "[ ,]*+".join(f"({_token_pattern(token)})" for token in self.tokens)
         first, rest = self.folded[0], self.folded[1:]
@@ -65,7 +69,7 @@ class Phrase:
 
 
 def _token_pattern(token: text.Token) -> str:
-    """Looking back only behind the first characters lets the search skip ahead to them."""
+    """Return a token's regular expression. Lookbehinds follow the first characters, so that `re` can skip ahead to those."""
     word = token.text
     if token.is_run:
         return " *+".join(word)
@@ -90,13 +94,13 @@ def _is_spelling(token: text.Token, found: str) -> bool:
 
 
 def parse(typed: str) -> list[Phrase]:
-    """Each phrase once; none when there is nothing but punctuation."""
+    """Return the distinct phrases of a query, or none if it has only punctuation."""
     folded = (" ".join(text.fold(quoted or word).split()) for quoted, word in _PHRASE.findall(text.composed(typed)[:LENGTH_MAX]))
     return [Phrase(words) for words in dict.fromkeys(folded) if words]
 
 
 def without_particles(typed: str) -> str:
-    """The query with the stems of its Korean words: `자전거를` is `자전거`. What is in quotes stays."""
+    """Return the query with the particles of its Korean words removed: `자전거를` becomes `자전거`. Quoted phrases stay."""
 
     def stem(phrase: re.Match[str]) -> str:
         found = _WITH_PARTICLE.fullmatch(phrase[2] or "")
@@ -108,7 +112,7 @@ def without_particles(typed: str) -> str:
 def fallbacks(typed: str) -> Iterator[tuple[str, list[Phrase]]]:
     """Yield the queries to try in turn when the typed one finds nothing, each with its phrases.
 
-    Stems of one syllable come last, because many a word only looks like one with a particle: 회의.
+    Stems of one syllable come last, because many words only look like a syllable with a particle, such as 회의.
     """
     shorter = without_particles(typed)
     if (phrases := parse(shorter)) and phrases != parse(typed):

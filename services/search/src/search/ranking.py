@@ -1,8 +1,8 @@
-"""The order of matches, at a cost that does not grow with their number.
+"""Orders search results by date or by relevance, at a cost that does not grow with the number of matches.
 
-By relevance, articles that have all phrases in their titles come first, then everything else. Both tiers are read from the
-newest on, in blocks, and a block is sorted by how often its texts have the phrases. So paging reaches every match.
-Matches that fit into one block need no tiers. A scan that was cut (see `scanning`) ends its block and the page.
+By relevance there are two tiers: articles with all phrases in their titles, and then everything else. Each tier is read newest
+first in blocks, and a block is sorted by term frequency, so paging reaches every match. Matches that fit into one block need no
+tiers. A scan that hits its limit (see `scanning`) ends its block and the page. A "place" is a text's number in the index.
 """
 
 from collections.abc import Iterator, Sequence
@@ -23,30 +23,30 @@ BLOCK = PAGE_SIZE_MAX
 TITLES, OTHERS, ALL = range(3)
 # Only the beginning of a long text counts.
 READ_MAX = 2000
-# As in BM25: further occurrences add less and less, and count less in a text that is longer than usual.
+# As in BM25, further occurrences add less and less, and count less in a text that is longer than usual.
 SATURATION, LENGTH_WEIGHT, USUAL_LENGTH = 1.2, 0.75, 300
 TITLE_WEIGHT = 3
 
 
 class Cursor(NamedTuple):
-    """Where a page begins: behind the first `skipped` of the block whose scan starts at `place`."""
+    """The start of a page: skip `skipped` matches of the block whose scan starts at `place`."""
 
     tier: int
     place: int
     skipped: int = 0
 
 
-# The place of a match, and the cursor of a page that begins with it. A last item without a place continues a cut scan.
+# Each match's place, and the cursor of a page that begins with it. A last item without a place resumes an unfinished scan.
 Ranked = Iterator[tuple[int | None, Cursor]]
 
 
 def newest(match: Match) -> Scan:
-    """One more than a block, if there are so many: enough to count, and to begin either order."""
+    """Scan for the newest BLOCK + 1 matches, which is enough to count them and to begin either order."""
     return scan(LIVE.engine, match, BLOCK + 1)
 
 
 def by_date(match: Match, first: Scan, start: Cursor | None) -> Ranked:
-    """`first`: what `newest` has returned. Enough for the largest page."""
+    """Yield enough matches for the largest page, newest first. `first` is the result of `newest`."""
     found = first if start is None else newest(replace(match, highest=min(match.highest, start.place)))
     for place in found.places:
         yield place, Cursor(ALL, place)
@@ -55,7 +55,7 @@ def by_date(match: Match, first: Scan, start: Cursor | None) -> Ranked:
 
 
 def by_relevance(match: Match, phrases: Sequence[Phrase], first: Scan, start: Cursor | None) -> Ranked:
-    """`match.phrases` begins with the terms of `phrases`; its others are filters."""
+    """Yield the matches by relevance. `match.phrases` has the terms of `phrases` first, and then the filters."""
     words = [_root(word) for phrase in phrases for word in phrase.folded.replace(",", "").split()]
     if start is None and len(first.places) <= BLOCK:
         yield from _sorted(first, ALL, words)
@@ -94,7 +94,7 @@ def _sorted(block: Scan, tier: int, words: Sequence[str], skipped: int = 0) -> R
 
 
 def _score(title: str, content: str, words: Sequence[str]) -> float:
-    """Counted roughly, which is enough for an order; the engine has found each word at least once."""
+    """Estimate a text's relevance by counting substrings. The engine has found each word, so it counts at least once."""
     damping = SATURATION * (1 - LENGTH_WEIGHT + LENGTH_WEIGHT * len(content) / USUAL_LENGTH)
     score, unspaced = 0.0, title.replace(" ", "").replace(",", "")
     for word in words:
@@ -105,6 +105,6 @@ def _score(title: str, content: str, words: Sequence[str]) -> float:
 
 
 def _root(word: str) -> str:
-    """Return how the forms of a word begin. A stem may end in a letter that they lack: `batteri`."""
+    """Return the prefix that the forms of a word share. A stem may end in a letter that they lack: `batteri`."""
     found = stem(word)
     return found if word.startswith(found) else found[:-1]

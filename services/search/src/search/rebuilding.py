@@ -1,6 +1,6 @@
-"""`manage.py rebuild`: makes the index from the whole log next to the live one, and swaps it in, unless the log is not complete.
+"""`manage.py rebuild`: builds a new search index from Kafka's whole log, and swaps it in. It fails if the log is incomplete.
 
-The live one is read and updated meanwhile. After the swap its consumer finds other positions, and continues from those.
+The live index is searched and updated meanwhile. After the swap, the consumer finds the new index's offsets and continues there.
 """
 
 import time
@@ -21,13 +21,13 @@ from search.projection import Indexing
 from search.tables import FORMER, LIVE, NEXT, TOPICS
 
 POLL_SECONDS = 0.5
-# Each pass reads what was written during the one before. The consumer does the rest, however much that is.
+# Each catch-up pass reads what was written during the previous one. After the last pass, the consumer reads the rest.
 PASSES_MAX = 5
 
 
 @contextmanager
 def rebuild_lock(wait_seconds: float) -> Iterator[None]:
-    """Hold the rebuild lock. Before and after the block only the live generation exists.
+    """Hold the rebuild lock. Leftover tables of a rebuild are dropped before and after the block.
 
     Raises RebuildFailed if another rebuild holds it for longer than `wait_seconds`, and DependencyDown if the database is down.
     """
@@ -52,7 +52,7 @@ def _clear() -> None:
 
 
 def rebuild(*, is_republished: bool, progress: Callable[[int, int], None]) -> Rebuilt:
-    """See `servicekit.consuming.rebuild.Rebuild`."""
+    """Build and swap the index. The setting REBUILD names this; `servicekit.consuming.rebuild.Rebuild` has its contract."""
     with rebuild_lock(WAIT_SECONDS if is_republished else 0):
         with NEXT.engine.writing():
             NEXT.create()
@@ -68,7 +68,7 @@ def rebuild(*, is_republished: bool, progress: Callable[[int, int], None]) -> Re
 
 def _fill(progress: Callable[[int, int], None], live: IndexPositions | None) -> Rebuilt:
     servers, indexing = settings.KAFKA_BOOTSTRAP_SERVERS, Indexing(NEXT)
-    # Asked first: if a topic is replaced meanwhile, the consumer notices that.
+    # The topic ids are fetched first, so that the consumer notices if a topic is replaced during the rebuild.
     topics = Topics(servers, "rebuild").describe(TOPICS)
     filling = Filling(indexing, progress)
     found = filling.run(servers, TOPICS)

@@ -1,4 +1,4 @@
-"""Finding matches with a bound on the texts that are checked for the order of their terms.
+"""Finds the matches of a search query, with a bound on the number of texts that are checked for word order.
 
 An index finds candidates, which are the texts that have all terms. A phrase of common words has nearly every text as a candidate,
 and perhaps no match. So a scan stops after CANDIDATES_MAX of them, and says where the next scan continues.
@@ -12,14 +12,14 @@ from typing import NamedTuple
 from search.engines import Engine, Match
 
 CANDIDATES_MAX = 5000
-# Nearly every candidate of a Korean word is a match, so the first batch is small. Each further one is so many times as large.
+# Nearly every candidate of a Korean word is a match, so the first batch is small. Each further one grows by this factor.
 BATCH_GROWTH = 4
 
 
 class Scan(NamedTuple):
-    """The `places` of matches, newest first. A scan from `start` on finds the same ones, whatever is written meanwhile.
+    """The `places` (numbers in the index) of matches, newest first. A scan from `start` finds the same ones after later writes.
 
-    `resume_at` is the first candidate that was not checked if the scan was cut, and otherwise None.
+    `resume_at` is the first unchecked candidate if the scan was cut off at CANDIDATES_MAX, and otherwise None.
     """
 
     places: list[int]

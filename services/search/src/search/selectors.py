@@ -1,7 +1,7 @@
-"""Searching: a page of results, of the boards that the reader may read.
+"""Runs a search, and returns a page of results from the boards that the reader may read.
 
-Invariant: nothing is returned that the log has called hidden, deleted or edited for more than a moment. Either the index has just
-had all that the log has, or the owning services have confirmed the page. What still waits in an outbox is not known here.
+Invariant: no result is stale by more than a moment, compared with Kafka's log. Either the index had no lag just now, or the
+article and comment services have confirmed the page. Changes that still wait in their outboxes are not known here.
 """
 
 from collections.abc import Sequence
@@ -22,9 +22,9 @@ from search.ranking import Cursor
 from search.scanning import Scan
 from search.tables import LIVE
 
-# The consumer says about once a second that it is at the end. Without that for so long, results are checked.
+# The consumer reports about once a second that it has no lag. After this long without a report, results are confirmed.
 TRUSTED_MS = 1500
-# From here on people are told, and results that cannot be checked are refused.
+# From this age on, the index is reported as behind, and a search fails if its results cannot be confirmed.
 BEHIND_MS = 5000
 RELEVANCE, NEWEST = SORTS = ("relevance", "newest")
 BUILDING, BEHIND, CURRENT = STATES = ("building", "behind", "current")
@@ -32,7 +32,7 @@ BUILDING, BEHIND, CURRENT = STATES = ("building", "behind", "current")
 
 @dataclass(frozen=True)
 class Hit:
-    """`title` and `article_writer_id` are of the article, also for a comment."""
+    """One result. `title` and `article_writer_id` belong to the article, even if the hit is a comment."""
 
     entry: Entry
     article_writer_id: int
@@ -42,10 +42,10 @@ class Hit:
 
 @dataclass(frozen=True)
 class Page:
-    """`count`: of all pages, or of this one while the index is behind; `has_more`: there are more than that.
+    """A page of results. `count` is the total, or only this page's while the index lags, and `has_more` says that more exist.
 
-    `stems`: the query without its particles, if that is what found them.
-    `is_partial`: a scan was cut, so there may be more than `count`, and a short page may have a `next_cursor`.
+    `stems` is the query without its Korean particles, if only that had matches. `is_partial` says that a scan hit its limit, so
+    there may be more than `count`, and a short page may have a `next_cursor`.
     """
 
     hits: list[Hit]
@@ -129,7 +129,7 @@ def _hits(places: Sequence[int], phrases: Sequence[queries.Phrase], freshness: F
 
 
 def _excerpt(entry: Entry, marker: Marker) -> Marked:
-    """Quotations give way to the writer's own words, unless they alone have what was asked for."""
+    """Return a highlighted excerpt. Quotations are shortened, unless only they have the matches."""
     before, content = [*map(text.composed, entry.optional_texts())], entry.content or ""
     found = marker.excerpt(" ".join([*before, text.shown(content, shortens_quotations=True)]))
     if found.marks or ">" not in content:

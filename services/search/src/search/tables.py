@@ -1,6 +1,6 @@
-"""One generation of the index: its entries, their terms, and the positions in the log up to which it has them.
+"""Creates, renames and drops the tables of the search index: its entries, their terms, and its Kafka offsets.
 
-Readers and the consumer always use the tables of LIVE. A rebuild fills those of NEXT, and renames them.
+One set of these tables is a generation. Readers and the consumer always use LIVE. A rebuild fills NEXT, and renames it.
 """
 
 from dataclasses import dataclass
@@ -19,7 +19,7 @@ SHAPE = 2 + len(OPTIONAL_POST_TEXTS) + len(OPTIONAL_COMMENT_TEXTS)
 OLDEST_SHAPE = 1
 # The columns with what people wrote. Articles and comments share them.
 TEXTS = tuple(dict.fromkeys(POST_TEXTS + COMMENT_TEXTS))
-# Constraints have no names, which would stay when their table is renamed. Texts come last: a row is read up to what is needed.
+# Constraints are unnamed, because a name would survive renaming the table. Texts come last, so that reads can stop before them.
 _ENTRY = f"""
     article_id bigint NOT NULL, comment_id bigint NOT NULL, version bigint NOT NULL, is_deleted boolean NOT NULL,
     place bigint UNIQUE, board_id bigint, writer_id bigint, created_at text, {", ".join(f"{name} text" for name in TEXTS)},
@@ -34,7 +34,7 @@ _POSITION = """
 
 @dataclass(frozen=True)
 class Generation:
-    """The names of the tables, and what is done to all of them."""
+    """One copy of the index. Its three tables have `name` as their prefix."""
 
     name: str
 
@@ -59,7 +59,7 @@ class Generation:
         return self.positions, self.entries, self._terms
 
     def create(self) -> None:
-        """Empty, and at offset 0. In a transaction, as are `drop` and `rename`."""
+        """Create empty tables, with all offsets at 0. Call this in a transaction, like `drop` and `rename`."""
         run(f"CREATE TABLE {self.entries} ({_ENTRY})")
         run(f"CREATE TABLE {self.positions} ({_POSITION.format(shape=SHAPE)})")
         self.engine.create()
@@ -76,7 +76,7 @@ class Generation:
             run(f"ALTER TABLE {table} RENAME TO {new_name}")
 
     def remove(self) -> None:
-        """Drop one that nobody reads, if it exists, in transactions that are short."""
+        """Drop an unused generation, if it exists, in short transactions that do not block the consumer."""
         if self.entries not in connection.introspection.table_names():
             return
         batch = f"SELECT article_id, comment_id FROM {self.entries} LIMIT {STEP_PAGES}"  # noqa: S608 - fixed names

@@ -1,10 +1,10 @@
-"""From a text to its terms: the same for what is written and what is asked for, and for both engines. Pure functions.
+"""Normalizes and tokenizes texts and queries into the terms of the search index. Pure functions.
 
-Korean spacing varies, so a run of syllables is read without its spaces. Its terms are its pairs, between its first and its last
-syllable: `정기 모임` is `정 정기 기모 모임 임`. Chinese, Japanese and Thai are read the same way. Other words are one term each,
-and so is a symbol: `C++` is `c + +`. Behind these terms a text has variants: short words, and other spellings (ADR 0103).
+Korean spacing varies, so a run of syllables is read without its spaces. Its terms are its first syllable, its bigrams, and then
+its last syllable: `정기 모임` is `정 정기 기모 모임 임`. Chinese, Japanese and Thai are read the same way. Other words are one
+term each, and so is a symbol: `C++` is `c + +`. Then come variants: short words, and other spellings (ADR 0103).
 
-A change of the terms needs a new `tables.SHAPE`: SQLite removes an entry by the terms that it was added with.
+A change of the terms needs a new format version (`tables.SHAPE`), because SQLite removes a text by the terms it was added with.
 """
 
 import re
@@ -32,13 +32,13 @@ _OTHER_COMMA = re.compile(r",(?:(?<![0-9],)|(?![0-9]{3}(?![0-9])))")
 # An amount, or at least seven digits in groups, as in a phone number or a date. `3.5` and `12:30` are neither.
 GROUPED_NUMBER = re.compile(r"(?<!,)[0-9]{1,3}(?:,[0-9]{3}| 000)+|(?=(?: *[0-9]){7})(?<!,)[0-9]{1,12}(?: {1,3}[0-9]{2,12})+")
 GROUPS_MAX = 5
-# A number without its separators is indexed with so many syllables of its neighbours.
+# A number without its separators is indexed with up to this many syllables of its neighbours.
 NEIGHBOUR_MAX = 8
 # This term stands between two variants, so that no phrase spans them. It also begins the term of a short word.
 BREAK = "|"
-# PostgreSQL takes 1 MB of distinct terms for a text, and the longest text may need half of that without its variants.
+# PostgreSQL allows 1 MB of distinct terms for a text, and the longest text may need half of that without its variants.
 VARIANT_BYTES_MAX = 450_000
-# What web calls a picture that its writer has not described, in each language.
+# The web service's default alt texts of a picture, in each language. They are not indexed.
 _DEFAULT_DESCRIPTIONS = ("Picture", "사진")
 # The only ASCII characters in terms, besides letters and digits. All others are punctuation, or Markdown's.
 SYMBOLS = "#$%&+<=@"
@@ -58,16 +58,16 @@ _LINE_MARKS = re.compile(r"^ {0,3}(?:#{1,6}|>{1,9}|[-+*]) ", re.MULTILINE)
 _HEADING = re.compile(r"^ {0,3}#{1,6} ", re.MULTILINE)
 _CODE = re.compile(r"(```.*?```|`[^`\n]+`)", re.DOTALL)
 _ESCAPE = re.compile(r"\\([!-/:-@\[-`{-~])")
-# Only pairs around words: not `2**10`, `홍*동` or `안녕~~`. What stays of a mark separates words, as all punctuation does.
+# Matches only paired marks around words: not `2**10`, `홍*동` or `안녕~~`. Other marks separate words, like all punctuation.
 _EMPHASIS = re.compile(r"((?<![*0-9A-Za-z])\*{2,3}|(?<![*\w])\*|(?<![~\w])~~)([^*~\s][^*~\n]{0,500})(?<!\s)\1")
-# Marks that pages show, besides those of `mask`: >>> 신청, + 추가, - 3,000원, - 끝 -, *^^* and [속보](종합).
+# Punctuation that pages show literally, besides that of `mask`: >>> 신청, + 추가, - 3,000원, - 끝 -, *^^* and [속보](종합).
 _NO_MARK = re.compile(
     r"^>>+ |^\+ |^([-*]) (?=[0-9]|.{0,200} \1$)|(?<!\*)\*[^\w\s*`]{1,8}\*|\](?=\([^()./#\n]{0,2000}\))", re.MULTILINE
 )
 
 
 class _Folding(dict[int, str]):
-    """A table for `str.translate`. Each character is folded by itself, so a place in the result leads back to the text."""
+    """A lazy table for `str.translate`. Each character is folded by itself, so offsets can be mapped back to the text."""
 
     def __missing__(self, code: int) -> str:
         folded = "".join(map(_kept, unicodedata.normalize("NFKC", unicodedata.normalize("NFKC", chr(code)).casefold())))
@@ -92,21 +92,21 @@ FOLDING = _Folding()
 
 
 def composed(text: str) -> str:
-    """In NFC, where that takes linear time."""
+    """Return the text in Unicode NFC, unless it has so many combining marks that this would not take linear time."""
     with suppress(TooManyMarks):
         text = nfc(text)
     return _HALF_WIDTH_KANA.sub(lambda found: unicodedata.normalize("NFKC", found[0]), text)
 
 
 def plain(markdown: str) -> str:
-    """What a reader sees of it, roughly, in one line. A picture is its alternative text; a link keeps its address."""
+    """Convert Markdown roughly to one line of plain text. A picture becomes its alt text, and a link keeps its URL."""
     parts = _CODE.split(_LINE_MARKS.sub("", markdown))
     parts[::2], parts[1::2] = map(_prose, parts[::2]), (code.strip("`") for code in parts[1::2])
     return composed(" ".join("".join(parts).split()))
 
 
 def shown(markdown: str, *, shortens_quotations: bool = False) -> str:
-    """`plain` for an excerpt. It keeps the marks without which a text says something else, and which the terms do without."""
+    """Convert Markdown to one line for an excerpt. Unlike `plain`, it keeps marks that carry meaning, such as quotations."""
     parts = _CODE.split(_NO_MARK.sub(lambda found: masked(found[0]), mask(markdown)))
     parts[::2] = map(_shown_prose, parts[::2])
     parts[1::2] = (code if code.startswith("```") else masked(code[1:-1]) for code in parts[1::2])
@@ -124,7 +124,7 @@ def _shown_prose(markdown: str) -> str:
 
 def _link_text(link: re.Match[str]) -> str:
     if not link[1]:
-        # The address of an attachment says nothing.
+        # The URL of an attachment has no words worth searching.
         return f" {link[2]} " if link[3].startswith("/files/") else f"{link[2]} ({link[3]})"
     return " " if link[2] in _DEFAULT_DESCRIPTIONS else f" {link[2]} "
 
@@ -135,7 +135,7 @@ def _prose(markdown: str) -> str:
 
 
 def fold(text: str) -> str:
-    """Of a `composed` text: without case, width and accents, and with spaces for all punctuation but thousands separators."""
+    """Remove case, width and accents from a `composed` text, and replace punctuation by spaces, except thousands separators."""
     return _OTHER_COMMA.sub(" ", text.translate(FOLDING))
 
 
@@ -191,7 +191,7 @@ def short_term(syllables: str, *, is_whole: bool = False) -> str:
 
 
 def _variants(folded: str, tokens: Sequence[Token]) -> Iterator[str]:
-    """Yield what else finds a text, each as its terms with spaces between them."""
+    """Yield the variants by which a text is also found, each as its terms joined by spaces."""
     for token in tokens:
         if token.is_run:
             words = folded[token.start : token.end].split()

@@ -1,1 +1,1 @@
-"""The public log of what staff have decided. Each service keeps the decisions about its own data. Needs `servicekit.ids`."""
+"""A Django app for the public moderation log. Each service stores the decisions about its own data. Needs `servicekit.ids`."""

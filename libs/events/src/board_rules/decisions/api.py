@@ -1,4 +1,4 @@
-"""`GET /v1/decisions`, and the shapes that requests for a decision have in common."""
+"""The view of the public moderation log (`GET /v1/decisions`), and the serializers that the moderation routes share."""
 
 from typing import Any
 
@@ -50,8 +50,6 @@ class DecisionQuery(PageQuery):
 
 
 class DecisionsView(APIView):
-    """What staff have decided about the data of this service."""
-
     @extend_schema(operation_id="decisions_list", parameters=[DecisionQuery], responses=DecisionListOutput)
     def get(self, request: Request) -> Response:
         """The decisions of staff, newest first, except those about articles that the caller may not read."""

@@ -1,4 +1,4 @@
-"""The Django app of the decisions."""
+"""The Django app of the moderation log. The label has the app's former name, under which its migrations are recorded."""
 
 from django.apps import AppConfig
 

@@ -1,4 +1,4 @@
-"""Writing and reading the log of decisions."""
+"""Creates and lists the entries of the public moderation log. Each entry is a `Decision` of staff, such as hiding a post."""
 
 from datetime import timedelta
 
@@ -10,14 +10,14 @@ from board_rules.reading.policy import Scope
 
 ARTICLE, COMMENT, USER = "article", "comment", "user"
 REPEATED_WITHIN = timedelta(minutes=15)
-# One request looks at no more than this many batches of decisions.
+# One request scans at most BATCHES_MAX batches of BATCH decisions.
 BATCH, BATCHES_MAX = 100, 10
 
 
 def draft(
     action: str, kind: str, subject_id: int, *, staff_id: int | None, reason: str = "", article_id: int | None = None
 ) -> Decision:
-    """A decision that is not stored yet. Make it before the transaction, like every id, and `save()` it with what it changes."""
+    """Return an unsaved decision. Call this before the transaction, since it takes an id, and save it with the change itself."""
     decision_id = next_id()
     return Decision(
         id=decision_id,
@@ -32,13 +32,13 @@ def draft(
 
 
 def is_repeated(decision: Decision) -> bool:
-    """Whether the same decision was logged a moment ago: one that takes several requests is logged once."""
+    """Whether an equal decision was logged within REPEATED_WITHIN. A removal that takes several requests is logged only once."""
     fields = {name: getattr(decision, name) for name in ("action", "kind", "subject_id", "staff_id", "reason")}
     return Decision.objects.filter(**fields, created_at__gte=decision.created_at - REPEATED_WITHIN).exists()
 
 
 def newest(*, before_id: int | None, limit: int) -> list[Decision]:
-    """Newest first, those with an id below `before_id`."""
+    """Return the decisions with an id below `before_id`, newest first."""
     found = Decision.objects.all() if before_id is None else Decision.objects.filter(id__lt=before_id)
     return list(found.order_by("-id")[:limit])
 
@@ -46,7 +46,7 @@ def newest(*, before_id: int | None, limit: int) -> list[Decision]:
 def readable_page(scope: Scope, *, before_id: int | None, size: int) -> tuple[list[Decision], int | None]:
     """Return a page without the decisions about unreadable articles, and the `before_id` of the next page, if there is one.
 
-    After very many unreadable ones the page is short, and still has a next one.
+    If the scan limit is reached, the page is short but still has a next page.
     """
     shown: list[Decision] = []
     limit = size + 1 if scope.sees_all else BATCH

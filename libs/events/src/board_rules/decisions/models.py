@@ -1,4 +1,4 @@
-"""The table of decisions. A row has ids, and never a title or a name: it outlives what it is about."""
+"""The model of the moderation log. A row has only ids, and no title or name, because it outlives deleted posts and accounts."""
 
 from typing import Any
 
@@ -29,7 +29,7 @@ class Decision(models.Model):
         indexes = [models.Index(fields=["subject_id"], name="decision_subject")]  # noqa: RUF012 - Django's own shape
 
     def as_data(self) -> dict[str, Any]:
-        """The data of its event."""
+        """Return the `data` of the decision's event."""
         return {
             "decision_id": str(self.id),
             "action": self.action,

@@ -1,4 +1,4 @@
-"""The Django app of the limits on posting."""
+"""The Django app of the posting rate limits. The label has the app's former name, under which its migrations are recorded."""
 
 from django.apps import AppConfig
 
@@ -10,4 +10,4 @@ class PostingConfig(AppConfig):
     label = "servicekit_posting"
 
     def ready(self) -> None:
-        rates.configured()  # A bad variable ends the process now, not at somebody's post.
+        rates.configured()  # An invalid BOARD_POSTING_LIMITS fails at startup, and not at the first post.

@@ -1,4 +1,4 @@
-"""Counting what a member posts, and refusing what is too much: a sliding window over the times of their recent posts."""
+"""Rate limiting of posts and comments: a sliding window over the times of each member's recent ones (see `rates`)."""
 
 import math
 from time import time
@@ -14,7 +14,7 @@ from board_rules.posting import rates
 from board_rules.posting.models import RecentPosts
 
 CODE = "posting_limit"
-# For the OpenAPI document of a request that is counted.
+# The OpenAPI description of the 429 response, for the views that are rate limited.
 RESPONSES: dict[Any, Any] = {
     (429, CONTENT_TYPE): OpenApiResponse(
         {"$ref": "#/components/schemas/Problem"},
@@ -27,10 +27,10 @@ RETRY_AFTER = OpenApiParameter(
 
 
 def count(caller: Caller, kind: Literal["posts", "comments"]) -> None:
-    """Count one more, or raise Throttled.
+    """Record a new post or comment of the caller. Raises Throttled if that exceeds a limit.
 
-    Call it inside the unit of work that creates the post: one that is rolled back does not count, and the caller's other
-    requests wait here until it has ended.
+    Call this in the transaction that creates it. A rollback then undoes the count, and the row lock serializes the caller's
+    requests.
     """
     configured = rates.configured()
     usual_rates, new_account_rates = configured[kind], configured[f"new-{kind}"]
@@ -39,7 +39,7 @@ def count(caller: Caller, kind: Literal["posts", "comments"]) -> None:
     RecentPosts.objects.bulk_create([RecentPosts(user_id=caller.id)], ignore_conflicts=True)
     recent = RecentPosts.objects.select_for_update().get(user_id=caller.id)
     now = time()
-    # Without times in the future: a clock that was set back must not stop anybody for long.
+    # Times in the future are dropped, so that a clock that was set back does not block anybody for long.
     times = [posted_at for posted_at in recent.times if now - rates.WINDOW_MAX.total_seconds() < posted_at <= now]
     new_until = (made_at(caller.id) + rates.NEW_FOR).timestamp()
     free_at = max(now, _free_at(new_account_rates, times))

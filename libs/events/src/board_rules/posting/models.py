@@ -1,13 +1,13 @@
-"""When each member posted lately."""
+"""The model that stores when each member has recently posted, for rate limiting."""
 
 from django.db import models
 
 
 class RecentPosts(models.Model):
-    """Apart from the posts themselves, so that deleting one gives nothing back."""
+    """The times of a member's recent posts. They are stored apart from the posts, so that deleting one does not free up quota."""
 
     user_id = models.BigIntegerField(primary_key=True)
-    # Seconds since 1970, oldest first; at the time of the last one, none was older than `rates.WINDOW_MAX`.
+    # Unix times in seconds, oldest first. Each write drops those that are older than `rates.WINDOW_MAX`.
     times = models.JSONField(default=list)
 
     class Meta:

@@ -1,4 +1,4 @@
-"""The limits on posting, and the variable that changes them: `off`, or such as `new-posts=3/1h,10/1d comments=off`."""
+"""Parses the rate limits of posting from BOARD_POSTING_LIMITS, which is `off` or like `new-posts=3/1h,10/1d comments=off`."""
 
 import os
 import re
@@ -11,7 +11,7 @@ from servicekit.runtime import environment
 VARIABLE = "BOARD_POSTING_LIMITS"
 DEFAULTS = "new-posts=6/10m,15/1d new-comments=30/10m,200/1d posts=15/10m,100/1d comments=60/10m,600/1d"
 OFF = "off"
-# For so long the limits with `new-` apply to an account.
+# The limits with the prefix `new-` apply while an account is younger than this.
 NEW_FOR = timedelta(days=1)
 WINDOW_MAX = timedelta(days=1)
 COUNT_MAX = 10_000
@@ -22,18 +22,18 @@ _ALLOWED = f"{OFF}, or some of {DEFAULTS}; each is {OFF} or COUNT/TIME, with 1 t
 
 @dataclass(frozen=True)
 class Rate:
-    """At most `count` in any `seconds`."""
+    """A limit of `count` posts within any window of `seconds`."""
 
     count: int
     seconds: int
 
     def free_at(self, times: Sequence[float]) -> float:
-        """From when one more is allowed after those at `times`, which are in order."""
+        """Return the earliest time at which another post is allowed, given the ascending `times` of the earlier ones."""
         return times[-self.count] + self.seconds if len(times) >= self.count else 0.0
 
 
 def configured() -> dict[str, list[Rate]]:
-    """The rates by their names, as in DEFAULTS. A bad variable ends the process."""
+    """Return the rates for each name in DEFAULTS, with the variable's overrides. An invalid value exits the process."""
     value = os.environ.get(VARIABLE, "")
     rates = _parse(DEFAULTS)
     if value.strip().lower() == OFF:

@@ -1,8 +1,9 @@
-"""The article service's announcement in Valkey: the policy's revision, and whether anything is private.
+"""Announces in Valkey the revision of the reading policy (who may read which board), and whether anything is private.
 
-It makes other processes renew their leases at once. While the article service is down, it also keeps a public board readable.
-For that, "public" counts only on a server that cannot have missed a later "private": the very process that stored it, which has
-had no replica since. So it never counts after a restart, a restore or a failover, nor on a primary that was replaced (ADR 0113).
+Other processes cache the policy for a few seconds (see `lease`), and an announcement makes them refresh it at once. While the
+article service is down, it also keeps a public site readable. For that, "public" is trusted only on a Valkey server that cannot
+have missed a later "private": the same process that stored it, which has had no replica since. So it is not trusted after a
+restart, a restore or a failover, nor on a primary that was replaced (ADR 0113).
 """
 
 import logging
@@ -27,8 +28,8 @@ CLOSING_KEY, CLOSING_SECONDS = f"{KEY}:closing", 30
 SERVER_KEY = f"{KEY}:server"
 TIMEOUT_SECONDS, CLOSING_TIMEOUT_SECONDS = 0.25, 1.0
 RETRY_SECONDS, SILENCE_SECONDS = 5.0, 60.0
-# Sets `identity`, which is empty for a server that takes part in replication or does not tell. Each start changes run_id. The
-# backlog exists from the first replica on, and master_replid changes when the backlog is dropped or the server changes its role.
+# Lua that sets `identity`, which is empty if the server replicates or refuses INFO. Each start changes run_id. The backlog exists
+# from the first replica on, and master_replid changes when the backlog is dropped or the server changes its role.
 _IDENTIFY = """
 local info, identity = redis.pcall('INFO', 'server', 'replication'), ''
 if type(info) == 'string' and info:find('role:master', 1, true) and info:find('repl_backlog_active:0', 1, true) then
@@ -70,7 +71,7 @@ def announce_closing() -> bool:
 
 
 def announce(policy: Policy, *, may_be_outdated: bool = False) -> None:
-    """Store and publish the announcement if it has changed. A failure is no error, since leases also expire by themselves."""
+    """Store and publish the announcement if it has changed. A failure is only logged, since leases also expire by themselves."""
     value = f"{'public' if policy.is_public else 'private'} {policy.revision}"
     _send(_client(valkey_url()), value, "unless closing" if may_be_outdated and policy.is_public else "always")
 
@@ -85,7 +86,7 @@ def _send(client: Redis, value: str, condition: str) -> bool:
 
 
 def repeat(policy: Policy) -> None:
-    """Announce from another thread, unless one is at it already, so that a hanging Valkey delays no renewal of a lease."""
+    """Announce in a background thread, unless one is still running, so that a hanging Valkey does not delay the caller."""
 
     def run() -> None:
         try:

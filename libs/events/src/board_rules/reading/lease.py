@@ -1,10 +1,10 @@
-"""A process's copy of the article service's reading policy, which it may trust only for a few seconds (a lease).
+"""Caches the reading policy (who may read which board) in each process. The copy is valid for a few seconds: a lease.
 
-The policy does not come through Kafka, so neither consumer lag nor a broker outage delays it. The audiences of single posts are
-cached until the policy's revision changes.
+The policy is fetched from the article service over HTTP, so neither consumer lag nor a broker outage delays it. The audiences of
+single posts (everybody, members or staff) are cached until the policy's revision changes.
 
 When the lease cannot be renewed, reading fails closed for all but staff. While the article service is down, only the lease of a
-board with nothing private can be renewed, and only by an announcement in Valkey that cannot be outdated (`announcements`).
+site with nothing private can be renewed, and only by an announcement in Valkey that cannot be outdated (`announcements`).
 """
 
 import logging
@@ -27,7 +27,7 @@ log = logging.getLogger(__name__)
 RENEW_SECONDS, VALID_SECONDS = 2.0, 6.0
 # The pause after a renewal has failed.
 RETRY_SECONDS = 0.5
-# A public board can do without the response, so its readers wait less for it.
+# A public site stays readable without the response, so its requests have a shorter timeout.
 TIMEOUT_SECONDS, PUBLIC_TIMEOUT_SECONDS = 2.0, 0.5
 # How long a reader without a lease waits for another thread's renewal, which asks Valkey and the article service.
 WAIT_SECONDS = TIMEOUT_SECONDS + 2 * announcements.TIMEOUT_SECONDS
@@ -38,7 +38,7 @@ _client, _short_timeout_client = Neighbours(CONNECTIONS, TIMEOUT_SECONDS), Neigh
 
 
 def _ask(path: str, *, is_optional: bool = False, **query: str) -> dict[str, Any] | None:
-    """Ask the article service, at the setting ARTICLE_URL."""
+    """GET a path of the article service. Returns None for a 404, and raises Unavailable if the request fails."""
     return (_short_timeout_client if is_optional else _client).get(f"{settings.ARTICLE_URL}/v1/{path}", **query)
 
 
@@ -64,7 +64,7 @@ class _Revision:
 
 
 _PUBLIC = _Revision(Policy())
-# Nothing is known yet, or only that something is private.
+# Placeholders that admit only staff: no policy was fetched yet, or it is only known that something is private.
 _UNKNOWN, _PRIVATE = _Revision(Policy(STAFF)), _Revision(Policy(STAFF))
 
 
@@ -81,10 +81,10 @@ class Lease:
         self._requested_at = self._expired_at = self._renew_at = self._valid_until = -math.inf
 
     def scope(self, audience: str) -> Scope:
-        """Return what this audience may read. Raises Unavailable if that is in doubt, which it never is for staff."""
+        """Return what this audience may read. Raises Unavailable if the lease cannot be renewed, except for staff."""
         if not mode.is_checking():
             return _PUBLIC.scopes[audience]
-        # One thread renews. The others wait for it only if they cannot use what is held.
+        # One thread renews. The others wait for it only if the cached policy is no longer usable.
         if self._is_due() and self._lock.acquire(timeout=0 if self._is_usable() else WAIT_SECONDS):
             try:
                 if self._is_due():
@@ -101,7 +101,7 @@ class Lease:
         return (_UNKNOWN if revision.policy.is_public else revision).scopes[STAFF]
 
     def expire(self) -> None:
-        """Make the next reader ask again, because the policy has changed."""
+        """Make the next reader fetch the policy again, because it has changed."""
         self._expired_at = time.monotonic()
 
     def follow(self) -> None:
@@ -142,7 +142,7 @@ class Lease:
         return has_responded
 
     def _stays_public(self, *, lacks_route: bool) -> bool:
-        """Decide without a policy. A process that has heard of anything private waits for the article service."""
+        """Whether the site still counts as public after a failed fetch. It never does once this process has seen it private."""
         if self._revision is not _UNKNOWN and not self._revision.policy.is_public:
             return False
         is_public = _infer_public(lacks_route=lacks_route)

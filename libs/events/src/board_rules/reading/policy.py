@@ -66,7 +66,7 @@ class Scope:
 
     @cached_property
     def board_ids(self) -> tuple[int, ...] | None:
-        """The boards that it may read, or None if it may read all."""
+        """The ids of the boards that this audience may read, or None if it may read all."""
         return None if self.sees_all else tuple(sorted(filter(self.may_read_board, self.policy.boards)))
 
     @property
@@ -78,7 +78,7 @@ class Scope:
         return admits(self.policy.audience_of_board(int(board_id)), self.audience)
 
     def readable(self, article_ids: Iterable[Id]) -> set[Id]:
-        """Return those of the posts that it may read now. Raises Unavailable if that cannot be found out.
+        """Return the ids of the posts that this audience may read now. Raises Unavailable if the lookup fails.
 
         A read model must ask this about every post that it shows, because the board in its own copy may be outdated.
         """

@@ -1,7 +1,7 @@
-"""Applies the reading policy to REST routes. Each route declares its rule in urls.py, and one without a rule is refused.
+"""Enforces the reading policy (who may read which board) on REST routes. A route without a rule in urls.py is refused.
 
 A service opts in by adding `ReadingMiddleware` to its settings. The setting READING_SCOPE may name the function that returns an
-audience's `Scope`; by default that comes from the process's lease.
+audience's `Scope`; by default that comes from the process's cached copy of the policy (`lease`).
 """
 
 import time
@@ -55,7 +55,7 @@ def rule_of(view: Callable[..., Any]) -> Rule | None:
 
 
 def scope_of(request: HttpRequest | Request) -> Scope:
-    """Return what the sender may read. Raises Unavailable if that is in doubt, and AuthenticationFailed for a bad token."""
+    """Return what the sender may read. Raises Unavailable if the policy is unknown, and AuthenticationFailed for a bad token."""
     if _SCOPE not in request.META:
         request.META[_SCOPE] = _find_scope(request)
     scope: Scope = request.META[_SCOPE]
@@ -113,7 +113,7 @@ class ReadingMiddleware:
 
     def __call__(self, request: HttpRequest) -> HttpResponseBase:
         response = self._get_response(request)
-        # A write often finds its scope only if its subject exists, which the header must not tell.
+        # A write often computes its scope only if its target exists. The header is always set, so that it does not reveal that.
         if request.method not in _READS or (_SCOPE in request.META and not scope_of(request).policy.is_public):
             response.setdefault("Cache-Control", "private, no-cache")
         return response

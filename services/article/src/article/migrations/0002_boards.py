@@ -1,4 +1,4 @@
-"""Boards become rows: six to begin with (four for a new club), and one for each other `board_id` that articles have."""
+"""Adds the table of boards, with six default boards (four on a new club site), and one for each other `board_id` in use."""
 
 import django.db.models.deletion
 from django.apps.registry import Apps

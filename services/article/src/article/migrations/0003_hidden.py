@@ -1,4 +1,4 @@
-"""Staff may hide articles."""
+"""Adds `hidden_reason` to articles, so that staff can hide them."""
 
 from django.db import migrations, models
 

@@ -1,4 +1,4 @@
-"""On some boards staff alone may write: the notices."""
+"""Adds `staff_only` to boards, and sets it for the board of notices."""
 
 from django.apps.registry import Apps
 from django.db import migrations, models

@@ -1,4 +1,4 @@
-"""Staff may lock and pin articles, and everything of one person can be found."""
+"""Adds the fields for locking and pinning articles, and indexes for finding the articles and likes of one person."""
 
 from django.db import migrations, models
 

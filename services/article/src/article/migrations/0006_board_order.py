@@ -1,4 +1,4 @@
-"""Staff put the boards in order, and take some out of the menu. Until then their order is that of their ids."""
+"""Adds `position` and `listed` to boards, so that staff can reorder the menu. Until they do, boards are sorted by id."""
 
 from django.db import migrations, models
 

@@ -1,4 +1,4 @@
-"""Deleted articles leave a tombstone."""
+"""Adds the table of tombstones, which records the id and last version of each deleted article."""
 
 from django.db import migrations, models
 

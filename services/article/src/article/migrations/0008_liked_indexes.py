@@ -1,4 +1,4 @@
-"""Indexes for the lists by likes."""
+"""Adds the indexes for listing articles by their number of likes."""
 
 from django.db import migrations, models
 

@@ -1,4 +1,4 @@
-"""Who may read the site and each board."""
+"""Adds the audience (everybody, members or staff) that may read each board, and a table for that of the whole site."""
 
 from django.db import migrations, models
 

@@ -1,4 +1,4 @@
-"""The comments of a writer are found by an index."""
+"""Adds an index for listing the comments of one writer."""
 
 from django.db import migrations, models
 

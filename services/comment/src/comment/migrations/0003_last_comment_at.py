@@ -1,4 +1,4 @@
-"""Threads say when their newest comment was written; of those from before it is the newest that is left."""
+"""Adds `last_comment_at` to threads, and fills it with the time of each thread's newest remaining comment."""
 
 from django.apps.registry import Apps
 from django.db import migrations, models

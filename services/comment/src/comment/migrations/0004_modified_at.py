@@ -1,4 +1,4 @@
-"""Comments say when their text was changed."""
+"""Adds `modified_at`, the time of the last edit, to comments."""
 
 from django.db import migrations, models
 

@@ -1,4 +1,4 @@
-"""Comments count the changes of their text, so that two editors do not overwrite each other."""
+"""Adds `version` to comments, for optimistic locking of edits."""
 
 from django.db import migrations, models
 

@@ -1,4 +1,4 @@
-"""Staff may hide comments."""
+"""Adds `hidden_reason` to comments, so that staff can hide them."""
 
 from django.db import migrations, models
 

@@ -1,4 +1,4 @@
-"""The tables, and the time from which events cause notifications."""
+"""Creates the tables, and records the current time in `Beginning`: notifications of earlier events count as already read."""
 
 from typing import Any
 

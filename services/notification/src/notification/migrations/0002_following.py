@@ -1,4 +1,4 @@
-"""Follows, broadcasts and staff. Notifications that exist already are not mailed."""
+"""Adds the tables of follows, broadcasts and staff, and the mail queue. Existing notifications are not mailed."""
 
 from django.db import migrations, models
 

@@ -1,4 +1,4 @@
-"""The board of each article, applicants, and withheld mail."""
+"""Adds each article's board (to detect moves), the notification kind `applicant`, and the mail priority for withheld mail."""
 
 from django.db import migrations, models
 

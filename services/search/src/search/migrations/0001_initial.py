@@ -1,4 +1,4 @@
-"""The tables of the index in shape 1. They have no models: a rebuild replaces them, and a backup leaves them out.
+"""Creates the search index in its first format (shape 1), without models: a rebuild replaces it, and a backup omits it.
 
 The SQL is frozen here, so that this migration does the same in every release. A later shape needs no migration, because the
 worker replaces an index of an older shape (`search.positions.IndexPositions.adopt`).

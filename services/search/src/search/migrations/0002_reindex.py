@@ -1,4 +1,4 @@
-"""Brings a small index from shape 1 to shape 2 in place, so that search goes on right after an upgrade.
+"""Converts a small search index in place from format version (shape) 1 to 2, so that search works right after an upgrade.
 
 The two shapes differ only in their terms, which are made again from the stored texts. This needs today's code, so it applies only
 while that has shape 2. In all other cases the worker builds the index from the log.
@@ -13,7 +13,7 @@ from search.entries import Entries, Entry
 from search.positions import IndexPositions
 from search.tables import LIVE, NEXT, SHAPE
 
-# More would hold up the start of the board for too long.
+# Converting more entries would delay the start of the board for too long.
 ENTRIES_MAX, BATCH = 20_000, 200
 POSITION = "topic, number, topic_id, first_offset, next_offset, end_offset, current_ms"
 

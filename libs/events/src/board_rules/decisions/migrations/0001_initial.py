@@ -1,4 +1,4 @@
-"""The table of decisions."""
+"""Creates the table of the moderation log, which has a row for each decision of staff."""
 
 from django.db import migrations, models
 

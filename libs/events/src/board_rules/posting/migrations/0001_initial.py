@@ -1,4 +1,4 @@
-"""The table of recent posts."""
+"""Creates the table with the times of each member's recent posts, for rate limiting."""
 
 from django.db import migrations, models
 

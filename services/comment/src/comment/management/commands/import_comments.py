@@ -1,4 +1,4 @@
-"""`manage.py import_comments`: see `servicekit.upkeep.importing`."""
+"""`manage.py import_comments`: reads comments as JSON lines from standard input, and imports all of them or none."""
 
 from servicekit.upkeep.importing import ImportCommand
 
