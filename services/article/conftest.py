@@ -1,4 +1,4 @@
-"""The suite of the article service."""
+"""Sets up Django for this service's tests. The fixture `database` runs a test on SQLite and on PostgreSQL."""
 
 from service_suite import database, postgresql_url, prepare, sqlite_url
 

@@ -1,4 +1,4 @@
-"""The popular service in this process, on a real Valkey."""
+"""Sets up Django and a real Valkey for the tests. The fixture `feed` applies events to the projection without Kafka."""
 
 import importlib
 from collections.abc import Iterator
@@ -15,7 +15,7 @@ prepare("popular.settings")
 
 @pytest.fixture(autouse=True)
 def _fresh_store(client: Any) -> Iterator[None]:
-    """The store that the selectors hold is that of this test's settings."""
+    """Drop the selectors' cached store, so that they use this test's settings."""
     selectors = importlib.import_module("popular.selectors")
     selectors._store.cache_clear()
     yield

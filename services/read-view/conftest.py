@@ -1,4 +1,4 @@
-"""The read-view service in this process, on a real Valkey, with owners that answer as a test wants."""
+"""Sets up Django and a real Valkey. `owners` fakes the article and comment services, and `feed` applies events without Kafka."""
 
 import importlib
 from collections.abc import Iterator
@@ -15,13 +15,13 @@ prepare("read_view.settings")
 
 @pytest.fixture
 def no_owner(settings: Any) -> None:
-    """Nobody listens where the services should be."""
+    """Point the URLs of the article and comment services at a closed port."""
     settings.ARTICLE_URL = settings.COMMENT_URL = "http://127.0.0.1:1"
 
 
 @pytest.fixture(autouse=True)
 def _fresh_store(client: Any) -> Iterator[None]:
-    """The store that the selectors hold is that of this test's settings."""
+    """Drop the selectors' cached store and client, so that they use this test's settings."""
     selectors = importlib.import_module("read_view.selectors")
     for held in (selectors._store, selectors._owners):
         held.cache_clear()

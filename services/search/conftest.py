@@ -1,4 +1,4 @@
-"""The search service in this process, on SQLite and on PostgreSQL."""
+"""Sets up Django for the search service's tests, which run on SQLite and on PostgreSQL."""
 
 import importlib
 from typing import Any

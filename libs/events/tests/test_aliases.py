@@ -1,4 +1,4 @@
-"""`events.envelope` and the other aliases, as a program without Django settings uses them."""
+"""The former package name `events` and its modules still work, also in a program without Django settings."""
 
 import subprocess
 import sys
@@ -10,7 +10,7 @@ from events import envelope, topics
 from events.catalog import CATALOG
 
 
-def test_an_event_is_read_and_written_by_the_alias() -> None:
+def test_event_round_trips_through_the_former_envelope_module() -> None:
     event = envelope.decode(files("events").joinpath("samples/article.created.v1.json").read_bytes())
     assert type(event) is servicekit.envelope.Envelope
     assert envelope.decode(envelope.encode(event)) == event
@@ -18,16 +18,16 @@ def test_an_event_is_read_and_written_by_the_alias() -> None:
         envelope.decode(b'{"type": "order.placed"}')
 
 
-def test_the_catalog_lists_the_versions_of_a_type() -> None:
+def test_former_catalog_lists_the_versions_of_a_type() -> None:
     assert list(CATALOG["article.created"]) == [1]
 
 
-def test_the_topics_name_their_dead_letter_topics() -> None:
+def test_former_topics_module_still_has_dead_letter_topic() -> None:
     assert topics.dead_letter_topic(topics.ARTICLE_TOPIC, "search") == "article-topic.search.dlt"
 
 
 @pytest.mark.full
-def test_another_projects_package_of_the_former_name_is_left_alone(tmp_path) -> None:
+def test_aliases_do_not_hijack_another_projects_events_package(tmp_path) -> None:
     (tmp_path / "events").mkdir()
     (tmp_path / "events/__init__.py").write_text("")
     (tmp_path / "events/catalog.py").write_text("OWNER = 'another project'")

@@ -1,4 +1,4 @@
-"""The catalog: schemas that are schemas, and that mean what they say."""
+"""The catalog has every event type, and its JSON Schemas are valid and reject malformed data."""
 
 import re
 from typing import Any
@@ -24,7 +24,7 @@ def test_every_type_that_a_service_names_is_in_the_catalog() -> None:
 
 
 @pytest.mark.parametrize(("event_type", "version"), KNOWN)
-def test_the_schema_is_a_closed_object_about_its_subject(event_type: str, version: int) -> None:
+def test_schema_forbids_extra_fields_and_requires_its_subject(event_type: str, version: int) -> None:
     schema = catalog.schema(event_type, version)
     Draft202012Validator.check_schema(schema)
     assert schema["additionalProperties"] is False
@@ -34,7 +34,7 @@ def test_the_schema_is_a_closed_object_about_its_subject(event_type: str, versio
 
 @pytest.mark.parametrize(("event_type", "version"), KNOWN)
 def test_every_pattern_has_both_anchors(event_type: str, version: int) -> None:
-    """The validator matches the whole text, so a pattern without anchors would mean another thing here than elsewhere."""
+    """Our validator matches the whole string, so it would read a pattern without anchors differently from other validators."""
     patterns = list(_patterns(catalog.schema(event_type, version)))
     assert patterns
     assert all(pattern.startswith("^") and pattern.endswith("$") for pattern in patterns)
@@ -64,7 +64,7 @@ def _patterns(schema: Any) -> Any:
         {"like_version": 0},
     ],
 )
-def test_what_is_no_like(change: dict[str, Any]) -> None:
+def test_like_event_with_an_invalid_or_missing_field_is_rejected(change: dict[str, Any]) -> None:
     check = catalog.validator(article.LIKED, 1)
     assert check.is_valid(LIKED)
     assert not check.is_valid(LIKED | change)
@@ -72,7 +72,7 @@ def test_what_is_no_like(change: dict[str, Any]) -> None:
 
 
 @pytest.mark.parametrize("time", ["0Z", "2026-13-01T00:00:00Z", "2026-03-01T00:00:00", "2026-03-01T00:00:00+09:00", "", 5])
-def test_what_is_no_time(time: Any) -> None:
+def test_timestamp_that_is_not_rfc_3339_in_utc_is_rejected(time: Any) -> None:
     check = catalog.validator(article.DELETED, 1)
     assert check.is_valid(DELETED)
     assert not check.is_valid(DELETED | {"created_at": time})

@@ -50,12 +50,14 @@ def test_the_schemas_are_compatible_with_a_release(release: str) -> None:
     found = []
     for name, frozen in RELEASES[release].items():
         event_type, _, version = name.rpartition(".v")
-        found += [f"{name}: {one}" for one in incompatibilities(frozen["schema"], catalog.schema(event_type, int(version)))]
+        found += [
+            f"{name}: {problem}" for problem in incompatibilities(frozen["schema"], catalog.schema(event_type, int(version)))
+        ]
     assert found == [], "add an optional field, or a new version with an upcaster: see libs/events/README.md"
 
 
 @pytest.mark.parametrize("release", RELEASES)
-def test_the_events_of_a_release_are_read(release: str) -> None:
+def test_sample_events_of_a_release_still_decode(release: str) -> None:
     for frozen in RELEASES[release].values():
         sample = frozen["sample"]
         event = decode(json.dumps(sample).encode())
@@ -79,7 +81,7 @@ def test_the_events_of_a_release_are_read(release: str) -> None:
         (lambda schema: schema.update(maxProperties=3), ["maxProperties was None, and is 3"]),
     ],
 )
-def test_what_the_check_finds(change: Any, expected: list[str]) -> None:
+def test_compatibility_check_reports_exactly_the_breaking_changes(change: Any, expected: list[str]) -> None:
     released = RELEASES["b15402b5"]["article.created.v1"]["schema"]
     today = deepcopy(released)
     change(today)
@@ -89,6 +91,8 @@ def test_what_the_check_finds(change: Any, expected: list[str]) -> None:
 if __name__ == "__main__":
     rows = []
     for file in sorted(entry.name for entry in files("board_events").joinpath("schemas").iterdir()):
-        parts = {one: json.loads(files("board_events").joinpath(f"{one}s/{file}").read_bytes()) for one in ("schema", "sample")}
+        parts = {
+            part: json.loads(files("board_events").joinpath(f"{part}s/{file}").read_bytes()) for part in ("schema", "sample")
+        }
         rows.append(f"{json.dumps(file.removesuffix('.json'))}: {json.dumps(parts, ensure_ascii=False)}")
     print("{\n" + ",\n".join(rows) + "\n}")

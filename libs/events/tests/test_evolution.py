@@ -1,4 +1,4 @@
-"""An event gains an optional field, and then new versions, in a copy of the schemas."""
+"""Schema evolution: consumers cope with new optional fields and new event versions. The tests change a copy of the schemas."""
 
 import json
 import shutil
@@ -54,7 +54,7 @@ THIRD = renamed(SECOND, "views", "readers")
 
 
 def consumed(value: bytes) -> Envelope:
-    """The event as consumers, rebuilds and replays get it from a record."""
+    """Decode a Kafka record's value as consumers, rebuilds and replays do."""
     parts = {"key": VIEWED.subject.encode(), "value": value, "headers": None, "timestamp": (1, 1), "topic": ARTICLE_TOPIC}
     return open_record(SimpleNamespace(**{name: lambda part=part: part for name, part in parts.items()}), KINDS)
 
@@ -71,7 +71,7 @@ def test_an_optional_field_reaches_new_consumers_and_does_not_stop_old_ones(decl
     assert consumed(new_value) == VIEWED
 
 
-def test_a_consumer_gets_every_version_as_the_newest(declare: Declare) -> None:
+def test_older_versions_are_upcast_and_unknown_newer_ones_raise(declare: Declare) -> None:
     declare([FIRST, SECOND, THIRD], renaming("view_count", "views"), renaming("views", "readers"))
     versions = [
         replace(VIEWED, dataversion=version, data=renaming("view_count", name)(VIEWED.data))
@@ -86,7 +86,7 @@ def test_a_consumer_gets_every_version_as_the_newest(declare: Declare) -> None:
 
 
 @pytest.mark.parametrize(("upcaster", "cause"), [(dict, "'view_count' was unexpected"), (lambda data: data["x"], "KeyError")])
-def test_a_faulty_upcaster_is_named(declare: Declare, upcaster: Any, cause: str) -> None:
+def test_error_names_the_upcaster_that_failed(declare: Declare, upcaster: Any, cause: str) -> None:
     declare([FIRST, SECOND], upcaster)
     with pytest.raises(BadEvent, match=f"the upcaster to version 2 failed: .*{cause}"):
         consumed(encode(VIEWED))

@@ -1,4 +1,4 @@
-"""An excerpt says what its text says."""
+"""Shortening Markdown to a one-line excerpt keeps its meaning: quotations stay marked, and cuts fall between words."""
 
 import unicodedata
 
@@ -19,12 +19,12 @@ from board_rules.excerpts import LENGTH_MAX, excerpt, first_picture, lines_of, s
         ("```sh\n> out.txt\n**x**\n```\nok", "`> out.txt` `**x**` ok"),
     ],
 )
-def test_one_line_keeps_what_the_lines_said(text: str, expected: str) -> None:
+def test_excerpt_keeps_quotations_code_and_numbers_apart_on_one_line(text: str, expected: str) -> None:
     assert excerpt(text) == expected
 
 
 @pytest.mark.parametrize("quotation", ["> " + "word " * 70, "> word\n" * 5000, "> " + "가" * 2000, "> a\n\n" * 300])
-def test_a_long_quotation_gives_way_to_the_reply(quotation: str) -> None:
+def test_long_quotation_is_shortened_so_that_the_reply_fits(quotation: str) -> None:
     text = f"{quotation}\n\nI cannot."
     assert excerpt(text).startswith("“") and excerpt(text).endswith("…” I cannot.") and len(excerpt(text)) <= LENGTH_MAX
     assert shorten(lines_of(text), 300).endswith("\nI cannot.")
@@ -51,7 +51,7 @@ def test_a_cut_is_marked_and_never_inside_a_word_a_number_or_an_address(unit: st
         assert len(stored) <= LENGTH_MAX
 
 
-def test_an_excerpt_that_fills_its_length_with_whole_words_is_the_released_one() -> None:
+def test_excerpt_of_exactly_full_length_has_no_ellipsis_as_in_earlier_releases() -> None:
     assert excerpt("long " * 100) == " ".join(["long"] * 40)
     assert with_ellipsis("short") == "short"
 
@@ -64,7 +64,7 @@ def test_a_script_without_spaces_is_cut_between_its_letters(unit: str) -> None:
 
 
 @pytest.mark.parametrize(("opening", "closing"), [("~~", "~~"), ("> ", "”"), ("`", "`")])
-def test_a_cut_closes_the_mark_that_it_falls_into(opening: str, closing: str) -> None:
+def test_cut_inside_a_strike_through_quotation_or_code_adds_the_closing_mark(opening: str, closing: str) -> None:
     assert excerpt(f"{opening}{'word ' * 100}end{opening.strip('> ')}").endswith(f"word …{closing}")
 
 
@@ -72,11 +72,11 @@ def test_a_text_of_thousands_of_lines_has_the_excerpt_of_its_beginning() -> None
     assert excerpt("> a\nb\n" * 10_000) == excerpt("> a\nb\n" * 100)
 
 
-def test_a_part_from_the_middle_opens_its_marks_too() -> None:
+def test_window_from_the_middle_reopens_and_closes_the_enclosing_marks() -> None:
     assert window("“he said ~~we all go today~~ twice” no", 14, 8) == ("“~~…", "all go", " …~~”")
 
 
-def test_ornaments_are_not_closed_and_white_space_does_not_hide_a_cut() -> None:
+def test_decorative_tildes_are_not_closed_and_a_cut_after_whitespace_gets_an_ellipsis() -> None:
     assert with_ellipsis(excerpt("안녕~~ " + "가 " * 200 + "끝~~")).endswith("가 …")
     assert excerpt("yes" + " " * 1000 + "not") == "yes …"
 
@@ -84,7 +84,7 @@ def test_ornaments_are_not_closed_and_white_space_does_not_hide_a_cut() -> None:
 @pytest.mark.parametrize(
     "before", ["", "[a link]({})", "`![]({})`", "`` ` ![]({}) ``", "```\n![]({})\n```", "> ![]({})", "\\![]({})", "![]({}x)"]
 )
-def test_the_first_picture_is_one_that_the_writer_shows(before):
+def test_first_picture_ignores_links_code_and_quotations(before):
     other, shown = (f"/pictures/{digit * 24}-8x6.jpg" for digit in "ab")
     assert first_picture(f'{before.format(other)}\n\nlook ![a \\[hill [top]]({shown} "title") ![]({other})') == shown
     assert first_picture(before.format(other)) is None

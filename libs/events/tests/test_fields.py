@@ -1,4 +1,4 @@
-"""The schemas have the texts that `board_events.fields` declares."""
+"""The event schemas have the same text fields (such as title and content) that `board_events.fields` declares."""
 
 import pytest
 from board_events import article, catalog, comment, fields

@@ -1,4 +1,4 @@
-"""The rule of who may read what, as docs/private.md states it."""
+"""The reading policy decides which boards and posts guests, members and staff may read (docs/private.md)."""
 
 from collections.abc import Collection
 from types import SimpleNamespace
@@ -10,7 +10,7 @@ from board_rules.reading.policy import AUDIENCES, EVERYBODY, MEMBERS, STAFF, UNR
 BOARDS = {3: STAFF, 2: MEMBERS, 1: EVERYBODY}
 
 
-def test_guests_members_and_staff_are_told_apart() -> None:
+def test_audience_of_distinguishes_guests_members_and_staff() -> None:
     users = [SimpleNamespace(is_authenticated=known, is_staff=staff) for known in (False, True) for staff in (False, True)]
     assert [audience_of(user) for user in (None, *users)] == [EVERYBODY, EVERYBODY, EVERYBODY, MEMBERS, STAFF]
 

@@ -1,4 +1,4 @@
-"""Every type and version has a schema, and a golden sample that says the same after a round trip."""
+"""Every event type and version has a schema, and a sample that is unchanged by decoding and encoding it."""
 
 import json
 from importlib.resources import files

@@ -1,4 +1,4 @@
-"""Topics: Kafka takes their names, and all have the same number of partitions."""
+"""The board's topics and dead letter topics have distinct names that Kafka accepts."""
 
 import re
 
@@ -11,7 +11,7 @@ def test_the_board_has_three_topics() -> None:
     assert PARTITIONS == 3
 
 
-def test_each_group_has_its_own_dead_letters() -> None:
+def test_each_consumer_group_has_its_own_valid_dead_letter_topics() -> None:
     assert dead_letter_topic("article-topic", "read-view") == "article-topic.read-view.dlt"
     names = {dead_letter_topic(topic, group) for topic in TOPICS for group in ("popular", "read-view")}
     assert len(names) == 6

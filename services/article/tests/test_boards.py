@@ -1,4 +1,4 @@
-"""Boards: six from the beginning, more by staff."""
+"""The REST API for boards: the six default ones, and how staff create, change and reorder them."""
 
 from typing import Any
 
@@ -19,7 +19,7 @@ def boards() -> Any:
     return client_of(7).get("/v1/boards").json()["items"]
 
 
-def test_there_are_six_to_begin_with() -> None:
+def test_new_database_has_six_default_boards() -> None:
     expected = [
         {"id": "1", "slug": "free", "name_ko": "자유", "name_en": "Free talk", "staff_only": False},
         {"id": "2", "slug": "questions", "name_ko": "질문", "name_en": "Questions", "staff_only": False},
@@ -31,19 +31,19 @@ def test_there_are_six_to_begin_with() -> None:
     assert boards() == [board | {"listed": True, "reading": "everybody"} for board in expected]
 
 
-def test_staff_create_boards_that_take_articles() -> None:
-    answer = post(GIVEN)
-    assert answer.status_code == 201
+def test_staff_can_create_a_board_that_accepts_articles() -> None:
+    response = post(GIVEN)
+    assert response.status_code == 201
     assert (
         boards()[-1]
-        == answer.json()
-        == GIVEN | {"id": answer.json()["id"], "staff_only": False, "listed": True, "reading": "everybody"}
+        == response.json()
+        == GIVEN | {"id": response.json()["id"], "staff_only": False, "listed": True, "reading": "everybody"}
     )
-    body = {"board_id": answer.json()["id"], "title": "t", "content": "c"}
+    body = {"board_id": response.json()["id"], "title": "t", "content": "c"}
     assert client_of(8).post("/v1/articles", body, content_type="application/json").status_code == 201
 
 
-def test_staff_alone_write_notices() -> None:
+def test_only_staff_can_post_on_the_notice_board() -> None:
     body = {"board_id": NOTICES, "title": "t", "content": "c"}
     refused = client_of(8).post("/v1/articles", body, content_type="application/json")
     assert (refused.status_code, refused["Content-Type"]) == (403, "application/problem+json")
@@ -51,9 +51,9 @@ def test_staff_alone_write_notices() -> None:
     assert client_of(8, staff=True).post("/v1/articles", body, content_type="application/json").status_code == 201
 
 
-def test_others_do_not() -> None:
-    answer = post(GIVEN, staff=False)
-    assert (answer.status_code, answer.json()["code"]) == (403, "permission_denied")
+def test_members_cannot_create_boards() -> None:
+    response = post(GIVEN, staff=False)
+    assert (response.status_code, response.json()["code"]) == (403, "permission_denied")
     assert Board.objects.count() == 6
 
 
@@ -71,16 +71,16 @@ def test_others_do_not() -> None:
         ({"name_en": "a" * 51}, "name_en", "max_length"),
     ],
 )
-def test_a_bad_field_is_named(change: dict[str, Any], field: str, code: str) -> None:
-    answer = post(GIVEN | change)
-    assert answer.status_code == 400
-    assert [(error["field"], error["code"]) for error in answer.json()["errors"]] == [(field, code)]
+def test_invalid_field_gets_a_400_that_names_it(change: dict[str, Any], field: str, code: str) -> None:
+    response = post(GIVEN | change)
+    assert response.status_code == 400
+    assert [(error["field"], error["code"]) for error in response.json()["errors"]] == [(field, code)]
     assert Board.objects.count() == 6
 
 
-def test_a_slug_is_given_once() -> None:
-    answer = post(GIVEN | {"slug": "free"})
-    assert (answer.status_code, answer.json()["errors"][0]["code"]) == (409, "unique")
+def test_duplicate_slug_gets_a_409() -> None:
+    response = post(GIVEN | {"slug": "free"})
+    assert (response.status_code, response.json()["errors"][0]["code"]) == (409, "unique")
     assert Board.objects.count() == 6
 
 
@@ -88,7 +88,7 @@ def patch(board_id: str, body: dict[str, Any], *, staff: bool = True) -> Any:
     return client_of(7, staff=staff).patch(f"/v1/boards/{board_id}", body, content_type="application/json")
 
 
-def test_staff_change_what_they_name_and_nothing_else() -> None:
+def test_patch_changes_only_the_given_fields() -> None:
     before = boards()
     change = {"name_ko": "산행", "staff_only": True, "listed": False}
     assert patch("3", change).json() == before[2] | change
@@ -98,7 +98,7 @@ def test_staff_change_what_they_name_and_nothing_else() -> None:
     assert client_of(8).post("/v1/articles", body, content_type="application/json").status_code == 403
 
 
-def test_staff_put_them_in_order_and_a_new_one_is_last() -> None:
+def test_staff_can_reorder_boards_and_a_new_board_comes_last() -> None:
     for board_id, position, order in ((NOTICES, 1, "612345"), ("1", 3, "621345"), ("2", 99, "613452"), ("2", 6, "613452")):
         assert patch(board_id, {"position": position}).status_code == 200
         assert "".join(board["id"] for board in boards()) == order
@@ -115,6 +115,6 @@ def test_staff_put_them_in_order_and_a_new_one_is_last() -> None:
         ("1", {"name_en": " "}, True, 400),
     ],
 )
-def test_a_refused_change_changes_nothing(board_id: str, body: dict[str, Any], staff: bool, status: int) -> None:
+def test_rejected_patch_changes_no_board(board_id: str, body: dict[str, Any], staff: bool, status: int) -> None:
     before = boards()
     assert (patch(board_id, body, staff=staff).status_code, boards()) == (status, before)

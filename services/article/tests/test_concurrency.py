@@ -1,4 +1,4 @@
-"""Many write at once: counts are right, versions have no gap, and the events of an article are in the order of its versions."""
+"""Concurrent writes from threads keep counts correct, versions without gaps, and an article's events in version order."""
 
 import contextlib
 from collections import defaultdict
@@ -23,14 +23,14 @@ def make() -> Article:
 
 
 def versions(events: list[Envelope]) -> dict[tuple[str, str], list[int]]:
-    """Per article and aggregate, in the order of the outbox."""
+    """Return the events' versions for each article and aggregate, in the order of the outbox."""
     found: dict[tuple[str, str], list[int]] = defaultdict(list)
     for event in events:
         found[event.subject, event.aggregate].append(event.aggregateversion)
     return found
 
 
-def test_the_same_user_likes_from_many_places_at_once() -> None:
+def test_concurrent_likes_of_one_user_count_once() -> None:
     article = make()
     at_once([lambda: services.like_set(article_id=article.id, user_id=7, liked=True)] * 8)
     found = Article.objects.get()
@@ -39,11 +39,13 @@ def test_the_same_user_likes_from_many_places_at_once() -> None:
 
 
 @pytest.mark.full
-def test_many_users_like_at_once() -> None:
+def test_concurrent_likes_of_many_users_all_count() -> None:
     article = make()
 
     def like(user_id: int) -> Callable[[], object]:
-        return lambda: [services.like_set(article_id=article.id, user_id=user_id * 10 + one, liked=True) for one in range(5)]
+        return lambda: [
+            services.like_set(article_id=article.id, user_id=user_id * 10 + number, liked=True) for number in range(5)
+        ]
 
     at_once([like(user_id) for user_id in range(1, 9)])
     found = Article.objects.get()
@@ -54,7 +56,7 @@ def test_many_users_like_at_once() -> None:
 
 
 @pytest.mark.full
-def test_likes_changes_and_unlikes_of_a_few_articles() -> None:
+def test_concurrent_likes_edits_and_unlikes_get_consecutive_versions() -> None:
     articles = [make() for _ in range(3)]
 
     def work(user_id: int) -> Callable[[], object]:
@@ -78,8 +80,8 @@ def test_likes_changes_and_unlikes_of_a_few_articles() -> None:
         assert numbers == list(range(1, 26 if aggregate == "article" else 25))
 
 
-def test_a_like_and_the_deletion_at_once() -> None:
-    """Whoever is first: nothing is liked after the deletion."""
+def test_like_that_races_with_a_deletion_never_follows_it() -> None:
+    """Whichever transaction wins, no like follows the deletion."""
     articles = [make() for _ in range(6)]
 
     def like(article: Article) -> Callable[[], object]:
@@ -102,7 +104,7 @@ def test_a_like_and_the_deletion_at_once() -> None:
         )
 
 
-def test_two_deletions_at_once_are_one() -> None:
+def test_only_one_of_several_concurrent_deletions_succeeds() -> None:
     article = make()
     outcomes: list[str] = []
 

@@ -1,4 +1,4 @@
-"""An article without its title and content, whose thread stays."""
+"""Emptying an article erases its title and content, but keeps the row so that its comments stay readable."""
 
 from typing import Any
 
@@ -10,14 +10,14 @@ from servicekit.outbox.models import OutboxEvent
 JSON = "application/json"
 
 
-def test_its_author_alone_empties_an_article_once(database: Any) -> None:
+def test_only_the_author_can_empty_an_article_and_a_repeat_changes_nothing(database: Any) -> None:
     author, staff = client_of(5), client_of(6, staff=True)
     written = author.post("/v1/articles", {"board_id": "1", "title": "제목", "content": "본문"}, JSON).json()
     path = f"/v1/articles/{written['id']}"
     for decision in ("locked", "pinned"):
         assert staff.put(f"{path}/{decision}", {}, JSON).status_code == 200
     OutboxEvent.objects.all().delete()
-    assert [one.delete(f"{path}/text").status_code for one in (client_of(7), staff, author, author)] == [403, 403, 204, 204]
+    assert [client.delete(f"{path}/text").status_code for client in (client_of(7), staff, author, author)] == [403, 403, 204, 204]
     assert Article.objects.values_list("title", "content", "version", "locked", "pinned").get() == (
         "[deleted]",
         "",

@@ -1,4 +1,4 @@
-"""Rows as events: each fits the schema of its type, and says what the row says."""
+"""The events that are built from model instances match their JSON Schemas and have the instances' values."""
 
 from copy import copy
 from datetime import UTC, datetime
@@ -34,13 +34,13 @@ ALL = [
 
 
 @pytest.mark.parametrize("event", ALL, ids=lambda event: event.type)
-def test_it_fits_its_schema(event: NewEvent) -> None:
+def test_each_event_matches_its_schema(event: NewEvent) -> None:
     validator(event.type, event.dataversion).validate(event.data)
     assert str(event.subject) == event.data["article_id"] == "182736451234816"
     assert event.source == "board/article"
 
 
-def test_content_and_likes_are_aggregates_of_their_own() -> None:
+def test_content_and_likes_have_separate_version_counters() -> None:
     assert [(event.type, event.aggregate) for event in ALL] == [
         ("article.created", ("article", 4)),
         ("article.updated", ("article", 4)),
@@ -51,7 +51,7 @@ def test_content_and_likes_are_aggregates_of_their_own() -> None:
     ]
 
 
-def test_ids_are_texts_and_times_are_utc() -> None:
+def test_event_data_has_ids_as_strings_and_times_in_utc() -> None:
     assert events.updated(ARTICLE).data == {
         "article_id": "182736451234816",
         "board_id": "1",

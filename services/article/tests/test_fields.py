@@ -74,6 +74,6 @@ def test_every_text_is_imported_and_compared_by_a_republish(database: Any) -> No
     assert len({Articles().fact(types.UPDATED, data).digest for data in variants}) == len(variants)
 
 
-def test_a_text_that_is_not_declared_is_refused() -> None:
+def test_undeclared_text_field_raises_type_error() -> None:
     with pytest.raises(TypeError, match="mood: not a text of a post"):
         services.article_create(board_id=1, title="t", content="c", by=Caller(1, "writer"), mood="calm")

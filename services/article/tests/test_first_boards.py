@@ -1,4 +1,4 @@
-"""The boards that a new database begins with."""
+"""The default boards that `manage.py migrate` creates. A site with a public URL (a club) gets none about Kafka and Django."""
 
 import os
 import sqlite3
@@ -23,6 +23,6 @@ def test_a_new_club_has_no_boards_for_developers(tmp_path: Path) -> None:
     assert slugs_after_start(tmp_path / "db", "https://board.example.org") == ["free", "questions", "show", "notice"]
 
 
-def test_a_board_that_becomes_public_keeps_them(tmp_path: Path) -> None:
+def test_existing_site_keeps_the_developer_boards_when_it_gets_a_public_url(tmp_path: Path) -> None:
     before = slugs_after_start(tmp_path / "db", "")
     assert {"kafka", "django"} < set(before) and slugs_after_start(tmp_path / "db", "https://board.example.org") == before

@@ -1,4 +1,4 @@
-"""Articles from elsewhere keep their ids and times, and their events say the same."""
+"""The import command keeps the original ids and times in both rows and events, and imports all records or none."""
 
 import io
 import json
@@ -27,7 +27,7 @@ def run(monkeypatch: pytest.MonkeyPatch, *records: dict[str, Any]) -> None:
 
 
 @pytest.mark.usefixtures("database")
-def test_rows_and_events_are_those_of_that_time(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_imported_rows_and_events_have_the_original_times(monkeypatch: pytest.MonkeyPatch) -> None:
     run(monkeypatch, ARTICLE)
     article = Article.objects.get(id=5000)
     assert (article.content, article.like_count, article.like_version, article.version) == ("  indented", 2, 2, 1)
@@ -44,7 +44,7 @@ def test_rows_and_events_are_those_of_that_time(monkeypatch: pytest.MonkeyPatch)
 
 @pytest.mark.usefixtures("database")
 @pytest.mark.parametrize("wrong", [{"id": "5000"}, {"id": "5001", "title": ""}, {"id": "5001", "board_id": "999"}])
-def test_one_that_is_wrong_keeps_all_out(monkeypatch: pytest.MonkeyPatch, wrong: dict[str, Any]) -> None:
+def test_one_invalid_record_aborts_the_whole_import(monkeypatch: pytest.MonkeyPatch, wrong: dict[str, Any]) -> None:
     with pytest.raises(CommandError, match="nothing was imported: "):
         run(monkeypatch, ARTICLE, {**ARTICLE, "likes": [], **wrong})
     assert not Article.objects.exists()

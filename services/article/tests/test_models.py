@@ -1,4 +1,4 @@
-"""Rows: the migrations make what the models say, also of data that was there before; the database refuses what must not be."""
+"""The migrations match the models and convert existing data, and the database's constraints reject invalid rows."""
 
 import pytest
 from article import services
@@ -17,7 +17,7 @@ def test_no_migration_is_missing() -> None:
 
 
 @pytest.mark.full
-def test_boards_of_articles_that_were_there_before() -> None:
+def test_migration_creates_a_board_for_each_board_id_in_use() -> None:
     """Every board_id in use gets a board; articles and likes stay what they were."""
     old = MigrationExecutor(connection)
     old.migrate([("article", "0001_initial")])
@@ -51,6 +51,6 @@ def test_the_database_refuses_a_second_like() -> None:
         Like.objects.create(article=article, user_id=7, created_at=now())
 
 
-def test_the_database_refuses_a_like_of_nothing() -> None:
+def test_the_database_refuses_a_like_of_a_missing_article() -> None:
     with pytest.raises(IntegrityError):
         Like.objects.create(article_id=5, user_id=7, created_at=now())

@@ -1,4 +1,4 @@
-"""Staff lock, pin, move and delete; each decision is one row of the public log and an event."""
+"""Staff hide, lock, pin, move and delete articles. Each decision adds one row to the public moderation log, and one event."""
 
 import contextlib
 from functools import partial
@@ -45,7 +45,7 @@ def listed(board_id: int, part: str = "items") -> list[str]:
 
 
 def decisions() -> list[dict[str, Any]]:
-    """Oldest first."""
+    """Return the moderation log, oldest first."""
     return list(reversed(Client().get("/v1/decisions").json()["items"]))
 
 
@@ -60,18 +60,18 @@ def test_each_decision_is_one_row_and_one_event_however_often_it_is_sent(staff: 
     assert [row["action"] for row in rows] == ["hide", "restore", "lock", "unlock", "pin", "unpin", "move", "delete"]
     same = {"kind": "article", "subject_id": post, "article_id": post, "staff_id": "9", "reason": "왜냐하면"}
     assert all(row.items() >= same.items() for row in rows)
-    told = [event.data for event in outbox_events() if event.type == "article.decided"]
-    assert told == [{"decision_id": row.pop("id"), **row} for row in rows]
-    # A reader that skips the new types misses no version.
+    published = [event.data for event in outbox_events() if event.type == "article.decided"]
+    assert published == [{"decision_id": row.pop("id"), **row} for row in rows]
+    # A consumer that skips the moderation events sees no gap in the article's versions.
     own = [(event.type, event.aggregateversion) for event in outbox_events() if event.aggregate == "article"]
     kinds = ["created", "hidden", "updated", "updated", "deleted"]
     assert own == [(f"article.{kind}", version) for version, kind in enumerate(kinds, start=1)]
-    flags = [(one.data["locked"], one.data["pinned"]) for one in outbox_events() if one.type == "article.moderated"]
+    flags = [(event.data["locked"], event.data["pinned"]) for event in outbox_events() if event.type == "article.moderated"]
     assert flags == [(True, False), (False, False), (False, True), (False, False)]
 
 
 @on_sqlite
-def test_members_decide_nothing_and_deleting_ones_own_is_no_decision(staff: Client) -> None:
+def test_members_cannot_moderate_and_deleting_an_own_article_is_not_logged(staff: Client) -> None:
     post, author = make(), client_of(AUTHOR.id)
     for what in ("locked", "pinned", "board"):
         assert [put(client, post, what, board_id="2").status_code for client in (Client(), author)] == [401, 403]
@@ -83,7 +83,7 @@ def test_members_decide_nothing_and_deleting_ones_own_is_no_decision(staff: Clie
 
 
 @on_sqlite
-def test_nothing_is_decided_when_the_decision_cannot_be_logged(staff: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_decision_is_rolled_back_when_it_cannot_be_logged(staff: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     post = make()
     monkeypatch.setattr(Decision, "save", lambda *_, **__: 1 / 0)
     assert {put(staff, post, what, board_id="2").status_code for what in ("hidden", "locked", "pinned", "board")} == {500}
@@ -104,7 +104,7 @@ def test_a_locked_article_is_edited_by_no_member_and_can_still_be_liked_and_dele
 
 
 @on_sqlite
-def test_an_edit_undoes_no_decision_and_a_pin_spoils_no_edit(staff: Client) -> None:
+def test_edit_does_not_undo_moderation_and_a_pin_causes_no_version_conflict(staff: Client) -> None:
     post, author = make(), client_of(AUTHOR.id)
     put(staff, post, "pinned")
     assert edit(author, post, version=1).status_code == 200
@@ -127,7 +127,7 @@ def test_lists_follow_pins_and_moves(staff: Client) -> None:
 
 
 @pytest.mark.full
-def test_a_board_has_a_bounded_number_of_pins_even_when_they_come_at_once(staff: Client) -> None:
+def test_pin_limit_of_a_board_holds_under_concurrent_requests(staff: Client) -> None:
     def pin(article_id: str) -> None:
         with contextlib.suppress(FieldConflict):
             moderation.article_pin(article_id=int(article_id), by=STAFF, pinned=True, reason="")
@@ -142,7 +142,7 @@ def test_a_board_has_a_bounded_number_of_pins_even_when_they_come_at_once(staff:
         assert hidden in error["problem"]
 
 
-def test_hiding_editing_moving_and_deleting_at_once() -> None:
+def test_concurrent_hide_edit_move_and_delete_keep_the_events_consistent() -> None:
     """In whatever order: no version is missing, no event after the hiding has the text, and the deletion is the last."""
 
     def attempt(step: Any, article_id: int, **given: Any) -> None:
@@ -166,7 +166,7 @@ def test_hiding_editing_moving_and_deleting_at_once() -> None:
 
 
 @on_sqlite
-def test_the_log_has_pages(staff: Client) -> None:
+def test_moderation_log_is_paginated(staff: Client) -> None:
     for _ in range(3):
         put(staff, make(), "locked", reason="")
     first = Client().get("/v1/decisions?page_size=2").json()
@@ -175,7 +175,7 @@ def test_the_log_has_pages(staff: Client) -> None:
 
 
 @on_sqlite
-def test_a_body_is_needed_and_may_be_empty(staff: Client) -> None:
+def test_decision_needs_a_json_body_but_no_reason(staff: Client) -> None:
     path = f"/v1/articles/{make()}/pinned"
     assert staff.put(path).json()["errors"][0]["field"] == "body"
     assert staff.put(path, "{}", JSON).json()["pinned"] is True

@@ -1,4 +1,4 @@
-"""The OpenAPI document: valid, without warnings, and complete: every path and method that is served, as it is served."""
+"""The generated OpenAPI document is valid, has no warnings, and describes every route as it is served."""
 
 from typing import Any
 
@@ -17,11 +17,11 @@ __all__ = ["document", "test_every_operation_has_an_error_response_and_a_unique_
 
 
 @pytest.mark.full
-def test_it_has_every_path_and_method(document: Any) -> None:
+def test_document_has_every_path_and_method(document: Any) -> None:
     assert statuses(document).keys() == served(urlpatterns)
 
 
-def test_it_says_which_statuses_each_has(document: Any) -> None:
+def test_document_lists_the_statuses_of_each_operation(document: Any) -> None:
     assert statuses(document) == {
         ("/v1/boards", "get"): ["200"],
         ("/v1/boards", "post"): ["201"],
@@ -64,7 +64,7 @@ def test_it_says_which_statuses_each_has(document: Any) -> None:
     }
 
 
-def test_ids_are_texts_times_are_times_and_bounds_are_said(document: Any) -> None:
+def test_document_declares_string_ids_date_times_and_maximum_lengths(document: Any) -> None:
     schemas = document["components"]["schemas"]
     article = schemas["ArticleOutput"]["properties"]
     assert {article[name]["type"] for name in ("id", "board_id", "writer_id")} == {"string"}
@@ -73,7 +73,7 @@ def test_ids_are_texts_times_are_times_and_bounds_are_said(document: Any) -> Non
     assert schemas["ArticleCreateInput"]["properties"]["content"]["maxLength"] == 65_536
 
 
-def test_it_says_what_needs_a_token(document: Any) -> None:
+def test_document_marks_the_operations_that_need_a_token(document: Any) -> None:
     (scheme,) = document["components"]["securitySchemes"]
     for path, operations in document["paths"].items():
         for method, operation in operations.items():
@@ -95,7 +95,7 @@ def test_it_says_what_needs_a_token(document: Any) -> None:
         ({"content": "a\x00"}, False),
     ],
 )
-def test_it_says_what_a_change_needs(document: Any, change: dict[str, Any], is_right: bool) -> None:
+def test_document_and_serializer_accept_the_same_edits(document: Any, change: dict[str, Any], is_right: bool) -> None:
     assert document["paths"]["/v1/articles/{article_id}"]["patch"]["requestBody"]["required"] is True
     from article.api import ArticleUpdateInput
     from jsonschema import Draft202012Validator
@@ -105,7 +105,7 @@ def test_it_says_what_a_change_needs(document: Any, change: dict[str, Any], is_r
 
 
 @pytest.mark.usefixtures("database")
-def test_an_article_is_what_its_schema_says(document: Any) -> None:
+def test_created_article_matches_the_documented_schema(document: Any) -> None:
     from jsonschema import Draft202012Validator
 
     body = {"board_id": "1", "title": "t", "content": ""}

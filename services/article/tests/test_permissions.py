@@ -1,4 +1,4 @@
-"""Who may do what: reading is open, writing needs a token, and one person's token opens nothing of another's."""
+"""Permissions of the REST API: reading is open, writing needs a token, and members cannot change each other's articles."""
 
 from typing import Any
 
@@ -25,9 +25,9 @@ def status(client: Client, method: str, path: str, body: Any = None) -> int:
     return found
 
 
-def test_anybody_reads(path: str) -> None:
-    for one in (path, f"{path}/likes", "/v1/articles", "/v1/articles/states", "/v1/boards"):
-        assert status(Client(), "get", one) == 200
+def test_guests_can_read_without_a_token(path: str) -> None:
+    for url in (path, f"{path}/likes", "/v1/articles", "/v1/articles/states", "/v1/boards"):
+        assert status(Client(), "get", url) == 200
 
 
 def test_writing_needs_a_token(path: str) -> None:
@@ -40,8 +40,8 @@ def test_writing_needs_a_token(path: str) -> None:
         ("put", f"{path}/likes/me", None),
         ("delete", f"{path}/likes/me", None),
     ]
-    for method, one, body in asked:
-        assert status(Client(), method, one, body) == 401, (method, one)
+    for method, url, body in asked:
+        assert status(Client(), method, url, body) == 401, (method, url)
     assert Article.objects.get().version == 1
 
 
@@ -51,10 +51,10 @@ def test_only_the_author_changes_an_article(path: str) -> None:
     assert status(client_of(AUTHOR), "patch", path, {"title": "changed"}) == 200
 
 
-def test_the_author_deletes(path: str) -> None:
+def test_author_can_delete_an_article_and_another_member_cannot(path: str) -> None:
     assert status(client_of(OTHER), "delete", path) == 403
     assert status(client_of(AUTHOR), "delete", path) == 204
 
 
-def test_staff_delete(path: str) -> None:
+def test_staff_can_delete_any_article(path: str) -> None:
     assert status(client_of(OTHER, staff=True), "delete", path) == 204

@@ -1,4 +1,4 @@
-"""The limits on posting: who meets them, for how long, and what counts."""
+"""Rate limits on posting, with a fake clock: whom they apply to, when they end, and which requests count."""
 
 import time
 from datetime import timedelta
@@ -29,7 +29,7 @@ def clock(database: Any, monkeypatch: pytest.MonkeyPatch) -> Clock:
 
 
 def member(user_id: int, *, is_staff: bool = False) -> Client:
-    """With a token as services/web signs it for somebody who has logged in."""
+    """Return a client with a rate-limited token, as the web service signs it after a login."""
     token = sign(Caller(user_id, "sora", is_staff, is_limited=True), private_key(), timedelta(hours=1))
     return Client(headers={"Authorization": f"Bearer {token}"})
 
@@ -43,7 +43,7 @@ def accepted(client: Client, tries: int) -> int:
     return [post(client).status_code for _ in range(tries)].count(201)
 
 
-def test_a_new_account_cannot_fill_the_front_page(clock: Clock) -> None:
+def test_new_account_gets_a_429_beyond_its_short_and_daily_limits(clock: Clock) -> None:
     spammer = member(next_id())
     assert accepted(spammer, 7) == 6
     clock.now += 100.5
@@ -68,7 +68,9 @@ def test_the_wait_ends_when_the_account_is_no_longer_new(clock: Clock, monkeypat
     assert accepted(sora, 3) == 2
 
 
-def test_repeats_and_refusals_do_not_count_and_deleting_gives_nothing_back(clock: Clock, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_repeated_and_rejected_requests_do_not_count_and_deleting_frees_no_quota(
+    clock: Clock, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv(rates.VARIABLE, "posts=2/1h")
     sora, key = member(7), {"Idempotency-Key": "once"}
     assert [post(sora, board).status_code for board in ("999", "x")] == [409, 400]
@@ -80,14 +82,14 @@ def test_repeats_and_refusals_do_not_count_and_deleting_gives_nothing_back(clock
 
 
 @pytest.mark.usefixtures("clock")
-def test_requests_at_once_get_no_further(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_concurrent_requests_cannot_exceed_the_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv(rates.VARIABLE, "posts=2/1h")
     at_once([lambda: post(member(7))] * 6)
     assert Article.objects.count() == 2
 
 
 @pytest.mark.usefixtures("clock")
-def test_staff_and_the_operator_s_tokens_have_no_limits_nor_has_a_board_that_turns_them_off(
+def test_limits_do_not_apply_to_staff_or_operator_tokens_or_when_turned_off(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setenv(rates.VARIABLE, "posts=1/1h")
@@ -96,14 +98,16 @@ def test_staff_and_the_operator_s_tokens_have_no_limits_nor_has_a_board_that_tur
     assert accepted(member(9), 2) == 2
 
 
-def test_the_variable_changes_only_what_it_names(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_environment_variable_overrides_only_the_limits_that_it_names(monkeypatch: pytest.MonkeyPatch) -> None:
     usual = rates.configured()
     monkeypatch.setenv(rates.VARIABLE, " New-Posts = 3/h, 10/1d; comments=off ")
     assert rates.configured() == usual | {"new-posts": [rates.Rate(3, HOUR), rates.Rate(10, 24 * HOUR)], "comments": []}
 
 
 @pytest.mark.parametrize("value", ["5", "post=5/1h", "posts=", "posts=0/1h", "posts=5/2d", "posts=5/1h,x", "off posts=5/1h"])
-def test_a_bad_variable_is_named(value: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+def test_invalid_environment_variable_exits_with_a_message_that_names_it(
+    value: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
     monkeypatch.setenv(rates.VARIABLE, value)
     with pytest.raises(SystemExit):
         rates.configured()

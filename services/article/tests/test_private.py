@@ -1,4 +1,4 @@
-"""Boards and a site for members or staff."""
+"""The REST API when a board, or the whole site, is readable only by members or by staff."""
 
 from typing import Any
 
@@ -26,17 +26,17 @@ def write(client: Client, board_id: int) -> Any:
 
 
 def items(client: Client, path: str, name: str = "id") -> list[Any]:
-    return [one[name] for one in client.get(f"/v1/{path}").json()["items"]]
+    return [item[name] for item in client.get(f"/v1/{path}").json()["items"]]
 
 
-def test_every_list_has_what_its_reader_may_read(staff: Client) -> None:
+def test_every_list_has_only_what_its_reader_may_read(staff: Client) -> None:
     posts = {write(staff, board_id).json()["id"]: board_id for board_id in (1, 4, 2, 1, 3, 3)}
-    events = [decode(bytes(one.value)).data.get("reading") for one in OutboxEvent.objects.order_by("id")]
+    events = [decode(bytes(row.value)).data.get("reading") for row in OutboxEvent.objects.order_by("id")]
     assert events == [None, None, "members", None, "staff", "staff"]
-    for one in posts:
-        staff.put(f"/v1/articles/{one}/pinned", {}, JSON)
+    for post_id in posts:
+        staff.put(f"/v1/articles/{post_id}/pinned", {}, JSON)
     for client, closed in ((Client(), {2, 3}), (client_of(7), {3}), (staff, set())):
-        expected = [one for one in reversed(posts) if posts[one] not in closed]
+        expected = [post_id for post_id in reversed(posts) if posts[post_id] not in closed]
         for path in ("", "/states", "/slice", "/slice?by_likes=true", "/slice?writer_id=9"):
             assert items(client, f"articles{path}") == expected
         assert items(client, f"articles?page_size=2&cursor={expected[0]}") == expected[1:3]
@@ -48,9 +48,9 @@ def test_every_list_has_what_its_reader_may_read(staff: Client) -> None:
         assert (b"minutes" in client.get("/v1/articles?board_id=3").content) == (not closed)
 
 
-def test_the_outbox_tells_only_readers_when_a_post_has_changed(staff: Client) -> None:
+def test_outbox_route_shows_a_posts_events_only_to_those_who_may_read_it(staff: Client) -> None:
     path = f"/v1/outbox?key={write(staff, 3).json()['id']}"
-    assert [len(one.get(path).json()["events"]) for one in (Client(), client_of(7), staff)] == [0, 0, 1]
+    assert [len(client.get(path).json()["events"]) for client in (Client(), client_of(7), staff)] == [0, 0, 1]
 
 
 def test_an_author_can_only_export_and_delete_what_was_moved_out_of_reach(staff: Client) -> None:
@@ -61,7 +61,7 @@ def test_an_author_can_only_export_and_delete_what_was_moved_out_of_reach(staff:
     assert Client().get("/v1/reading").json()["revision"] != before
     refused = [author.get(path + part) for part in ("", "/likes", "/likes/me")]
     refused += [author.put(f"{path}/likes/me"), author.patch(path, {"title": "t", "version": 9}, JSON), client_of(8).delete(path)]
-    assert {one.status_code for one in refused} == {404}
+    assert {response.status_code for response in refused} == {404}
     assert write(author, 3).status_code == write(author, 33).status_code == 409
     assert items(author, f"articles/access?ids={article_id}", "readable") == [False]
     assert items(author, "writers/7/articles") == [article_id]
@@ -70,7 +70,7 @@ def test_an_author_can_only_export_and_delete_what_was_moved_out_of_reach(staff:
 
 
 @pytest.mark.parametrize(("checks", "status"), [("strict", 503), ("", 409)], ids=["Valkey is down", "not strict"])
-def test_the_first_private_audience_is_refused_if_others_could_miss_it(
+def test_making_anything_private_is_refused_if_other_services_could_miss_it(
     monkeypatch: pytest.MonkeyPatch, checks: str, status: int
 ) -> None:
     monkeypatch.setenv("READING_CHECKS", checks)
@@ -84,12 +84,12 @@ def test_the_first_private_audience_is_refused_if_others_could_miss_it(
     assert client.patch("/v1/boards/1", {"reading": "everybody"}, JSON).status_code == 200
 
 
-def test_a_further_board_is_closed_while_valkey_is_down(staff: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_further_board_can_be_made_private_while_valkey_is_down(staff: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("READING_CHECKS", "strict")
     assert staff.patch("/v1/boards/1", {"reading": "staff"}, JSON).json()["reading"] == "staff"
 
 
-def test_the_variable_closes_the_site_until_staff_open_it(staff: Client, settings: Any) -> None:
+def test_board_reading_variable_keeps_the_site_private_until_it_is_unset_and_staff_open_it(staff: Client, settings: Any) -> None:
     def open_site(client: Client) -> int:
         return client.put("/v1/reading", {"site": "everybody"}, JSON).status_code
 
@@ -99,5 +99,5 @@ def test_the_variable_closes_the_site_until_staff_open_it(staff: Client, setting
     settings.BOARD_READING = "everybody"
     assert Client().get("/v1/boards").status_code == Client().head("/v1/articles").status_code == 401
     assert "private" in client_of(7).get("/v1/boards")["Cache-Control"]
-    assert [open_site(one) for one in (Client(), client_of(7), staff)] == [401, 403, 200]
+    assert [open_site(client) for client in (Client(), client_of(7), staff)] == [401, 403, 200]
     assert Client().get("/v1/boards").status_code == 200

@@ -1,4 +1,4 @@
-"""From a committed row to the topic, with a real broker, a real relay, and where it matters real processes."""
+"""Events get from the outbox table to Kafka in order. The tests use a real broker and relay, and some use real processes."""
 
 import threading
 import time
@@ -64,7 +64,9 @@ def versions(taken: list[Taken]) -> dict[str, list[int]]:
 
 
 @pytest.mark.full
-def test_a_roll_back_gives_no_event(database: Database, broker: BrokerProcess, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_rolled_back_transaction_publishes_no_event(
+    database: Database, broker: BrokerProcess, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def fail(name: str) -> None:
         raise ZeroDivisionError
 
@@ -75,7 +77,7 @@ def test_a_roll_back_gives_no_event(database: Database, broker: BrokerProcess, m
     kept = create("kept")
     with relay_running():
         wait_until(lambda: unsent() == 0, "the event to be sent")
-    assert [(one.key, one.event.data["title"]) for one in read_topic(broker.bootstrap_servers, ARTICLE_TOPIC)] == [
+    assert [(record.key, record.event.data["title"]) for record in read_topic(broker.bootstrap_servers, ARTICLE_TOPIC)] == [
         (str(kept.id), "kept")
     ]
 
@@ -84,7 +86,7 @@ def test_a_roll_back_gives_no_event(database: Database, broker: BrokerProcess, m
 def test_two_transactions_that_commit_in_reverse_id_order_keep_the_order_per_key(
     database: Database, broker: BrokerProcess, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A takes its id first and commits last. B, of another article, overtakes it; C, of the same article, cannot."""
+    """A takes its outbox id first and commits last. B, of another article, overtakes it; C, of the same article, cannot."""
     x, y = create("x"), create("y")
     a_is_written, a_may_commit = threading.Event(), threading.Event()
     reach = crash_points.reach
@@ -123,8 +125,10 @@ def test_two_transactions_that_commit_in_reverse_id_order_keep_the_order_per_key
 
 @pytest.mark.full
 @either_database
-def test_the_broker_is_down_while_people_post(database: Database, broker: BrokerProcess, tmp_path: Path) -> None:
-    """Posts are taken, the worker says what is wrong, and the events arrive later, in order."""
+def test_posts_are_accepted_while_the_broker_is_down_and_published_later(
+    database: Database, broker: BrokerProcess, tmp_path: Path
+) -> None:
+    """Posts are accepted, the worker's readiness probe reports the outage, and the events arrive later, in order."""
     with (
         ServiceProcess(MANAGE, "web", tmp_path / "web.log") as web,
         ServiceProcess(MANAGE, "worker", tmp_path / "worker.log") as worker,
@@ -153,8 +157,10 @@ def test_the_broker_is_down_while_people_post(database: Database, broker: Broker
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 @pytest.mark.parametrize("seconds", soak_after(1, [5, 30]))
 @pytest.mark.full
-def test_web_and_relay_write_sqlite_at_once(database: Database, broker: BrokerProcess, tmp_path: Path, seconds: int) -> None:
-    """Several writers: nobody ever hears that the database is locked, and every event arrives."""
+def test_web_and_relay_write_to_sqlite_concurrently_without_lock_errors(
+    database: Database, broker: BrokerProcess, tmp_path: Path, seconds: int
+) -> None:
+    """With several writers, no process logs "database is locked", and every event arrives."""
     written: list[str] = []
     with (
         ServiceProcess(MANAGE, "web", tmp_path / "web.log") as web,
@@ -174,7 +180,7 @@ def test_web_and_relay_write_sqlite_at_once(database: Database, broker: BrokerPr
 
 
 def write_for_a_while(web: ServiceProcess, written: list[str], seconds: int) -> None:
-    """Each writer posts, likes and changes; any answer but a good one ends the test."""
+    """Post, like and edit from several threads. Any error response fails the test."""
     until, failures = time.monotonic() + seconds, list[BaseException]()
 
     def write() -> None:
@@ -182,7 +188,7 @@ def write_for_a_while(web: ServiceProcess, written: list[str], seconds: int) -> 
             with signed_in() as session:
                 while time.monotonic() < until and not failures:
                     article_id = post(web, "t", session)
-                    good(session.put(f"{web.url}/v1/articles/{article_id}/likes/me", timeout=60))
+                    checked_json(session.put(f"{web.url}/v1/articles/{article_id}/likes/me", timeout=60))
                     change(web, article_id, session)
                     written.append(article_id)
         except BaseException as error:  # noqa: BLE001 - raised below
@@ -204,13 +210,13 @@ def signed_in() -> requests.Session:
 
 
 def post(web: ServiceProcess, title: str, session: requests.Session) -> str:
-    return str(good(session.post(f"{web.url}/v1/articles", json=POST | {"title": title}, timeout=60))["id"])
+    return str(checked_json(session.post(f"{web.url}/v1/articles", json=POST | {"title": title}, timeout=60))["id"])
 
 
 def change(web: ServiceProcess, article_id: str, session: requests.Session) -> None:
-    good(session.patch(f"{web.url}/v1/articles/{article_id}", json={"title": "changed"}, timeout=60))
+    checked_json(session.patch(f"{web.url}/v1/articles/{article_id}", json={"title": "changed"}, timeout=60))
 
 
-def good(answer: requests.Response) -> Any:
-    assert answer.ok, f"{answer.status_code}: {answer.text}"
-    return answer.json()
+def checked_json(response: requests.Response) -> Any:
+    assert response.ok, f"{response.status_code}: {response.text}"
+    return response.json()

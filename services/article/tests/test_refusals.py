@@ -1,4 +1,4 @@
-"""Each rule about who may do what names itself when it refuses, and changes nothing."""
+"""When a write function rejects a call, its exception has a message that states the rule."""
 
 from functools import partial
 
@@ -14,7 +14,7 @@ pytestmark = [pytest.mark.usefixtures("database"), pytest.mark.parametrize("data
 AUTHOR, OTHER, STAFF = Caller(7, "author"), Caller(8, "other"), Caller(9, "staff", is_staff=True)
 
 
-def test_another_member_is_told_who_may_do_it() -> None:
+def test_permission_errors_say_who_may_do_the_action() -> None:
     article = {"article_id": services.article_create(board_id=1, title="t", content="c", by=AUTHOR).id}
     decided, events = article | {"reason": "why"}, outbox_events()
     everything = "only user 7 and staff may read or remove everything of that user"
@@ -42,7 +42,7 @@ def test_another_member_is_told_who_may_do_it() -> None:
     assert outbox_events() == events
 
 
-def test_a_decision_of_staff_is_named_to_those_whom_it_stops() -> None:
+def test_errors_say_that_staff_have_locked_or_hidden_the_article() -> None:
     article_id = services.article_create(board_id=1, title="t", content="c", by=AUTHOR).id
     moderation.article_lock(article_id=article_id, by=STAFF, locked=True, reason="why")
     with pytest.raises(services.ArticleLocked, match=f"^article {article_id} was locked by staff$"):
@@ -52,7 +52,7 @@ def test_a_decision_of_staff_is_named_to_those_whom_it_stops() -> None:
         services.like_set(article_id=article_id, user_id=OTHER.id, liked=True)
 
 
-def test_what_does_not_exist_is_named() -> None:
+def test_errors_name_the_missing_board_or_article() -> None:
     article_id = services.article_create(board_id=1, title="t", content="c", by=AUTHOR).id
     for action in (
         partial(services.article_create, title="t", content="c"),

@@ -1,4 +1,9 @@
-"""Republishing articles, and the machinery behind it: each store is lost or restored, that is noticed, and repaired."""
+"""A republish writes the database's current state to Kafka again, to repair a lost or outdated database or log (the topic).
+
+The fixture `stores` has a real database and broker, and can copy, restore or lose either; `stores.fault()` returns the problem
+that the service detects. A routine run is one without a fault, as before a purge. It writes a mark, before which the log may be
+cut off.
+"""
 
 import json
 import threading
@@ -47,17 +52,17 @@ def like(article_id: int, *user_ids: int, liked: bool = True) -> None:
 
 
 def as_read(found: list[Envelope]) -> dict[tuple[int, str], object]:
-    """What a reader makes of events who takes only higher versions."""
+    """Return the state that a consumer derives from the events by keeping the highest version of each aggregate."""
     newest: dict[tuple[int, str], Envelope] = {}
     for event in found:
         key = (int(event.subject), str(event.aggregate))
         if event.aggregate != "decision" and (key not in newest or event.aggregateversion > newest[key].aggregateversion):
             newest[key] = event
     fields = ("title", "like_count", "locked")
-    return {key: next((one.data[name] for name in fields if name in one.data), one.type) for key, one in newest.items()}
+    return {key: next((event.data[name] for name in fields if name in event.data), event.type) for key, event in newest.items()}
 
 
-def test_a_restored_database_wins_over_both_histories_of_the_log(stores: Stores) -> None:
+def test_republish_after_a_database_restore_overrides_the_newer_events_in_the_log(stores: Stores) -> None:
     edited, hidden, revived, liked, same = (write(title) for title in ("edited", "hidden", "revived", "liked", "same"))
     like(liked, 1)
     # These events are unsent in the copy, and are sent again after the restore.
@@ -97,7 +102,7 @@ def test_a_restored_database_wins_over_both_histories_of_the_log(stores: Stores)
 
 
 @either_database
-def test_a_routine_run_changes_no_version_and_needs_nothing_before_its_mark(stores: Stores) -> None:
+def test_routine_republish_changes_no_version_and_makes_the_older_log_unnecessary(stores: Stores) -> None:
     kept, hidden, deleted = write("kept"), write("a secret"), write("a secret")
     edit(kept, "edited")
     like(kept, 1, 2)
@@ -122,7 +127,7 @@ def test_a_routine_run_changes_no_version_and_needs_nothing_before_its_mark(stor
 
 
 @either_database
-def test_the_likes_of_the_first_day_outlast_a_cut_and_a_lost_log(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_first_day_like_count_survives_a_truncated_and_a_lost_log(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
     first_day = now() - timedelta(days=2)
     with monkeypatch.context() as patch:
         patch.setattr(services, "now", lambda: first_day)
@@ -143,7 +148,7 @@ def test_the_likes_of_the_first_day_outlast_a_cut_and_a_lost_log(stores: Stores,
 
 
 @either_database
-def test_a_lost_log_is_noticed_and_filled(stores: Stores) -> None:
+def test_lost_log_is_detected_and_refilled(stores: Stores) -> None:
     kept, deleted = write("kept"), write()
     services.article_delete(article_id=deleted, by=WRITER)
     stores.send()
@@ -163,13 +168,13 @@ def test_a_lost_log_is_noticed_and_filled(stores: Stores) -> None:
     assert (stores.fault(), stores.lacks()) == ("", [])
     expected = {(kept, "article"): "kept", (later, "article"): "later", (deleted, "article"): "article.deleted"}
     assert as_read(stores.events()) == expected
-    # The log shows no deletion that is not republished, so the purge's job goes by this.
+    # A purge relies on this record of the repair, because the new log lacks the deletions that were not republished.
     assert stores.repaired() == {"lost log"}
 
 
 @either_database
 @pytest.mark.parametrize("then", ["nothing", "own events", "events of others"])
-def test_an_older_log_is_noticed_whatever_was_written_to_it_since(stores: Stores, then: str) -> None:
+def test_log_restored_from_an_older_copy_is_detected_despite_later_writes(stores: Stores, then: str) -> None:
     article_id = write()
     copy = stores.copy_log()
     edit(article_id, "edited")
@@ -188,7 +193,7 @@ def test_an_older_log_is_noticed_whatever_was_written_to_it_since(stores: Stores
 
 
 @either_database
-def test_a_cut_log_is_noticed_and_a_killed_run_repairs_nothing(stores: Stores) -> None:
+def test_truncated_log_is_detected_and_an_interrupted_republish_does_not_clear_the_fault(stores: Stores) -> None:
     write()
     stores.send()
     stores.cut_log({("article-topic", number): -1 for number in range(3)})
@@ -209,7 +214,7 @@ def test_a_cut_log_is_noticed_and_a_killed_run_repairs_nothing(stores: Stores) -
 
 @either_database
 @pytest.mark.parametrize("release", ["this", "an earlier one"])
-def test_the_only_copy_of_a_lost_database_is_not_deleted_unasked(stores: Stores, release: str, settings) -> None:
+def test_republish_after_a_lost_database_requires_accept_loss(stores: Stores, release: str, settings) -> None:
     lost, publisher = write(), settings.REPUBLISH
     settings.REPUBLISH = publisher if release == "this" else None
     stores.send()
@@ -229,8 +234,8 @@ def test_the_only_copy_of_a_lost_database_is_not_deleted_unasked(stores: Stores,
 
 
 @either_database
-def test_what_is_no_fault(stores: Stores) -> None:
-    """A restart, events that were sent twice or not yet, an emptied outbox, and records of other producers."""
+def test_restarts_duplicates_and_foreign_records_are_not_reported_as_faults(stores: Stores) -> None:
+    """The cases are a restart, events that were sent twice or not yet, an emptied outbox, and records of other producers."""
     article = Article.objects.get(id=write())
     stores.send()
     OutboxEvent.objects.update(sent_at=None)
@@ -248,7 +253,7 @@ def test_what_is_no_fault(stores: Stores) -> None:
 
 
 @either_database
-def test_an_upgraded_database_adopts_the_log(stores: Stores, settings) -> None:
+def test_database_of_an_earlier_release_reports_no_fault_after_the_upgrade(stores: Stores, settings) -> None:
     publisher, settings.REPUBLISH = settings.REPUBLISH, None
     call_command("migrate", "servicekit_outbox", "0003", verbosity=0)
     try:
@@ -261,7 +266,7 @@ def test_an_upgraded_database_adopts_the_log(stores: Stores, settings) -> None:
 
 
 def consumed(stores: Stores, failed_id: int = 0) -> bulk.Consumed:
-    """The consumers have read the whole log, and the events of one article have become dead letters."""
+    """Describe consumers that have read the whole log, except that the events of `failed_id` have become dead letters."""
     ranges, found = stores._read()
     letters = {(*partition, message.offset()) for partition, message in found if message.key() == b"%d" % failed_id}
     return bulk.Consumed({partition: offsets.stop for partition, offsets in ranges.items()}, letters)
@@ -271,7 +276,7 @@ def redundant_ids(stores: Stores) -> set[int]:
     return {int(decode(message.value()).subject) for _, message in stores._read()[1] if header_of(message)}
 
 
-def test_only_what_the_consumers_have_applied_is_redundant(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_events_that_consumers_have_applied_are_marked_redundant(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(bulk, "LOCKED_SECONDS", 30)
     same, failed, differing, unread = (write(title) for title in ("same", "failed", "differing", "unread"))
     like(same, 1)
@@ -282,13 +287,13 @@ def test_only_what_the_consumers_have_applied_is_redundant(stores: Stores, monke
     edit(unread, "edited")
     stores.cut_log(stores.republish(routine=True, consumed=known).begins)
     assert redundant_ids(stores) == {same}
-    titles = {(one.id, "article"): one.title for one in Article.objects.all()}
+    titles = {(article.id, "article"): article.title for article in Article.objects.all()}
     assert (as_read(stores.events()), stores.fault()) == (titles | {(same, "article-likes"): 1}, "")
 
 
 @either_database
 @pytest.mark.parametrize("store", ["database", "log"])
-def test_a_copy_from_before_a_bulk_run_is_noticed(stores: Stores, store: str) -> None:
+def test_restoring_a_copy_from_before_a_bulk_republish_is_detected(stores: Stores, store: str) -> None:
     write()
     known, copy = consumed(stores), getattr(stores, f"copy_{store}")()
     stores.republish(routine=True, consumed=known)
@@ -328,8 +333,10 @@ def test_a_bulk_run_needs_no_metadata_after_its_first_batch(stores: Stores, monk
 
 
 @pytest.mark.parametrize("in_bulk", [False, True])
-def test_people_write_meanwhile(stores: Stores, in_bulk: bool, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Each key's versions never go back, and what lies behind the mark is the whole state."""
+def test_writes_during_a_republish_keep_versions_ordered_and_the_state_complete(
+    stores: Stores, in_bulk: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Each key's versions never decrease, and the log after the mark has the whole state."""
     monkeypatch.setattr(run, "BATCH_ROWS", 2)
     monkeypatch.setattr(bulk, "BATCH_ROWS", 2)
     monkeypatch.setattr(bulk, "LOCKED_SECONDS", 30)
@@ -357,14 +364,14 @@ def test_people_write_meanwhile(stores: Stores, in_bulk: bool, monkeypatch: pyte
     assert result.raised == 0
     assert sum(event.republished is None for event in found) == 2 * writes
     for article in Article.objects.all():
-        versions = [one.aggregateversion for one in found if (one.subject, one.aggregate) == (str(article.id), "article")]
+        versions = [event.aggregateversion for event in found if (event.subject, event.aggregate) == (str(article.id), "article")]
         assert versions == sorted(versions)
         assert as_read(found)[article.id, "article"] == article.title
         assert as_read(found).get((article.id, "article-likes"), 0) == article.like_count
 
 
 @either_database
-def test_without_a_relay_it_says_so(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_republish_without_a_running_relay_fails_with_a_clear_message(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(run, "RELAY_SECONDS", 0.1)
     write()
     with pytest.raises(RepublishFailed, match="The worker of article must run"):
@@ -372,7 +379,7 @@ def test_without_a_relay_it_says_so(stores: Stores, monkeypatch: pytest.MonkeyPa
 
 
 @either_database
-def test_without_the_former_log_a_lost_database_has_no_copy_to_protect(stores: Stores) -> None:
+def test_accept_loss_is_not_required_when_the_log_is_lost_too(stores: Stores) -> None:
     """As when a backup that was made after the loss is restored."""
     write()
     stores.send()
@@ -389,5 +396,5 @@ def test_articles_are_locked_in_the_same_order_as_by_the_removal_of_an_account(d
     with CaptureQueriesContext(connection) as queries, transaction.atomic():
         writers.articles_remove(writer_id=WRITER.id, by=WRITER, reason="")
         list(Articles().restate({0: Logged(Articles(), {})}))
-    locks = [one["sql"] for one in queries if "FOR UPDATE" in one["sql"] and "ORDER BY" in one["sql"]]
+    locks = [query["sql"] for query in queries if "FOR UPDATE" in query["sql"] and "ORDER BY" in query["sql"]]
     assert [sql.rpartition("ORDER BY ")[2].split()[1] for sql in locks] == ["DESC", "DESC"]

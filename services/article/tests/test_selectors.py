@@ -1,4 +1,4 @@
-"""Reading: what it asks of the database stays the same however much there is."""
+"""The read queries return the right rows, and a list takes one query however long it is."""
 
 import pytest
 from article import selectors, services
@@ -15,14 +15,14 @@ def make(count: int, board_id: int = 1) -> list[int]:
     return [services.article_create(board_id=board_id, title="t", content="c", by=Caller(1, "writer")).id for _ in range(count)]
 
 
-def test_one_article_or_none() -> None:
+def test_article_get_returns_the_article_or_raises_not_found() -> None:
     (article_id,) = make(1)
     assert selectors.article_get(article_id).id == article_id
     with pytest.raises(NotFound, match="article not found: 5"):
         selectors.article_get(5)
 
 
-def test_a_list_begins_below_an_id_and_has_a_bound() -> None:
+def test_list_starts_below_the_cursor_id_and_respects_the_limit() -> None:
     made = make(6)
     make(2, board_id=2)
     found = selectors.article_list(board_id=1, before_id=made[4], limit=3)
@@ -47,7 +47,7 @@ def test_a_list_is_read_from_the_index_of_its_board(database: object) -> None:
     assert "TEMP B-TREE" not in plan
 
 
-def test_who_likes_what() -> None:
+def test_is_liked_is_true_only_for_the_user_who_liked() -> None:
     (article_id,) = make(1)
     services.like_set(article_id=article_id, user_id=7, liked=True)
     assert selectors.is_liked(article_id=article_id, user_id=7)

@@ -1,4 +1,4 @@
-"""Writing: rows and their event in one transaction, or neither."""
+"""The write functions save rows and their outbox event in one transaction: both or neither."""
 
 from collections.abc import Callable
 
@@ -24,7 +24,7 @@ def short(event: Envelope) -> tuple[str, str, int]:
     return event.type, event.aggregate, event.aggregateversion
 
 
-def test_the_life_of_an_article_in_events() -> None:
+def test_each_change_of_an_article_publishes_one_event_with_its_version() -> None:
     article = make()
     services.like_set(article_id=article.id, user_id=7, liked=True)
     services.article_update(article_id=article.id, by=WRITER, title="새 제목")
@@ -42,7 +42,7 @@ def test_the_life_of_an_article_in_events() -> None:
     assert set(OutboxEvent.objects.values_list("topic", flat=True)) == {"article-topic"}
 
 
-def test_versions_of_a_deleted_article_go_on_and_never_begin_again() -> None:
+def test_deleted_article_accepts_no_changes_and_its_id_is_not_reused() -> None:
     """The tombstone's version is above every content's; its likes end with it, and no later article has its id."""
     article = make()
     services.like_set(article_id=article.id, user_id=7, liked=True)
@@ -58,7 +58,7 @@ def test_versions_of_a_deleted_article_go_on_and_never_begin_again() -> None:
     assert make().id > article.id
 
 
-def test_what_changes_nothing_is_no_event() -> None:
+def test_repeated_like_or_needless_unlike_publishes_no_event() -> None:
     article = make()
     for _ in range(3):
         services.like_set(article_id=article.id, user_id=7, liked=True)
@@ -66,7 +66,7 @@ def test_what_changes_nothing_is_no_event() -> None:
     assert [event.type for event in outbox_events()] == ["article.created", "article.liked"]
 
 
-def test_a_like_does_not_touch_what_another_wrote_meanwhile() -> None:
+def test_like_does_not_overwrite_an_earlier_edit() -> None:
     article = make()
     services.article_update(article_id=article.id, by=WRITER, title="neu", content="neu")
     services.like_set(article_id=article.id, user_id=7, liked=True)
@@ -74,7 +74,7 @@ def test_a_like_does_not_touch_what_another_wrote_meanwhile() -> None:
     assert (found.title, found.content, found.version, found.like_count) == ("neu", "neu", 2, 1)
 
 
-def test_an_event_says_when_it_happened() -> None:
+def test_event_time_equals_the_rows_timestamp() -> None:
     article = make()
     changed = services.article_update(article_id=article.id, by=WRITER, title="t")
     created, updated = outbox_events()
@@ -93,7 +93,9 @@ def test_an_event_says_when_it_happened() -> None:
     ],
     ids=["create", "update", "delete", "unlike", "like"],
 )
-def test_a_roll_back_takes_rows_and_event(change: Callable[[Article], None], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_rollback_discards_both_the_rows_and_the_event(
+    change: Callable[[Article], None], monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Everything is written, then the transaction fails."""
     article = make()
     services.like_set(article_id=article.id, user_id=7, liked=True)
@@ -118,7 +120,7 @@ def state() -> list[object]:
     ]
 
 
-def test_no_id_no_article(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_article_is_created_when_the_id_generator_fails(monkeypatch: pytest.MonkeyPatch) -> None:
     from servicekit.ids.generator import ClockWentBack
 
     def fail() -> int:

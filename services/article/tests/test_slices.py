@@ -1,4 +1,4 @@
-"""Parts of a large board: what read-view asks for when it has evicted articles, and the sitemap's cursors."""
+"""The routes for parts of the article list: the slices and totals that the read-view service uses, and the sitemap's cursors."""
 
 from typing import Any
 

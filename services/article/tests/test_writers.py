@@ -1,4 +1,4 @@
-"""Everything of one person: for that person and staff to read, and to remove in batches."""
+"""The routes that list all articles and likes of one person, and remove them in batches. They are for that person and staff."""
 
 from typing import Any
 
@@ -16,13 +16,13 @@ WRITER, OTHER, STAFF = Caller(7, "writer"), Caller(8, "other"), Caller(9, "staff
 
 @pytest.fixture
 def posts(monkeypatch: pytest.MonkeyPatch) -> list[str]:
-    """Three of the writer, who likes them; newest first, and that one is hidden. Somebody else has one too. A batch is two."""
+    """Return the ids of three articles that WRITER wrote and likes, newest first. The newest is hidden. OTHER has one too."""
     monkeypatch.setattr(writers, "BATCH", 2)
     made = [services.article_create(board_id=1, title="t", content="c", by=by).id for by in (OTHER, WRITER, WRITER, WRITER)]
     for article_id in made:
         services.like_set(article_id=article_id, user_id=OTHER.id if article_id == made[0] else WRITER.id, liked=True)
     moderation.article_hide(article_id=made[-1], by=STAFF, hidden=True, reason="spam")
-    return [str(one) for one in made[:0:-1]]
+    return [str(article_id) for article_id in made[:0:-1]]
 
 
 def removals() -> list[tuple[Any, ...]]:
@@ -31,7 +31,7 @@ def removals() -> list[tuple[Any, ...]]:
 
 
 @pytest.mark.parametrize(("what", "key"), [("articles", "id"), ("likes", "article_id")])
-def test_the_person_and_staff_read_all_of_it(posts: list[str], what: str, key: str) -> None:
+def test_only_the_person_and_staff_can_list_all_articles_and_likes(posts: list[str], what: str, key: str) -> None:
     path = f"/v1/writers/7/{what}"
     for client in (client_of(WRITER.id), client_of(STAFF.id, staff=True)):
         first = client.get(f"{path}?page_size=2").json()
@@ -43,11 +43,11 @@ def test_the_person_and_staff_read_all_of_it(posts: list[str], what: str, key: s
 
 @pytest.mark.parametrize("by", [WRITER, STAFF], ids=["own", "staff"])
 @pytest.mark.full
-def test_it_is_removed_in_batches_and_staff_log_one_decision(posts: list[str], by: Caller) -> None:
+def test_removal_works_in_batches_and_is_logged_once_if_staff_do_it(posts: list[str], by: Caller) -> None:
     client = client_of(by.id, staff=by.is_staff)
     for what, event_type in (("likes", "article.unliked"), ("articles", "article.deleted")):
-        answers = [client.delete(f"/v1/writers/7/{what}?reason=spam").json() for _ in range(3)]
-        assert [(one["removed"], one["remaining"]) for one in answers] == [(2, 1), (1, 0), (0, 0)]
+        responses = [client.delete(f"/v1/writers/7/{what}?reason=spam").json() for _ in range(3)]
+        assert [(response["removed"], response["remaining"]) for response in responses] == [(2, 1), (1, 0), (0, 0)]
         assert [event.subject for event in outbox_events() if event.type == event_type] == posts
     assert list(Article.objects.values_list("writer_id", "like_count")) == [(OTHER.id, 1)]
     assert removals() == [(action, "7", "9", "spam") for action in ("remove_articles", "remove_likes") if by.is_staff]

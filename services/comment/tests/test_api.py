@@ -1,4 +1,7 @@
-"""The REST API: every path, what it takes, what it answers, and how it refuses."""
+"""The comment service's REST API through Django's test client: responses, validation, thread order, paging and deletion.
+
+A tombstone is a deleted comment that stays as an empty placeholder because it has replies.
+"""
 
 import json
 import re
@@ -23,7 +26,7 @@ MISSING = "/v1/comments/123456789"
 
 @pytest.fixture
 def client() -> Client:
-    """Every request is by WRITER."""
+    """A client that is logged in as WRITER."""
     return client_of(WRITER)
 
 
@@ -33,21 +36,21 @@ def send(client: Client, method: str, path: str, body: Any = None) -> HttpRespon
 
 def create(client: Client, parent: dict[str, Any] | None = None, **change: Any) -> dict[str, Any]:
     body = GIVEN | ({"parent_id": parent["id"]} if parent is not None else {}) | change
-    answer = send(client, "POST", "/v1/comments", body)
-    assert answer.status_code == 201, answer.content
-    found: dict[str, Any] = answer.json()
+    response = send(client, "POST", "/v1/comments", body)
+    assert response.status_code == 201, response.content
+    found: dict[str, Any] = response.json()
     return found
 
 
 def delete(client: Client, comment: dict[str, Any]) -> None:
-    answer = send(client, "DELETE", f"/v1/comments/{comment['id']}")
-    assert (answer.status_code, answer.content) == (204, b"")
+    response = send(client, "DELETE", f"/v1/comments/{comment['id']}")
+    assert (response.status_code, response.content) == (204, b"")
 
 
 def get(client: Client, path: str) -> Any:
-    answer = client.get(path)
-    assert answer.status_code == 200, answer.content
-    return answer.json()
+    response = client.get(path)
+    assert response.status_code == 200, response.content
+    return response.json()
 
 
 def shown(client: Client, article_id: str = ARTICLE) -> list[dict[str, Any]]:
@@ -61,21 +64,21 @@ def count(client: Client, article_id: str = ARTICLE) -> tuple[int, int]:
     return found["comment_count"], found["comment_version"]
 
 
-def refused(answer: HttpResponse, status: int) -> list[str]:
-    """The fields that are named."""
-    assert answer.status_code == status, answer.content
-    assert answer["Content-Type"] == "application/problem+json"
-    found = answer.json()
+def refused(response: HttpResponse, status: int) -> list[str]:
+    """Assert that the response is a problem document with this status, and return the fields that its errors name."""
+    assert response.status_code == status, response.content
+    assert response["Content-Type"] == "application/problem+json"
+    found = response.json()
     assert found["status"] == status
     return [error["field"] for error in found.get("errors", [])]
 
 
-# Writing and reading one.
+# Creating and reading a comment.
 
 
-def test_a_comment_comes_back_as_it_was_written(client: Client) -> None:
-    made = create(client)
-    assert set(made) == {
+def test_created_comment_is_returned_with_all_its_fields(client: Client) -> None:
+    created = create(client)
+    assert set(created) == {
         "id",
         "hidden_reason",
         "article_id",
@@ -88,29 +91,29 @@ def test_a_comment_comes_back_as_it_was_written(client: Client) -> None:
         "depth",
         "deleted",
     }
-    assert {name: made[name] for name in GIVEN} == GIVEN
-    assert made["writer_id"] == str(WRITER)
-    assert re.fullmatch("[1-9][0-9]{17,18}", made["id"])
-    assert TIME.fullmatch(made["created_at"])
-    assert (made["parent_id"], made["modified_at"], made["depth"], made["deleted"]) == (None, None, 1, False)
-    assert get(client, f"/v1/comments/{made['id']}") == made
+    assert {name: created[name] for name in GIVEN} == GIVEN
+    assert created["writer_id"] == str(WRITER)
+    assert re.fullmatch("[1-9][0-9]{17,18}", created["id"])
+    assert TIME.fullmatch(created["created_at"])
+    assert (created["parent_id"], created["modified_at"], created["depth"], created["deleted"]) == (None, None, 1, False)
+    assert get(client, f"/v1/comments/{created['id']}") == created
 
 
-def test_an_answer_names_its_parent(client: Client) -> None:
+def test_reply_has_its_parents_id_and_a_greater_depth(client: Client) -> None:
     parent = create(client)
-    answer = create(client, parent)
-    assert (answer["parent_id"], answer["depth"]) == (parent["id"], 2)
+    reply = create(client, parent)
+    assert (reply["parent_id"], reply["depth"]) == (parent["id"], 2)
 
 
-def test_an_article_that_nobody_has_heard_of_is_accepted(client: Client) -> None:
-    """The comment service knows no articles; the read side shows the count once the article is known."""
-    made = create(client, article_id=str(ID_MAX))
-    assert shown(client, str(ID_MAX)) == [made]
+def test_comment_on_an_unknown_article_is_accepted(client: Client) -> None:
+    """The comment service stores no articles. The read side shows the count once the article's event arrives."""
+    created = create(client, article_id=str(ID_MAX))
+    assert shown(client, str(ID_MAX)) == [created]
 
 
-def test_texts_of_the_greatest_length(client: Client) -> None:
-    made = create(client, content="가" * 4096)
-    assert len(get(client, f"/v1/comments/{made['id']}")["content"]) == 4096
+def test_texts_of_the_maximum_length_are_stored_whole(client: Client) -> None:
+    created = create(client, content="가" * 4096)
+    assert len(get(client, f"/v1/comments/{created['id']}")["content"]) == 4096
 
 
 @pytest.mark.parametrize(
@@ -131,61 +134,63 @@ def test_texts_of_the_greatest_length(client: Client) -> None:
         ({"content": "\udc00"}, "content"),
     ],
 )
-def test_a_bad_field_is_named_and_nothing_is_written(client: Client, change: dict[str, Any], field: str) -> None:
+def test_invalid_field_gets_a_400_that_names_it_and_nothing_is_written(
+    client: Client, change: dict[str, Any], field: str
+) -> None:
     assert refused(send(client, "POST", "/v1/comments", GIVEN | change), 400) == [field]
     assert (Comment.objects.count(), Thread.objects.count(), OutboxEvent.objects.count()) == (0, 0, 0)
 
 
 @pytest.mark.parametrize("missing", sorted(GIVEN))
-def test_a_missing_field_is_named(client: Client, missing: str) -> None:
+def test_missing_field_gets_a_400_that_names_it(client: Client, missing: str) -> None:
     body = {name: value for name, value in GIVEN.items() if name != missing}
     assert refused(send(client, "POST", "/v1/comments", body), 400) == [missing]
 
 
-def test_a_request_that_is_sent_again_writes_nothing_again(client: Client) -> None:
+def test_repeated_idempotency_key_returns_the_first_result_until_that_is_deleted(client: Client) -> None:
     headers = {"Idempotency-Key": "8e03978e-40d5"}
-    made = [client.post("/v1/comments", GIVEN, content_type="application/json", headers=headers) for _ in range(2)]
-    assert [answer.status_code for answer in made] == [201, 201]
-    assert made[0].json() == made[1].json()
+    created = [client.post("/v1/comments", GIVEN, content_type="application/json", headers=headers) for _ in range(2)]
+    assert [response.status_code for response in created] == [201, 201]
+    assert created[0].json() == created[1].json()
     assert (count(client), len(outbox_events())) == ((1, 1), 1)
-    create(client, made[0].json())
-    delete(client, made[0].json())
+    create(client, created[0].json())
+    delete(client, created[0].json())
     anew = client.post("/v1/comments", GIVEN, content_type="application/json", headers=headers)
     assert (anew.status_code, anew.json()["deleted"]) == (201, False)
 
 
-def test_a_parent_of_another_article_is_none(client: Client) -> None:
+def test_unknown_parent_or_one_of_another_article_gets_a_409(client: Client) -> None:
     for parent_id in ("5", create(client, article_id="8")["id"]):
         assert refused(send(client, "POST", "/v1/comments", GIVEN | {"parent_id": parent_id}), 409) == ["parent_id"]
     assert count(client) == (0, 0)
 
 
-def test_a_tombstone_cannot_be_answered(client: Client) -> None:
+def test_reply_to_a_deleted_comment_gets_a_409(client: Client) -> None:
     parent = create(client)
     create(client, parent)
     delete(client, parent)
-    answer = send(client, "POST", "/v1/comments", GIVEN | {"parent_id": parent["id"]})
-    assert refused(answer, 409) == ["parent_id"]
-    assert "was deleted" in answer.json()["errors"][0]["problem"]
+    response = send(client, "POST", "/v1/comments", GIVEN | {"parent_id": parent["id"]})
+    assert refused(response, 409) == ["parent_id"]
+    assert "was deleted" in response.json()["errors"][0]["problem"]
 
 
-def test_the_bound_of_the_depth_is_named(client: Client) -> None:
-    made = [create(client)]
+def test_reply_beyond_the_maximum_depth_gets_a_409_that_names_the_limit(client: Client) -> None:
+    created = [create(client)]
     for _ in range(9):
-        made.append(create(client, made[-1]))
+        created.append(create(client, created[-1]))
     assert [comment["depth"] for comment in shown(client)] == list(range(1, 11))
-    answer = send(client, "POST", "/v1/comments", GIVEN | {"parent_id": made[-1]["id"]})
-    assert refused(answer, 409) == ["parent_id"]
-    assert "10 deep" in answer.json()["errors"][0]["problem"]
-    assert create(client, made[-2])["depth"] == 10
+    response = send(client, "POST", "/v1/comments", GIVEN | {"parent_id": created[-1]["id"]})
+    assert refused(response, 409) == ["parent_id"]
+    assert "10 deep" in response.json()["errors"][0]["problem"]
+    assert create(client, created[-2])["depth"] == 10
 
 
 @pytest.mark.parametrize("body", [b"{", b"[]", b'{"content": "a", "content": "b"}', b"\xff"])
-def test_a_bad_body_is_refused(client: Client, body: bytes) -> None:
+def test_malformed_json_body_gets_a_400(client: Client, body: bytes) -> None:
     assert len(refused(client.generic("POST", "/v1/comments", body, "application/json"), 400)) == 1
 
 
-def test_a_body_over_the_bound_and_another_type(client: Client) -> None:
+def test_oversized_body_gets_a_413_and_a_form_body_a_415(client: Client) -> None:
     refused(send(client, "POST", "/v1/comments", GIVEN | {"content": "a" * (1 << 20)}), 413)
     refused(client.post("/v1/comments", GIVEN), 415)
 
@@ -193,7 +198,7 @@ def test_a_body_over_the_bound_and_another_type(client: Client) -> None:
 # Threads.
 
 
-def test_threads_are_in_order_answers_below_what_they_answer(client: Client) -> None:
+def test_comments_are_listed_depth_first_with_replies_below_their_parent(client: Client) -> None:
     a = create(client)
     b = create(client)
     a1, b1 = create(client, a), create(client, b)
@@ -203,7 +208,7 @@ def test_threads_are_in_order_answers_below_what_they_answer(client: Client) -> 
     assert [comment["id"] for comment in shown(client)] == [comment["id"] for comment in expected]
 
 
-def test_pages_stay_what_they_were_while_comments_come_and_go(client: Client) -> None:
+def test_cursor_paging_is_stable_while_comments_are_added_and_deleted(client: Client) -> None:
     a, b = create(client), create(client)
     a1 = create(client, a)
     create(client, b)
@@ -219,7 +224,7 @@ def test_pages_stay_what_they_were_while_comments_come_and_go(client: Client) ->
 
 
 @pytest.mark.full
-def test_every_page_size_gives_the_same_whole(client: Client) -> None:
+def test_every_page_size_yields_the_same_comments(client: Client) -> None:
     a = create(client)
     for _ in range(3):
         create(client, create(client, a))
@@ -235,9 +240,9 @@ def test_every_page_size_gives_the_same_whole(client: Client) -> None:
         assert found == whole
 
 
-def test_every_page_tells_the_count_of_the_thread(client: Client) -> None:
-    made = [create(client) for _ in range(3)]
-    delete(client, made[0])
+def test_page_includes_the_threads_count_and_version(client: Client) -> None:
+    created = [create(client) for _ in range(3)]
+    delete(client, created[0])
     page = get(client, f"/v1/comments?article_id={ARTICLE}&page_size=1")
     assert (page["comment_count"], page["comment_version"]) == (2, 4) == count(client)
 
@@ -254,23 +259,23 @@ def test_the_comments_of_a_writer_are_newest_first_without_deleted_ones(client: 
     assert get(client, "/v1/writers/6/comments") == {"items": [], "next_cursor": None}
 
 
-def test_pages_of_a_writer_stay_what_they_were_while_comments_come_and_go(client: Client) -> None:
-    made = [create(client)]
-    made += [create(client, made[0]), create(client, article_id="8"), create(client)]
+def test_paging_a_writers_comments_is_stable_while_some_are_added_and_deleted(client: Client) -> None:
+    created = [create(client)]
+    created += [create(client, created[0]), create(client, article_id="8"), create(client)]
     page = get(client, f"/v1/writers/{WRITER}/comments?page_size=1")
-    assert page["items"] == [made[3]]
-    delete(client, made[3])  # The cursor names it.
+    assert page["items"] == [created[3]]
+    delete(client, created[3])  # The cursor names it.
     create(client)
     found = []
     while page["next_cursor"] is not None:
         page = get(client, f"/v1/writers/{WRITER}/comments?page_size=1&cursor={page['next_cursor']}")
         found += page["items"]
-    assert found == made[2::-1]
+    assert found == created[2::-1]
 
 
-def test_a_cursor_beyond_every_id_is_no_error(client: Client) -> None:
-    made = create(client)
-    assert get(client, f"/v1/writers/{WRITER}/comments?cursor={ID_MAX}")["items"] == [made]
+def test_cursor_beyond_every_id_is_accepted(client: Client) -> None:
+    created = create(client)
+    assert get(client, f"/v1/writers/{WRITER}/comments?cursor={ID_MAX}")["items"] == [created]
     assert get(client, f"/v1/comments?article_id={ARTICLE}&cursor={'f' * 16}")["items"] == []
 
 
@@ -278,16 +283,16 @@ def test_code_keeps_its_indentation(client: Client) -> None:
     assert create(client, content="    return 1\n")["content"] == "    return 1\n"
 
 
-def test_the_counts_of_several_articles(client: Client) -> None:
+def test_comment_counts_of_several_articles_come_in_the_requested_order(client: Client) -> None:
     for article_id in ("7", "7", "8"):
         create(client, article_id=article_id)
     found = get(client, "/v1/comment-counts?ids=8,7,9")["items"]
-    assert found == [get(client, f"/v1/articles/{one}/comment-count") for one in (8, 7, 9)]
+    assert found == [get(client, f"/v1/articles/{article_id}/comment-count") for article_id in (8, 7, 9)]
     assert [item["comment_count"] for item in found] == [1, 2, 0]
     assert found[2]["last_comment_at"] is None
 
 
-def test_the_newest_comment_is_the_last_one_be_it_deleted(client: Client) -> None:
+def test_last_comment_at_counts_deleted_comments_too(client: Client) -> None:
     create(client)
     last = create(client)
     delete(client, last)
@@ -296,19 +301,19 @@ def test_the_newest_comment_is_the_last_one_be_it_deleted(client: Client) -> Non
 
 @pytest.mark.parametrize("path", ["comment-counts", "comments/states"])
 @pytest.mark.parametrize("query", ["", "ids=", "ids=1,x", "ids=" + ",".join(["1"] * 101)])
-def test_a_bad_query_for_several_names_its_parameter(client: Client, path: str, query: str) -> None:
+def test_invalid_id_list_gets_a_400_that_names_it(client: Client, path: str, query: str) -> None:
     assert refused(client.get(f"/v1/{path}?{query}"), 400) == ["ids"]
 
 
-def test_comments_by_their_ids_without_deleted_ones(client: Client) -> None:
-    """Also without a tombstone, which stays because of its reply."""
+def test_states_route_leaves_out_deleted_and_unknown_comments(client: Client) -> None:
+    """The deleted comment has a reply, so its row stays as a tombstone."""
     kept, deleted = create(client), create(client)
     create(client, deleted)
     delete(client, deleted)
     assert get(client, f"/v1/comments/states?ids={kept['id']},{deleted['id']},9")["items"] == [kept]
 
 
-def test_the_outbox_says_how_much_waits_and_not_what(client: Client) -> None:
+def test_outbox_route_reports_unsent_events_without_their_content(client: Client) -> None:
     assert get(client, "/v1/outbox") == {"unsent": 0, "oldest_at": None, "refused": [], "events": [], "log": "not examined"}
     create(client)
     found = get(client, f"/v1/outbox?key={ARTICLE}")
@@ -338,7 +343,7 @@ def test_an_article_without_comments_has_an_empty_list_and_count(client: Client)
         (f"article_id=1&cursor={'0' * 16 * 11}", "cursor"),
     ],
 )
-def test_a_bad_query_names_its_parameter(client: Client, query: str, field: str) -> None:
+def test_invalid_query_parameter_gets_a_400_that_names_it(client: Client, query: str, field: str) -> None:
     assert refused(client.get(f"/v1/comments?{query}"), 400) == [field]
 
 
@@ -349,26 +354,26 @@ def test_a_bad_query_for_a_writer_names_its_parameter(client: Client) -> None:
 # Deleting.
 
 
-def test_a_comment_without_answers_is_gone(client: Client) -> None:
-    made = create(client)
-    delete(client, made)
-    refused(client.get(f"/v1/comments/{made['id']}"), 404)
-    refused(send(client, "DELETE", f"/v1/comments/{made['id']}"), 404)
+def test_deleted_comment_without_replies_disappears(client: Client) -> None:
+    created = create(client)
+    delete(client, created)
+    refused(client.get(f"/v1/comments/{created['id']}"), 404)
+    refused(send(client, "DELETE", f"/v1/comments/{created['id']}"), 404)
     assert shown(client) == []
     assert count(client) == (0, 2)
 
 
 @pytest.mark.full
-def test_a_comment_knows_its_page(client: Client) -> None:
-    """Whatever the size of pages is, and while others reply in between."""
-    made = [create(client) for _ in range(5)]
-    made.insert(2, create(client, parent=made[1]))
+def test_place_route_returns_the_cursor_of_the_page_with_the_comment(client: Client) -> None:
+    """This holds for any page size, and with a reply between the comments."""
+    created = [create(client) for _ in range(5)]
+    created.insert(2, create(client, parent=created[1]))
     for size in (1, 2, 4, 6):
-        for comment in made:
+        for comment in created:
             place = get(client, f"/v1/comments/{comment['id']}/place?page_size={size}")
             cursor = f"&cursor={place['cursor']}" if place["cursor"] else ""
             page = get(client, f"/v1/comments?article_id={place['article_id']}&page_size={size}{cursor}")
-            assert comment["id"] in [one["id"] for one in page["items"]]
+            assert comment["id"] in [item["id"] for item in page["items"]]
 
 
 def test_a_deleted_parent_stays_as_a_tombstone_until_its_last_child_goes(client: Client) -> None:
@@ -386,7 +391,7 @@ def test_a_deleted_parent_stays_as_a_tombstone_until_its_last_child_goes(client:
     assert count(client) == (0, 6)
 
 
-def test_a_tombstone_is_not_deleted_twice(client: Client) -> None:
+def test_deleting_a_tombstone_again_gets_a_404(client: Client) -> None:
     parent = create(client)
     create(client, parent)
     delete(client, parent)
@@ -394,7 +399,7 @@ def test_a_tombstone_is_not_deleted_twice(client: Client) -> None:
     assert count(client) == (1, 3)
 
 
-def test_with_the_last_child_all_tombstones_above_go(client: Client) -> None:
+def test_deleting_the_last_reply_removes_all_tombstones_above_it(client: Client) -> None:
     a = create(client)
     b = create(client, a)
     c = create(client, b)
@@ -407,7 +412,7 @@ def test_with_the_last_child_all_tombstones_above_go(client: Client) -> None:
     assert count(client) == (0, 8)
 
 
-def test_tombstones_go_only_as_far_as_nothing_is_left_below(client: Client) -> None:
+def test_tombstone_stays_while_it_has_another_reply(client: Client) -> None:
     a = create(client)
     b, other = create(client, a), create(client, a)
     c = create(client, b)
@@ -417,7 +422,7 @@ def test_tombstones_go_only_as_far_as_nothing_is_left_below(client: Client) -> N
     assert [(comment["id"], comment["deleted"]) for comment in shown(client)] == [(a["id"], True), (other["id"], False)]
 
 
-def test_a_living_parent_stays_when_its_child_goes(client: Client) -> None:
+def test_deleting_a_reply_keeps_its_undeleted_parent(client: Client) -> None:
     a = create(client)
     delete(client, create(client, a))
     assert shown(client) == [a]
@@ -427,21 +432,21 @@ def test_a_living_parent_stays_when_its_child_goes(client: Client) -> None:
 
 
 def test_writing_needs_a_token(client: Client) -> None:
-    made = create(client)
+    created = create(client)
     anybody = Client()
     refused(send(anybody, "POST", "/v1/comments", GIVEN), 401)
     for method in ("PATCH", "DELETE"):
-        refused(send(anybody, method, f"/v1/comments/{made['id']}", {"content": "c"}), 401)
-    for path in (f"/v1/comments/{made['id']}", f"/v1/comments?article_id={ARTICLE}", "/v1/comment-counts?ids=1"):
+        refused(send(anybody, method, f"/v1/comments/{created['id']}", {"content": "c"}), 401)
+    for path in (f"/v1/comments/{created['id']}", f"/v1/comments?article_id={ARTICLE}", "/v1/comment-counts?ids=1"):
         get(anybody, path)
 
 
 def test_only_its_author_and_staff_delete_a_comment(client: Client) -> None:
-    made = [create(client) for _ in range(2)]
-    refused(send(client_of(8), "DELETE", f"/v1/comments/{made[0]['id']}"), 403)
+    created = [create(client) for _ in range(2)]
+    refused(send(client_of(8), "DELETE", f"/v1/comments/{created[0]['id']}"), 403)
     assert count(client) == (2, 2)
-    delete(client, made[0])
-    delete(client_of(8, staff=True), made[1])
+    delete(client, created[0])
+    delete(client_of(8, staff=True), created[1])
     assert count(client) == (0, 4)
 
 
@@ -449,16 +454,16 @@ def test_only_its_author_and_staff_delete_a_comment(client: Client) -> None:
 
 
 @pytest.mark.parametrize(("method", "path"), [("GET", MISSING), ("DELETE", MISSING)])
-def test_there_is_no_such_comment(client: Client, method: str, path: str) -> None:
-    answer = send(client, method, path)
-    assert refused(answer, 404) == []
-    assert "123456789" in answer.json()["title"]
+def test_missing_comment_gets_a_404_that_names_its_id(client: Client, method: str, path: str) -> None:
+    response = send(client, method, path)
+    assert refused(response, 404) == []
+    assert "123456789" in response.json()["title"]
 
 
 @pytest.mark.parametrize(
     "path", ["/v1/comments/0", f"/v1/comments/{2**63}", "/v1/articles/x/comment-count", "/v1/articles/1", "/"]
 )
-def test_no_such_path(client: Client, path: str) -> None:
+def test_unknown_path_or_invalid_id_gets_a_404(client: Client, path: str) -> None:
     refused(client.get(path), 404)
 
 
@@ -470,29 +475,29 @@ def test_no_such_path(client: Client, path: str) -> None:
         ("POST", "/v1/articles/1/comment-count", "GET, HEAD, OPTIONS"),
     ],
 )
-def test_other_methods_are_refused(client: Client, method: str, path: str, allowed: str) -> None:
-    answer = send(client, method, path)
-    refused(answer, 405)
-    assert answer["Allow"] == allowed
+def test_unsupported_method_gets_a_405_with_the_allowed_ones(client: Client, method: str, path: str, allowed: str) -> None:
+    response = send(client, method, path)
+    refused(response, 405)
+    assert response["Allow"] == allowed
 
 
-def test_it_is_alive_and_ready(client: Client) -> None:
+def test_liveness_and_readiness_probes_succeed(client: Client) -> None:
     assert get(client, "/livez") == {"status": "ok"}
     assert get(client, "/readyz") == {"status": "ok", "problems": {}}
 
 
-def test_the_callers_correlation_id_is_in_the_event_and_the_answer(client: Client) -> None:
-    answer = client.post("/v1/comments", GIVEN, content_type="application/json", headers={"X-Correlation-Id": "mine-1"})
-    assert answer["X-Correlation-Id"] == "mine-1"
+def test_callers_correlation_id_is_in_the_event_and_the_response(client: Client) -> None:
+    response = client.post("/v1/comments", GIVEN, content_type="application/json", headers={"X-Correlation-Id": "mine-1"})
+    assert response["X-Correlation-Id"] == "mine-1"
     assert [event.correlationid for event in outbox_events()] == ["mine-1"]
 
 
 def test_a_body_may_name_only_the_caller_as_its_writer(client: Client) -> None:
-    made = create(client_of(7), article_id=int(ARTICLE), writer_id=7)
-    assert (made["article_id"], made["writer_id"]) == (ARTICLE, "7")
-    for answer in (
+    created = create(client_of(7), article_id=int(ARTICLE), writer_id=7)
+    assert (created["article_id"], created["writer_id"]) == (ARTICLE, "7")
+    for response in (
         send(client, "POST", "/v1/comments", GIVEN | {"writer_id": "7"}),
-        send(client_of(7), "PATCH", f"/v1/comments/{made['id']}", {"content": "c", "writer_id": "8"}),
+        send(client_of(7), "PATCH", f"/v1/comments/{created['id']}", {"content": "c", "writer_id": "8"}),
     ):
-        assert (answer.status_code, [error["field"] for error in answer.json()["errors"]]) == (403, ["writer_id"])
+        assert (response.status_code, [error["field"] for error in response.json()["errors"]]) == (403, ["writer_id"])
     assert len(outbox_events()) == 1

@@ -1,4 +1,4 @@
-"""The comments of a deleted or hidden article are neither served nor accepted."""
+"""The comments of a deleted or hidden article are closed. The fixture `others` fakes the article service and read-view."""
 
 from collections.abc import Iterator
 from datetime import UTC, datetime
@@ -33,11 +33,13 @@ def write(article_id: str, by: int = WRITER, **more: str) -> Any:
 
 
 def reading(client: Client, comment: dict[str, Any]) -> tuple[set[int], list[int]]:
-    """The statuses of all that is about one article, and how many comments each list of several has."""
-    one, article = comment["id"], comment["article_id"]
-    paths = [f"comments?article_id={article}", f"comments/{one}", f"comments/{one}/place"]
+    """Return the statuses of the routes about the comment's article, and how many comments each cross-article route shows."""
+    comment_id, article = comment["id"], comment["article_id"]
+    paths = [f"comments?article_id={article}", f"comments/{comment_id}", f"comments/{comment_id}/place"]
     paths += [f"articles/{article}/comment-count", f"articles/{article}/first-comment", f"articles/{article}/last-comment"]
-    lists = [len(client.get(f"/v1/{path}").json()["items"]) for path in (f"comments/states?ids={one}", "writers/8/comments")]
+    lists = [
+        len(client.get(f"/v1/{path}").json()["items"]) for path in (f"comments/states?ids={comment_id}", "writers/8/comments")
+    ]
     count = client.get(f"/v1/comment-counts?ids={article}").json()["items"][0]["comment_count"]
     return {client.get(f"/v1/{path}").status_code for path in paths}, [*lists, count]
 
@@ -45,7 +47,10 @@ def reading(client: Client, comment: dict[str, Any]) -> tuple[set[int], list[int
 def writing(comment: dict[str, Any]) -> set[int]:
     article = comment["article_id"]
     edit = client_of(WRITER).patch(f"/v1/comments/{comment['id']}", {"content": "other", "version": 9}, JSON)
-    return {one.status_code for one in (write(article), write(article, AUTHOR), write(article, parent_id=comment["id"]), edit)}
+    return {
+        response.status_code
+        for response in (write(article), write(article, AUTHOR), write(article, parent_id=comment["id"]), edit)
+    }
 
 
 def delete(others: BoardServices, article_id: str) -> None:
@@ -53,7 +58,7 @@ def delete(others: BoardServices, article_id: str) -> None:
     others.now.deleted.add(article_id)
 
 
-def test_those_of_a_hidden_article_are_for_its_author_and_staff_until_it_is_shown_again(others: BoardServices) -> None:
+def test_comments_of_a_hidden_article_are_readable_only_by_its_author_and_staff(others: BoardServices) -> None:
     post = others.article(writer_id=AUTHOR)
     comment = write(post["id"]).json()
     others.hold()
@@ -69,7 +74,7 @@ def test_those_of_a_hidden_article_are_for_its_author_and_staff_until_it_is_show
 
 @pytest.mark.full
 @pytest.mark.parametrize("read_view", ["current", "behind", "down"])
-def test_those_of_a_deleted_article_are_for_nobody(others: BoardServices, read_view: str) -> None:
+def test_comments_of_a_deleted_article_get_a_410_for_everybody(others: BoardServices, read_view: str) -> None:
     post = others.article(writer_id=AUTHOR)
     comment = write(post["id"]).json()
     if read_view == "behind":
@@ -81,7 +86,7 @@ def test_those_of_a_deleted_article_are_for_nobody(others: BoardServices, read_v
     assert client_of(WRITER).delete(f"/v1/comments/{comment['id']}").status_code == 204
 
 
-def test_read_view_tells_while_the_article_service_is_down(others: BoardServices) -> None:
+def test_read_view_and_then_the_cache_decide_while_the_article_service_is_down(others: BoardServices) -> None:
     shown, hidden, deleted = posts = [others.article() for _ in range(3)]
     for post in posts:
         write(post["id"])
@@ -90,10 +95,10 @@ def test_read_view_tells_while_the_article_service_is_down(others: BoardServices
     for down in ({"article"}, {"article", "read-view"}):
         others.down = down
         assert [write(post["id"]).status_code for post in posts] == [201, 410, 410]
-        assert {one["article_id"] for one in Client().get("/v1/writers/8/comments").json()["items"]} == {shown["id"]}
+        assert {item["article_id"] for item in Client().get("/v1/writers/8/comments").json()["items"]} == {shown["id"]}
 
 
-def test_a_read_view_that_is_behind_opens_nothing(others: BoardServices) -> None:
+def test_lagging_read_view_does_not_reopen_a_hidden_article(others: BoardServices) -> None:
     post = others.article()
     post["hidden_reason"] = "spam"
     assert write(post["id"]).status_code == 403
@@ -107,7 +112,7 @@ def test_an_article_that_was_never_written_takes_comments(others: BoardServices)
     assert reading(Client(), write("123").json()) == ({200}, [1, 1, 1])
 
 
-def test_the_list_of_a_writer_goes_on_behind_what_is_withheld(others: BoardServices) -> None:
+def test_paging_a_writers_comments_skips_those_of_hidden_articles(others: BoardServices) -> None:
     shown, hidden = others.article(), others.article()
     wanted = [write(shown["id"]).json()["id"] for _ in range(3)][::-1]
     for _ in range(5):
@@ -115,11 +120,11 @@ def test_the_list_of_a_writer_goes_on_behind_what_is_withheld(others: BoardServi
     hidden["hidden_reason"] = "spam"
     first = Client().get("/v1/writers/8/comments?page_size=2").json()
     second = Client().get(f"/v1/writers/8/comments?page_size=2&cursor={first['next_cursor']}").json()
-    assert [[one["id"] for one in page["items"]] for page in (first, second)] == [wanted[:2], wanted[2:]]
+    assert [[item["id"] for item in page["items"]] for page in (first, second)] == [wanted[:2], wanted[2:]]
     assert second["next_cursor"] is None
 
 
-def test_the_last_comment_is_the_last_in_thread_order(others: BoardServices) -> None:
+def test_last_comment_route_uses_thread_order_and_not_time(others: BoardServices) -> None:
     path = f"/v1/articles/{(post := others.article()['id'])}/last-comment"
     assert Client().get(path).json()["comment_id"] is None
     first, second = write(post).json(), write(post).json()
@@ -127,7 +132,7 @@ def test_the_last_comment_is_the_last_in_thread_order(others: BoardServices) -> 
     assert Client().get(path).json() == {"article_id": post, "comment_id": second["id"]}
 
 
-def test_the_first_new_comment_is_the_first_in_thread_order_that_another_wrote(others: BoardServices) -> None:
+def test_first_comment_route_finds_the_first_new_comment_by_somebody_else(others: BoardServices) -> None:
     post = others.article()["id"]
     old, later = write(post).json(), write(post).json()
     Comment.objects.filter(id=old["id"]).update(created_at=datetime.fromtimestamp(1, UTC))
@@ -145,8 +150,8 @@ def test_the_first_new_comment_is_the_first_in_thread_order_that_another_wrote(o
 
 def test_new_comments_are_counted_by_writer_from_the_time_of_each_article(others: BoardServices) -> None:
     post, seen, hidden = (others.article() for _ in range(3))
-    for one in (post, post, seen, hidden):
-        write(one["id"])
+    for article in (post, post, seen, hidden):
+        write(article["id"])
     Comment.objects.filter(id=write(post["id"], AUTHOR).json()["id"]).update(hidden_reason="spam")
     Comment.objects.filter(article_id=hidden["id"]).update(article_id=(unread := others.article(hidden_reason="spam")["id"]))
     found = Client().get("/v1/comment-counts/new", {"since": f"{post['id']}-0,{seen['id']}-{'9' * 14},{unread}-0"}).json()
@@ -159,7 +164,7 @@ def test_a_private_comment_looks_like_a_missing_one(others: BoardServices, monke
 
     def responses() -> list[tuple[int, Any]]:
         found = other.get(path), other.get(f"{path}/place"), other.patch(path, {"content": "x"}, JSON), other.delete(path)
-        return [(one.status_code, one.json() | {"correlation_id": ""}) for one in found]
+        return [(response.status_code, response.json() | {"correlation_id": ""}) for response in found]
 
     monkeypatch.setattr(articles, "_access", lambda _: articles.Access.PRIVATE)
     while_private = responses()

@@ -1,4 +1,4 @@
-"""Many write at once: counts are right, versions have no gap, and the events of a thread are in the order of its versions."""
+"""Concurrent writes from threads keep counts correct, versions without gaps, and a thread's events in version order."""
 
 import contextlib
 from collections.abc import Callable
@@ -19,8 +19,8 @@ def make(parent_id: int | None = None, article_id: int = 7) -> Comment:
     return services.comment_create(article_id=article_id, parent_id=parent_id, content="c", writer_id=WRITER.id)
 
 
-def test_the_first_comments_of_an_article_at_once() -> None:
-    """Nobody has made the thread yet, and all want it."""
+def test_concurrent_first_comments_share_one_thread_row() -> None:
+    """All of the transactions try to create the article's `Thread` row."""
     at_once([make] * 8)
     thread = Thread.objects.get()
     assert (thread.comment_count, thread.comment_version, Comment.objects.count()) == (8, 8, 8)
@@ -28,7 +28,7 @@ def test_the_first_comments_of_an_article_at_once() -> None:
 
 
 @pytest.mark.full
-def test_comments_and_deletions_in_several_threads_at_once() -> None:
+def test_concurrent_comments_and_deletions_get_consecutive_versions() -> None:
     def work(article_id: int) -> Callable[[], object]:
         def all_of_it() -> None:
             for _ in range(5):
@@ -49,7 +49,7 @@ def test_comments_and_deletions_in_several_threads_at_once() -> None:
         assert times == sorted(times)
 
 
-def test_one_comment_is_deleted_once() -> None:
+def test_only_one_of_several_concurrent_deletions_succeeds() -> None:
     made, outcomes = make(), list[str]()
 
     def delete() -> None:
@@ -64,8 +64,8 @@ def test_one_comment_is_deleted_once() -> None:
     assert Thread.objects.get().comment_count == 0
 
 
-def test_an_answer_and_the_deletion_of_what_it_answers() -> None:
-    """Whoever is first: no answer hangs in the air, and the count is that of the living."""
+def test_reply_that_races_with_its_parents_deletion_is_never_orphaned() -> None:
+    """Whichever transaction wins, every reply keeps its parent, and the count is that of the undeleted comments."""
     parents = [make() for _ in range(6)]
 
     def answer(parent: Comment) -> Callable[[], object]:
@@ -83,7 +83,7 @@ def test_an_answer_and_the_deletion_of_what_it_answers() -> None:
     assert all(comment.parent is not None and comment.parent.deleted for comment in living)
 
 
-def test_the_last_children_of_a_tombstone_go_at_once() -> None:
+def test_concurrent_deletion_of_the_last_replies_removes_their_deleted_parent() -> None:
     parent = make()
     children = [make(parent.id) for _ in range(6)]
     services.comment_delete(comment_id=parent.id, by=WRITER)

@@ -1,4 +1,4 @@
-"""Changing a comment: its author alone may, and two editors do not overwrite each other."""
+"""Editing a comment: only its author may, and optimistic locking keeps two editors from overwriting each other."""
 
 from typing import Any
 
@@ -23,9 +23,9 @@ def made(author: Client) -> dict[str, Any]:
 
 
 def edit(client: Client, comment: dict[str, Any], **change: Any) -> tuple[int, Any]:
-    """The status and the body of the answer."""
-    answer = client.patch(f"/v1/comments/{comment['id']}", change, content_type="application/json")
-    return answer.status_code, answer.json()
+    """Send an edit, and return the status and the body of the response."""
+    response = client.patch(f"/v1/comments/{comment['id']}", change, content_type="application/json")
+    return response.status_code, response.json()
 
 
 def read(comment: dict[str, Any]) -> Any:
@@ -48,14 +48,14 @@ def test_only_its_author_changes_a_comment(author: Client, made: dict[str, Any])
 def test_two_editors_do_not_overwrite_each_other(author: Client, made: dict[str, Any]) -> None:
     first = edit(author, made, content="first", version=1)
     assert (first[0], first[1]["version"]) == (200, 2)
-    # The same request once more, after its answer was lost.
+    # The client retries the same request, because the response was lost.
     assert edit(author, made, content="first", version=1) == first
     status, problem = edit(author, made, content="second", version=1)
     assert status == 409 and problem["current"] == first[1] == read(made)
     assert edit(author, made, content="second", version=2)[1]["content"] == "second"
 
 
-def test_a_tombstone_is_not_changed(author: Client, made: dict[str, Any]) -> None:
+def test_editing_a_deleted_comment_gets_a_404(author: Client, made: dict[str, Any]) -> None:
     author.post("/v1/comments", GIVEN | {"parent_id": made["id"]}, content_type="application/json")
     author.delete(f"/v1/comments/{made['id']}")
     assert edit(author, made, content="c")[0] == 404

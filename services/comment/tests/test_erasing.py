@@ -1,4 +1,4 @@
-"""A purge deletes the comments of deleted articles, and no others."""
+"""Before a purge, the comments of deleted articles are deleted. The fixture `others` fakes the article service and read-view."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -37,7 +37,7 @@ def deleted_article(others: BoardServices) -> int:
     return int(article_id)
 
 
-def test_only_those_of_deleted_articles_go(others: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_the_comments_of_deleted_articles_are_deleted(others: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(erasing, "PAGE_SIZE", 1)
     public, hidden, deleted = others.article(writer_id=7), others.article(writer_id=7), deleted_article(others)
     hidden["hidden_reason"] = "spam"
@@ -46,14 +46,14 @@ def test_only_those_of_deleted_articles_go(others: BoardServices, monkeypatch: p
         thread(article_id)
     erasing.delete_orphans(timezone.now())
     assert sorted(Comment.objects.values_list("article_id", flat=True)) == sorted([*kept, *kept])
-    assert [(one.subject, one.data["comment_count"]) for one in outbox_events() if one.type == "comment.deleted"] == [
+    assert [(event.subject, event.data["comment_count"]) for event in outbox_events() if event.type == "comment.deleted"] == [
         (str(deleted), 1),
         (str(deleted), 0),
     ]
 
 
 @pytest.mark.parametrize("silent", ["ARTICLE_URL", "READ_VIEW_URL"])
-def test_none_goes_while_a_service_does_not_answer(others: BoardServices, settings: Any, silent: str) -> None:
+def test_purge_fails_and_deletes_nothing_while_a_service_is_down(others: BoardServices, settings: Any, silent: str) -> None:
     thread(deleted_article(others))
     setattr(settings, silent, "http://127.0.0.1:1")
     with pytest.raises(CommandError, match="it is not known which articles are deleted"):
@@ -62,7 +62,9 @@ def test_none_goes_while_a_service_does_not_answer(others: BoardServices, settin
 
 
 @pytest.mark.parametrize("unaware", ["/v1/articles", "/v1/articles/gone"])
-def test_either_tombstone_is_enough(others: BoardServices, monkeypatch: pytest.MonkeyPatch, unaware: str) -> None:
+def test_comments_are_deleted_if_only_one_service_reports_the_articles_deletion(
+    others: BoardServices, monkeypatch: pytest.MonkeyPatch, unaware: str
+) -> None:
     class Unaware(erasing.Neighbours):
         def get(self, url: str, **query: Any) -> Any:
             return {"items": [], "deleted": []} if url.endswith(unaware) else super().get(url, **query)

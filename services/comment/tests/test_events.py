@@ -1,4 +1,4 @@
-"""Rows as events: each fits the schema of its type, and says what the row says."""
+"""The events that are built from model instances match their JSON Schemas and have the instances' values."""
 
 from datetime import UTC, datetime
 
@@ -14,14 +14,14 @@ CHILD = Comment(id=2**62 + 1, article_id=7, parent=PARENT, path="", content="대
 
 
 @pytest.mark.parametrize("comment", [PARENT, CHILD], ids=["parent", "child"])
-def test_they_fit_their_schemas(comment: Comment) -> None:
+def test_each_event_matches_its_schema(comment: Comment) -> None:
     for event in (events.created(comment, THREAD), events.deleted(comment, THREAD)):
         validator(event.type, event.dataversion).validate(event.data)
         assert str(event.subject) == event.data["article_id"] == "7"
         assert (event.source, event.aggregate) == ("board/comment", ("article-comments", 9))
 
 
-def test_ids_are_texts_and_times_are_utc() -> None:
+def test_event_data_has_ids_as_strings_and_times_in_utc() -> None:
     assert events.created(CHILD, THREAD).data == {
         "comment_id": "4611686018427387905",
         "article_id": "7",

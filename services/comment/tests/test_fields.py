@@ -45,7 +45,7 @@ def test_every_text_is_written_edited_withheld_and_erased(database: Any) -> None
     assert staff.post("/v1/comments", {"article_id": "1", "parent_id": written["id"], **TEXTS}, JSON).status_code == 201
     assert staff.put(f"{path}/hidden", {"reason": "spam"}, JSON).status_code == 200
     seen = client_of(7).get("/v1/comments", {"article_id": "1"}).json()["items"]
-    assert [texts_in(one) for one in seen] == [{}, TEXTS]
+    assert [texts_in(comment) for comment in seen] == [{}, TEXTS]
     assert author.delete(path).status_code == 204
     assert texts_in(Comment.objects.values().get(id=written["id"])) == texts_in(last_event()) == {}
 

@@ -1,4 +1,4 @@
-"""Comments from elsewhere keep their ids, times and places in the thread, and their events say the same."""
+"""The import command keeps the original ids and times in both rows and events, and imports all records or none."""
 
 import io
 import json
@@ -21,7 +21,7 @@ def run(monkeypatch: pytest.MonkeyPatch, *records: dict[str, Any]) -> None:
 
 
 @pytest.mark.usefixtures("database")
-def test_rows_and_events_are_those_of_that_time(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_imported_rows_and_events_have_the_original_times(monkeypatch: pytest.MonkeyPatch) -> None:
     run(monkeypatch, FIRST, ANSWER)
     thread = Thread.objects.get(article_id=5)
     assert (thread.comment_count, thread.comment_version) == (2, 2)
@@ -35,7 +35,7 @@ def test_rows_and_events_are_those_of_that_time(monkeypatch: pytest.MonkeyPatch)
 
 
 @pytest.mark.usefixtures("database")
-def test_an_answer_before_its_parent_keeps_all_out(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_reply_before_its_parent_aborts_the_whole_import(monkeypatch: pytest.MonkeyPatch) -> None:
     with pytest.raises(CommandError, match=r"nothing was imported: .*parent 600 is not there"):
         run(monkeypatch, ANSWER, FIRST)
     assert not Comment.objects.exists()

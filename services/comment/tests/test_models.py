@@ -1,4 +1,4 @@
-"""Rows: the migrations make what the models say, and the database itself refuses what must not be."""
+"""The migrations match the models and convert existing data, and the database's constraints reject invalid rows."""
 
 from importlib import import_module
 
@@ -18,7 +18,7 @@ def test_no_migration_is_missing() -> None:
     call_command("makemigrations", check=True, dry_run=True, verbosity=0)
 
 
-def test_threads_from_before_know_their_newest_comment() -> None:
+def test_migration_fills_in_the_time_of_each_threads_newest_comment() -> None:
     made = [services.comment_create(article_id=article_id, parent_id=None, content="c", writer_id=1) for article_id in (7, 7, 8)]
     Thread.objects.create(article_id=9)
     Thread.objects.update(last_comment_at=None)
@@ -34,13 +34,13 @@ def test_a_path_has_room_for_the_greatest_depth_and_id() -> None:
     assert made.depth == DEPTH_MAX
 
 
-def test_the_database_refuses_two_at_one_place() -> None:
+def test_the_database_refuses_two_comments_with_the_same_path() -> None:
     made = services.comment_create(article_id=7, parent_id=None, content="c", writer_id=1)
     with pytest.raises(IntegrityError):
         Comment.objects.create(id=1, article_id=7, path=made.path, content="c", writer_id=1, created_at=now())
 
 
-def test_a_parent_is_not_removed_under_its_children() -> None:
+def test_row_of_a_comment_with_replies_cannot_be_deleted() -> None:
     parent = services.comment_create(article_id=7, parent_id=None, content="c", writer_id=1)
     services.comment_create(article_id=7, parent_id=parent.id, content="c", writer_id=1)
     with pytest.raises(ProtectedError):

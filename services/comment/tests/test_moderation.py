@@ -1,4 +1,4 @@
-"""Staff hide and delete comments, lock their article, and remove all of one person; each decision is a row and an event."""
+"""Moderation of comments: hiding, deleting, locked articles, and removing all of one person. Each decision is logged once."""
 
 import contextlib
 from collections.abc import Iterator
@@ -49,129 +49,138 @@ def hide(comment_id: str, by: Caller = STAFF, reason: str = "욕설") -> Any:
     return client(by).put(f"/v1/comments/{comment_id}/hidden", {"reason": reason}, JSON)
 
 
-def told() -> list[tuple[str, int]]:
-    """Type and count of each event of the thread; their versions have no gap."""
+def thread_events() -> list[tuple[str, int]]:
+    """Return the type and the comment count of each event of the thread, and assert that their versions have no gap."""
     events = [event for event in outbox_events() if event.aggregate == "article-comments"]
     assert [event.aggregateversion for event in events] == list(range(1, len(events) + 1))
     return [(event.type.removeprefix("comment."), event.data["comment_count"]) for event in events]
 
 
 def decisions() -> list[tuple[Any, ...]]:
-    """Oldest first; each has its event."""
+    """Return the moderation log, oldest first, and assert that each entry has its event."""
     rows = Client().get("/v1/decisions").json()["items"][::-1]
     assert [event.subject for event in outbox_events() if event.type == "comment.decided"] == [row["id"] for row in rows]
     return [(row["action"], row["kind"], row["subject_id"], row["article_id"], row["reason"]) for row in rows]
 
 
 @on_sqlite
-def test_a_hidden_text_is_for_its_author_and_staff_and_the_thread_stays() -> None:
-    one = write().json()["id"]
-    write(OTHER, parent_id=one, content="a reply")
-    hide(one)
-    paths = [f"comments/{one}", "comments?article_id=5", f"comments/states?ids={one}", "writers/7/comments"]
+def test_hidden_comment_is_readable_only_by_its_author_and_staff_and_its_replies_stay() -> None:
+    comment_id = write().json()["id"]
+    write(OTHER, parent_id=comment_id, content="a reply")
+    hide(comment_id)
+    paths = [f"comments/{comment_id}", "comments?article_id=5", f"comments/states?ids={comment_id}", "writers/7/comments"]
     for reader, reads in ((Client(), False), (client(OTHER), False), (client(WRITER), True), (client(STAFF), True)):
         assert [b"secret" in reader.get(f"/v1/{path}").content for path in paths] == [reads] * len(paths)
     thread = Client().get("/v1/comments?article_id=5").json()
     assert [(item["content"], item["hidden_reason"]) for item in thread["items"]] == [("", "욕설"), ("a reply", "")]
     assert thread["comment_count"] == 1
     assert Client().get("/v1/writers/7/comments").json()["items"] == []
-    assert write(OTHER, parent_id=one).json()["errors"][0]["code"] == "hidden"
+    assert write(OTHER, parent_id=comment_id).json()["errors"][0]["code"] == "hidden"
 
 
-def test_counts_and_events_follow_and_an_edit_restores_nothing() -> None:
-    one = write().json()["id"]
-    assert [hide(one, WRITER).status_code, hide(one, reason=" ").status_code, hide("1").status_code] == [403, 400, 404]
-    hide(one), hide(one), hide(one, reason="광고")
-    assert edit(WRITER, one).json()["hidden_reason"] == "광고"
-    assert client(WRITER).delete(f"/v1/comments/{one}/hidden").status_code == 403
+def test_hiding_and_restoring_update_count_and_events_and_an_edit_does_not_unhide() -> None:
+    comment_id = write().json()["id"]
+    assert [hide(comment_id, WRITER).status_code, hide(comment_id, reason=" ").status_code, hide("1").status_code] == [
+        403,
+        400,
+        404,
+    ]
+    hide(comment_id), hide(comment_id), hide(comment_id, reason="광고")
+    assert edit(WRITER, comment_id).json()["hidden_reason"] == "광고"
+    assert client(WRITER).delete(f"/v1/comments/{comment_id}/hidden").status_code == 403
     for _ in range(2):
-        assert client(STAFF).delete(f"/v1/comments/{one}/hidden").json()["hidden_reason"] == ""
-    hide(one)
-    assert client(STAFF).delete(f"/v1/comments/{one}?reason=over").status_code == 204
-    assert told() == [("created", 1), *[("deleted", 0)] * 3, ("created", 1), *[("deleted", 0)] * 2]
+        assert client(STAFF).delete(f"/v1/comments/{comment_id}/hidden").json()["hidden_reason"] == ""
+    hide(comment_id)
+    assert client(STAFF).delete(f"/v1/comments/{comment_id}?reason=over").status_code == 204
+    assert thread_events() == [("created", 1), *[("deleted", 0)] * 3, ("created", 1), *[("deleted", 0)] * 2]
     assert [event.data["content"] for event in outbox_events() if "content" in event.data] == ["secret", "secret, edited"]
     made = [("hide", "욕설"), ("hide", "광고"), ("restore", ""), ("hide", "욕설"), ("delete", "over")]
-    assert decisions() == [(action, "comment", one, "5", reason) for action, reason in made]
+    assert decisions() == [(action, "comment", comment_id, "5", reason) for action, reason in made]
 
 
 @on_sqlite
 @pytest.mark.parametrize("down", [set(), {"article"}])
 @pytest.mark.full
-def test_below_a_locked_article_only_staff_write(others: BoardServices, down: set[str]) -> None:
+def test_only_staff_can_comment_on_a_locked_article(others: BoardServices, down: set[str]) -> None:
     post = others.article()
-    one = write(article_id=post["id"]).json()["id"]
+    comment_id = write(article_id=post["id"]).json()["id"]
     post["locked"], others.down = True, down
-    for refusal in (write(article_id=post["id"]), write(article_id=post["id"], parent_id=one), edit(WRITER, one)):
+    for refusal in (write(article_id=post["id"]), write(article_id=post["id"], parent_id=comment_id), edit(WRITER, comment_id)):
         assert (refusal.status_code, refusal.json()["code"]) == (403, "article_locked")
     assert edit(STAFF, write(STAFF, post["id"]).json()["id"]).status_code == 200
     assert Client().get(f"/v1/comments?article_id={post['id']}").json()["comment_count"] == 2
-    assert client(WRITER).delete(f"/v1/comments/{one}").status_code == 204
+    assert client(WRITER).delete(f"/v1/comments/{comment_id}").status_code == 204
     post["locked"], others.down = False, set()
     assert write(article_id=post["id"]).status_code == 201
     assert decisions() == []
 
 
 @on_sqlite
-def test_all_of_a_person_is_for_that_person_and_staff(others: BoardServices) -> None:
+def test_only_the_person_and_staff_can_list_or_remove_all_their_comments(others: BoardServices) -> None:
     post = others.article()
-    one = write(article_id=post["id"]).json()["id"]
+    comment_id = write(article_id=post["id"]).json()["id"]
     post["hidden_reason"] = "spam"
     path = "/v1/writers/7/comments?scope=all"
-    assert [[item["id"] for item in client(by).get(path).json()["items"]] for by in (WRITER, STAFF)] == [[one], [one]]
+    assert [[item["id"] for item in client(by).get(path).json()["items"]] for by in (WRITER, STAFF)] == [
+        [comment_id],
+        [comment_id],
+    ]
     for stranger, status in ((Client(), 401), (client(OTHER), 403)):
         assert stranger.get(path).status_code == stranger.delete(path).status_code == status
 
 
 @pytest.mark.parametrize("by", [WRITER, STAFF], ids=["own", "staff"])
 @pytest.mark.full
-def test_all_of_a_person_is_removed_in_batches_and_replies_stay(by: Caller, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_persons_comments_are_removed_in_batches_and_the_replies_of_others_stay(
+    by: Caller, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(moderation, "BATCH", 3)
     answered, parent = write().json()["id"], write().json()["id"]
     write(OTHER, parent_id=answered, content="a reply"), write(parent_id=parent), write(parent_id=answered)
     hide(answered)
-    answers = [client(by).delete("/v1/writers/7/comments?reason=spam").json() for _ in range(3)]
-    assert [(one["removed"], one["remaining"]) for one in answers] == [(3, 1), (1, 0), (0, 0)]
+    responses = [client(by).delete("/v1/writers/7/comments?reason=spam").json() for _ in range(3)]
+    assert [(response["removed"], response["remaining"]) for response in responses] == [(3, 1), (1, 0), (0, 0)]
     items = client(STAFF).get("/v1/comments?article_id=5").json()["items"]
     assert [(item["deleted"], item["content"], item["hidden_reason"]) for item in items] == [
         (True, "", ""),
         (False, "a reply", ""),
     ]
-    assert told()[-1] == ("deleted", 1)
+    assert thread_events()[-1] == ("deleted", 1)
     assert decisions()[1:] == ([("remove_comments", "user", "7", None, "spam")] if by.is_staff else [])
 
 
-def test_hiding_editing_deleting_and_removing_at_once_count_each_comment_once() -> None:
+def test_concurrent_hide_edit_delete_and_removal_keep_the_count_correct() -> None:
     def attempt(step: Any, **given: Any) -> None:
         with contextlib.suppress(NotFound):
             step(**given)
 
     steps = [partial(moderation.comments_remove, writer_id=WRITER.id, by=STAFF, reason="")] * 2
     for by in (WRITER, WRITER, OTHER):
-        one = int(write(by).json()["id"])
-        steps += [partial(attempt, services.comment_update, comment_id=one, by=by, content="edited")]
-        steps += [partial(attempt, moderation.comment_hide, comment_id=one, by=STAFF, hidden=True, reason="spam")]
-        steps += [partial(attempt, services.comment_delete, comment_id=one, by=by)] if by == WRITER else []
+        comment_id = int(write(by).json()["id"])
+        steps += [partial(attempt, services.comment_update, comment_id=comment_id, by=by, content="edited")]
+        steps += [partial(attempt, moderation.comment_hide, comment_id=comment_id, by=STAFF, hidden=True, reason="spam")]
+        steps += [partial(attempt, services.comment_delete, comment_id=comment_id, by=by)] if by == WRITER else []
     write(OTHER, content="stays")
     at_once(steps)
     assert list(Comment.objects.order_by("id").values_list("content", "hidden_reason")) == [("edited", "spam"), ("stays", "")]
-    assert told()[-1][1] == Thread.objects.get().comment_count == 1
+    assert thread_events()[-1][1] == Thread.objects.get().comment_count == 1
 
 
-def test_a_page_is_sent_again_after_each_change_and_a_hidden_text_has_tags_of_its_own(others: BoardServices) -> None:
+def test_etag_changes_with_each_write_and_is_per_reader_when_a_comment_is_hidden(others: BoardServices) -> None:
     article = others.article()
-    one, path = write(article_id=article["id"]).json()["id"], f"/v1/comments?article_id={article['id']}"
+    comment_id, path = write(article_id=article["id"]).json()["id"], f"/v1/comments?article_id={article['id']}"
 
     def again(reader: Client, tag: str, query: str = "") -> int:
         return reader.get(path + query, headers={"If-None-Match": tag}).status_code
 
     readers, tag = [Client(), client(OTHER), client(WRITER), client(STAFF)], client(WRITER).get(path)["ETag"]
     assert [again(reader, tag) for reader in readers] == [304] * 4 and again(Client(), tag, "&page_size=1") == 200
-    for change in (partial(edit, WRITER, one), partial(write, article_id=article["id"]), partial(hide, one)):
+    for change in (partial(edit, WRITER, comment_id), partial(write, article_id=article["id"]), partial(hide, comment_id)):
         change()
         assert again(client(WRITER), tag) == 200
         tag = client(WRITER).get(path)["ETag"]
     assert [again(reader, tag) for reader in readers] == [200, 200, 304, 200]
-    client(WRITER).delete(f"/v1/comments/{one}")
+    client(WRITER).delete(f"/v1/comments/{comment_id}")
     assert again(client(WRITER), tag) == 200
     tag = Client().get(path)["ETag"]
     article["hidden_reason"] = "spam"

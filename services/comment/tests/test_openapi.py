@@ -1,4 +1,4 @@
-"""The OpenAPI document: valid, without warnings, and complete: every path and method that is served, as it is served."""
+"""The generated OpenAPI document is valid, has no warnings, and describes every route as it is served."""
 
 from typing import Any
 
@@ -14,11 +14,11 @@ from openapi_suite import (
 __all__ = ["document", "test_every_operation_has_an_error_response_and_a_unique_id", "test_openapi_document_is_served"]
 
 
-def test_it_has_every_path_and_method(document: Any) -> None:
+def test_document_has_every_path_and_method(document: Any) -> None:
     assert statuses(document).keys() == served(urlpatterns)
 
 
-def test_it_says_which_statuses_each_has(document: Any) -> None:
+def test_document_lists_the_statuses_of_each_operation(document: Any) -> None:
     assert statuses(document) == {
         ("/v1/comments", "get"): ["200"],
         ("/v1/comments", "post"): ["201", "429"],
@@ -41,11 +41,11 @@ def test_it_says_which_statuses_each_has(document: Any) -> None:
     }
 
 
-def test_a_change_needs_a_text(document: Any) -> None:
+def test_document_requires_content_in_an_edit(document: Any) -> None:
     assert document["components"]["schemas"]["CommentUpdateInput"]["required"] == ["content"]
 
 
-def test_ids_are_texts_times_are_times_and_bounds_are_said(document: Any) -> None:
+def test_document_declares_string_ids_date_times_and_maximum_lengths(document: Any) -> None:
     schemas = document["components"]["schemas"]
     comment = schemas["CommentOutput"]["properties"]
     assert {comment[name]["type"] for name in ("id", "article_id", "parent_id", "writer_id")} == {"string"}
@@ -56,13 +56,13 @@ def test_ids_are_texts_times_are_times_and_bounds_are_said(document: Any) -> Non
 
 
 def test_parameters_have_their_bounds_and_defaults(document: Any) -> None:
-    parameters = {one["name"]: one for one in document["paths"]["/v1/comments"]["get"]["parameters"]}
+    parameters = {parameter["name"]: parameter for parameter in document["paths"]["/v1/comments"]["get"]["parameters"]}
     assert parameters.keys() == {"article_id", "page_size", "cursor"}
-    assert [name for name, one in parameters.items() if one.get("required")] == ["article_id"]
+    assert [name for name, parameter in parameters.items() if parameter.get("required")] == ["article_id"]
     assert parameters["page_size"]["schema"] == {"type": "integer", "minimum": 1, "maximum": 100, "default": 20}
 
 
-def test_writing_is_not_described_as_reading(document: Any) -> None:
+def test_post_and_get_have_their_own_descriptions(document: Any) -> None:
     operations = document["paths"]["/v1/comments"]
     assert operations["post"]["description"].startswith("Write a comment")
     assert operations["get"]["description"].startswith("The comments of an article")

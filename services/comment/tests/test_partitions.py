@@ -1,4 +1,8 @@
-"""Raising the number of partitions under a running relay."""
+"""Raising BOARD_PARTITIONS while the outbox relay runs must keep each key in its partition. The tests use a real broker.
+
+Keys are ids that encode their creation time. The history topic records from when each partition count applies, so only newer ids
+use the added partitions. `Board.start` does what the board's start does to the topics.
+"""
 
 import io
 import time
@@ -60,8 +64,8 @@ class Board:
 
     def start(self, setting: str) -> list[str]:
         self._monkeypatch.setenv("BOARD_PARTITIONS", setting)
-        prepare.create_topics(self.servers, lambda: None, (said := []).append, [])
-        return said
+        prepare.create_topics(self.servers, lambda: None, (messages := []).append, [])
+        return messages
 
     def send(self, keys: list[str]) -> set[int]:
         """Send an event for each key, check that no key of the log is in two partitions, and return the partitions of these."""
@@ -91,7 +95,7 @@ def ids(seconds_ahead: float = 0) -> list[str]:
     return [str((made_ms << 22) + sequence) for sequence in range(200)]
 
 
-def test_old_keys_stay_and_new_ones_spread_whatever_the_setting_says_later(board: Board) -> None:
+def test_old_keys_keep_their_partition_and_new_keys_use_the_added_ones(board: Board) -> None:
     board.start("")
     first = [*ids(30), "7", "no id", str(2**63 - 1)]
     assert board.send(first) == set(range(3))
@@ -103,17 +107,15 @@ def test_old_keys_stay_and_new_ones_spread_whatever_the_setting_says_later(board
     assert board.send(third) == set(range(8))
     for setting in ("", "4"):
         assert "keep their 8 partitions" in board.start(setting)[0]
-    assert [one.partitions for one in partitioning.read_history()] == [5, 8]
+    assert [period.partitions for period in partitioning.read_history()] == [5, 8]
     producer = Producer({"bootstrap.servers": board.servers})
     producer.produce(partitions.HISTORY_TOPIC, b"not a period")
     assert producer.flush(30) == 0
     board.send(first + second + third)
-    assert {one.partitions for one in Topics(board.servers, "test").describe(TOPICS).values()} == {8}
+    assert {topic.partitions for topic in Topics(board.servers, "test").describe(TOPICS).values()} == {8}
 
 
-def test_a_relay_keeps_a_history_that_it_no_longer_sees_until_the_log_is_new(
-    board: Board, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_relay_keeps_its_cached_history_until_the_topics_are_recreated(board: Board, monkeypatch: pytest.MonkeyPatch) -> None:
     def chosen(servers: str) -> list[int | None]:
         partitioner.refresh(Producer({"bootstrap.servers": servers}), [COMMENT_TOPIC])
         return [partitioner.choose(COMMENT_TOPIC, key.encode()) for key in keys]
@@ -128,7 +130,7 @@ def test_a_relay_keeps_a_history_that_it_no_longer_sees_until_the_log_is_new(
         assert set(chosen(new.bootstrap_servers)) == set(range(3))
 
 
-def test_an_interrupted_raise_moves_nothing_and_the_next_start_finishes_it(board: Board) -> None:
+def test_interrupted_partition_increase_moves_no_key_and_the_next_start_finishes_it(board: Board) -> None:
     board.start("3")
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(partitions, "record", lambda *_: None)
@@ -138,7 +140,7 @@ def test_an_interrupted_raise_moves_nothing_and_the_next_start_finishes_it(board
     assert board.send(old + ids(partitions.NOTICE_SECONDS)) == set(range(6))
 
 
-def test_a_new_log_spreads_old_ids_too_and_a_bad_setting_is_refused(board: Board) -> None:
+def test_new_topics_spread_old_ids_over_all_partitions_and_an_invalid_setting_is_rejected(board: Board) -> None:
     for setting in ("2", "65", "many"):
         with pytest.raises(CliError, match="BOARD_PARTITIONS must be a whole number from 3 to 64"):
             board.start(setting)
@@ -178,7 +180,9 @@ def test_without_the_whole_history_nothing_is_sent_until_it_is_reconstructed(boa
     assert len(board.send(ids(2 * partitions.NOTICE_SECONDS))) == (9 if how == "outgrown" else 7)
 
 
-def test_the_check_of_status_reports_events_that_wait_for_a_hidden_history(board: Board, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_republish_check_reports_events_that_wait_for_the_missing_history_topic(
+    board: Board, monkeypatch: pytest.MonkeyPatch
+) -> None:
     board.start("6")
     monkeypatch.setattr(partitioning, "HISTORY_TOPIC", "not-listed")
     OutboxEvent.objects.create(topic=COMMENT_TOPIC, key=ids()[0], value=b"{}")
@@ -187,7 +191,7 @@ def test_the_check_of_status_reports_events_that_wait_for_a_hidden_history(board
     assert "1 refused by comment-topic: the topic partition-history is missing" in output.getvalue()
 
 
-def test_empty_topics_of_an_administrator_get_a_history_and_other_projects_need_none(board: Board, settings: Any) -> None:
+def test_precreated_empty_topics_get_a_history_and_other_projects_need_none(board: Board, settings: Any) -> None:
     for future in board.admin.create_topics([NewTopic(name, 6, config=prepare.RETENTION_SETTINGS) for name in TOPICS]).values():
         future.result(30)
     board.wait_for_partitions(COMMENT_TOPIC, 6)
@@ -201,7 +205,7 @@ def test_empty_topics_of_an_administrator_get_a_history_and_other_projects_need_
     assert board.send(ids(-86_400)) == set(range(6))
 
 
-def test_an_event_is_not_left_to_the_client_when_its_topic_appears_after_the_listing(board: Board) -> None:
+def test_partitioner_does_not_fall_back_to_the_clients_choice_for_an_unlisted_topic(board: Board) -> None:
     partitioner = partitioning.Partitioner()
     partitioner.refresh(Producer({"bootstrap.servers": board.servers}), [COMMENT_TOPIC])
     assert partitioner.choose(COMMENT_TOPIC, b"7") > partitions.MAXIMUM

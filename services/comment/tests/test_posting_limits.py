@@ -1,4 +1,4 @@
-"""Comments have limits of their own. The tests of services/article show what counts."""
+"""Comments have their own rate limits. The article service's tests cover which requests count."""
 
 from datetime import timedelta
 
@@ -10,13 +10,13 @@ from servicekit.rest.identity import Caller, sign
 
 
 @pytest.mark.usefixtures("database")
-def test_a_new_account_comments_up_to_its_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_new_account_gets_a_429_beyond_its_comment_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("BOARD_POSTING_LIMITS", "new-comments=2/1h")
     token = sign(Caller(next_id(), "sora", is_limited=True), private_key(), timedelta(hours=1))
     client = Client(headers={"Authorization": f"Bearer {token}"})
-    answers = [
+    responses = [
         client.post("/v1/comments", {"article_id": "5", "content": "hi", "parent_id": parent}, content_type="application/json")
         for parent in ("404", None, None, None)
     ]
-    assert [answer.status_code for answer in answers] == [409, 201, 201, 429]
-    assert 3000 < int(answers[-1]["Retry-After"]) <= 3600
+    assert [response.status_code for response in responses] == [409, 201, 201, 429]
+    assert 3000 < int(responses[-1]["Retry-After"]) <= 3600

@@ -1,7 +1,4 @@
-"""From a committed row to the topic, with a real broker and real processes.
-
-The relay itself is tested with servicekit and the article service.
-"""
+"""Comment events get from the outbox table to Kafka, with a real broker and real processes. servicekit tests the relay itself."""
 
 import json
 from collections.abc import Iterator
@@ -41,25 +38,25 @@ def test_comments_arrive_in_the_order_of_their_versions(database: Database, brok
     ):
         for article_id in ("7", "8", "9"):
             made = [post(web, article_id) for _ in range(4)]
-            answer = requests.delete(f"{web.url}/v1/comments/{made[0]}", headers=bearer(5), timeout=60)
-            assert answer.status_code == 204
+            response = requests.delete(f"{web.url}/v1/comments/{made[0]}", headers=bearer(5), timeout=60)
+            assert response.status_code == 204
         wait_until(lambda: not OutboxEvent.objects.filter(sent_at__isnull=True).exists(), "all events to be sent")
     taken = by_key(read_topic(broker.bootstrap_servers, COMMENT_TOPIC))
     assert taken.keys() == {"7", "8", "9"}
     for events in taken.values():
-        told = [(event.aggregateversion, event.data["comment_count"]) for event in without_repetition(events)]
-        assert told == [(1, 1), (2, 2), (3, 3), (4, 4), (5, 3)]
+        published = [(event.aggregateversion, event.data["comment_count"]) for event in without_repetition(events)]
+        assert published == [(1, 1), (2, 2), (3, 3), (4, 4), (5, 3)]
 
 
 def post(web: ServiceProcess, article_id: str) -> str:
     body = {"article_id": article_id, "content": "댓글"}
-    answer = requests.post(f"{web.url}/v1/comments", json=body, headers=bearer(5), timeout=60)
-    assert answer.status_code == 201, answer.text
-    return str(answer.json()["id"])
+    response = requests.post(f"{web.url}/v1/comments", json=body, headers=bearer(5), timeout=60)
+    assert response.status_code == 201, response.text
+    return str(response.json()["id"])
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
-def test_an_article_and_its_comments_are_in_partitions_of_one_number(database: Database, broker: BrokerProcess) -> None:
+def test_article_and_its_comments_get_the_same_partition_number(database: Database, broker: BrokerProcess) -> None:
     """The partitioner is Java's, so that a producer in any language puts a key where ours do."""
     for topic, name in ((ARTICLE_TOPIC, "article.liked"), (COMMENT_TOPIC, "comment.deleted")):
         sample = json.loads(files("board_events").joinpath(f"samples/{name}.v1.json").read_text(encoding="utf-8"))
@@ -68,7 +65,7 @@ def test_an_article_and_its_comments_are_in_partitions_of_one_number(database: D
             OutboxEvent.objects.create(topic=topic, key=key, value=json.dumps(event).encode())
     Relay().drain_once()
     topics = (ARTICLE_TOPIC, COMMENT_TOPIC)
-    places = [{one.key: one.partition for one in read_topic(broker.bootstrap_servers, topic)} for topic in topics]
+    places = [{record.key: record.partition for record in read_topic(broker.bootstrap_servers, topic)} for topic in topics]
     assert places[0] == places[1]
     assert set(places[0].values()) == {0, 1, 2}
     assert places[0] == {key: java_partition(key.encode(), 3) for key in places[0]}

@@ -1,4 +1,4 @@
-"""Each rule about who may do what names itself when it refuses."""
+"""When a write function rejects a call, its exception has a message that states the rule."""
 
 from functools import partial
 
@@ -16,7 +16,7 @@ def write(parent_id: int | None = None) -> int:
     return services.comment_create(article_id=1, parent_id=parent_id, content="c", writer_id=AUTHOR.id).id
 
 
-def test_another_member_is_told_who_may_do_it() -> None:
+def test_permission_errors_say_who_may_do_the_action() -> None:
     comment_id = write()
     for action, message in [
         (partial(services.comment_update, content="new"), "only its author may change a comment"),
@@ -28,7 +28,7 @@ def test_another_member_is_told_who_may_do_it() -> None:
         assert str(refusal.value) == message
 
 
-def test_a_reply_is_told_what_is_wrong_with_its_parent(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_errors_say_why_the_parent_cannot_be_replied_to(monkeypatch: pytest.MonkeyPatch) -> None:
     deleted, hidden = write(), write()
     reply = write(deleted)
     services.comment_delete(comment_id=deleted, by=AUTHOR)

@@ -1,4 +1,7 @@
-"""Republishing threads and comments. The article service's tests have the machinery."""
+"""A republish writes the current comments and counts to Kafka again. The fixture `stores` has a real database and broker.
+
+The article service's tests cover the general mechanism.
+"""
 
 import pytest
 from comment import moderation, services
@@ -18,7 +21,7 @@ def write(article_id: int, content: str, parent_id: int | None = None) -> int:
     return services.comment_create(article_id=article_id, parent_id=parent_id, content=content, writer_id=WRITER.id).id
 
 
-def test_a_restored_database_wins_and_a_cut_log_has_only_what_can_be_read(stores: Stores) -> None:
+def test_republish_after_a_database_restore_leaves_only_the_visible_comments_in_the_log(stores: Stores) -> None:
     edited, deleted, hidden = write(7, "as it was"), write(7, "a secret"), write(7, "a secret")
     reply = write(7, "a reply", deleted)
     services.comment_delete(comment_id=deleted, by=WRITER)
@@ -41,22 +44,24 @@ def test_a_restored_database_wins_and_a_cut_log_has_only_what_can_be_read(stores
     assert dict(Thread.objects.values_list("article_id", "comment_version")) == versions
     found = [event for event in stores.events(result) if "comment_id" in event.data]
     texts = {edited: "as it was", reply: "a reply", rewritten: "kept"}
-    assert {int(one.data["comment_id"]): one.data.get("content") for one in found} == texts | {lost: None, alone: None}
-    assert {int(one.subject): one.aggregateversion for one in found} == versions
+    assert {int(event.data["comment_id"]): event.data.get("content") for event in found} == texts | {lost: None, alone: None}
+    assert {int(event.subject): event.aggregateversion for event in found} == versions
 
     again = stores.republish(routine=True)
     stores.cut_log(again.begins)
     assert (again.raised, again.deleted, stores.lacks()) == (0, 0, [])
     left = stores.events()
-    assert {int(one.data["comment_id"]): one.data.get("content") for one in left if "comment_id" in one.data} == texts
-    counted = {int(one.subject): one.data for one in left if one.type == "comment.counted"}
-    assert {one: data["comment_count"] for one, data in counted.items()} == {7: 2, 8: 1, 9: 0}
+    assert {int(event.data["comment_id"]): event.data.get("content") for event in left if "comment_id" in event.data} == texts
+    counted = {int(event.subject): event.data for event in left if event.type == "comment.counted"}
+    assert {article_id: data["comment_count"] for article_id, data in counted.items()} == {7: 2, 8: 1, 9: 0}
     assert counted[7]["last_comment_at"] == format_time(Thread.objects.get(article_id=7).last_comment_at)
     assert counted[9]["last_comment_at"] is None
 
 
-def test_a_copy_does_not_overtake_an_unsent_event_of_its_thread(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A comment is edited just before the copy of its neighbour, which has the thread's new version, and the relay is slow."""
+def test_republished_event_does_not_overtake_an_unsent_event_of_its_thread(
+    stores: Stores, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A comment is edited just before its neighbour is republished with the thread's new version, and the relay is slow."""
     neighbour, edited = write(7, "stays"), write(7, "first")
     write(8, "elsewhere")
     consumed = bulk.Consumed({partition: offsets.stop for partition, offsets in stores._read()[0].items()}, set())
@@ -73,7 +78,7 @@ def test_a_copy_does_not_overtake_an_unsent_event_of_its_thread(stores: Stores, 
     monkeypatch.setattr(bulk, "LOCKED_SECONDS", 30)
     monkeypatch.setattr(run._Run, "_publish_batch", edit_first)
     stores.cut_log(run.republish(routine=True, consumed=consumed).begins)
-    texts = [one.data["content"] for one in stores.events() if one.subject == "7" and "content" in one.data]
+    texts = [event.data["content"] for event in stores.events() if event.subject == "7" and "content" in event.data]
     assert texts == ["second", "stays", "second"]
     copies = [decode(message.value()) for _, message in stores._read()[1] if header_of(message)]
-    assert [one.data.get("content") for one in copies if one.subject == "8"] == [None, None, "elsewhere"]
+    assert [event.data.get("content") for event in copies if event.subject == "8"] == [None, None, "elsewhere"]

@@ -1,4 +1,4 @@
-"""Reading: what it asks of the database stays the same however much there is."""
+"""The read queries return the right rows, and a list takes one query however long it is."""
 
 import pytest
 from comment import selectors, services
@@ -14,14 +14,14 @@ def make(parent_id: int | None = None, article_id: int = 7) -> Comment:
     return services.comment_create(article_id=article_id, parent_id=parent_id, content="c", writer_id=1)
 
 
-def test_one_comment_or_none() -> None:
+def test_comment_get_returns_the_comment_or_raises_not_found() -> None:
     made = make()
     assert selectors.comment_get(made.id).path == made.path
     with pytest.raises(NotFound, match="comment not found: 5"):
         selectors.comment_get(5)
 
 
-def test_a_list_begins_behind_a_path_and_has_a_bound() -> None:
+def test_list_starts_after_the_cursor_path_and_respects_the_limit() -> None:
     a, b = make(), make()
     a1 = make(a.id)
     make(article_id=8)
@@ -31,10 +31,10 @@ def test_a_list_begins_behind_a_path_and_has_a_bound() -> None:
 
 
 def test_paths_are_ordered_by_their_bytes() -> None:
-    """Digits before letters and a path before what continues it, whatever the database thinks of languages."""
+    """Digits sort before letters, and a path before its extensions, whatever the database's collation is."""
     first = 0x09FF_0000_0000_0001
     ids = [first, first + 8, 0x0A00_0000_0000_0000, 0x7FFF_FFFF_FFFF_FFFF]
-    paths = sorted([f"{one:016x}" for one in ids] + [f"{ids[0]:016x}{ids[2]:016x}"])
+    paths = sorted([f"{comment_id:016x}" for comment_id in ids] + [f"{ids[0]:016x}{ids[2]:016x}"])
     Comment.objects.bulk_create(
         Comment(id=number + 1, article_id=7, path=path, content="c", writer_id=1, created_at="2026-03-01T00:00:00Z")
         for number, path in reversed(list(enumerate(paths)))
@@ -51,7 +51,7 @@ def test_a_list_is_one_query(count: int) -> None:
     assert len(queries) == 1
 
 
-def test_a_thread_that_is_not_there_is_empty() -> None:
+def test_thread_get_returns_an_empty_thread_without_creating_a_row() -> None:
     assert (selectors.thread_get(7).comment_count, Thread.objects.count()) == (0, 0)
     make()
     assert (selectors.thread_get(7).comment_count, selectors.thread_get(7).comment_version) == (1, 1)

@@ -1,4 +1,4 @@
-"""Writing: rows and their event in one transaction, or neither."""
+"""The write functions save rows and their outbox event in one transaction: both or neither."""
 
 from collections.abc import Callable
 
@@ -20,7 +20,7 @@ def make(parent: Comment | None = None, article_id: int = 7) -> Comment:
     return services.comment_create(article_id=article_id, parent_id=parent_id, content="내용", writer_id=WRITER.id)
 
 
-def test_the_life_of_a_thread_in_events() -> None:
+def test_each_change_of_a_thread_publishes_one_event_with_its_count_and_version() -> None:
     a = make()
     b = make(a)
     services.comment_delete(comment_id=a.id, by=WRITER)
@@ -37,7 +37,7 @@ def test_the_life_of_a_thread_in_events() -> None:
     assert set(OutboxEvent.objects.values_list("topic", flat=True)) == {"comment-topic"}
 
 
-def test_a_changed_text_is_an_event_and_no_more_comments() -> None:
+def test_edit_publishes_one_event_and_keeps_the_comment_count() -> None:
     comment = make()
     services.comment_update(comment_id=comment.id, content="고침", by=WRITER)
     services.comment_update(comment_id=comment.id, content="고침", by=WRITER)  # sent twice
@@ -48,7 +48,7 @@ def test_a_changed_text_is_an_event_and_no_more_comments() -> None:
     assert (comment.content, comment.modified_at) == ("고침", event.time)
 
 
-def test_a_tombstone_that_is_swept_is_no_event_of_its_own() -> None:
+def test_removing_a_deleted_parents_row_publishes_no_extra_event() -> None:
     a = make()
     b = make(a)
     services.comment_delete(comment_id=a.id, by=WRITER)
@@ -65,14 +65,14 @@ def test_each_article_has_versions_of_its_own() -> None:
     assert [(event.subject, event.aggregateversion) for event in outbox_events()] == [("7", 1), ("8", 1), ("7", 2)]
 
 
-def test_the_versions_go_on_after_the_last_comment_has_gone() -> None:
+def test_thread_version_continues_after_the_last_comment_is_deleted() -> None:
     services.comment_delete(comment_id=make().id, by=WRITER)
     make()
     assert [event.aggregateversion for event in outbox_events()] == [1, 2, 3]
     assert outbox_events()[-1].data["comment_count"] == 1
 
 
-def test_the_content_of_a_tombstone_is_nowhere_any_more() -> None:
+def test_deleted_parent_keeps_its_content_in_neither_row_nor_event() -> None:
     a = make()
     make(a)
     services.comment_delete(comment_id=a.id, by=WRITER)
@@ -80,7 +80,7 @@ def test_the_content_of_a_tombstone_is_nowhere_any_more() -> None:
     assert "content" not in outbox_events()[-1].data
 
 
-def test_what_is_refused_leaves_no_thread() -> None:
+def test_rejected_write_creates_no_thread_row() -> None:
     with pytest.raises(BadInput):
         services.comment_create(article_id=7, parent_id=5, content="c", writer_id=WRITER.id)
     with pytest.raises(NotFound):
@@ -100,7 +100,9 @@ def test_what_is_refused_leaves_no_thread() -> None:
     ],
     ids=["create", "create in a new thread", "answer", "update", "delete a parent", "delete a child"],
 )
-def test_a_roll_back_takes_rows_and_event(change: Callable[[Comment, Comment], object], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_rollback_discards_both_the_rows_and_the_event(
+    change: Callable[[Comment, Comment], object], monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Everything is written, then the transaction fails."""
     parent = make()
     child = make(parent)

@@ -1,4 +1,4 @@
-"""Threads against a model of a few lines: whatever is written in whatever order, both show the same."""
+"""A model-based test: after each random comment, reply or deletion, the service's thread must equal a simple in-memory tree."""
 
 import random
 from dataclasses import dataclass, field
@@ -27,7 +27,7 @@ class Node:
     children: "list[Node]" = field(default_factory=list)
 
     def below(self) -> "list[Node]":
-        """All below it in thread order."""
+        """Return all descendants in thread order."""
         return [node for child in self.children for node in (child, *child.below())]
 
     def sweep(self) -> None:
@@ -39,23 +39,23 @@ class Node:
 
 @pytest.mark.full
 @pytest.mark.parametrize("seed", soak_after(1, range(4)))
-def test_threads_are_what_the_model_says(seed: int) -> None:
-    choose, root, told = random.Random(seed), Node(), []
+def test_random_writes_give_the_same_thread_and_events_as_the_model(seed: int) -> None:
+    choose, root, expected_events = random.Random(seed), Node(), []
     for _ in range(STEPS):
         nodes = [root, *root.below()]
         node = choose.choice(nodes)
         if choose.random() < 0.6:
-            create(node, told, nodes)
+            create(node, expected_events, nodes)
         else:
-            delete(node, told, nodes)
+            delete(node, expected_events, nodes)
         root.sweep()
         shown = selectors.comment_list(article_id=ARTICLE, after_path=None, limit=1000)
         assert [(comment.id, comment.depth, comment.deleted) for comment in shown] == [
             (node.id, node.depth, node.deleted) for node in root.below()
         ]
     events = [(event.type, int(event.data["comment_id"]), event.data["comment_count"]) for event in outbox_events()]
-    assert events == told
-    assert [event.aggregateversion for event in outbox_events()] == list(range(1, len(told) + 1))
+    assert events == expected_events
+    assert [event.aggregateversion for event in outbox_events()] == list(range(1, len(expected_events) + 1))
     assert selectors.thread_get(ARTICLE).comment_count == living([root, *root.below()])
 
 
@@ -63,7 +63,7 @@ def living(nodes: list[Node]) -> int:
     return sum(not node.deleted for node in nodes) - 1
 
 
-def create(parent: Node, told: list[tuple[str, int, int]], nodes: list[Node]) -> None:
+def create(parent: Node, expected_events: list[tuple[str, int, int]], nodes: list[Node]) -> None:
     def ask() -> int:
         parent_id = parent.id or None
         return services.comment_create(article_id=ARTICLE, parent_id=parent_id, content="c", writer_id=WRITER.id).id
@@ -73,14 +73,14 @@ def create(parent: Node, told: list[tuple[str, int, int]], nodes: list[Node]) ->
             ask()
         return
     parent.children.append(Node(ask(), parent.depth + 1))
-    told.append(("comment.created", parent.children[-1].id, living(nodes) + 1))
+    expected_events.append(("comment.created", parent.children[-1].id, living(nodes) + 1))
 
 
-def delete(node: Node, told: list[tuple[str, int, int]], nodes: list[Node]) -> None:
+def delete(node: Node, expected_events: list[tuple[str, int, int]], nodes: list[Node]) -> None:
     if node.deleted or node.id == 0:
         with pytest.raises(NotFound):
             services.comment_delete(comment_id=node.id, by=WRITER)
         return
     services.comment_delete(comment_id=node.id, by=WRITER)
     node.deleted = True
-    told.append(("comment.deleted", node.id, living(nodes)))
+    expected_events.append(("comment.deleted", node.id, living(nodes)))

@@ -1,4 +1,4 @@
-"""A board whose events go straight to the inbox, and a real Valkey."""
+"""The fixture `board`, which simulates the other services by passing events straight to the inbox, and a real Valkey."""
 
 import uuid
 from collections.abc import Iterable, Iterator
@@ -22,7 +22,7 @@ DAY = timedelta(days=1)
 
 
 class Board:
-    """Each method returns the event that a service would publish, and delivers it unless `is_held`. `log` has all of them."""
+    """Builds the events that the services would publish, and delivers each unless `is_held` is set. `log` has all of them."""
 
     def __init__(self) -> None:
         self.inbox, self.log, self.is_held = make_inbox(), list[Envelope](), False
@@ -38,13 +38,13 @@ class Board:
         return [replace(event, id=str(uuid.uuid4()), republished=timezone.now()) for event in events]
 
     def _time(self, at: datetime | None = None) -> tuple[str, str]:
-        """A new id, and its time."""
+        """Advance the clock, and return a new id and its time."""
         self.now += timedelta(seconds=1)
         return id_of(at or self.now), format_time(at or self.now)
 
     def _publish(self, event_type: str, subject: object, version: int, /, **data: Any) -> Envelope:
         event = Envelope(str(uuid.uuid4()), "board/test", event_type, 1, self.now, str(subject), "some", version, "a-test", data)
-        # Through the schemas.
+        # Encoding and decoding validates the event against its schema.
         self.log.append(decode(encode(event)))
         if not self.is_held:
             self.deliver(self.log[-1:])
@@ -64,23 +64,23 @@ class Board:
 
     def post(self, by: int, content: str = "본문", title: str = "제목", at: datetime | None = None) -> str:
         article_id, time = self._time(at)
-        said = {"title": title, "content": content, "writer_id": str(by), "created_at": time, "modified_at": time}
-        self._made[article_id] = self._article("article.created", article_id, **said)
+        fields = {"title": title, "content": content, "writer_id": str(by), "created_at": time, "modified_at": time}
+        self._made[article_id] = self._article("article.created", article_id, **fields)
         return article_id
 
     def edit_post(self, article_id: str, **changes: str) -> None:
-        """Also shows a hidden one again."""
-        said = self._made[article_id].data | changes | {"modified_at": self._time()[1]}
-        self._article("article.updated", said.pop("article_id"), **said)
+        """Edit a post. This also restores a hidden one."""
+        fields = self._made[article_id].data | changes | {"modified_at": self._time()[1]}
+        self._article("article.updated", fields.pop("article_id"), **fields)
 
     def move_post(self, article_id: str, board_id: int) -> None:
         self._time()
-        said = self._made[article_id].data | {"board_id": str(board_id)}
-        self._made[article_id] = self._article("article.updated", said.pop("article_id"), **said)
+        fields = self._made[article_id].data | {"board_id": str(board_id)}
+        self._made[article_id] = self._article("article.updated", fields.pop("article_id"), **fields)
 
     def remove_post(self, article_id: str, *, hidden: bool = False) -> None:
-        said = {"created_at": self._made[article_id].data["created_at"]} | ({"reason": "광고"} if hidden else {})
-        self._article("article.hidden" if hidden else "article.deleted", article_id, **said)
+        fields = {"created_at": self._made[article_id].data["created_at"]} | ({"reason": "광고"} if hidden else {})
+        self._article("article.hidden" if hidden else "article.deleted", article_id, **fields)
 
     def _comment(self, event_type: str, data: dict[str, Any]) -> Envelope:
         version = next(self._versions)
@@ -90,8 +90,8 @@ class Board:
         self, by: int, article_id: str, content: str = "댓글", parent: str | None = None, at: datetime | None = None, id: str = ""
     ) -> str:
         made_id, time = self._time(at)
-        said = {"comment_id": id or made_id, "article_id": article_id, "parent_id": parent, "writer_id": str(by)}
-        self._made[id or made_id] = self._comment("comment.created", said | {"content": content, "created_at": time})
+        fields = {"comment_id": id or made_id, "article_id": article_id, "parent_id": parent, "writer_id": str(by)}
+        self._made[id or made_id] = self._comment("comment.created", fields | {"content": content, "created_at": time})
         return id or made_id
 
     def _ids(self, comment_id: str) -> dict[str, str]:
@@ -108,27 +108,27 @@ class Board:
 
     def decide(self, action: str, kind: str, subject_id: object, *, by: int = 9) -> None:
         decision_id, time = self._time()
-        said = {"action": action, "kind": kind, "subject_id": str(subject_id), "staff_id": str(by), "reason": "광고"}
+        fields = {"action": action, "kind": kind, "subject_id": str(subject_id), "staff_id": str(by), "reason": "광고"}
         event_type = "comment.decided" if kind == "comment" else "article.decided"
-        self._publish(event_type, decision_id, 1, decision_id=decision_id, article_id=None, created_at=time, **said)
+        self._publish(event_type, decision_id, 1, decision_id=decision_id, article_id=None, created_at=time, **fields)
 
-    def ask(self, user_id: int, method: str, path: str, body: Any = None, **query: Any) -> Any:
-        """The body of a good answer."""
+    def call_api(self, user_id: int, method: str, path: str, body: Any = None, **query: Any) -> Any:
+        """Call the REST API as this user, assert success, and return the response's body."""
         client = client_of(user_id)
         given = {"data": query} if method == "get" else {"data": body, "content_type": "application/json"}
-        answer = getattr(client, method)(f"/v1/{path}", **given)
-        assert answer.status_code in (200, 204), answer.content
-        return answer.json() if answer.content else None
+        response = getattr(client, method)(f"/v1/{path}", **given)
+        assert response.status_code in (200, 204), response.content
+        return response.json() if response.content else None
 
     def lines(self, user_id: int) -> list[dict[str, Any]]:
-        return list(self.ask(user_id, "get", "notifications", page_size=100)["items"])
+        return list(self.call_api(user_id, "get", "notifications", page_size=100)["items"])
 
-    def told(self, user_id: int) -> list[tuple[str, int, bool]]:
-        """Kind, count, and whether it is read, of each line."""
+    def summary(self, user_id: int) -> list[tuple[str, int, bool]]:
+        """Return (kind, count, is read) for each line of the user's notification list."""
         return [(line["kind"], line["count"], line["read"]) for line in self.lines(user_id)]
 
     def unseen(self, user_id: int) -> int:
-        return int(self.ask(user_id, "get", "notifications/count")["unseen"])
+        return int(self.call_api(user_id, "get", "notifications/count")["unseen"])
 
 
 @pytest.fixture(scope="session")
@@ -139,7 +139,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ValkeyServer]:
 
 @pytest.fixture
 def board(database: Any, server: ValkeyServer, settings: Any) -> Iterator[Board]:
-    """The service began two days ago, and three people joined since: 1 민지, 2 Jun, 3 철수."""
+    """The service's database was created two days ago, and three members have joined since: 1 민지, 2 Jun, 3 철수."""
     settings.VALKEY_URL = server.url
     badges.valkey().flushall()
     badges.valkey().set(badges.ALIVE, badges.CURRENT)

@@ -1,4 +1,4 @@
-"""The REST API, and the counts in Valkey."""
+"""The notification REST API, and the badges (unseen counts) in Valkey. The fixture `board` turns actions into events."""
 
 from typing import Any
 
@@ -13,50 +13,50 @@ from servicekit.consuming.positions import Progress
 MINJI, JUN, CHULSU = 1, 2, 3
 
 
-def test_many_on_one_post_are_one_line_until_it_is_read(board: Any) -> None:
+def test_comments_on_one_post_are_grouped_until_the_group_is_read(board: Any) -> None:
     post = board.post(MINJI)
     comments = [board.comment(writer, post, f"댓글 {number}") for number, writer in enumerate((JUN, CHULSU, JUN))]
     (line,) = board.lines(MINJI)
     assert (line["count"], line["actor_count"], line["actor_id"], line["excerpt"], line["title"]) == (3, 2, "2", "댓글 2", "제목")
     board.comment(CHULSU, post)
-    assert board.ask(MINJI, "put", f"notifications/{line['id']}/read")["first_comment_id"] == comments[0]
-    assert board.told(MINJI) == [("comment", 1, False), ("comment", 3, True)]
+    assert board.call_api(MINJI, "put", f"notifications/{line['id']}/read")["first_comment_id"] == comments[0]
+    assert board.summary(MINJI) == [("comment", 1, False), ("comment", 3, True)]
 
 
-def test_seen_is_not_read_and_what_came_after_the_list_stays_new(board: Any) -> None:
+def test_marking_as_seen_leaves_them_unread_and_skips_later_notifications(board: Any) -> None:
     post = board.post(MINJI)
     board.comment(JUN, post)
-    up_to = board.ask(MINJI, "get", "notifications")["up_to"]
+    up_to = board.call_api(MINJI, "get", "notifications")["up_to"]
     board.comment(JUN, post)
-    counts = board.ask(MINJI, "post", "notifications/seen", {"up_to": up_to})
+    counts = board.call_api(MINJI, "post", "notifications/seen", {"up_to": up_to})
     assert (counts["unseen"], counts["unread"]) == (1, 2)
-    counts = board.ask(MINJI, "post", "notifications/read", {})
+    counts = board.call_api(MINJI, "post", "notifications/read", {})
     assert (counts["unseen"], counts["unread"]) == (0, 0)
 
 
-def test_pages_have_each_line_once_and_unread_ones_first(board: Any) -> None:
+def test_paging_returns_each_group_once_with_unread_ones_first(board: Any) -> None:
     posts = [board.post(MINJI) for _ in range(5)]
     for post in posts * 2:
         board.comment(JUN, post)
     for line in board.lines(MINJI)[:2]:
-        board.ask(MINJI, "put", f"notifications/{line['id']}/read")
+        board.call_api(MINJI, "put", f"notifications/{line['id']}/read")
     found, cursor = [], ""
     while cursor is not None:
-        page = board.ask(MINJI, "get", "notifications", page_size=2, cursor=cursor)
+        page = board.call_api(MINJI, "get", "notifications", page_size=2, cursor=cursor)
         found, cursor = found + [line["article_id"] for line in page["items"]], page["next_cursor"]
     assert found == [posts[number] for number in (2, 1, 0, 4, 3)]
 
 
-def test_a_mute_silences_what_is_written_meanwhile_but_no_decision(board: Any) -> None:
+def test_mute_silences_new_comments_and_mentions_but_not_decisions(board: Any) -> None:
     post, other = board.post(MINJI), board.post(MINJI)
-    assert board.ask(MINJI, "put", f"mutes/{post}")["muted"]
+    assert board.call_api(MINJI, "put", f"mutes/{post}")["muted"]
     board.comment(JUN, post, "written before, and late")
     board.now += 2 * (timezone.now() - board.now)
     board.comment(JUN, post, "@민지")
     board.comment(JUN, other)
     board.decide("lock", "article", post)
-    assert [one["title"] for one in board.ask(MINJI, "get", "mutes")["items"]] == ["제목"]
-    assert not board.ask(MINJI, "delete", f"mutes/{post}")["muted"]
+    assert [item["title"] for item in board.call_api(MINJI, "get", "mutes")["items"]] == ["제목"]
+    assert not board.call_api(MINJI, "delete", f"mutes/{post}")["muted"]
     board.deliver(board.republished(board.log))
     assert [(line["kind"], line["article_id"]) for line in board.lines(MINJI)] == [
         ("decision", post),
@@ -65,38 +65,38 @@ def test_a_mute_silences_what_is_written_meanwhile_but_no_decision(board: Any) -
     ]
 
 
-def test_mutes_are_bounded(board: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_mute_beyond_the_limit_gets_a_409(board: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(services, "MUTES_MAX", 1)
-    assert [client_of(MINJI).put(f"/v1/mutes/{one}").status_code for one in (5, 5, 6)] == [200, 200, 409]
+    assert [client_of(MINJI).put(f"/v1/mutes/{article_id}").status_code for article_id in (5, 5, 6)] == [200, 200, 409]
 
 
-def test_a_block_hides_a_person_and_its_end_raises_no_flood(board: Any) -> None:
+def test_block_hides_a_persons_notifications_and_unblocking_adds_no_unseen_ones(board: Any) -> None:
     post = board.post(MINJI)
     board.comment(JUN, post)
-    board.ask(MINJI, "put", "blocks", {"user_ids": ["2"]})
+    board.call_api(MINJI, "put", "blocks", {"user_ids": ["2"]})
     board.comment(CHULSU, post, "@jun")
     board.comment(JUN, post, "@민지 @철수")
-    assert (board.told(MINJI), board.unseen(MINJI), board.unseen(CHULSU)) == ([("comment", 1, False)], 1, 1)
-    board.ask(MINJI, "put", "blocks", {"user_ids": []})
+    assert (board.summary(MINJI), board.unseen(MINJI), board.unseen(CHULSU)) == ([("comment", 1, False)], 1, 1)
+    board.call_api(MINJI, "put", "blocks", {"user_ids": []})
     assert board.unseen(MINJI) == 1
 
 
-def test_nobody_reads_or_marks_those_of_others(board: Any) -> None:
+def test_members_cannot_read_or_mark_the_notifications_of_others(board: Any) -> None:
     board.comment(JUN, board.post(MINJI))
     (line,) = board.lines(MINJI)
     assert client_of(JUN, staff=True).put(f"/v1/notifications/{line['id']}/read").status_code == 404
-    board.ask(JUN, "post", "notifications/read", {"up_to": line["id"]})
+    board.call_api(JUN, "post", "notifications/read", {"up_to": line["id"]})
     assert (board.lines(JUN), board.unseen(MINJI)) == ([], 1)
     paths = ("notifications", "notifications/all", "notifications/count", "mutes", "mutes/1")
     assert {Client().get(f"/v1/{path}").status_code for path in paths} == {401}
 
 
 @pytest.mark.parametrize(("cursor", "status"), [("2-1-1", 400), ("x", 400), (f"1-{'9' * 14}-{'9' * 18}", 200)])
-def test_any_cursor_is_answered_or_refused(board: Any, cursor: str, status: int) -> None:
+def test_malformed_cursor_gets_a_400_and_the_largest_one_is_accepted(board: Any, cursor: str, status: int) -> None:
     assert client_of(MINJI).get("/v1/notifications", {"cursor": cursor}).status_code == status
 
 
-def test_the_document_has_every_path() -> None:
+def test_openapi_document_is_valid_and_has_every_path() -> None:
     from drf_spectacular.drainage import GENERATOR_STATS
     from drf_spectacular.generators import SchemaGenerator
     from drf_spectacular.validation import validate_schema
@@ -107,7 +107,7 @@ def test_the_document_has_every_path() -> None:
     assert len(document["paths"]) == len(urlpatterns) and not GENERATOR_STATS
 
 
-def announced() -> dict[int, int]:
+def published_counts() -> dict[int, int]:
     return {int(member_id): int(count) for member_id, count in badges.valkey().hgetall(badges.COUNTS).items()}
 
 
@@ -122,20 +122,20 @@ def test_valkey_has_the_counts_after_every_change(board: Any) -> None:
         (lambda: board.edit_comment(comment, "nobody"), {MINJI: 1}),
         (lambda: board.remove_comment(comment), {}),
         (lambda: board.restore_comment(comment), {MINJI: 1, CHULSU: 1}),
-        (lambda: board.ask(CHULSU, "post", "notifications/seen", {}), {MINJI: 1}),
+        (lambda: board.call_api(CHULSU, "post", "notifications/seen", {}), {MINJI: 1}),
         (lambda: board.leave(JUN), {}),
     ):
         change()
         updater.run_once(badges.changed_members.take(0))
-        assert announced() == expected
+        assert published_counts() == expected
 
 
-def test_while_the_worker_is_stopped_or_behind_the_list_says_so_and_shows_no_text(board: Any) -> None:
+def test_responses_are_marked_delayed_and_have_no_texts_while_the_worker_lags(board: Any) -> None:
     board.comment(JUN, board.post(MINJI))
     updater = BadgeUpdater()
 
     def shown() -> tuple[bool, str, str]:
-        found = board.ask(MINJI, "get", "notifications")
+        found = board.call_api(MINJI, "get", "notifications")
         return found["delayed"], found["items"][0]["title"], found["items"][0]["excerpt"]
 
     for position, end, is_delayed in ((7, 7, True), (7, 5000, True), (4990, 5000, False), (5000, 5000, False)):
@@ -145,22 +145,24 @@ def test_while_the_worker_is_stopped_or_behind_the_list_says_so_and_shows_no_tex
     (line,) = board.lines(MINJI)
     badges.valkey().delete(badges.ALIVE)
     assert shown() == (True, None, None)
-    answers = [board.ask(MINJI, "put", path) for path in (f"mutes/{line['article_id']}", f"notifications/{line['id']}/read")]
-    answers += [board.ask(MINJI, "get", path)["items"][0] for path in ("mutes", "notifications/all")]
-    assert {answer.get(name) for answer in answers for name in ("title", "excerpt")} == {None}
+    responses = [
+        board.call_api(MINJI, "put", path) for path in (f"mutes/{line['article_id']}", f"notifications/{line['id']}/read")
+    ]
+    responses += [board.call_api(MINJI, "get", path)["items"][0] for path in ("mutes", "notifications/all")]
+    assert {response.get(name) for response in responses for name in ("title", "excerpt")} == {None}
 
 
-def test_counts_that_were_missed_are_corrected(board: Any, settings: Any) -> None:
+def test_badges_are_corrected_after_a_valkey_outage(board: Any, settings: Any) -> None:
     updater, url = BadgeUpdater(), settings.VALKEY_URL
     updater.run_once(set())
     badges.valkey().hset(badges.COUNTS, str(CHULSU), "5")
     settings.VALKEY_URL = f"redis://{NOBODY}/0"
     board.comment(JUN, board.post(MINJI))
     updater.run_once(badges.changed_members.take(0))
-    assert updater.warning() is not None and board.ask(JUN, "post", "notifications/seen", {})["unseen"] == 0
+    assert updater.warning() is not None and board.call_api(JUN, "post", "notifications/seen", {})["unseen"] == 0
     settings.VALKEY_URL = url
     updater.run_once(set())
-    assert (announced(), updater.warning()) == ({MINJI: 1}, None)
+    assert (published_counts(), updater.warning()) == ({MINJI: 1}, None)
 
 
 def test_a_slow_count_does_not_replace_a_later_one(board: Any, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -170,19 +172,23 @@ def test_a_slow_count_does_not_replace_a_later_one(board: Any, monkeypatch: pyte
     def overtaken(member_ids: Any) -> dict[int, int]:
         found = count(member_ids)
         monkeypatch.setattr(selectors, "unseen_counts", count)
-        board.ask(MINJI, "post", "notifications/seen", {})
+        board.call_api(MINJI, "post", "notifications/seen", {})
         return found
 
     monkeypatch.setattr(selectors, "unseen_counts", overtaken)
     badges.publish_counts([MINJI])
-    assert announced() == {}
+    assert published_counts() == {}
 
 
-def test_a_post_of_somebody_i_blocked_has_no_title(board: Any) -> None:
+def test_title_of_a_blocked_writers_post_is_left_out(board: Any) -> None:
     post = board.post(JUN)
     board.comment(CHULSU, post, "@민지")
-    board.ask(MINJI, "put", f"mutes/{post}")
+    board.call_api(MINJI, "put", f"mutes/{post}")
     for blocked, title in ((["2"], ""), ([], "제목")):
-        board.ask(MINJI, "put", "blocks", {"user_ids": blocked})
-        found = [*board.lines(MINJI), *board.ask(MINJI, "get", "mutes")["items"], board.ask(MINJI, "get", f"mutes/{post}")]
-        assert [(one["title"], one["article_blocked"]) for one in found] == [(title, bool(blocked))] * 3
+        board.call_api(MINJI, "put", "blocks", {"user_ids": blocked})
+        found = [
+            *board.lines(MINJI),
+            *board.call_api(MINJI, "get", "mutes")["items"],
+            board.call_api(MINJI, "get", f"mutes/{post}"),
+        ]
+        assert [(item["title"], item["article_blocked"]) for item in found] == [(title, bool(blocked))] * 3

@@ -1,4 +1,7 @@
-"""Followers, notices and reports; what private boards keep from whom; the queue for mail."""
+"""Notifications for followers, notices (posts announced to everybody) and reports; private boards; and the mail queue.
+
+The fixture `board` turns members' actions into events, and `reading` fakes the policy of who may read which board.
+"""
 
 import threading
 from datetime import timedelta
@@ -20,7 +23,7 @@ __all__ = ["reading"]
 MINJI, JUN, CHULSU = 1, 2, 3
 
 
-def take_turn() -> bool:
+def run_fan_out() -> bool:
     return fan_out.make_fan_out().run_once(threading.Event())
 
 
@@ -35,40 +38,44 @@ def badge(member_id: int) -> int:
     return int(badges.valkey().hget(badges.COUNTS, str(member_id)) or 0)
 
 
-def test_who_writes_in_a_thread_follows_it_until_they_stop(board: Any) -> None:
+def test_writing_in_a_thread_follows_it_until_the_member_unfollows(board: Any) -> None:
     post = board.post(MINJI)
     first = board.comment(JUN, post)
     board.edit_comment(board.comment(CHULSU, post), "edited")
-    take_turn()
-    assert (board.told(MINJI), board.told(JUN), board.told(CHULSU)) == ([("comment", 2, False)], [("thread", 1, False)], [])
+    run_fan_out()
+    assert (board.summary(MINJI), board.summary(JUN), board.summary(CHULSU)) == (
+        [("comment", 2, False)],
+        [("thread", 1, False)],
+        [],
+    )
     for member in (MINJI, JUN):
-        assert board.ask(member, "get", f"follows/articles/{post}")["following"]
-        assert not board.ask(member, "delete", f"follows/articles/{post}")["following"]
+        assert board.call_api(member, "get", f"follows/articles/{post}")["following"]
+        assert not board.call_api(member, "delete", f"follows/articles/{post}")["following"]
     board.now = timezone.now()
     board.comment(CHULSU, post)
     board.comment(CHULSU, post, parent=first)
-    take_turn()
-    assert (board.unseen(MINJI), board.told(JUN)) == (2, [("reply", 1, False), ("thread", 1, False)])
+    run_fan_out()
+    assert (board.unseen(MINJI), board.summary(JUN)) == (2, [("reply", 1, False), ("thread", 1, False)])
 
 
-def test_followers_are_told_once_also_after_an_edit_a_republish_and_a_rebuild(board: Any) -> None:
+def test_followers_are_notified_once_despite_an_edit_a_republish_and_a_rebuild(board: Any) -> None:
     old = board.post(MINJI)
     for path in ("boards/1", f"articles/{old}"):
-        board.ask(JUN, "put", f"follows/{path}")
+        board.call_api(JUN, "put", f"follows/{path}")
     board.now = timezone.now()
     post = board.post(MINJI)
     comment = board.comment(MINJI, old)
-    take_turn()
-    assert board.told(JUN) == [("thread", 1, False), ("post", 1, False)] and badge(JUN) == 2
+    run_fan_out()
+    assert board.summary(JUN) == [("thread", 1, False), ("post", 1, False)] and badge(JUN) == 2
     queued = as_web("get", "mail")["items"]
-    assert [one["cause"] for one in queued] == [f"article:{post}", f"comment:{comment}"]
-    as_web("post", "mail", {"ids": [one["id"] for one in queued]})
+    assert [item["cause"] for item in queued] == [f"article:{post}", f"comment:{comment}"]
+    as_web("post", "mail", {"ids": [item["id"] for item in queued]})
     board.edit_comment(comment, "@jun")
     board.deliver(board.republished(board.log))
     rebuilding.apply(list(board.log))
-    take_turn()
-    assert board.told(JUN) == [("mention", 1, False), ("post", 1, False)] and as_web("get", "mail")["items"] == []
-    assert [(one["article_id"], one["board_id"]) for one in board.ask(JUN, "get", "follows")["items"]] == [
+    run_fan_out()
+    assert board.summary(JUN) == [("mention", 1, False), ("post", 1, False)] and as_web("get", "mail")["items"] == []
+    assert [(item["article_id"], item["board_id"]) for item in board.call_api(JUN, "get", "follows")["items"]] == [
         (old, None),
         (None, "1"),
     ]
@@ -76,27 +83,29 @@ def test_followers_are_told_once_also_after_an_edit_a_republish_and_a_rebuild(bo
     assert not Follow.objects.exists() and not Broadcast.objects.exists()
 
 
-def test_a_notice_reaches_all_once_and_lets_others_go_first(board: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_notice_reaches_every_member_once_and_does_not_delay_other_notifications(
+    board: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(fan_out, "RECIPIENTS_PER_TRANSACTION", 3)
     monkeypatch.setattr(fan_out, "PERSONAL_MAX", 2)
     for number in range(10, 18):
         board.join(number, f"user{number}")
     post, staff, notices = board.post(MINJI), client_of(MINJI, staff=True), Notification.objects.filter(kind="notice")
     assert client_of(JUN).put(f"/v1/notices/{post}").status_code == 403 and staff.put("/v1/notices/5").status_code == 409
-    assert staff.put(f"/v1/notices/{post}").json() == {"announced": True} and take_turn()
+    assert staff.put(f"/v1/notices/{post}").json() == {"announced": True} and run_fan_out()
     board.comment(JUN, post)
     board.comment(MINJI, post)
-    assert take_turn() and notices.count() == 6 and ("thread", 1, False) in board.told(JUN)
-    assert [one["is_bulk"] for one in as_web("get", "mail")["items"]] == [False] * 2 + [True] * 6
-    while take_turn():
+    assert run_fan_out() and notices.count() == 6 and ("thread", 1, False) in board.summary(JUN)
+    assert [item["is_bulk"] for item in as_web("get", "mail")["items"]] == [False] * 2 + [True] * 6
+    while run_fan_out():
         pass
     staff.put(f"/v1/notices/{post}")
-    assert not take_turn() and notices.count() == 10
+    assert not run_fan_out() and notices.count() == 10
     consumers.erase_member(MINJI)
     assert Broadcast.objects.get().actor_id == 0
 
 
-def test_staff_are_told_of_reports_while_those_are_open(board: Any) -> None:
+def test_staff_are_notified_of_a_report_while_it_is_open(board: Any) -> None:
     state = {"user_ids": ["1"], "reports": [{"id": "7", "created_at": timezone.now().isoformat()}]}
     for _ in range(2):
         as_web("put", "staff", state)
@@ -109,13 +118,13 @@ def test_staff_are_told_of_reports_while_those_are_open(board: Any) -> None:
         assert {client.get("/v1/internal/mail").status_code, client.put("/v1/internal/staff").status_code} <= {401, 403}
 
 
-def test_reading_a_page_of_a_thread_clears_what_is_on_it(board: Any) -> None:
+def test_reading_a_page_of_a_thread_marks_its_notifications_as_read(board: Any) -> None:
     post = board.post(MINJI)
     first, _ = board.comment(JUN, post), board.comment(JUN, post)
     board.decide("lock", "article", post)
-    assert board.ask(MINJI, "put", f"threads/{post}/read", {"comment_ids": [first]})["unread"] == 2
+    assert board.call_api(MINJI, "put", f"threads/{post}/read", {"comment_ids": [first]})["unread"] == 2
     assert int(badges.valkey().hget(badges.THREADS, "1")) == 1 << int(post) % badges.FILTER_BITS
-    assert board.ask(MINJI, "put", f"threads/{post}/read", {})["unread"] == 1
+    assert board.call_api(MINJI, "put", f"threads/{post}/read", {})["unread"] == 1
     assert not badges.valkey().exists(badges.THREADS)
 
 
@@ -140,42 +149,42 @@ def test_a_post_that_becomes_private_leaves_every_response_and_the_badge(board: 
     post = board.post(JUN, title="secret")
     selection = {"causes": [f"comment:{board.comment(MINJI, post, 'secret')}"]}
     reading.set(boards={1: "everybody", 2: "staff"}, posts={post: 1})
-    board.ask(JUN, "put", f"follows/articles/{post}")
-    (line,) = board.ask(JUN, "post", "notifications/selection", selection)["items"]
+    board.call_api(JUN, "put", f"follows/articles/{post}")
+    (line,) = board.call_api(JUN, "post", "notifications/selection", selection)["items"]
     assert line["title"] == "secret" and badge(JUN) == 1
     reading.set(posts={post: 2})
     board.decide("move", "article", post)
     for path in ("notifications", "notifications/all", "follows", f"mutes/{post}"):
-        assert "secret" not in str(board.ask(JUN, "get", path))
-    assert board.ask(JUN, "post", "notifications/selection", selection)["items"] == []
+        assert "secret" not in str(board.call_api(JUN, "get", path))
+    assert board.call_api(JUN, "post", "notifications/selection", selection)["items"] == []
     assert client_of(JUN).put(f"/v1/notifications/{line['id']}/read").status_code == 404
     BadgeUpdater().run_once(set())
-    assert (board.told(JUN), board.unseen(JUN), badge(JUN)) == ([("decision", 1, False)], 1, 1)
+    assert (board.summary(JUN), board.unseen(JUN), badge(JUN)) == ([("decision", 1, False)], 1, 1)
     as_web("put", "staff", {"user_ids": ["2"], "reports": []})
     assert badge(JUN) == 2
 
 
-def test_a_mail_does_not_look_up_the_posts_of_other_notifications(board: Any, reading: Reading) -> None:
+def test_selection_for_a_mail_does_not_look_up_unrelated_posts(board: Any, reading: Reading) -> None:
     post = board.post(MINJI)
     board.comment(JUN, post)
     reading.set(boards={1: "everybody", 2: "staff"}, posts={post: 1})
-    assert board.ask(MINJI, "post", "notifications/selection", {"causes": ["comment:0"]})["items"] == []
+    assert board.call_api(MINJI, "post", "notifications/selection", {"causes": ["comment:0"]})["items"] == []
     assert "reading/articles" not in reading.asked
 
 
-def test_only_followers_who_may_read_are_told_and_in_doubt_they_wait(board: Any, reading: Reading) -> None:
+def test_fan_out_notifies_only_followers_who_may_read_and_waits_for_the_policy(board: Any, reading: Reading) -> None:
     reading.set(boards={1: "staff"})
     as_web("put", "staff", {"user_ids": ["1", "2"], "reports": []})
     for member in (JUN, CHULSU):
-        board.ask(member, "put", "follows/boards/1")
+        board.call_api(member, "put", "follows/boards/1")
     board.now = timezone.now()
     reading.set(posts={board.post(MINJI): 1})
     reading.is_down = True
     with pytest.raises(Unavailable):
-        take_turn()
+        run_fan_out()
     reading.is_down = False
     reading.set()
-    take_turn()
+    run_fan_out()
     assert list(Notification.objects.values_list("recipient_id", flat=True)) == [JUN]
 
 
@@ -183,8 +192,8 @@ COMMITTEE, LOUNGE = 1, 2
 
 
 def collect_mail() -> list[tuple[int, str]]:
-    """Return the recipient and the kind of cause of what web would mail now."""
-    take_turn()
+    """Run the fan-out, collect the mail queue as the web service does, and return each mail's recipient and kind of cause."""
+    run_fan_out()
     queued = as_web("get", "mail")["items"]
     as_web("post", "mail", {"ids": [item["id"] for item in queued]})
     return sorted((int(item["user_id"]), item["cause"].partition(":")[0]) for item in queued)
@@ -194,7 +203,7 @@ def prepare_for_staff(board: Any, reading: Reading, content: str = "본문") -> 
     """MINJI, who is staff, writes on the staff's board. JUN follows the members' board."""
     reading.set(boards={COMMITTEE: "staff", LOUNGE: "members"})
     as_web("put", "staff", {"user_ids": [str(MINJI)], "reports": []})
-    board.ask(JUN, "put", f"follows/boards/{LOUNGE}")
+    board.call_api(JUN, "put", f"follows/boards/{LOUNGE}")
     board.now = timezone.now()
     post: str = board.post(MINJI, content)
     reading.set(posts={post: COMMITTEE})
@@ -202,7 +211,7 @@ def prepare_for_staff(board: Any, reading: Reading, content: str = "본문") -> 
 
 
 def move(board: Any, reading: Reading, post: str, board_id: int) -> None:
-    """This process is not told that the policy has changed, as a worker is not."""
+    """Move a post without announcing the policy's new revision, which a worker does not hear of either."""
     reading.posts[int(post)] = board_id
     reading.revision += 1
     board.move_post(post, board_id)
@@ -217,10 +226,10 @@ def test_a_moved_post_reaches_followers_and_mentioned_members_once(
     if is_row_of_earlier_release:
         Text.objects.update(board_id=None)
     assert collect_mail() == []
-    board.ask(CHULSU, "post", "notifications/read", {})
+    board.call_api(CHULSU, "post", "notifications/read", {})
     move(board, reading, post, LOUNGE)
     assert collect_mail() == [(JUN, "article"), (CHULSU, "article")]
-    assert (board.told(JUN), board.told(CHULSU)) == ([("post", 1, False)], [("mention", 1, False)])
+    assert (board.summary(JUN), board.summary(CHULSU)) == ([("post", 1, False)], [("mention", 1, False)])
     for board_id in (COMMITTEE, LOUNGE):
         move(board, reading, post, board_id)
         assert collect_mail() == []
@@ -244,7 +253,7 @@ def test_a_mention_is_mailed_as_new_when_its_post_is_moved_a_week_later(board: A
 def test_a_notice_can_be_repeated_for_those_who_could_not_read_it(board: Any, reading: Reading, is_board_widened: bool) -> None:
     post, staff = prepare_for_staff(board, reading), client_of(MINJI, staff=True)
     as_web("put", "staff", {"user_ids": [str(MINJI), str(JUN)], "reports": []})
-    board.ask(JUN, "delete", f"follows/boards/{LOUNGE}")
+    board.call_api(JUN, "delete", f"follows/boards/{LOUNGE}")
     staff.put(f"/v1/notices/{post}")
     assert collect_mail() == [(JUN, "notice")] and staff.get(f"/v1/notices/{post}").json() == {"announced": True}
     if is_board_widened:
@@ -257,17 +266,17 @@ def test_a_notice_can_be_repeated_for_those_who_could_not_read_it(board: Any, re
     assert staff.put(f"/v1/notices/{post}").json() == {"announced": True} and collect_mail() == []
 
 
-def test_a_widened_board_and_an_edit_mail_no_old_posts(board: Any, reading: Reading) -> None:
+def test_opening_a_board_to_members_or_editing_a_post_mails_no_old_posts(board: Any, reading: Reading) -> None:
     post = prepare_for_staff(board, reading, "@철수")
-    board.ask(JUN, "put", f"follows/boards/{COMMITTEE}")
+    board.call_api(JUN, "put", f"follows/boards/{COMMITTEE}")
     assert collect_mail() == []
     reading.set(boards={COMMITTEE: "members"})
     board.edit_post(post, title="edited")
     board.deliver(board.republished(board.log))
-    assert collect_mail() == [] and (board.told(JUN), board.told(CHULSU)) == ([], [("mention", 1, False)])
+    assert collect_mail() == [] and (board.summary(JUN), board.summary(CHULSU)) == ([], [("mention", 1, False)])
 
 
-def test_staff_are_told_of_an_applicant_until_somebody_decides(board: Any) -> None:
+def test_staff_are_notified_of_an_applicant_until_somebody_decides(board: Any) -> None:
     state = {"user_ids": ["1"], "reports": [], "applicants": [{"id": "7", "created_at": timezone.now().isoformat()}]}
     for _ in range(2):
         as_web("put", "staff", state)
@@ -277,9 +286,11 @@ def test_staff_are_told_of_an_applicant_until_somebody_decides(board: Any) -> No
     assert badge(MINJI) == 0
 
 
-def test_a_mail_gets_each_comment_and_a_busy_post_displaces_no_other(board: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_ungrouped_selection_lists_each_comment_and_a_busy_post_displaces_no_other(
+    board: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("notification.api.MAIL_ENTRIES_MAX", 3)
     quiet, busy = board.post(MINJI), board.post(MINJI)
     causes = [f"comment:{board.comment(JUN, post)}" for post in (quiet, busy, busy, busy)]
-    found = board.ask(MINJI, "post", "notifications/selection", {"causes": causes, "folded": False})
+    found = board.call_api(MINJI, "post", "notifications/selection", {"causes": causes, "folded": False})
     assert ([item["cause"] for item in found["items"]], found["unread"]) == (causes[:3], 4)

@@ -1,4 +1,4 @@
-"""Which words of a text name somebody."""
+"""Parsing of `@name` mentions (`board_rules.mentions`): Korean suffixes, other scripts, and text that only looks like one."""
 
 import unicodedata
 
@@ -49,11 +49,11 @@ def test_a_latin_name_is_found_in_any_case_and_width(text: str) -> None:
         *("~~~\n@민지\n~~~", "> ```\n> @민지\n> ```", "- ```\n  @민지\n  ```", "코드:\n\n    @jun\n    class A {}"),
     ],
 )
-def test_other_words_code_and_addresses_name_nobody(text: str) -> None:
+def test_similar_words_code_and_addresses_mention_nobody(text: str) -> None:
     assert named(text) == []
 
 
-def test_the_longest_name_is_meant() -> None:
+def test_longest_matching_name_wins() -> None:
     assert named("@민지님 @민지야 @jun_h님 @kafka짱은", PEOPLE) == ["민지님", "민지", "jun_h", "kafka짱"]
 
 
@@ -62,12 +62,12 @@ def test_names_may_follow_each_other_without_a_space() -> None:
 
 
 @pytest.mark.full
-def test_the_words_of_a_text_are_bounded() -> None:
+def test_number_of_examined_mentions_is_limited() -> None:
     words = words_in(" ".join(f"@same @word{number}" for number in range(1000)) + "@" + "가" * 60_000)
     assert len(words) == len(set(words)) == WORDS_MAX
 
 
-def test_any_title_may_follow_a_name_but_no_single_syllable() -> None:
+def test_honorific_may_follow_a_name_but_a_single_other_syllable_may_not() -> None:
     for ending in (
         "회장님",
         "총무님께",
@@ -85,18 +85,18 @@ def test_any_title_may_follow_a_name_but_no_single_syllable() -> None:
     assert named("@민지수님 @민지수는 @민지수회장님") == []
 
 
-def test_names_with_spaces_accents_and_punctuation() -> None:
+def test_names_with_spaces_accents_and_punctuation_are_found() -> None:
     people = ["john smith", "john", "josé", "j.kim", "o'brien", "홍길동(총무)", "홍길동"]
     text = "@John Smith님, @John Smithers @JOSÉ. (@j.kim) @O’Brien's @홍길동(총무)께 @홍길동 @Joséphine"
     assert named(text, set(people)) == people
 
 
-def test_a_quoted_mention_names_nobody() -> None:
+def test_mention_in_a_quotation_is_ignored() -> None:
     assert named("> @민지\n>> @jun\n- > @jun_h\n\n@철수 a > b") == ["철수"]
     assert named("> @민지\n@jun\n\n>> @철수") == ["jun", "철수"]
 
 
-def test_a_verb_ending_is_no_title() -> None:
+def test_noun_with_a_verb_ending_is_not_a_mention() -> None:
     assert named("@사랑합니다 @사랑해요 @사랑했어 @사랑하는 @사랑스러운", {"사랑"}) == []
     for ending in ("하고", "한테", "해설위원님"):
         assert named(f"@사랑{ending}", {"사랑"}) == ["사랑"]
@@ -113,7 +113,7 @@ def test_a_verb_ending_is_no_title() -> None:
         ("@junㅋㅋ @jun²", ["jun"]),
     ],
 )
-def test_where_a_name_ends_in_other_scripts(text: str, meant: list[str]) -> None:
+def test_end_of_a_name_is_recognized_in_other_scripts(text: str, meant: list[str]) -> None:
     members = {"иван", "ольга", "王伟", "さくら", "jun", "रम", "علی", "สมชาย"}
     found = [name for word in words_in(text) for name in names_in(word) if name in members]
     assert sorted(set(found)) == sorted(set(meant))

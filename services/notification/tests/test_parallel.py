@@ -1,4 +1,4 @@
-"""Two workers on PostgreSQL wait for each other only where their events meet, and share one state."""
+"""Two workers on PostgreSQL block each other only for related events, and the service's lag state covers all workers."""
 
 from typing import Any
 
@@ -9,7 +9,7 @@ from overlapping import has_to_wait
 pytestmark = [pytest.mark.full, pytest.mark.parametrize("database", ["postgresql"], indirect=True)]
 
 
-def test_events_that_need_each_other_notify_once_and_others_do_not_wait(board: Any) -> None:
+def test_related_events_are_serialized_and_notify_once_while_unrelated_ones_do_not_wait(board: Any) -> None:
     def overlap_last_two() -> bool:
         return has_to_wait(lambda: board.deliver(board.log[-2:-1]), lambda: board.deliver(board.log[-1:]))
 
@@ -24,7 +24,9 @@ def test_events_that_need_each_other_notify_once_and_others_do_not_wait(board: A
     board.join(4, "영희")
     board.post(2, "@영희")
     assert overlap_last_two()
-    assert [board.told(one) for one in (1, 3, 4)] == [[(kind, 1, False)] for kind in ("comment", "decision", "mention")]
+    assert [board.summary(member_id) for member_id in (1, 3, 4)] == [
+        [(kind, 1, False)] for kind in ("comment", "decision", "mention")
+    ]
 
 
 def test_the_service_is_delayed_while_any_worker_with_partitions_is_behind(board: Any) -> None:

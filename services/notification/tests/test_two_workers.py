@@ -1,4 +1,4 @@
-"""Two worker processes share the partitions, on PostgreSQL."""
+"""Two real worker processes share the Kafka partitions on PostgreSQL, without duplicates or deadlocks."""
 
 from pathlib import Path
 from typing import Any
@@ -21,7 +21,9 @@ POSTS = 200
 
 @pytest.mark.soak
 @pytest.mark.parametrize("database", ["postgresql"], indirect=True)
-def test_each_notification_is_made_once(board: Any, settings: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_two_workers_create_each_notification_exactly_once(
+    board: Any, settings: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
     board.is_held, expected = True, []
     for member in range(100, 100 + POSTS):
         board.join(member, f"member{member}")
@@ -37,13 +39,15 @@ def test_each_notification_is_made_once(board: Any, settings: Any, monkeypatch: 
 
         def both_have_partitions() -> bool:
             group = admin.describe_consumer_groups(["notification"])["notification"].result()
-            return sum(bool(one.assignment.topic_partitions) for one in group.members) == 2
+            return sum(bool(consumer.assignment.topic_partitions) for consumer in group.members) == 2
 
         with ServiceProcess(MANAGE, "worker", logs[0]), ServiceProcess(MANAGE, "worker", logs[1]):
             wait_until(both_have_partitions, "both workers to have partitions")
             for event in board.log:
                 producer.produce(CATALOG[event.type].topic, encode(event), event.subject, headers={"content-type": CONTENT_TYPE})
                 assert producer.flush(60) == 0
-            wait_until(lambda: sum(one.next for one in ConsumedPosition.objects.all()) == len(board.log), "the end of the log")
+            wait_until(
+                lambda: sum(position.next for position in ConsumedPosition.objects.all()) == len(board.log), "the end of the log"
+            )
     assert sorted(Notification.objects.values_list("recipient_id", "cause")) == sorted(expected)
     assert not [path for path in logs if "deadlock" in path.read_text() or "has failed" in path.read_text()]

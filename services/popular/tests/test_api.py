@@ -1,4 +1,4 @@
-"""GET /v1/popular over Django's test client."""
+"""GET /v1/popular, which returns a day's highest-ranked articles, through Django's test client."""
 
 from datetime import date, datetime
 from zoneinfo import ZoneInfo
@@ -23,16 +23,16 @@ def liked(number: int, at: str) -> History:
     return history
 
 
-def test_the_list_of_a_day(web: Client, feed) -> None:
+def test_response_has_the_ranked_articles_of_the_requested_day(web: Client, feed) -> None:
     feed.deliver(*liked(9007199254740993, "2026-03-01T12:00:00").events, *liked(100, "2026-03-02T12:00:00").events)
-    answer = web.get("/v1/popular?date=2026-03-01")
-    assert answer.status_code == 200
-    assert answer.json() == {
+    response = web.get("/v1/popular?date=2026-03-01")
+    assert response.status_code == 200
+    assert response.json() == {
         "date": "2026-03-01",
         "items": [
             {
                 "rank": 1,
-                # A text: JavaScript's numbers end before it.
+                # The id is a string, because it is too large for a JavaScript number.
                 "article_id": "9007199254740993",
                 "board_id": "1",
                 "title": "글 9007199254740993",
@@ -46,11 +46,11 @@ def test_the_list_of_a_day(web: Client, feed) -> None:
     }
 
 
-def test_without_a_date_it_is_todays(web: Client, feed) -> None:
+def test_date_defaults_to_today(web: Client, feed) -> None:
     feed.deliver(*liked(100, "2026-03-03T00:00:00").events)
-    answer = web.get("/v1/popular").json()
-    assert answer["date"] == "2026-03-03"
-    assert [item["article_id"] for item in answer["items"]] == ["100"]
+    response = web.get("/v1/popular").json()
+    assert response["date"] == "2026-03-03"
+    assert [item["article_id"] for item in response["items"]] == ["100"]
 
 
 def test_a_day_without_points_is_empty(web: Client) -> None:
@@ -58,29 +58,29 @@ def test_a_day_without_points_is_empty(web: Client) -> None:
 
 
 @pytest.mark.parametrize("text", ["tomorrow", "", "2026-13-01", "2026-3-1"])
-def test_what_is_no_day_is_a_problem_that_names_the_field(web: Client, text: str) -> None:
-    answer = web.get("/v1/popular", {"date": text})
-    assert answer.status_code == 400
-    assert answer["Content-Type"] == "application/problem+json"
-    assert [error["field"] for error in answer.json()["errors"]] == ["date"]
+def test_invalid_date_gets_a_400_that_names_the_field(web: Client, text: str) -> None:
+    response = web.get("/v1/popular", {"date": text})
+    assert response.status_code == 400
+    assert response["Content-Type"] == "application/problem+json"
+    assert [error["field"] for error in response.json()["errors"]] == ["date"]
 
 
 @pytest.mark.parametrize("text", ["2026-03-04", "2026-02-24"])
-def test_another_day_has_no_list(web: Client, text: str) -> None:
-    answer = web.get("/v1/popular", {"date": text})
-    assert (answer.status_code, answer["Content-Type"]) == (404, "application/problem+json")
+def test_date_outside_the_last_seven_days_gets_a_404(web: Client, text: str) -> None:
+    response = web.get("/v1/popular", {"date": text})
+    assert (response.status_code, response["Content-Type"]) == (404, "application/problem+json")
 
 
-def test_without_valkey_it_is_503_with_retry_after(web: Client, settings) -> None:
+def test_valkey_outage_gets_a_503_with_retry_after(web: Client, settings) -> None:
     settings.VALKEY_URL = "redis://127.0.0.1:1/0"
     selectors._store.cache_clear()
-    answer = web.get("/v1/popular")
-    assert answer.status_code == 503
-    assert answer["Content-Type"] == "application/problem+json"
-    assert int(answer["Retry-After"]) >= 1
+    response = web.get("/v1/popular")
+    assert response.status_code == 503
+    assert response["Content-Type"] == "application/problem+json"
+    assert int(response["Retry-After"]) >= 1
 
 
-def test_the_api_describes_itself(web: Client) -> None:
+def test_openapi_document_has_every_path(web: Client) -> None:
     paths = yaml.safe_load(web.get("/v1/openapi").content)["paths"]
     assert set(paths) == {"/v1/popular", "/v1/comparison", "/v1/replays"}
     assert [parameter["name"] for parameter in paths["/v1/popular"]["get"]["parameters"]] == ["date"]

@@ -1,4 +1,4 @@
-"""Events become documents and places in Valkey, each in one transaction with its position."""
+"""Applying an event updates the article's document, its sorted-set indexes and the consumer's offset in a real Valkey."""
 
 from datetime import datetime
 
@@ -13,7 +13,7 @@ from servicekit.consuming.projecting import configured_projection
 from servicekit.consuming.runner import make_consumer
 
 
-def test_an_event_makes_a_document_and_a_place(client, feed, store) -> None:
+def test_event_updates_the_document_the_index_and_the_offset(client, feed, store) -> None:
     history = History("100")
     feed.deliver(history.create(), history.like(), history.comment())
     found = contents(client, f"popular:{SHAPE}.1")
@@ -34,7 +34,7 @@ def test_a_comment_that_comes_before_its_article_counts_once_it_is_known(client,
     assert ranked(store, "day:2026-03-01") == ["100"]
 
 
-def test_the_zone_is_a_setting(feed, store, settings) -> None:
+def test_board_zone_setting_decides_an_articles_day(feed, store, settings) -> None:
     history = History("100")
     history.create(datetime.fromisoformat("2026-03-01T23:30:00+00:00"))
     history.like()
@@ -47,7 +47,7 @@ def test_the_zone_is_a_setting(feed, store, settings) -> None:
 @pytest.mark.full
 @hypothesis_settings(max_examples=25, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(data=st.data())
-def test_any_order_and_repetition_gives_the_same_bytes(client, store, data: st.DataObject) -> None:
+def test_any_event_order_and_duplicates_store_identical_data(client, store, data: st.DataObject) -> None:
     written = []
     history = data.draw(histories(views=True))
     for events in (history.events, data.draw(deliveries(history))):
@@ -58,7 +58,7 @@ def test_any_order_and_repetition_gives_the_same_bytes(client, store, data: st.D
     assert written[0] == written[1]
 
 
-def test_an_event_without_effect_takes_its_step(client, feed, store) -> None:
+def test_outdated_event_changes_nothing_but_advances_the_offset(client, feed, store) -> None:
     history = History("100")
     feed.deliver(history.create(), history.update())
     before = contents(client, f"popular:{SHAPE}.1")[":document:article:100"]
@@ -67,6 +67,6 @@ def test_an_event_without_effect_takes_its_step(client, feed, store) -> None:
     assert (after[":document:article:100"], after[":position:article-topic:0"]) == (before, "3")
 
 
-def test_the_consumer_has_the_services_group() -> None:
+def test_consumer_uses_the_services_group_and_topics() -> None:
     assert make_consumer().name == "consumer of popular"
     assert configured_projection().topics == ["article-topic", "comment-topic"]

@@ -1,4 +1,4 @@
-"""A full Valkey loses the articles of past days, and keeps those that are shown."""
+"""When Valkey is full, the evictor removes the articles of days that are no longer shown, and keeps the others."""
 
 from datetime import timedelta
 
@@ -9,7 +9,9 @@ from reading_suite import Feed, ranked
 from redis import Redis
 
 
-def test_past_days_leave_a_full_valkey(client: Redis, store, feed: Feed, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_articles_of_past_days_are_evicted_from_a_full_valkey(
+    client: Redis, store, feed: Feed, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(eviction, "today", BEGIN.date)
     old, new, long_ago = History("100"), History("101"), BEGIN - timedelta(days=30)
     feed.deliver(old.create(long_ago), old.like(), new.create(), new.like(), History("99").like())

@@ -1,4 +1,7 @@
-"""When a process asks for the reading policy, what it caches, and how it is told of a change (ADR 0099)."""
+"""The lease: each process's short-lived cache of the policy of who may read which board (`board_rules.reading`, ADR 0099).
+
+The fixture `reading` fakes the article service, which owns the policy and announces each change in Valkey. The clock is fake.
+"""
 
 import threading
 from collections.abc import Iterator
@@ -56,7 +59,7 @@ def test_a_slow_response_does_not_extend_the_lease(
 
 
 @pytest.mark.parametrize(("now", "is_announced", "waits"), [(2, False, False), (6, False, True), (0, True, True)])
-def test_readers_wait_for_another_threads_renewal_only_if_their_lease_is_of_no_use(
+def test_readers_wait_for_another_threads_renewal_only_if_their_lease_is_unusable(
     reading: Reading, clock: SimpleNamespace, monkeypatch: pytest.MonkeyPatch, now: int, is_announced: bool, waits: bool
 ) -> None:
     lease.scope(STAFF)
@@ -74,7 +77,7 @@ def test_readers_wait_for_another_threads_renewal_only_if_their_lease_is_of_no_u
     ("site", "now", "announced", "is_optional"),
     [(EVERYBODY, 2, None, True), (EVERYBODY, 6, None, False), (EVERYBODY, 6, EVERYBODY, True), (MEMBERS, 2, EVERYBODY, False)],
 )
-def test_only_a_process_that_can_do_without_the_response_waits_less_for_it(
+def test_short_timeout_is_used_only_while_the_site_is_known_to_be_public(
     clock: SimpleNamespace, monkeypatch: pytest.MonkeyPatch, site: str, now: int, announced: str | None, is_optional: bool
 ) -> None:
     monkeypatch.setenv("READING_CHECKS", "strict")
@@ -93,7 +96,7 @@ def test_only_a_process_that_can_do_without_the_response_waits_less_for_it(
 @pytest.mark.parametrize(
     ("variable", "announced", "is_read"), [("", None, True), ("", MEMBERS, False), ("Members", EVERYBODY, False)]
 )
-def test_an_article_service_without_the_route_means_a_public_board_unless_something_says_otherwise(
+def test_missing_policy_route_means_public_unless_the_variable_or_valkey_says_private(
     reading: Reading, monkeypatch: pytest.MonkeyPatch, variable: str, announced: str | None, is_read: bool
 ) -> None:
     monkeypatch.setattr(leases, "_ask", Mock(return_value=None))
@@ -179,14 +182,14 @@ def test_one_thread_at_a_time_repeats_the_announcement(monkeypatch: pytest.Monke
     assert calls == [("a", True, True), ("c", True, True)]
 
 
-def test_a_private_policy_is_announced_also_while_something_closes(client: Redis) -> None:
+def test_private_policy_is_announced_even_while_the_closing_key_exists(client: Redis) -> None:
     assert announce_closing()
     assert 0 < client.ttl(CLOSING_KEY) <= 30
     announce(Policy(MEMBERS, revision="7"), may_be_outdated=True)
     assert client.get(KEY) == "private 7"
 
 
-def test_behind_sentinel_the_announcement_never_counts(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_public_announcement_is_never_trusted_behind_sentinel(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(announcements, "_client", lambda url: Mock(**{"eval.return_value": (b"public 7", 1)}))
     assert says_public() is True
     monkeypatch.setattr(announcements, "valkey_url", lambda: announcements.SENTINEL_SCHEMES[0])

@@ -1,4 +1,7 @@
-"""The popular list with private boards, and the lease on the reading policy in outages."""
+"""The popular list with private boards, and how the cached reading policy (the lease) behaves in outages.
+
+`reading` fakes the article service, which announces changes in Valkey. `statuses` returns those of a guest, a member and staff.
+"""
 
 import time
 from datetime import date
@@ -29,7 +32,7 @@ OPEN, MEMBERS_ONLY, IN_DOUBT = [200, 200, 200], [401, 200, 200], [503, 503, 200]
 
 
 def statuses() -> list[int]:
-    return [one.get("/v1/popular").status_code for one in (Client(), client_of(7), client_of(9, staff=True))]
+    return [client.get("/v1/popular").status_code for client in (Client(), client_of(7), client_of(9, staff=True))]
 
 
 @pytest.fixture
@@ -40,17 +43,19 @@ def clock(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
 
 
 @pytest.mark.full
-def test_the_list_is_filled_up_with_what_the_reader_may_read(reading: Reading, feed: Feed) -> None:
+def test_private_posts_are_replaced_by_the_next_readable_ones(reading: Reading, feed: Feed) -> None:
     posts = {number: "1" if number < 13 else "2" for number in range(1, 40)}
     for number, board_id in posts.items():
         post = History(str(number), board_id)
         feed.deliver(post.create(), post.like())
     reading.set(boards={1: EVERYBODY, 2: MEMBERS}, posts=posts | {12: "2"})
     found = selectors.popular_list(date(2026, 3, 1), lease.scope(EVERYBODY))
-    assert [(one["rank"], int(one["article_id"])) for one in found] == [(rank, 12 - rank) for rank in range(1, 11)]
+    assert [(item["rank"], int(item["article_id"])) for item in found] == [(rank, 12 - rank) for rank in range(1, 11)]
 
 
-def test_the_lease_ends_without_any_announcement(reading: Reading, clock: SimpleNamespace) -> None:
+def test_policy_change_applies_when_the_lease_expires_even_without_an_announcement(
+    reading: Reading, clock: SimpleNamespace
+) -> None:
     assert statuses() == OPEN
     reading.site = MEMBERS
     clock.now += RENEW_SECONDS
@@ -66,7 +71,7 @@ def test_the_lease_ends_without_any_announcement(reading: Reading, clock: Simple
 
 @pytest.mark.parametrize("was_public", [True, False])
 @pytest.mark.parametrize(("announced", "expected"), [(EVERYBODY, OPEN), (MEMBERS, IN_DOUBT), (None, IN_DOUBT)])
-def test_without_the_article_service_only_a_board_that_valkey_calls_public_is_read(
+def test_while_the_article_service_is_down_only_a_site_announced_as_public_is_readable(
     reading: Reading, clock: SimpleNamespace, client: Redis, was_public: bool, announced: str | None, expected: list[int]
 ) -> None:
     if was_public:
@@ -82,7 +87,9 @@ def test_without_the_article_service_only_a_board_that_valkey_calls_public_is_re
     assert statuses() == IN_DOUBT
 
 
-def test_a_public_lease_ends_in_a_process_that_reaches_nobody(reading: Reading, clock: SimpleNamespace, settings: Any) -> None:
+def test_public_lease_expires_when_both_valkey_and_the_article_service_are_down(
+    reading: Reading, clock: SimpleNamespace, settings: Any
+) -> None:
     settings.VALKEY_URL = f"redis://127.0.0.1:{free_ports(1)[0]}"
     for _ in range(3):
         assert lease.scope(EVERYBODY).sees_all
@@ -97,7 +104,7 @@ def test_a_public_lease_ends_in_a_process_that_reaches_nobody(reading: Reading, 
 
 
 @pytest.mark.full
-def test_an_announcement_does_not_count_after_valkey_has_loaded_it_from_a_file(settings: Any, tmp_path: Path) -> None:
+def test_public_announcement_is_not_trusted_after_a_valkey_restart(settings: Any, tmp_path: Path) -> None:
     with valkey(tmp_path) as server:
         settings.VALKEY_URL = server.url
         announce(Policy())
@@ -112,7 +119,9 @@ def test_an_announcement_does_not_count_after_valkey_has_loaded_it_from_a_file(s
 
 
 @pytest.mark.full
-def test_neither_side_of_a_failover_can_call_a_board_public(settings: Any, tmp_path_factory: pytest.TempPathFactory) -> None:
+def test_public_announcement_is_not_trusted_on_either_side_of_a_failover(
+    settings: Any, tmp_path_factory: pytest.TempPathFactory
+) -> None:
     with (
         valkey(tmp_path_factory.mktemp("first")) as first,
         valkey(tmp_path_factory.mktemp("second")) as second,
@@ -146,7 +155,7 @@ def test_without_the_list_of_revoked_tokens_only_a_new_token_reads_anything_priv
     assert member.get("/v1/popular").status_code == 200
 
 
-def test_a_service_that_runs_alone_is_public_until_it_hears_otherwise(
+def test_without_reading_checks_the_site_is_public_until_something_private_is_announced(
     reading: Reading, clock: SimpleNamespace, client: Redis, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv("READING_CHECKS")
@@ -157,7 +166,7 @@ def test_a_service_that_runs_alone_is_public_until_it_hears_otherwise(
     assert statuses() == IN_DOUBT
 
 
-def test_a_renewal_before_the_commit_does_not_take_the_announcement_back(client: Redis) -> None:
+def test_outdated_public_announcement_does_not_overwrite_a_closing_one(client: Redis) -> None:
     assert announce_closing()
     announce(Policy(), may_be_outdated=True)
     assert says_public() is False
@@ -165,7 +174,7 @@ def test_a_renewal_before_the_commit_does_not_take_the_announcement_back(client:
     assert says_public() is True
 
 
-def test_a_full_valkey_still_takes_the_announcement_and_the_key(client: Redis) -> None:
+def test_full_valkey_still_stores_the_announcement_and_the_service_key(client: Redis) -> None:
     before = client.config_get("maxmemory")["maxmemory"]
     client.config_set("maxmemory", 1)
     try:
@@ -203,7 +212,7 @@ def test_a_site_for_members_keeps_its_probes_open_and_its_lists_out_of_shared_ca
         assert response["Cache-Control"] == "private, no-cache"
 
 
-def test_another_service_is_asked_with_the_readers_own_rights(reading: Reading) -> None:
+def test_credentials_of_passes_on_the_readers_own_token_or_service_key(reading: Reading) -> None:
     member = bearer(7)
     requests = [RequestFactory().get("/", headers=sent) for sent in ({}, member, service_key.headers())]
     assert [credentials_of(request) for request in requests] == [None, member["Authorization"], service_key.AS_SERVICE]

@@ -1,4 +1,4 @@
-"""The web process and the worker as they are started for real."""
+"""Tests of the web and worker processes as real subprocesses, started by manage.py."""
 
 import subprocess
 import sys
@@ -18,7 +18,7 @@ pytestmark = pytest.mark.full
 MANAGE = Path(__file__).resolve().parents[1] / "manage.py"
 
 
-def test_the_worker_takes_events_and_ends_cleanly(
+def test_worker_applies_events_and_shuts_down_cleanly(
     client, store, bootstrap_servers: str, publish, valkey_server, tmp_path, settings
 ) -> None:
     history = History("200")
@@ -35,10 +35,10 @@ def test_the_worker_takes_events_and_ends_cleanly(
     assert worker.process is None
 
 
-def test_ended_in_the_middle_of_its_work_it_commits_and_leaves_the_group(
+def test_worker_commits_its_offsets_and_leaves_the_group_on_sigterm(
     client, store, bootstrap_servers: str, publish, valkey_server, tmp_path
 ) -> None:
-    """SIGTERM: the status is 0, the group is empty at once, and Kafka knows of every effect."""
+    """After SIGTERM the exit status is 0, the group is empty at once, and the committed offsets equal the stored ones."""
     histories = [History(str(300 + number)) for number in range(40)]
     publish(*(history.create() for history in histories))
     publish(*(history.comment() for _ in range(20) for history in histories))
@@ -48,12 +48,12 @@ def test_ended_in_the_middle_of_its_work_it_commits_and_leaves_the_group(
         assert worker.stop() == 0
     admin = AdminClient({"bootstrap.servers": bootstrap_servers})
     assert admin.describe_consumer_groups(["popular"])["popular"].result(30).members == []
-    answer = admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions("popular")])["popular"].result(30)
-    committed = {(p.topic, p.partition): p.offset for p in answer.topic_partitions or []}
+    response = admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions("popular")])["popular"].result(30)
+    committed = {(p.topic, p.partition): p.offset for p in response.topic_partitions or []}
     assert committed == store.positions(configured_projection().partitions)
 
 
-def test_without_valkey_both_say_that_they_are_not_ready(tmp_path) -> None:
+def test_both_processes_report_not_ready_without_valkey(tmp_path) -> None:
     environment = {"VALKEY_URL": "redis://127.0.0.1:1/0"}
     with (
         ServiceProcess(MANAGE, "worker", tmp_path / "worker", **environment) as worker,
@@ -65,7 +65,7 @@ def test_without_valkey_both_say_that_they_are_not_ready(tmp_path) -> None:
             assert requests.get(f"{process.url}/livez", timeout=30).ok
 
 
-def test_a_zone_that_does_not_exist_is_refused_by_name(monkeypatch) -> None:
+def test_unknown_time_zone_exits_with_a_message_that_names_the_variable(monkeypatch) -> None:
     monkeypatch.setenv("BOARD_ZONE", "Mars/Olympus")
     done = subprocess.run(
         [sys.executable, str(MANAGE), "web", "--port", "1"], capture_output=True, text=True, timeout=60, check=False

@@ -1,4 +1,4 @@
-"""What events make of an article's document: the same in whatever order and however often they come."""
+"""The pure functions that turn events into an article's document and its score. `History` builds one article's events."""
 
 import random
 from datetime import datetime
@@ -29,21 +29,21 @@ def seoul(day: int, clock: str) -> datetime:
 
 
 @given(st.data())
-def test_order_between_topics_and_repetition_do_not_matter(data: st.DataObject) -> None:
+def test_document_does_not_depend_on_the_order_between_topics_or_on_duplicates(data: st.DataObject) -> None:
     history = data.draw(histories(views=True))
     assert document(data.draw(deliveries(history))) == document(history.events)
 
 
 @given(histories(views=True), st.randoms(use_true_random=False))
 @pytest.mark.full
-def test_not_even_order_within_a_topic_matters(history: History, rng: random.Random) -> None:
+def test_document_does_not_depend_on_the_order_within_a_topic(history: History, rng: random.Random) -> None:
     shuffled = history.events * 2
     rng.shuffle(shuffled)
     assert document(shuffled) == document(history.events)
 
 
 @given(histories(views=True))
-def test_the_place_follows_from_the_document_alone(history: History) -> None:
+def test_score_is_computed_from_the_last_counts_of_the_day_of_creation(history: History) -> None:
     """The score is that of the last counts of the day of creation."""
     day = history.created_at.astimezone(SEOUL).date()
     same_day = [event for event in history.events if event.time.astimezone(SEOUL).date() == day]
@@ -59,7 +59,7 @@ def test_the_place_follows_from_the_document_alone(history: History) -> None:
 @pytest.mark.parametrize(
     ("likes", "comments", "views", "points"), [(0, 0, 0, 0), (1, 0, 0, 3), (0, 1, 0, 2), (0, 0, 1, 1), (4, 3, 7, 25)]
 )
-def test_points(likes: int, comments: int, views: int, points: int) -> None:
+def test_like_scores_three_points_a_comment_two_and_a_view_one(likes: int, comments: int, views: int, points: int) -> None:
     history = History("100")
     history.create()
     for _ in range(likes):
@@ -77,7 +77,7 @@ def test_points(likes: int, comments: int, views: int, points: int) -> None:
 )
 @pytest.mark.parametrize("early", [True, False])
 def test_a_day_ends_at_midnight_in_its_zone(at: datetime, counts: bool, early: bool) -> None:
-    """Whether the event is heard of before the article or after it."""
+    """It makes no difference whether the event arrives before or after that of the article."""
     history = History(id_of(seoul(1, "09:00:00")))
     history.create(seoul(1, "09:00:00"))
     history.like(at)
@@ -87,8 +87,8 @@ def test_a_day_ends_at_midnight_in_its_zone(at: datetime, counts: bool, early: b
     assert projection.score(document(events)) == (6 if counts else 0)
 
 
-def test_what_happened_later_leaves_no_trace() -> None:
-    """Whatever came first, the documents are the same."""
+def test_events_after_the_day_of_creation_are_not_stored() -> None:
+    """The documents are equal whichever event arrives first."""
     history = History("100")
     history.create(seoul(1, "09:00:00"))
     history.comment(seoul(3, "09:00:00"))
@@ -105,7 +105,7 @@ def test_what_happened_later_leaves_no_trace() -> None:
         ("Asia/Seoul", "2026-03-08T00:30:00+09:00", "2026-03-08T14:59:59+00:00", "2026-03-08T15:00:00+00:00"),
     ],
 )
-def test_days_are_those_of_the_zone(zone: str, created: str, same_day: str, next_day: str) -> None:
+def test_days_follow_the_time_zone_across_daylight_saving_changes(zone: str, created: str, same_day: str, next_day: str) -> None:
     history = History("100")
     history.create(datetime.fromisoformat(created))
     history.like(datetime.fromisoformat(same_day))
@@ -116,7 +116,7 @@ def test_days_are_those_of_the_zone(zone: str, created: str, same_day: str, next
 
 
 @pytest.mark.parametrize("at", [seoul(1, "23:00:00"), seoul(5, "09:00:00")])
-def test_a_deleted_article_leaves_its_list_whenever_that_was(at: datetime) -> None:
+def test_deleted_article_leaves_its_ranking_even_on_a_later_day(at: datetime) -> None:
     history = History("100")
     history.create(seoul(1, "09:00:00"))
     history.like(seoul(1, "10:00:00"))
@@ -136,14 +136,14 @@ def test_a_hidden_article_leaves_its_list_until_it_is_shown_again() -> None:
     assert projection.change(document(history.events)).places == {"day:2026-03-01": 3}
 
 
-def test_reading_an_old_article_does_not_bring_it_back() -> None:
-    """It was removed eight days after its own; its readers are none of its day."""
+def test_view_of_a_pruned_article_does_not_recreate_its_document() -> None:
+    """Its document was pruned after eight days, and later views do not count for its day."""
     history = History(id_of(seoul(1, "09:00:00")))
     history.create(seoul(1, "09:00:00"))
     assert document([history.view(seoul(9, "10:00:00"))]) == {}
 
 
-def test_what_is_not_known_yet_has_no_place() -> None:
+def test_article_with_only_counts_is_not_ranked() -> None:
     history = History("100")
     history.create()
     event = history.comment()
@@ -161,8 +161,8 @@ def test_an_article_that_is_restored_on_another_board_has_its_points_again() -> 
     assert (projection.change(found).places, found["content"]["board_id"]) == ({"day:2026-03-01": 3}, "2")
 
 
-def test_another_handler_is_another_shape() -> None:
-    """Its events were skipped until now, so the projection has to be built anew: raise SHAPE with every change here."""
+def test_changing_the_handled_event_types_requires_a_new_shape() -> None:
+    """Events of a newly handled type were skipped so far, so the projection must be rebuilt. Raising SHAPE does that."""
     assert projection.SHAPE == 5
     assert sorted(projection.handlers(SEOUL)) == [
         "article.created",

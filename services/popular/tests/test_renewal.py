@@ -1,4 +1,4 @@
-"""A projection as the release before shapes wrote it is read until it has been built anew."""
+"""After an upgrade, Valkey data in the oldest format (from before format versions) is served until the worker has rebuilt it."""
 
 from datetime import date
 
@@ -15,7 +15,7 @@ OLD = (
 )
 
 
-def test_it_is_read_and_built_anew(client: Redis, store, settings, bootstrap_servers: str, publish) -> None:
+def test_old_format_is_served_until_it_is_rebuilt(client: Redis, store, settings, bootstrap_servers: str, publish) -> None:
     settings.KAFKA_BOOTSTRAP_SERVERS = bootstrap_servers
     client.mset({"popular:1:document:100": OLD, "popular:1:last-event-ms": "1772334060000"})
     client.zadd("popular:1:index:day:2026-03-01", {"0000000000000000100": 5})

@@ -1,4 +1,4 @@
-"""The list of a day: ten are cut on reading, all are kept."""
+"""Reading a day's ten best articles from a real Valkey. `History` builds an article's events, and `feed` applies them."""
 
 from datetime import UTC, date, datetime, timedelta
 from zoneinfo import ZoneInfo
@@ -19,7 +19,7 @@ def seoul(day: int, clock: str) -> datetime:
 
 
 def article(number: int, likes: int, day: int = 1) -> History:
-    """Number `number`, created at nine, liked at noon."""
+    """Return the history of an article that is created at nine and liked at noon."""
     history = History(str(number))
     history.create(seoul(day, "09:00:00"), title=f"글 {number}")
     for user in range(likes):
@@ -31,7 +31,7 @@ def ranked(day: date = DAY) -> list[str]:
     return [item["article_id"] for item in selectors.popular_list(day)]
 
 
-def test_an_item_says_what_its_points_are_made_of(feed) -> None:
+def test_item_has_the_score_and_the_counts_behind_it(feed) -> None:
     history = article(100, 2)
     history.comment(seoul(1, "13:00:00"))
     history.view(seoul(1, "13:00:00"))
@@ -51,14 +51,14 @@ def test_an_item_says_what_its_points_are_made_of(feed) -> None:
     ]
 
 
-def test_the_best_come_first_and_of_equals_the_newer(feed) -> None:
+def test_highest_score_comes_first_and_ties_go_to_the_newer_article(feed) -> None:
     for history in (article(100, 1), article(101, 3), article(9, 1), article(102, 0)):
         feed.deliver(*history.events)
     assert ranked() == ["101", "100", "9"]
 
 
-def test_ten_are_shown_and_when_number_10_loses_a_like_number_11_moves_up(feed) -> None:
-    """Number 11 was kept: at 23:59:59 it still matters, at 00:00:00 the list stands still."""
+def test_unlike_after_midnight_does_not_change_the_top_ten(feed) -> None:
+    """Number 11 has one point less than number 10, so the unlike would swap them if it counted."""
     articles = {number: article(number, 20 - number) for number in range(1, 13)}
     articles[11].comment(seoul(1, "13:00:00"))  # 27 + 2 points: one less than number 10 has
     for history in articles.values():
@@ -90,21 +90,21 @@ def test_an_article_belongs_to_the_day_it_was_created_on(feed) -> None:
 
 
 def test_a_late_comment_event_of_the_day_still_counts(feed) -> None:
-    """By its own time: it lay in a queue over midnight, or over a week."""
+    """The event's own time counts, even if it was delayed past midnight or for a week."""
     history = article(100, 1)
     late = history.comment(seoul(1, "23:59:59"))
     feed.deliver(*history.article_events, article(101, 1, day=8).create(), late)
     assert [(item["article_id"], item["score"]) for item in selectors.popular_list(DAY)] == [("100", 5)]
 
 
-def test_an_edited_title_is_shown_also_later(feed) -> None:
+def test_title_edited_on_a_later_day_is_shown(feed) -> None:
     history = article(100, 1)
     history.update(seoul(4, "09:00:00"), title="새 제목")
     feed.deliver(*history.events)
     assert [item["title"] for item in selectors.popular_list(DAY)] == ["새 제목"]
 
 
-def test_a_deleted_article_makes_room(feed) -> None:
+def test_next_article_moves_up_when_one_is_deleted(feed) -> None:
     articles = [article(number, 2) for number in range(1, 12)]
     for history in articles:
         feed.deliver(*history.events)
@@ -115,14 +115,14 @@ def test_a_deleted_article_makes_room(feed) -> None:
 
 
 @pytest.mark.parametrize("damaged", ["", "no json"])
-def test_a_damaged_document_is_passed_over(feed, client, damaged: str) -> None:
+def test_corrupt_document_is_skipped(feed, client, damaged: str) -> None:
     first, second = article(100, 2), article(101, 1)
     feed.deliver(*first.events, *second.events)
     client.set(f"popular:{SHAPE}.1:document:article:100", damaged)
     assert [(item["rank"], item["article_id"]) for item in selectors.popular_list(DAY)] == [(1, "101")]
 
 
-def test_today_is_that_of_the_board(settings) -> None:
+def test_today_uses_the_boards_time_zone(settings) -> None:
     for zone in ("Pacific/Kiritimati", "Pacific/Pago_Pago"):
         settings.BOARD_ZONE = zone
         before = datetime.now(UTC)
@@ -130,7 +130,7 @@ def test_today_is_that_of_the_board(settings) -> None:
         assert selectors.today() <= datetime.now(UTC).astimezone(ZoneInfo(zone)).date()
 
 
-def test_a_day_is_one_of_the_last_seven(monkeypatch) -> None:
+def test_parse_day_accepts_only_iso_dates_of_the_last_seven_days(monkeypatch) -> None:
     monkeypatch.setattr(selectors, "today", lambda: DAY)
     assert selectors.parse_day(None) == DAY
     for days_ago in range(7):
@@ -145,7 +145,7 @@ def test_a_day_is_one_of_the_last_seven(monkeypatch) -> None:
         assert caught.value.field == "date"
 
 
-def test_without_valkey_it_is_unavailable(tmp_path, settings) -> None:
+def test_valkey_outage_raises_unavailable(tmp_path, settings) -> None:
     with valkey(tmp_path) as server:
         settings.VALKEY_URL = server.url
         selectors._store.cache_clear()

@@ -1,4 +1,4 @@
-"""Comparing the projection with its owners, as far as they can tell what the counts of a day were."""
+"""The periodic tasks: `compare` repairs Valkey from the article and comment services (the owners), and `prune` expires it."""
 
 import json
 from datetime import date, datetime, timedelta
@@ -25,8 +25,8 @@ NOON = datetime(2026, 3, 1, 12, tzinfo=SEOUL)
 
 
 @pytest.fixture(autouse=True)
-def _no_patience(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The events that these tests do not deliver will not come. It is the day of the articles."""
+def _no_waiting_for_events(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Do not wait for events, since undelivered ones never come. Today is the articles' day of creation."""
     monkeypatch.setattr(comparing, "EVENT_TIMEOUT_SECONDS", 0.0)
     monkeypatch.setattr(tasks, "is_read", lambda *_: True)
     monkeypatch.setattr(tasks, "today", lambda: DAY)
@@ -34,14 +34,14 @@ def _no_patience(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.fixture
 def articles(owners: FakeOwners, feed: Feed) -> list[History]:
-    """Three articles that the projection knows as their owners do."""
+    """Three articles on which the projection and the fake services agree."""
     made = [History(str(100 + number)) for number in range(3)]
     for number, history in enumerate(made):
         history.create(NOON)
         history.comment()
         for _ in range(number + 1):
             history.like()
-    # No origin knows these.
+    # Views exist only in events, so no service can confirm them.
     made[1].view()
     owners.know(*made)
     feed.deliver(*(event for history in made for event in history.events))
@@ -49,7 +49,7 @@ def articles(owners: FakeOwners, feed: Feed) -> list[History]:
 
 
 def repaired() -> int:
-    """How many differences a run has repaired."""
+    """Run the comparison, and return the number of differences that it has repaired."""
     tasks.compare()
     found: dict[str, Any] = Client().get("/v1/comparison").json()
     assert (found["problem"], found["complete"], found["left_to_events"]) == (None, True, 0)
@@ -67,7 +67,7 @@ def repaired() -> int:
         ("content", {"title": "falsified"}),
     ],
 )
-def test_what_was_falsified_is_right_after_the_next_run(
+def test_comparison_repairs_a_corrupted_document(
     articles: list[History], client: Redis, part: str, changed: dict[str, Any]
 ) -> None:
     before = contents(client, LIVE)
@@ -80,7 +80,7 @@ def test_what_was_falsified_is_right_after_the_next_run(
     assert repaired() == 0
 
 
-def test_points_and_articles_that_are_missing_are_found(articles: list[History], client: Redis) -> None:
+def test_comparison_repairs_a_wrong_score_and_a_missing_article(articles: list[History], client: Redis) -> None:
     before = contents(client, LIVE)
     client.delete(f"{LIVE}:document:article:102")
     client.zadd(f"{LIVE}:index:day:2026-03-01", {"0000000000000000100": 1000})
@@ -88,7 +88,9 @@ def test_points_and_articles_that_are_missing_are_found(articles: list[History],
     assert contents(client, LIVE) == before
 
 
-def test_an_article_that_is_gone_at_its_owner_leaves_its_list(articles: list[History], client: Redis, feed: Feed) -> None:
+def test_comparison_removes_an_article_that_the_article_service_has_deleted(
+    articles: list[History], client: Redis, feed: Feed
+) -> None:
     event = articles[2].delete()
     assert repaired() == 1
     assert client.zrange(f"{LIVE}:index:day:2026-03-01", 0, -1) == ["0000000000000000100", "0000000000000000101"]
@@ -97,10 +99,10 @@ def test_an_article_that_is_gone_at_its_owner_leaves_its_list(articles: list[His
     assert client.get(f"{LIVE}:document:article:102") == after
 
 
-def test_what_happened_on_later_days_is_no_difference(
+def test_comparison_ignores_likes_and_comments_of_later_days(
     articles: list[History], client: Redis, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Its owners count it, the list of its day does not."""
+    """The services count these, but the list of the article's day does not."""
     monkeypatch.setattr(tasks, "today", lambda: DAY + timedelta(days=1))
     articles[0].like(NOON + timedelta(days=1))
     articles[1].comment(NOON + timedelta(days=1))
@@ -109,10 +111,10 @@ def test_what_happened_on_later_days_is_no_difference(
     assert contents(client, LIVE) == before
 
 
-def test_articles_of_days_that_are_no_longer_shown_are_removed_and_stay_so(
+def test_expired_articles_are_pruned_and_the_comparison_does_not_restore_them(
     articles: list[History], owners: FakeOwners, client: Redis, feed: Feed, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The day ends for all together; an article that is only known by its comments goes with their day."""
+    """A whole day expires at once. An article that is known only by its comments expires with their day."""
     later = History("200")
     later.create(NOON + timedelta(days=1))
     later.like()
@@ -126,17 +128,17 @@ def test_articles_of_days_that_are_no_longer_shown_are_removed_and_stay_so(
     for job in (tasks.prune, tasks.compare):
         owners.requests.clear()
         job()
-        # Their owners still have the others.
+        # The services still have the pruned articles, and the comparison must not restore them.
         kept = {name for name in contents(client, LIVE) if not name.startswith(":position")}
         assert kept == {":document:article:200", ":index:day:2026-03-02"}
-    # Once for what is kept, once for the list; none about the rest of it.
+    # Two requests are for the kept article and one for the list. None is about the expired articles.
     assert owners.paths == ["/v1/articles/states", "/v1/comment-counts", "/v1/articles/states"]
 
 
 @given(histories(views=True), st.integers(0, 9))
 @pytest.mark.full
-def test_a_document_of_all_events_is_what_its_owners_lead_to(history: History, days: int) -> None:
-    """On the day of the last event, and on any later one."""
+def test_expected_document_equals_the_one_built_from_all_events(history: History, days: int) -> None:
+    """This holds on the day of the last event, and on any later one."""
     document = None
     for event in history.events:
         document = projection.handlers(SEOUL)[event.type](document or {}, event)

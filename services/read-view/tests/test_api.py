@@ -1,4 +1,7 @@
-"""The REST API over Django's test client: shapes, headers, errors."""
+"""read-view's REST API through Django's test client: bodies, headers and errors.
+
+`feed` applies events to the projection (the copy in Valkey). `owners` fakes the article and comment services, its fallback.
+"""
 
 from pathlib import Path
 
@@ -28,15 +31,15 @@ def written(number: int) -> History:
     return found
 
 
-def see_the_end(store) -> None:
+def mark_caught_up(store) -> None:
     store.mark_ends(selectors.ALL_PARTITIONS)
 
 
-def test_an_article_with_its_counts_and_where_it_comes_from(web: Client, feed, no_owner) -> None:
+def test_article_response_has_its_counts_and_source_headers(web: Client, feed, no_owner) -> None:
     feed.deliver(joined("5", "민지"), *written(9007199254740993).events)
-    answer = web.get("/v1/articles/9007199254740993")
-    assert answer.status_code == 200
-    assert answer.json() == {
+    response = web.get("/v1/articles/9007199254740993")
+    assert response.status_code == 200
+    assert response.json() == {
         **dict.fromkeys(OPTIONAL_POST_TEXTS, ""),
         "id": "9007199254740993",
         "board_id": "1",
@@ -59,15 +62,15 @@ def test_an_article_with_its_counts_and_where_it_comes_from(web: Client, feed, n
         "event": {"topic": "comment-topic", "partition": 0, "offset": 0},
         "liked": None,
     }
-    assert (answer["X-Source"], answer["X-Version"]) == ("projection", "2")
-    assert int(answer["X-Projection-Age-Ms"]) > 0
+    assert (response["X-Source"], response["X-Version"]) == ("projection", "2")
+    assert int(response["X-Projection-Age-Ms"]) > 0
 
 
 @pytest.mark.parametrize("path", ["/v1/articles/100", "/v1/articles"])
-def test_what_has_not_changed_is_not_sent_again(web: Client, feed, store, no_owner, path: str) -> None:
+def test_unchanged_response_gets_a_304_for_its_etag(web: Client, feed, store, no_owner, path: str) -> None:
     history = written(100)
     feed.deliver(*history.events)
-    see_the_end(store)
+    mark_caught_up(store)
     tag = web.get(path)["ETag"]
     again = web.get(path, headers={"If-None-Match": tag})
     assert (again.status_code, again.content) == (304, b"")
@@ -75,19 +78,22 @@ def test_what_has_not_changed_is_not_sent_again(web: Client, feed, store, no_own
     assert web.get(path, headers={"If-None-Match": tag}).status_code == 200
 
 
-def test_from_the_owner_it_looks_the_same(web: Client, owners: FakeOwners) -> None:
+def test_fallback_response_equals_the_one_from_the_projection(web: Client, owners: FakeOwners) -> None:
     owners.know(written(100))
     first, second = (web.get("/v1/articles/100") for _ in range(2))
     assert first.json() == second.json()
-    assert [(one["X-Source"], one["X-Version"]) for one in (first, second)] == [("origin", "2"), ("projection", "2")]
-    # No event has come yet, so there is none to tell the age of.
+    assert [(response["X-Source"], response["X-Version"]) for response in (first, second)] == [
+        ("origin", "2"),
+        ("projection", "2"),
+    ]
+    # No event has arrived yet, so the projection has no age.
     assert "X-Projection-Age-Ms" not in first
 
 
-def test_a_list_and_where_it_comes_from(web: Client, feed, store, no_owner) -> None:
+def test_list_is_paginated_and_has_source_and_lag_headers(web: Client, feed, store, no_owner) -> None:
     for number in (100, 101, 102):
         feed.deliver(*written(number).events)
-    see_the_end(store)
+    mark_caught_up(store)
     first = web.get("/v1/articles?board_id=1&page_size=2")
     assert [item["id"] for item in first.json()["items"]] == ["102", "101"]
     assert (first["X-Source"], int(first["X-Projection-Age-Ms"]) > 0) == ("projection", True)
@@ -101,14 +107,14 @@ def test_a_list_and_where_it_comes_from(web: Client, feed, store, no_owner) -> N
 LISTS = ["/v1/articles?board_id=1", "/v1/articles?ids=101,100", "/v1/writers/5/articles?page=1"]
 
 
-def contents(answer) -> list[str | None]:
-    return [item["content"] for item in answer.json()["items"]]
+def contents(response) -> list[str | None]:
+    return [item["content"] for item in response.json()["items"]]
 
 
 @pytest.mark.parametrize("path", LISTS)
 def test_lists_have_the_content_unless_the_short_view_is_asked_for(web: Client, feed, store, no_owner, path: str) -> None:
     feed.deliver(*written(100).events, *written(101).events)
-    see_the_end(store)
+    mark_caught_up(store)
     full, short = web.get(path), web.get(f"{path}&view=short")
     assert (contents(full), full["X-Source"]) == (["본문", "본문"], "projection")
     assert [item | {"content": "본문"} for item in short.json()["items"]] == full.json()["items"]
@@ -116,31 +122,31 @@ def test_lists_have_the_content_unless_the_short_view_is_asked_for(web: Client, 
 
 
 @pytest.mark.parametrize("path", LISTS)
-def test_texts_that_were_dropped_come_from_the_owner(web: Client, feed, store, owners: FakeOwners, path: str) -> None:
+def test_pruned_texts_are_fetched_from_the_article_service(web: Client, feed, store, owners: FakeOwners, path: str) -> None:
     histories = [written(100), written(101)]
     owners.know(*histories)
     feed.deliver(*histories[0].events, *histories[1].events)
-    see_the_end(store)
+    mark_caught_up(store)
     assert store.drop_parts(projection.TEXT, projection.ARTICLE, projection.ALL_BOARDS, 1) == 1
     assert (web.get(f"{path}&view=short")["X-Source"], owners.requests) == ("projection", [])
     owners.is_down = True
     assert contents(web.get(path)) == ["본문", None]
     owners.is_down = False
-    answer = web.get(path)
-    assert (contents(answer), answer["X-Source"]) == (["본문", "본문"], "origin")
+    response = web.get(path)
+    assert (contents(response), response["X-Source"]) == (["본문", "본문"], "origin")
 
 
-def test_a_list_from_the_owner_has_the_view_that_was_asked_for(web: Client, owners: FakeOwners) -> None:
+def test_fallback_list_respects_the_view_parameter(web: Client, owners: FakeOwners) -> None:
     owners.know(written(100))
     assert "content" not in web.get("/v1/articles?view=short").json()["items"][0]
     assert contents(web.get("/v1/articles")) == ["본문"]
     assert [asked.query["view"] for asked in owners.requests if "/articles" in asked.path] == ["short", "full"]
 
 
-def test_a_cursor_continues_in_its_own_order(web: Client, feed, store, no_owner) -> None:
+def test_cursor_keeps_its_sort_order(web: Client, feed, store, no_owner) -> None:
     for number in (100, 101, 102):
         feed.deliver(*written(number).events)
-    see_the_end(store)
+    mark_caught_up(store)
     first = web.get("/v1/articles?sort=liked&page_size=2").json()
     assert ([item["id"] for item in first["items"]], first["sort"]) == (["102", "101"], "liked")
     second = web.get("/v1/articles", {"cursor": first["next_cursor"]}).json()
@@ -151,28 +157,28 @@ def test_a_cursor_continues_in_its_own_order(web: Client, feed, store, no_owner)
 def test_a_page_is_counted_from_the_cursor(web: Client, feed, store, no_owner) -> None:
     for number in range(100, 105):
         feed.deliver(*written(number).events)
-    see_the_end(store)
+    mark_caught_up(store)
     for path in ("/v1/articles", "/v1/writers/5/articles"):
-        answer = web.get(path, {"cursor": "104", "page_size": "2", "page": "2"})
-        assert [item["id"] for item in answer.json()["items"]] == ["101", "100"]
+        response = web.get(path, {"cursor": "104", "page_size": "2", "page": "2"})
+        assert [item["id"] for item in response.json()["items"]] == ["101", "100"]
 
 
-def test_a_list_of_a_writer_has_no_other_order(web: Client) -> None:
-    answer = web.get("/v1/writers/5/articles?cursor=liked-1-100")
-    assert (answer.status_code, [error["field"] for error in answer.json()["errors"]]) == (400, ["cursor"])
+def test_writers_list_rejects_a_cursor_of_another_sort_order(web: Client) -> None:
+    response = web.get("/v1/writers/5/articles?cursor=liked-1-100")
+    assert (response.status_code, [error["field"] for error in response.json()["errors"]]) == (400, ["cursor"])
 
 
-def test_a_missing_article_is_a_404_and_a_deleted_one_a_410_that_say_who_knows(web: Client, owners: FakeOwners, feed) -> None:
+def test_missing_article_gets_a_404_and_a_deleted_one_a_410_with_source_headers(web: Client, owners: FakeOwners, feed) -> None:
     history = written(101)
     history.delete()
     feed.deliver(*history.events)
     for number, status, source in ((100, 404, "origin"), (101, 410, "projection")):
-        answer = web.get(f"/v1/articles/{number}")
-        assert (answer.status_code, answer["Content-Type"]) == (status, "application/problem+json")
-        assert (answer["X-Source"], int(answer["X-Projection-Age-Ms"]) > 0) == (source, True)
+        response = web.get(f"/v1/articles/{number}")
+        assert (response.status_code, response["Content-Type"]) == (status, "application/problem+json")
+        assert (response["X-Source"], int(response["X-Projection-Age-Ms"]) > 0) == (source, True)
 
 
-def test_with_a_token_the_reader_hears_whether_he_likes_it(web: Client, owners: FakeOwners, feed, monkeypatch) -> None:
+def test_response_says_whether_the_tokens_owner_likes_the_article(web: Client, owners: FakeOwners, feed, monkeypatch) -> None:
     monkeypatch.setattr(owners_module, "LIKED_SECONDS", 60.0)
     feed.deliver(*written(100).events)
     headers = bearer(7)
@@ -180,16 +186,16 @@ def test_with_a_token_the_reader_hears_whether_he_likes_it(web: Client, owners: 
     assert web.get("/v1/articles/100", headers=headers).json()["liked"] is True
     assert web.get("/v1/articles/100", headers=bearer(8)).json()["liked"] is False
     known = [web.get(f"/v1/articles/100?liked_known_at={version}", headers=headers).json() for version in (0, 1)]
-    assert [(one["like_version"], one["liked"]) for one in known] == [(1, True), (1, None)]
-    answer = web.get("/v1/articles/100", headers={"Authorization": "Bearer no-token"})
-    assert (answer.status_code, answer["WWW-Authenticate"]) == (401, "Bearer")
+    assert [(body["like_version"], body["liked"]) for body in known] == [(1, True), (1, None)]
+    response = web.get("/v1/articles/100", headers={"Authorization": "Bearer no-token"})
+    assert (response.status_code, response["WWW-Authenticate"]) == (401, "Bearer")
 
 
 @pytest.mark.parametrize("path", ["/v1/articles/100", "/v1/articles?board_id=1"])
-def test_what_nobody_can_tell_is_a_503_with_retry_after(web: Client, no_owner, path: str) -> None:
-    answer = web.get(path)
-    assert (answer.status_code, answer["Content-Type"]) == (503, "application/problem+json")
-    assert int(answer["Retry-After"]) >= 1
+def test_empty_projection_without_the_article_service_gets_a_503_with_retry_after(web: Client, no_owner, path: str) -> None:
+    response = web.get(path)
+    assert (response.status_code, response["Content-Type"]) == (503, "application/problem+json")
+    assert int(response["Retry-After"]) >= 1
 
 
 @pytest.mark.parametrize(
@@ -216,31 +222,31 @@ def test_what_nobody_can_tell_is_a_503_with_retry_after(web: Client, no_owner, p
         ("ids=1&sort=best", "sort"),
     ],
 )
-def test_bad_input_is_a_problem_that_names_the_field(web: Client, query: str, field: str) -> None:
-    answer = web.get(f"/v1/articles?{query}")
-    assert (answer.status_code, answer["Content-Type"]) == (400, "application/problem+json")
-    assert [error["field"] for error in answer.json()["errors"]] == [field]
+def test_invalid_query_parameter_gets_a_400_that_names_it(web: Client, query: str, field: str) -> None:
+    response = web.get(f"/v1/articles?{query}")
+    assert (response.status_code, response["Content-Type"]) == (400, "application/problem+json")
+    assert [error["field"] for error in response.json()["errors"]] == [field]
 
 
 @pytest.mark.parametrize("version", ["0", "-1", "new", "9" * 5000])
-def test_a_version_is_a_whole_number(web: Client, version: str) -> None:
-    answer = web.get("/v1/articles/100", {"at_least": version})
-    assert (answer.status_code, [error["field"] for error in answer.json()["errors"]]) == (400, ["at_least"])
+def test_invalid_at_least_version_gets_a_400(web: Client, version: str) -> None:
+    response = web.get("/v1/articles/100", {"at_least": version})
+    assert (response.status_code, [error["field"] for error in response.json()["errors"]]) == (400, ["at_least"])
 
 
 @pytest.mark.parametrize("article_id", ["0", "x", "9223372036854775808"])
-def test_what_is_no_id_is_not_found(web: Client, article_id: str) -> None:
-    answer = web.get(f"/v1/articles/{article_id}")
-    assert (answer.status_code, answer["Content-Type"]) == (404, "application/problem+json")
+def test_path_with_an_invalid_id_gets_a_404(web: Client, article_id: str) -> None:
+    response = web.get(f"/v1/articles/{article_id}")
+    assert (response.status_code, response["Content-Type"]) == (404, "application/problem+json")
 
 
-def test_the_correlation_id_is_given_back_and_sent_on(web: Client, owners: FakeOwners) -> None:
-    answer = web.get("/v1/articles/100", headers={"X-Correlation-Id": "abc-1"})
-    assert answer["X-Correlation-Id"] == "abc-1"
+def test_correlation_id_is_returned_and_forwarded(web: Client, owners: FakeOwners) -> None:
+    response = web.get("/v1/articles/100", headers={"X-Correlation-Id": "abc-1"})
+    assert response["X-Correlation-Id"] == "abc-1"
     assert [asked.correlation_id for asked in owners.requests] == ["abc-1"]
 
 
-def test_the_api_describes_itself(web: Client, tmp_path: Path) -> None:
+def test_openapi_document_is_valid_and_has_every_path(web: Client, tmp_path: Path) -> None:
     call_command("spectacular", "--validate", "--fail-on-warn", "--file", str(tmp_path / "schema.yaml"))
     paths = yaml.safe_load(web.get("/v1/openapi").content)["paths"]
     own = {"/v1/articles", "/v1/articles/{article_id}", "/v1/writers/{writer_id}/articles"}

@@ -1,4 +1,4 @@
-"""Events become documents and places in Valkey, each in one transaction with its position."""
+"""Applying an event updates the article's document, its sorted-set indexes and the consumer's offset in a real Valkey."""
 
 import pytest
 from event_histories import History, deliveries, histories, joined
@@ -11,7 +11,7 @@ from servicekit.consuming.projecting import configured_projection
 from servicekit.consuming.runner import make_consumer
 
 
-def test_an_event_makes_a_document_and_a_place(client, feed, store) -> None:
+def test_event_updates_the_document_the_index_and_the_offset(client, feed, store) -> None:
     history = History("100", board_id="7")
     feed.deliver(history.create(), history.like(), history.comment())
     found = contents(client, f"read_view:{SHAPE}.1")
@@ -24,7 +24,7 @@ def test_an_event_makes_a_document_and_a_place(client, feed, store) -> None:
 @pytest.mark.full
 @hypothesis_settings(max_examples=25, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(data=st.data())
-def test_any_order_and_repetition_gives_the_same_bytes(client, store, data: st.DataObject) -> None:
+def test_any_event_order_and_duplicates_store_identical_data(client, store, data: st.DataObject) -> None:
     written = []
     history = data.draw(histories())
     for events in (history.events, data.draw(deliveries(history))):
@@ -35,13 +35,13 @@ def test_any_order_and_repetition_gives_the_same_bytes(client, store, data: st.D
     assert written[0] == written[1]
 
 
-def test_a_person_and_an_article_of_the_same_id_are_two_documents(feed, store) -> None:
+def test_user_and_article_with_the_same_id_have_separate_documents(feed, store) -> None:
     history = History("100")
     feed.deliver(history.create(), joined("100", "민지"))
     assert store.documents("user", ["100"]) == [{"account": {"version": 1, "name": "민지"}}]
     assert store.documents("article", ["100"])[0]["content"]["title"] == "a title"
 
 
-def test_the_consumer_has_the_services_group() -> None:
+def test_consumer_uses_the_services_group_and_topics() -> None:
     assert make_consumer().name == "consumer of read-view"
     assert configured_projection().topics == ["article-topic", "comment-topic", "user-topic"]

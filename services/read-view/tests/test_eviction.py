@@ -1,4 +1,7 @@
-"""When a real Valkey is full, old articles leave it, and readers get the same responses from the owning services."""
+"""When a real Valkey is full, old articles are evicted, and readers get the same responses through the fallback.
+
+The fallback is the article and comment services, which the fixture `owners` fakes.
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -48,15 +51,15 @@ def posts(owners: FakeOwners, feed: Feed, store) -> list[History]:
     return made
 
 
-def work() -> None:
+def run_evictor() -> None:
     evictor = eviction.make_evictor()
     assert any(evictor.step() for _ in range(100))
 
 
 def evict(client: Redis) -> None:
-    """Let Valkey be full until all that can go has gone."""
+    """Make Valkey full until the evictor has removed all that it can."""
     client.config_set("maxmemory", "1")
-    work()
+    run_evictor()
     client.config_set("maxmemory", "0")
     client.delete("read_view:full")
 
@@ -78,7 +81,7 @@ def whole_list(path: str, size: int, **query: Any) -> tuple[list[Any], set[int],
 
 
 @pytest.mark.parametrize("size", [3, 5])
-def test_all_lists_stay_as_they_were(posts: list[History], client: Redis, store, size: int) -> None:
+def test_all_lists_are_unchanged_by_eviction(posts: list[History], client: Redis, store, size: int) -> None:
     queries = [{"sort": sort, **board} for sort in ("new", "active", "liked") for board in ({}, {"board_id": 2})]
 
     def lists() -> list[Any]:
@@ -106,13 +109,13 @@ def test_a_comment_or_a_pin_brings_an_article_back_even_after_an_outage(posts, c
     feed.deliver(posts[0].comment(LATER), posts[2].pin(), posts[4].like())
     owners.is_down = True
     with pytest.raises(eviction.Unavailable):
-        work()
+        run_evictor()
     owners.is_down = False
-    work()
+    run_evictor()
     page = get("articles", board_id=1, sort="active")
     assert (page["items"][0]["id"], page["items"][0]["comment_count"], page["pinned"][0]["id"]) == ("100", 2, "102")
     assert "104" not in ranked(store, "all")
-    work()
+    run_evictor()
     assert client.keys("*:stale:*") == []
 
 
@@ -120,12 +123,12 @@ def test_neither_a_repeated_event_nor_a_slow_response_undoes_a_deletion(posts, c
     def delete_meanwhile(path: str) -> None:
         owners.after = lambda path: None
         feed.deliver(posts[0].delete(), posts[0].article_events[0])
-        work()
+        run_evictor()
 
     evict(client)
     owners.after = delete_meanwhile
     get("articles/100")
-    work()
+    run_evictor()
     assert Client().get("/v1/articles/100").status_code == 410
     assert Client().get("/v1/articles/99").status_code == 404
     assert get("articles", ids="99,100,102")["deleted"] == ["100"]
@@ -134,7 +137,7 @@ def test_neither_a_repeated_event_nor_a_slow_response_undoes_a_deletion(posts, c
 def test_while_valkey_stays_full_readers_see_new_writes(posts, client: Redis, owners, monkeypatch) -> None:
     monkeypatch.setattr("servicekit.consuming.eviction.FULL_SECONDS", 600)
     client.config_set("maxmemory", "1")
-    work()
+    run_evictor()
     new = History("200")
     new.create(LATER)
     owners.know(new)
@@ -145,7 +148,7 @@ def test_while_valkey_stays_full_readers_see_new_writes(posts, client: Redis, ow
     assert Client().get("/v1/articles/115").status_code == 410
 
 
-def test_without_the_owner_only_the_first_page_is_served(posts, client: Redis, owners) -> None:
+def test_after_eviction_only_the_first_page_is_served_while_the_article_service_is_down(posts, client: Redis, owners) -> None:
     evict(client)
     owners.is_down = True
     assert get("articles")["items"][0]["id"] == "115"
@@ -159,10 +162,12 @@ def test_the_comparison_repairs_a_lost_article_and_no_evicted_one(posts, client:
     client.delete(*client.keys("*:article:114"))
     tasks.compare()
     assert get("comparison").items() >= {"compared": 6, "complete": True}.items()
-    assert [one is not None for one in store.documents("article", ["100", "114"])] == [False, True]
+    assert [document is not None for document in store.documents("article", ["100", "114"])] == [False, True]
 
 
-def test_consumer_and_rebuild_get_through_a_log_that_does_not_fit(client, store, owners, settings, bootstrap_servers, publish):
+def test_consumer_and_rebuild_finish_a_log_that_is_larger_than_valkeys_memory(
+    client, store, owners, settings, bootstrap_servers, publish
+):
     settings.KAFKA_BOOTSTRAP_SERVERS = bootstrap_servers
     made = [History(str(100 + number)) for number in range(90)]
     events = [history.create(BEGIN + timedelta(hours=number)) for number, history in enumerate(made)]
@@ -178,5 +183,5 @@ def test_consumer_and_rebuild_get_through_a_log_that_does_not_fit(client, store,
     assert store.live_generation().number == 2
     assert store.cutoff("article") is not None
     assert [item["id"] for item in get("articles", page_size=100, view="short")["items"]] == [
-        one.article_id for one in made[::-1]
+        history.article_id for history in made[::-1]
     ]

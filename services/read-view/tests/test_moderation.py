@@ -1,4 +1,4 @@
-"""Lists follow what staff decide, whichever way the projection learns of it: events, an origin's answer, the comparison."""
+"""read-view's lists reflect moves, pins and locks, whether they arrive by event, by fallback request or by reconciliation."""
 
 from typing import Any
 
@@ -38,7 +38,7 @@ def ids(items: list[dict[str, Any]]) -> list[str]:
 
 
 def listed(board_id: str) -> list[tuple[list[str], int, list[str]]]:
-    """Items, total and pinned ones in each order."""
+    """Return the item ids, the total and the pinned ids of the board's list in each sort order."""
     pages = [get(f"?board_id={board_id}&sort={sort}") for sort in SORTS]
     return [(ids(page["items"]), page["total"], ids(page["pinned"])) for page in pages]
 
@@ -47,7 +47,7 @@ THERE, GONE = [(["100"], 1, ["100"])] * len(SORTS), [([], 0, [])] * len(SORTS)
 
 
 def compare(monkeypatch: pytest.MonkeyPatch) -> int:
-    """How many parts were repaired. The events that a test does not deliver will not come."""
+    """Run the comparison without waiting for events, and return the number of document parts that it has repaired."""
     monkeypatch.setattr(comparing, "EVENT_TIMEOUT_SECONDS", 0.0)
     monkeypatch.setattr(tasks, "is_read", lambda *_: True)
     tasks.compare()
@@ -71,7 +71,7 @@ def test_a_moved_article_leaves_every_list_of_its_old_board(
     assert compare(monkeypatch) == 0
 
 
-def test_one_that_is_moved_while_hidden_comes_back_on_its_new_board_with_its_pin(post: History, feed: Feed) -> None:
+def test_article_moved_while_hidden_returns_on_its_new_board_with_its_pin(post: History, feed: Feed) -> None:
     feed.deliver(post.hide(), post.move("2"))
     assert (listed("1"), listed("2")) == (GONE, GONE)
     feed.deliver(post.update())
@@ -89,15 +89,15 @@ def test_only_the_first_page_of_a_board_has_the_pinned_ones(post: History, feed:
     assert owners.paths == []
 
 
-def test_a_list_from_the_owner_has_them_too(owners: FakeOwners) -> None:
+def test_fallback_list_also_has_the_pinned_articles(owners: FakeOwners) -> None:
     old, new = History("100"), History("101")
     old.create(), old.pin(), old.comment(), new.create()
     owners.know(old, new)
     page = get("?board_id=1&page_size=1&view=short")
-    assert (ids(page["items"]), [(one["id"], one["comment_count"]) for one in page["pinned"]]) == (["101"], [("100", 1)])
+    assert (ids(page["items"]), [(item["id"], item["comment_count"]) for item in page["pinned"]]) == (["101"], [("100", 1)])
 
 
-def test_who_has_just_locked_an_article_sees_it_locked(post: History) -> None:
+def test_moderation_at_least_shows_a_lock_before_its_event_arrives(post: History) -> None:
     post.lock()
     assert get("/100")["locked"] is False
     assert get(f"/100?moderation_at_least={post.moderation_version}")["locked"] is True
@@ -109,7 +109,7 @@ def test_the_comparison_repairs_a_lost_decision(post: History, monkeypatch: pyte
     assert (get("/100")["locked"], get("?board_id=1")["pinned"]) == (True, [])
 
 
-def test_a_slow_answer_of_the_owner_undoes_no_decision(post: History, feed: Feed, owners: FakeOwners) -> None:
+def test_slow_fallback_response_does_not_undo_a_later_decision(post: History, feed: Feed, owners: FakeOwners) -> None:
     def decide(path: str) -> None:
         if path.endswith("/states"):
             feed.deliver(post.hide(), post.move("2"), post.update(), post.lock())
@@ -136,7 +136,7 @@ def test_any_order_of_the_topics_and_any_repetition_give_the_same_lists(
 ) -> None:
     client.flushall()
     Feed(store).deliver(*data.draw(deliveries(history)))
-    lists = [projection.index(one, sort) for one in ("all", f"board:{history.board_id}") for sort in SORTS]
+    lists = [projection.index(name, sort) for name in ("all", f"board:{history.board_id}") for sort in SORTS]
     lists += ["writer:5", *([projection.pinned_index(history.board_id)] if history.pinned else [])]
     indexes = {name.removeprefix(":index:") for name in contents(client, LIVE) if name.startswith(":index:")}
     assert indexes == (set() if history.hidden else set(lists))

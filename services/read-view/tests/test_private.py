@@ -1,4 +1,4 @@
-"""Private boards are left out of every list, whatever the projection has heard of so far."""
+"""Posts on private boards are left out of read-view's responses, even before the event of a move has arrived."""
 
 from typing import Any
 
@@ -19,14 +19,15 @@ pytestmark = pytest.mark.full
 
 @pytest.fixture(autouse=True)
 def _posts(reading: Reading, feed: Feed, store: ProjectionStore, no_owner: None) -> None:
-    """The posts 90 to 119. The last digit decides the board, and most are for staff."""
+    """Create the posts 90 to 119. The last digit of the id decides the board, and most are on the board for staff."""
     posts = [History(str(number), "1231444444"[number % 10]) for number in range(90, 120)]
     for post in posts:
         feed.deliver(post.create(), *(post.like() for _ in range(int(post.article_id) % 3)))
     feed.deliver(posts[0].pin(), posts[9].pin(), posts[3].comment())
     store.mark_ends(configured_projection().partitions)
     reading.set(
-        boards={1: "everybody", 2: "everybody", 3: "members", 4: "staff"}, posts={one.article_id: one.board_id for one in posts}
+        boards={1: "everybody", 2: "everybody", 3: "members", 4: "staff"},
+        posts={post.article_id: post.board_id for post in posts},
     )
 
 
@@ -39,7 +40,7 @@ def test_pages_are_full_and_in_order_when_most_posts_are_private(sort: str) -> N
     everything = listed(client_of(9, staff=True), sort=sort)["items"]
     assert len(everything) == 30
     for client, boards in ((Client(), "12"), (client_of(7), "123")):
-        expected, cursor = [one for one in everything if one["board_id"] in boards], ""
+        expected, cursor = [item for item in everything if item["board_id"] in boards], ""
         for number, first in enumerate(range(0, len(expected), 4), start=1):
             page = listed(client, sort=sort, page_size=4, cursor=cursor)
             assert (page["items"], page["total"]) == (expected[first : first + 4], len(expected))
@@ -48,29 +49,29 @@ def test_pages_are_full_and_in_order_when_most_posts_are_private(sort: str) -> N
         assert cursor is None
 
 
-def test_a_closed_board_looks_like_one_that_does_not_exist(reading: Reading) -> None:
+def test_private_board_looks_like_one_that_does_not_exist(reading: Reading) -> None:
     assert listed(Client(), board_id=4) == listed(Client(), board_id=44)
     reading.set(boards={1: "staff", 2: "members"})
     assert (listed(Client())["items"], listed(Client())["total"]) == ([], 0)
 
 
-def test_a_move_counts_before_its_event_arrives(reading: Reading) -> None:
+def test_move_to_a_private_board_applies_before_its_event_arrives(reading: Reading) -> None:
     assert Client().get("/v1/articles/90").status_code == 200
     reading.set(posts={90: 4})
     assert Client().get("/v1/articles/90").status_code == 404
     for query in ({}, {"board_id": 1}, {"ids": "90,91"}):
         page = listed(Client(), **query)
-        assert "90" not in [one["id"] for one in page["items"] + page.get("pinned", [])]
+        assert "90" not in [item["id"] for item in page["items"] + page.get("pinned", [])]
         assert page["total"] == len(page["items"]) > 0
 
 
-def test_a_list_is_looked_up_once_for_all_readers(reading: Reading) -> None:
+def test_audiences_of_a_lists_posts_are_looked_up_once_for_all_readers(reading: Reading) -> None:
     for client in (client_of(7), client_of(8), Client()):
         listed(client)
     assert reading.asked.count("reading/articles") == 1
 
 
-def test_a_service_reads_everything_or_nothing(reading: Reading) -> None:
+def test_valid_service_key_reads_everything_and_an_invalid_one_nothing(reading: Reading) -> None:
     assert Client(headers={service_key.HEADER: "wrong"}).get("/v1/articles").status_code == 503
     assert Client(headers={service_key.HEADER: ""}).get("/v1/articles").status_code == 401
     reading.set(site="members")

@@ -1,4 +1,4 @@
-"""The web process and the worker as they are started for real."""
+"""Tests of the web and worker processes as real subprocesses, started by manage.py."""
 
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -16,7 +16,9 @@ MANAGE = Path(__file__).resolve().parents[1] / "manage.py"
 NOBODY = "http://127.0.0.1:1"
 
 
-def test_an_event_is_shown_with_the_owners_down(bootstrap_servers: str, publish, valkey_server, tmp_path) -> None:
+def test_article_is_served_from_events_while_the_article_and_comment_services_are_down(
+    bootstrap_servers: str, publish, valkey_server, tmp_path
+) -> None:
     history = History("200", board_id="9")
     environment = {
         "KAFKA_BOOTSTRAP_SERVERS": bootstrap_servers,
@@ -33,19 +35,20 @@ def test_an_event_is_shown_with_the_owners_down(bootstrap_servers: str, publish,
         publish(history.create(), history.comment(), history.like())
 
         def shown() -> bool:
-            answer = requests.get(f"{web.url}/v1/articles/200", timeout=30)
-            found = answer.json()
-            return answer.ok and (found["like_count"], found["comment_count"]) == (1, 1)
+            response = requests.get(f"{web.url}/v1/articles/200", timeout=30)
+            found = response.json()
+            return response.ok and (found["like_count"], found["comment_count"]) == (1, 1)
 
         wait_until(shown, "the article with its counts")
-        answer = requests.get(f"{web.url}/v1/articles?board_id=9", timeout=30)
-        assert answer.headers["X-Source"] == "projection"
-        assert [item["id"] for item in answer.json()["items"]] == ["200"]
+        response = requests.get(f"{web.url}/v1/articles?board_id=9", timeout=30)
+        assert response.headers["X-Source"] == "projection"
+        assert [item["id"] for item in response.json()["items"]] == ["200"]
 
 
-def test_readers_of_what_is_there_do_not_wait_for_silent_owners(feed, owners: FakeOwners, valkey_server, tmp_path) -> None:
-    """Fifty ask for an article that the projection lacks. If each held a thread until its time-out, the last one would wait for
-    twelve seconds."""
+def test_projected_article_is_served_while_other_requests_wait_for_a_hanging_service(
+    feed, owners: FakeOwners, valkey_server, tmp_path
+) -> None:
+    """Fifty requests want a missing article. If each held a thread until its timeout, the last would wait twelve seconds."""
     feed.deliver(History("200").create())
     gate = threading.Event()
     owners.before = lambda path: gate.wait(60)
@@ -54,5 +57,5 @@ def test_readers_of_what_is_there_do_not_wait_for_silent_owners(feed, owners: Fa
         lost = [pool.submit(requests.get, f"{web.url}/v1/articles/{number}", timeout=60) for number in range(300, 350)]
         wait_until(lambda: owners.requests, "a question to the origin")
         assert requests.get(f"{web.url}/v1/articles/200", timeout=6).status_code == 200
-        assert {one.result().status_code for one in lost} == {503}
+        assert {future.result().status_code for future in lost} == {503}
         gate.set()

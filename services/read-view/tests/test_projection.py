@@ -1,4 +1,4 @@
-"""What events and owners make of an article's document: only what is newer is taken, in whatever order it comes."""
+"""The pure functions that merge events and service responses into an article's document. Only newer versions are applied."""
 
 import random
 from datetime import timedelta
@@ -28,26 +28,26 @@ def document(events: list[Envelope]) -> Document:
 
 
 def places(likes: int, active_ms: int) -> dict[str, int]:
-    """Of an article with so many likes, whose last comment came so long after its creation."""
+    """Return the expected score in each index, given the likes and the milliseconds from creation to the last comment."""
     active = round(BEGIN.timestamp() * 1000) + active_ms
     lists = {"board:1": 0, "board:1:active": active, "board:1:liked": likes, "all": 0, "all:active": active, "all:liked": likes}
     return {**lists, "writer:5": 0}
 
 
-def ask(history: History) -> tuple[dict[str, Any], dict[str, Any]]:
-    """What the owners answer at this point of the history."""
+def service_responses(history: History) -> tuple[dict[str, Any], dict[str, Any]]:
+    """Return what the article and comment services respond at this point of the history."""
     return article_state(history), comment_count(history)
 
 
 @given(st.data())
-def test_order_between_topics_and_repetition_do_not_matter(data: st.DataObject) -> None:
+def test_document_does_not_depend_on_the_order_between_topics_or_on_duplicates(data: st.DataObject) -> None:
     history = data.draw(histories())
     assert document(data.draw(deliveries(history))) == document(history.events)
 
 
 @given(histories(), st.randoms(use_true_random=False))
 @pytest.mark.full
-def test_not_even_order_within_a_topic_matters(history: History, rng: random.Random) -> None:
+def test_document_does_not_depend_on_the_order_within_a_topic(history: History, rng: random.Random) -> None:
     shuffled = history.events * 2
     rng.shuffle(shuffled)
     assert document(shuffled) == document(history.events)
@@ -55,28 +55,28 @@ def test_not_even_order_within_a_topic_matters(history: History, rng: random.Ran
 
 @pytest.mark.full
 @given(st.data())
-def test_answers_of_owners_in_between_change_nothing_in_the_end(data: st.DataObject) -> None:
-    """Taken when the article stood somewhere in its history, and written at any moment before or after."""
+def test_service_responses_between_events_do_not_change_the_final_document(data: st.DataObject) -> None:
+    """Each response is from some point of the article's history, and is merged at any moment before or after it."""
     steps = data.draw(st.lists(st.sampled_from(["update", "like", "comment"]), max_size=8))
     history = History("100")
     history.create()
-    answers = [ask(history)]
+    responses = [service_responses(history)]
     for step in steps:
         getattr(history, step)()
-        answers.append(ask(history))
+        responses.append(service_responses(history))
     if data.draw(st.booleans()):
         history.delete()
     found: Document | None = None
     for event in data.draw(deliveries(history)):
         if data.draw(st.booleans()):
-            found = projection.take_responses(found, *data.draw(st.sampled_from(answers)))
+            found = projection.take_responses(found, *data.draw(st.sampled_from(responses)))
         found = apply(found, event)
-    assert projection.take_responses(found, *data.draw(st.sampled_from(answers))) == document(history.events)
+    assert projection.take_responses(found, *data.draw(st.sampled_from(responses))) == document(history.events)
 
 
 @given(histories())
 @pytest.mark.full
-def test_the_view_is_the_last_of_everything(history: History) -> None:
+def test_summary_has_the_latest_value_of_every_field(history: History) -> None:
     found = document(history.events)
     assert projection.is_deleted(found) == history.deleted
     if not history.deleted:
@@ -108,7 +108,7 @@ def test_a_deletion_leaves_its_version_and_nothing_older_brings_the_article_back
     history = History("100")
     history.create()
     history.update()
-    stale = ask(history)
+    stale = service_responses(history)
     history.delete()
     found = document(history.events)
     assert found["content"] == {"version": 3, "deleted": True, "board_id": "1"}
@@ -127,7 +127,7 @@ def test_a_list_has_the_first_picture_of_the_present_text() -> None:
     assert projection.summary("100", document(history.events), None)["picture"] is None
 
 
-def test_a_deleted_article_has_no_place_in_its_board() -> None:
+def test_deleted_article_leaves_all_indexes() -> None:
     history = History("100")
     history.create()
     assert projection.change(document(history.events)).places == places(0, 0)
@@ -163,7 +163,7 @@ def test_counts_may_come_before_their_article() -> None:
     assert projection.summary("100", apply(early, history.article_events[0]), None)["comment_count"] == 1
 
 
-def test_pages_that_show_an_article_hear_its_counts() -> None:
+def test_live_update_has_the_articles_counts_and_flags() -> None:
     history = History("100")
     liked = history.like()
     assert projection.live_update(document([liked])) is None
@@ -181,15 +181,15 @@ def test_pages_that_show_an_article_hear_its_counts() -> None:
 
 
 def test_the_name_of_a_deleted_account_is_forgotten_for_good() -> None:
-    article, came = document([History("100").create()]), joined("5", "민지")
-    assert projection.summary("100", article, document([came]))["writer_name"] == "민지"
-    gone = document([came, left("5"), came])
+    article, created = document([History("100").create()]), joined("5", "민지")
+    assert projection.summary("100", article, document([created]))["writer_name"] == "민지"
+    gone = document([created, left("5"), created])
     assert "민지" not in str(gone)
     assert projection.summary("100", article, gone)["writer_name"] is None
 
 
-def test_another_handler_is_another_shape() -> None:
-    """Its events were skipped until now, so the projection has to be built anew: raise SHAPE with every change here."""
+def test_changing_the_handled_event_types_requires_a_new_shape() -> None:
+    """Events of a newly handled type were skipped so far, so the projection must be rebuilt. Raising SHAPE does that."""
     assert 8 + len(OPTIONAL_POST_TEXTS) == projection.SHAPE
     assert sorted(projection.HANDLERS) == [
         "article.created",

@@ -1,4 +1,4 @@
-"""`manage.py rebuild` against a broker: the rebuilt projection equals the live one byte by byte."""
+"""`manage.py rebuild` reads the log from a real broker, and produces the same data in Valkey as the live consumer did."""
 
 from io import StringIO
 
@@ -23,7 +23,7 @@ def test_the_rebuilt_projection_equals_the_live_one(client, store, settings, boo
     histories[4].unlike()
     events = [event for history in histories for event in history.events]
     with consuming(make_consumer()):
-        # Comments first: the live projection met them in another order than the rebuilt one will.
+        # Comments are published first, so that the live consumer and the rebuild see the events in different orders.
         publish(*(event for history in histories for event in history.comment_events))
         publish(*(event for history in histories for event in history.article_events))
         wait_until_taken(store, len(events))

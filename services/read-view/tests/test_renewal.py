@@ -1,4 +1,4 @@
-"""A projection as the release before shapes wrote it: it is read, goes on with events, and is built anew."""
+"""After an upgrade, Valkey data in the oldest format (from before format versions) is served until the worker has rebuilt it."""
 
 import pytest
 from django.test import Client
@@ -27,7 +27,7 @@ def write_old(client: Redis) -> None:
     client.zadd("read_view:1:index:board:1", {"0000000000000000100": 0})
 
 
-def test_it_is_read_with_what_it_has(client: Redis, store, no_owner) -> None:
+def test_old_format_is_served_with_the_fields_that_it_has(client: Redis, store, no_owner) -> None:
     write_old(client)
     store.adopt()
     web = Client()
@@ -41,7 +41,7 @@ def test_it_is_read_with_what_it_has(client: Redis, store, no_owner) -> None:
 
 
 @pytest.mark.full
-def test_it_goes_on_with_events_and_is_built_anew(
+def test_old_format_receives_events_until_it_is_rebuilt(
     client: Redis, store, settings, bootstrap_servers: str, publish, no_owner
 ) -> None:
     settings.KAFKA_BOOTSTRAP_SERVERS = bootstrap_servers
@@ -69,7 +69,7 @@ def test_it_goes_on_with_events_and_is_built_anew(
     assert contents(client, f"read_view:{SHAPE}.2")[":text:article:100"] == '{"content":"본문","version":2}'
 
 
-def test_a_new_one_is_left_as_it_is(client: Redis, store, feed) -> None:
+def test_projection_in_the_current_format_is_not_rebuilt(client: Redis, store, feed) -> None:
     """It needs no broker."""
     feed.deliver(History("100").create())
     before = contents(client, f"read_view:{SHAPE}.1")

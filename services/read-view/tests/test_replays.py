@@ -1,4 +1,4 @@
-"""`POST /v1/replays`, from a broken document in Valkey to the event's effect."""
+"""`POST /v1/replays` lets staff apply an event again that has become a dead letter, here because of a corrupt document."""
 
 import pytest
 from confluent_kafka import Consumer, TopicPartition
@@ -17,8 +17,8 @@ STAFF = 1
 
 
 @pytest.fixture(autouse=True)
-def patience(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A machine may be slow."""
+def long_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Allow a long timeout, because the machine may be slow."""
     monkeypatch.setattr("servicekit.consuming.replaying.TIMEOUT_SECONDS", 60.0)
 
 
@@ -27,17 +27,19 @@ def staff() -> Client:
     return client_of(STAFF, staff=True)
 
 
-def letters(bootstrap_servers: str) -> int:
+def dead_letter_count(bootstrap_servers: str) -> int:
     consumer = Consumer({"bootstrap.servers": bootstrap_servers, "group.id": "reader"})
     try:
         partitions = [TopicPartition("article-topic.read-view.dlt", number) for number in range(3)]
-        return sum(consumer.get_watermark_offsets(one, timeout=30)[1] for one in partitions)
+        return sum(consumer.get_watermark_offsets(partition, timeout=30)[1] for partition in partitions)
     finally:
         consumer.close()
 
 
 @pytest.mark.full
-def test_an_event_whose_document_was_damaged(client, store, settings, bootstrap_servers: str, publish, staff: Client) -> None:
+def test_dead_letter_can_be_replayed_once_its_document_is_repaired(
+    client, store, settings, bootstrap_servers: str, publish, staff: Client
+) -> None:
     settings.KAFKA_BOOTSTRAP_SERVERS = bootstrap_servers
     history = History("100")
     with consuming(make_consumer()):
@@ -46,21 +48,21 @@ def test_an_event_whose_document_was_damaged(client, store, settings, bootstrap_
         good = client.get(DOCUMENT)
         client.set(DOCUMENT, DAMAGED)
         publish(history.like())
-        wait_until(lambda: letters(bootstrap_servers) == 1, "a dead letter")
+        wait_until(lambda: dead_letter_count(bootstrap_servers) == 1, "a dead letter")
         client.set(DOCUMENT, good)
         publish(history.like())
         wait_until(lambda: taken(store) == 3, "the next event")
         partition = next(number for number in range(3) if (store.positions([("article-topic", number)])["article-topic", number]))
         address = {"topic": "article-topic", "partition": partition, "offset": 1}
         for _ in range(2):
-            answer = staff.post("/v1/replays", address, "application/json")
-            assert (answer.status_code, answer.json()) == (200, {"type": "article.liked", "subject": "100"})
+            response = staff.post("/v1/replays", address, "application/json")
+            assert (response.status_code, response.json()) == (200, {"type": "article.liked", "subject": "100"})
         # The newer like has been counted, and stays as it is.
         assert store.documents("article", ["100"])[0]["likes"] == {"version": 2, "count": 2}
         assert taken(store) == 3
         client.set(DOCUMENT, DAMAGED)
-        answer = staff.post("/v1/replays", address, "application/json")
-        assert answer.status_code == 409 and "the effect failed" in answer.json()["title"]
+        response = staff.post("/v1/replays", address, "application/json")
+        assert response.status_code == 409 and "the effect failed" in response.json()["title"]
 
 
 @pytest.mark.parametrize(
@@ -73,14 +75,14 @@ def test_an_event_whose_document_was_damaged(client, store, settings, bootstrap_
         ({"offset": None}, 400, "offset"),
     ],
 )
-def test_a_bad_address_is_named(client, staff: Client, change, status: int, field: str | None) -> None:
+def test_invalid_topic_partition_or_offset_is_rejected(client, staff: Client, change, status: int, field: str | None) -> None:
     body = {"topic": "article-topic", "partition": 0, "offset": 0} | change
-    answer = staff.post("/v1/replays", body, "application/json")
-    assert answer.status_code == status
-    assert [error["field"] for error in answer.json().get("errors", [])] == ([field] if field else [])
+    response = staff.post("/v1/replays", body, "application/json")
+    assert response.status_code == status
+    assert [error["field"] for error in response.json().get("errors", [])] == ([field] if field else [])
 
 
-def test_only_staff_replay(client) -> None:
+def test_only_staff_can_replay(client) -> None:
     body = {"topic": "article-topic", "partition": 0, "offset": 0}
     assert client_of(7).post("/v1/replays", body, "application/json").status_code == 403
     assert Client().post("/v1/replays", body, "application/json").status_code == 401

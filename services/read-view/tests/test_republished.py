@@ -1,4 +1,4 @@
-"""Republished events change what differs, and open pages hear of nothing else."""
+"""Republished events (the services' current state, sent to Kafka again) change only what differs from the projection."""
 
 from dataclasses import replace
 
@@ -10,22 +10,22 @@ from redis import Redis
 from servicekit.envelope import Envelope, format_time
 
 
-def again(event: Envelope) -> Envelope:
+def republished(event: Envelope) -> Envelope:
     return replace(event, republished=event.time)
 
 
-def test_only_a_change_is_news(feed: Feed, client: Redis) -> None:
+def test_unchanged_republished_event_sends_no_live_update(feed: Feed, client: Redis) -> None:
     history = History("100")
     feed.deliver(history.create(), history.like())
     with client.pubsub() as subscription:
         subscription.subscribe("read_view:news")
         assert subscription.get_message(timeout=30)["type"] == "subscribe"
-        feed.deliver(*map(again, history.events))
-        feed.deliver(again(history.update()))
+        feed.deliver(*map(republished, history.events))
+        feed.deliver(republished(history.update()))
         assert '"version":2' in subscription.get_message(timeout=30)["data"]
 
 
-def test_the_time_of_a_lost_comment_is_forgotten() -> None:
+def test_republished_count_resets_the_time_of_a_comment_that_a_restore_lost() -> None:
     history = History("100")
     kept, lost = history.comment(), history.comment()
     document = projection.commented(projection.commented({}, kept), lost)
@@ -39,8 +39,8 @@ def test_the_time_of_a_lost_comment_is_forgotten() -> None:
     assert projection.comments_counted(document, counted(3)) == expected
 
 
-def test_a_dropped_text_stays_dropped() -> None:
+def test_republished_event_does_not_bring_back_a_pruned_text() -> None:
     created = History("100").create()
-    document = projection.written({}, again(created))
+    document = projection.written({}, republished(created))
     del document[projection.TEXT]
-    assert projection.written(document, again(created)) == document
+    assert projection.written(document, republished(created)) == document

@@ -1,4 +1,4 @@
-"""GET /v1/search: filters, orders, pages, and what it shows while it is behind."""
+"""GET /v1/search: filters, sort orders, paging, a lagging index, and Korean particles. `index` writes posts and runs queries."""
 
 from datetime import timedelta
 from typing import Any
@@ -13,10 +13,10 @@ from servicekit.consuming.positions import Progress, Step
 from servicekit.rest.problems import Unavailable
 
 
-def test_filters(index: Index) -> None:
+def test_results_can_be_filtered_by_kind_board_writer_and_time(index: Index) -> None:
     old, other, new = index.write("댓글"), index.write("댓글", board_id="2"), index.write("댓글", writer_id="6")
     index.take(old.comment(new.created_at + timedelta(days=1)))
-    ids = [one.article_id for one in (new, other, old)]
+    ids = [article.article_id for article in (new, other, old)]
     moment = other.created_at.astimezone().isoformat()
     assert index.found("댓글", sort="newest") == ["1001", *ids]
     assert index.found("댓글", board_id="2") == [other.article_id]
@@ -28,11 +28,13 @@ def test_filters(index: Index) -> None:
 
 
 @pytest.mark.parametrize("block", [3, 100])
-def test_titles_come_first_then_what_has_the_word_most(index: Index, monkeypatch: pytest.MonkeyPatch, block: int) -> None:
+def test_title_matches_rank_first_and_then_texts_by_term_frequency(
+    index: Index, monkeypatch: pytest.MonkeyPatch, block: int
+) -> None:
     monkeypatch.setattr("search.ranking.BLOCK", block)
     titled, often = index.write("서울 이야기"), index.write(content="서울, 서울, 서울")
     short, long = index.write(content="서울"), index.write(content="서울 " + "그리고 " * 200)
-    assert index.found("서울") == [one.article_id for one in (titled, often, short, long)]
+    assert index.found("서울") == [article.article_id for article in (titled, often, short, long)]
 
 
 @pytest.mark.parametrize("sort", selectors.SORTS)
@@ -45,7 +47,7 @@ def test_pages_have_every_match_once_while_more_are_written(index: Index, monkey
     seen, counts, cursor = [], [], ""
     while cursor is not None:
         page = index.ask("서울", sort=sort, page_size=4, cursor=cursor)
-        seen += [one["article_id"] for one in page["items"]]
+        seen += [hit["article_id"] for hit in page["items"]]
         counts.append((page["count"], page["has_more"]))
         cursor = page["next_cursor"]
         index.write("서울")
@@ -53,7 +55,7 @@ def test_pages_have_every_match_once_while_more_are_written(index: Index, monkey
     assert counts == [(min(count, block), count > block) for count in range(23, 29)]
 
 
-def test_a_page_takes_as_many_statements_with_ten_times_the_matches(index: Index, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_number_of_sql_statements_does_not_grow_with_the_matches(index: Index, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("search.ranking.BLOCK", 10)
     counts = []
     for more in (11, 99):
@@ -76,12 +78,12 @@ def test_a_page_takes_as_many_statements_with_ten_times_the_matches(index: Index
         ({"q": "a", "board_id": "free"}, "board_id"),
     ],
 )
-def test_a_bad_parameter_is_named(query: dict[str, str], field: str) -> None:
-    answer = Client().get("/v1/search", query)
-    assert (answer.status_code, [error["field"] for error in answer.json()["errors"]]) == (400, [field])
+def test_invalid_query_parameter_gets_a_400_that_names_it(query: dict[str, str], field: str) -> None:
+    response = Client().get("/v1/search", query)
+    assert (response.status_code, [error["field"] for error in response.json()["errors"]]) == (400, [field])
 
 
-def test_it_says_how_far_it_is(index: Index, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_response_reports_whether_the_index_is_building_current_or_behind(index: Index, monkeypatch: pytest.MonkeyPatch) -> None:
     store = index.indexing.store
     assert index.ask("a")["index"] == {"state": "building", "percent": 0, "age_ms": None}
     store.bind(Step(*PARTITIONS[0], 0, 1000), "a topic's id")
@@ -91,12 +93,14 @@ def test_it_says_how_far_it_is(index: Index, monkeypatch: pytest.MonkeyPatch) ->
     index.take()
     assert index.ask("a")["index"] == {"state": "current", "percent": 100, "age_ms": 0}
     monkeypatch.setattr("search.positions.now_ms", lambda: NOW_MS + 9000)
-    # A consumer that has not noticed a rebuild yet does not speak for the new index.
+    # Progress from a consumer that has not yet noticed a rebuild does not count for the new index.
     store.note_progress({key: Progress(77, 77, True) for key in PARTITIONS})
     assert index.ask("a")["index"] == {"state": "behind", "percent": 100, "age_ms": 9000}
 
 
-def test_while_it_is_behind_only_what_the_origins_confirm_is_shown(index: Index, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_lagging_index_returns_only_results_that_the_other_services_confirm(
+    index: Index, monkeypatch: pytest.MonkeyPatch
+) -> None:
     kept, edited, moved, gone = (index.write("댓글") for _ in range(4))
     index.take(kept.comment(), kept.comment(), kept.comment())
     index.take(saying(edited.comment(), comment_id="2001"), saying(gone.comment(), comment_id="3001"))
@@ -106,18 +110,20 @@ def test_while_it_is_behind_only_what_the_origins_confirm_is_shown(index: Index,
 
     def get(url: str, ids: str) -> dict[str, Any]:
         known = articles if url.endswith("/v1/articles/states") else comments
-        return {"items": [known[one] | {"id": one} for one in ids.split(",") if one in known]}
+        return {"items": [known[key] | {"id": key} for key in ids.split(",") if key in known]}
 
     monkeypatch.setattr("search.owners._neighbours.get", get)
     assert index.ask("댓글")["count"] == 9
     monkeypatch.setattr("search.positions.now_ms", lambda: NOW_MS + selectors.TRUSTED_MS + 1)
     page = index.ask("댓글")
-    titles = {one["comment_id"] or one["article_id"]: one["title"]["text"] for one in page["items"]}
+    titles = {hit["comment_id"] or hit["article_id"]: hit["title"]["text"] for hit in page["items"]}
     assert (titles, page["count"]) == ({kept.article_id: "댓글", "1001": "댓글", "2001": "고침"}, 3)
     assert index.ask("댓글", cursor="2-0-0")["count"] == 0
 
 
-def test_far_behind_and_without_origins_it_refuses(index: Index, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_index_that_is_far_behind_gets_a_503_when_results_cannot_be_confirmed(
+    index: Index, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def get(url: str, ids: str) -> None:
         raise Unavailable(url)
 
@@ -151,10 +157,10 @@ def test_a_query_that_finds_nothing_is_tried_without_its_particles(index: Index)
 
 
 @pytest.mark.parametrize("sort", selectors.SORTS)
-def test_further_pages_keep_the_stems(index: Index, sort: str) -> None:
+def test_next_page_keeps_the_query_without_particles(index: Index, sort: str) -> None:
     older, _ = index.write("자전거"), index.write("자전거")
     cursor = index.ask("자전거를", page_size=1, sort=sort)["next_cursor"]
     exact = index.write("자전거를 팝니다")
     second = index.ask("자전거를", cursor=cursor, sort=sort)
-    assert (second["query"], [one["article_id"] for one in second["items"]]) == ("자전거", [older.article_id])
+    assert (second["query"], [hit["article_id"] for hit in second["items"]]) == ("자전거", [older.article_id])
     assert index.found("자전거를") == [exact.article_id]

@@ -1,4 +1,4 @@
-"""The group on a real broker: its first start, rebuilds, and logs that are not the one that it has read."""
+"""The search worker's consumer against a real broker: first start, rebuilds, dead letters, and a replaced or truncated log."""
 
 import io
 import json
@@ -48,8 +48,10 @@ def worker() -> Iterator[None]:
         wait_until(lambda: consumer.problem() is None, "a consumer without a problem")
 
 
-def has(index: Index, *ids: str) -> None:
-    wait_until(lambda: sorted(one["comment_id"] or one["article_id"] for one in index.entries()) == sorted(ids), f"only {ids}")
+def wait_for_exactly(index: Index, *ids: str) -> None:
+    wait_until(
+        lambda: sorted(entry["comment_id"] or entry["article_id"] for entry in index.entries()) == sorted(ids), f"only {ids}"
+    )
 
 
 def rebuild(*options: str) -> dict[str, object]:
@@ -57,18 +59,18 @@ def rebuild(*options: str) -> dict[str, object]:
     return json.loads(output.getvalue().splitlines()[-1])
 
 
-def test_it_reads_from_the_beginning_and_follows_a_rebuild(index: Index, publish: Publish) -> None:
+def test_consumer_reads_from_the_beginning_and_continues_after_a_rebuild(index: Index, publish: Publish) -> None:
     (kept, created), (gone, other) = post("서울"), post("서울")
     publish(created, other, kept.like(), kept.comment(), gone.delete())
     with worker():
-        has(index, kept.article_id, "1001")
+        wait_for_exactly(index, kept.article_id, "1001")
         wait_until(lambda: index.ask("없음")["index"]["state"] == "current", "the end of the log")
         index.write("only the index has this")
         assert rebuild() == {"records": 5, "left_out": []}
         assert (index.found("서울"), index.found("index")) == ([kept.article_id], [])
         later, event = post("부산")
         publish(event, kept.hide())
-        has(index, later.article_id)
+        wait_for_exactly(index, later.article_id)
     assert not [name for name in connection.introspection.table_names() if name.startswith(("next_", "former_"))]
 
 
@@ -90,7 +92,7 @@ def test_one_failing_event_of_a_batch_is_a_dead_letter_and_can_be_replayed(index
 
 @pytest.mark.parametrize("how", ["of another log", "newer than the log", "older than a cut"])
 @either_database
-def test_an_index_that_does_not_fit_the_log_starts_over(index: Index, publish: Publish, bootstrap_servers: str, how: str) -> None:
+def test_index_that_does_not_match_the_log_is_rebuilt(index: Index, publish: Publish, bootstrap_servers: str, how: str) -> None:
     index.write("its deletion is not in this log")
     store, first = index.indexing.store, PARTITIONS[0]
     if how == "of another log":
@@ -107,34 +109,34 @@ def test_an_index_that_does_not_fit_the_log_starts_over(index: Index, publish: P
     article, event = post("서울")
     publish(event)
     with worker():
-        has(index, article.article_id)
+        wait_for_exactly(index, article.article_id)
 
 
 @either_database
-def test_the_worker_builds_an_index_of_an_older_shape_again(index: Index, publish: Publish, monkeypatch) -> None:
+def test_worker_rebuilds_an_index_in_an_older_format(index: Index, publish: Publish, monkeypatch) -> None:
     index.write("only the old index has this")
     article, event = post("서울")
     publish(event)
     for module in ("tables", "positions"):
         monkeypatch.setattr(f"search.{module}.SHAPE", SHAPE + 1)
     with worker():
-        has(index, article.article_id)
+        wait_for_exactly(index, article.article_id)
 
 
 @either_database
-def test_a_rebuild_that_cannot_be_complete_changes_nothing(index: Index) -> None:
+def test_rebuild_from_an_incomplete_log_fails_and_keeps_the_index(index: Index) -> None:
     article = index.write("서울")
     index.indexing.store.skip(Step(*PARTITIONS[0], 0, 50))
     with pytest.raises(CommandError, match="ends at offset 0, and the projection has read it up to 50"):
         rebuild()
     assert index.found("서울") == [article.article_id]
-    # What a killed rebuild has left is in nobody's way.
+    # The tables that a killed rebuild has left do not block the next one.
     with NEXT.engine.writing():
         NEXT.create()
     assert (rebuild("--republished")["records"], index.found("서울")) == (0, [])
 
 
-def test_only_one_rebuild_runs(index: Index) -> None:
+def test_second_concurrent_rebuild_is_rejected(index: Index) -> None:
     def other() -> None:
         try:
             rebuild()

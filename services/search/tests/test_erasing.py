@@ -1,4 +1,4 @@
-"""After a purge no file of the database has a word of what was deleted or edited away, and a backup never has."""
+"""After a purge, no database file contains a word that was deleted or edited away. A backup never contains indexed text."""
 
 import io
 import os
@@ -29,7 +29,7 @@ def stored() -> bytes:
     return b"".join(file.read_bytes() for file in Path(data, "base", str(number)).iterdir())
 
 
-def test_deleted_words_are_in_no_file(index: Index, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_purge_erases_deleted_words_from_every_database_file(index: Index, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("search.engines.STEP_PAGES", 2)
     draw = random.Random(1)
     words = [f"{draw.getrandbits(80):020x}" for _ in range(400)]
@@ -46,7 +46,7 @@ def test_deleted_words_are_in_no_file(index: Index, monkeypatch: pytest.MonkeyPa
         index.take(second.update(title="고침"), third.delete())
 
     def left() -> list[str]:
-        """FTS5 leaves out the beginning that a term shares with the one before it."""
+        """Return the words that are still on disk. Only their ends are searched, because FTS5 compresses shared prefixes."""
         content = stored()
         return [word for word in words if word[5:].encode() in content]
 

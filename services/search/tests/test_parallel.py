@@ -1,4 +1,4 @@
-"""Two workers on PostgreSQL wait for each other only where their events meet."""
+"""Two workers that index events on PostgreSQL block each other only when their events conflict."""
 
 import pytest
 from overlapping import has_to_wait

@@ -1,4 +1,4 @@
-"""Neither results nor counts tell anything about texts that the reader may not read."""
+"""Neither search results nor counts reveal anything about texts on boards that the reader may not read."""
 
 import pytest
 from django.test import Client
@@ -11,7 +11,7 @@ __all__ = ["reading"]
 pytestmark = pytest.mark.full
 
 
-def test_a_move_counts_before_its_event_arrives(index: Index, reading: Reading) -> None:
+def test_move_to_a_private_board_applies_before_its_event_arrives(index: Index, reading: Reading) -> None:
     index.take()
     nothing = index.ask("댓글")
     minutes = index.write("댓글")
@@ -31,12 +31,12 @@ def test_paging_finds_every_readable_text_among_private_ones(
     monkeypatch.setattr("search.scanning.CANDIDATES_MAX", 12)
     written = [post("club minutes", board_id="2" if number % 6 else "1") for number in range(40)]
     index.take(*(event for _, event in written))
-    reading.set(boards={1: "everybody", 2: "staff"}, posts={one.article_id: one.board_id for one, _ in written})
+    reading.set(boards={1: "everybody", 2: "staff"}, posts={history.article_id: history.board_id for history, _ in written})
     for sort in selectors.SORTS:
         for query in ("club", '"club minutes"'):
             seen, cursor = [], ""
             while cursor is not None:
                 page = index.ask(query, sort=sort, page_size=2, cursor=cursor)
-                seen += [one["article_id"] for one in page["items"]]
+                seen += [hit["article_id"] for hit in page["items"]]
                 cursor = page["next_cursor"]
-            assert sorted(seen) == sorted(one.article_id for one, _ in written[::6])
+            assert sorted(seen) == sorted(history.article_id for history, _ in written[::6])

@@ -1,4 +1,4 @@
-"""What can be found after each kind of event, in whatever order they come."""
+"""What a search finds after each kind of event, in any order. `index.take` applies events, and `index.found` searches."""
 
 from dataclasses import replace
 
@@ -20,7 +20,7 @@ def test_an_edit_replaces_the_words(index: Index) -> None:
     assert index.ask("참외")["items"][0]["title"] == {"text": "수박", "marks": []}
 
 
-def test_comments_follow_their_article(index: Index) -> None:
+def test_comments_are_moved_hidden_and_deleted_with_their_article(index: Index) -> None:
     article = index.write("댓글 모음")
     index.take(article.comment())
     both = [article.article_id, "1001"]
@@ -35,7 +35,7 @@ def test_comments_follow_their_article(index: Index) -> None:
     assert set(run("SELECT title, content, writer_id FROM live_entry")) == {(None, None, None)}
 
 
-def test_a_hidden_comment_comes_back(index: Index) -> None:
+def test_hidden_comment_is_found_again_after_it_is_restored(index: Index) -> None:
     article = index.write()
     written = article.comment()
     index.take(written, saying(article.uncomment(), comment_id="1001"), written)
@@ -58,7 +58,7 @@ def test_a_republished_event_changes_only_what_differs(index: Index) -> None:
 @pytest.mark.full
 @settings(max_examples=25, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(st.data(), st.sampled_from(["update", "hide", "delete"]))
-def test_any_order_and_any_repetition_end_alike(index: Index, data: st.DataObject, last: str) -> None:
+def test_any_event_order_and_duplicates_give_the_same_results(index: Index, data: st.DataObject, last: str) -> None:
     article, created = post("처음")
     events = [created, article.hide(), article.move("2"), article.update(title="중간"), article.comment(), article.comment()]
     events += [saying(article.edit_comment(), comment_id="1001"), saying(article.uncomment(), comment_id="1002")]
@@ -67,7 +67,7 @@ def test_any_order_and_any_repetition_end_alike(index: Index, data: st.DataObjec
 
     def found(word: str) -> list[tuple[str | None, str, str]]:
         hits = index.ask(word, sort="newest", page_size=100)["items"]
-        return [(one["comment_id"], one["board_id"], one["writer_id"]) for one in hits if one["article_id"] == article.article_id]
+        return [(hit["comment_id"], hit["board_id"], hit["writer_id"]) for hit in hits if hit["article_id"] == article.article_id]
 
     shown = [[(None, "2", "5")], [("1001", "2", "9")], [("1001", "2", "9")]] if last == "update" else [[], [], []]
     assert [found(word) for word in ("처음", "중간", "마지막", "고친", "댓글")] == [[], [], *shown]
@@ -82,7 +82,7 @@ def test_an_article_and_comments_of_one_millisecond_and_one_id_are_all_found(ind
     assert index.ask("댓글")["count"] == 5
 
 
-def test_an_event_and_its_position_change_together(index: Index) -> None:
+def test_event_and_its_offset_are_committed_together(index: Index) -> None:
     _, event = post("사과")
     with pytest.raises(PositionMoved):
         index.indexing.apply(Step("article-topic", 0, 5, 6), event)

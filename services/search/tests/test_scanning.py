@@ -1,4 +1,4 @@
-"""A search for a phrase checks a bounded number of texts, says when it was cut, and loses no match."""
+"""A phrase search checks a bounded number of texts, reports when it stops early, and loses no match across pages."""
 
 import pytest
 from search import selectors
@@ -9,7 +9,9 @@ from searching import Index, post
 pytestmark = pytest.mark.full
 
 
-def test_a_cut_search_says_so_and_can_be_continued(index: Index, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_search_that_hits_the_scan_limit_is_marked_partial_and_can_be_continued(
+    index: Index, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("search.scanning.CANDIDATES_MAX", 3)
     old = index.write(content="red fox")
     index.take(*(post(content=text)[1] for text in ("fox red", "fox red", "red", "fox")))
@@ -38,7 +40,7 @@ def test_pages_have_every_match_once(index: Index, monkeypatch: pytest.MonkeyPat
     while cursor := pages[-1]["next_cursor"]:
         index.write(content="fox red")
         pages.append(index.ask('"red fox"', sort=sort, page_size=2, cursor=cursor))
-    assert sorted(one["article_id"] for page in pages for one in page["items"]) == sorted(wanted)
+    assert sorted(hit["article_id"] for page in pages for hit in page["items"]) == sorted(wanted)
     assert {page["partial"] for page in pages[:-1] if len(page["items"]) < 2} == {True}
 
 
@@ -53,7 +55,7 @@ def test_no_match_is_lost_in_an_index_of_many_pages(index: Index) -> None:
         assert found == [(number, number in matches) for number in range(2000, 2000 - limit, -1)]
 
 
-def test_windows_of_time_find_every_match_once(index: Index, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_growing_time_windows_find_every_match_once(index: Index, monkeypatch: pytest.MonkeyPatch) -> None:
     """The texts are between a millisecond and decades apart, so PostgreSQL uses buckets of every size."""
     monkeypatch.setattr("search.engines.SAMPLE_ROWS", 3)
     engine, numbers = LIVE.engine, sorted({2**55 - 2**bits + step for bits in range(12, 55) for step in (-1, 0, 1)}, reverse=True)
@@ -62,6 +64,6 @@ def test_windows_of_time_find_every_match_once(index: Index, monkeypatch: pytest
             engine.add(number, [f"every{step}" for step in (1, 7, 128) if rank % step == 0])
     for step in (1, 7, 128):
         for lowest, highest in ((0, 2**63 - 1), (numbers[-10], numbers[10]), (1, 2)):
-            wanted = [one for one in numbers[::step] if lowest <= one <= highest]
+            wanted = [number for number in numbers[::step] if lowest <= number <= highest]
             for limit in (1, 10, 200):
                 assert engine.find(Match([[f"every{step}"]], (), lowest, highest), limit) == wanted[:limit]

@@ -1,4 +1,4 @@
-"""An index of today's shape is used as it is. One of an older shape is built again, and one of a newer shape is left alone."""
+"""The index's format version (shape): an index of an older one is rebuilt, and one of a newer one is left alone."""
 
 from importlib import import_module
 
@@ -19,7 +19,7 @@ def set_shape(monkeypatch: pytest.MonkeyPatch, shape: int) -> None:
 
 
 def migrate_again() -> None:
-    """Leave the tables that the first migration makes, which are also those of releases without shapes."""
+    """Recreate the tables as the first migration makes them, which is also how releases without shapes had them."""
     migration = import_module("search.migrations.0001_initial")
     with connection.schema_editor() as editor:
         migration.drop(None, editor)
@@ -27,15 +27,15 @@ def migrate_again() -> None:
 
 
 def definitions() -> dict[str, object]:
-    """The columns of the tables, without `shape`; on SQLite also the options of the full-text index."""
+    """Return the columns of the tables, without `shape`, and on SQLite also the options of the full-text index."""
     with connection.cursor() as cursor:
         describe = connection.introspection.get_table_description
-        found = {table: [one for one in describe(cursor, table) if one.name != "shape"] for table in LIVE._tables}
+        found = {table: [column for column in describe(cursor, table) if column.name != "shape"] for table in LIVE._tables}
     fts = run("SELECT sql FROM sqlite_master WHERE name = 'live_terms'") if connection.vendor == "sqlite" else None
     return found | {"fts": fts, "positions": run("SELECT topic, number FROM live_position ORDER BY 1, 2")}
 
 
-def test_the_tables_differ_from_the_migration_only_in_a_later_shape(index: Index) -> None:
+def test_changing_the_tables_requires_a_new_shape(index: Index) -> None:
     today = definitions()
     migrate_again()
     assert definitions() == today or SHAPE > OLDEST_SHAPE, "the tables have changed: raise SHAPE in tables.py"

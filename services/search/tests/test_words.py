@@ -1,4 +1,4 @@
-"""What finds what, and what is marked."""
+"""Which queries match which texts (Korean spacing, stems, numbers, symbols, Markdown), and what the excerpts highlight."""
 
 import random
 import unicodedata
@@ -11,7 +11,7 @@ from search import marking, queries, text
 from search.marking import Marker
 from searching import Index, marked
 
-# The text, the query, and what is marked.
+# Each row has a text, a query that finds it, and the highlighted parts.
 FINDS = [
     ("어제 서울에서 만났다", "서울", ["서울"]),
     ("강원도산불조심", "산불", ["산불"]),
@@ -99,14 +99,14 @@ MISSES = [
 ]
 
 
-def test_these_are_found_and_marked(index: Index) -> None:
+def test_matching_queries_find_the_text_and_highlight_the_right_words(index: Index) -> None:
     for content, query, marks in FINDS:
         article_id = index.write(content=content).article_id
-        found = {one["article_id"]: marked(one["excerpt"]) for one in index.ask(query)["items"]}
+        found = {hit["article_id"]: marked(hit["excerpt"]) for hit in index.ask(query)["items"]}
         assert found.get(article_id) == marks, (content[:40], query)
 
 
-def test_these_are_not(index: Index) -> None:
+def test_near_misses_do_not_find_the_text(index: Index) -> None:
     for content, query in MISSES:
         assert index.write(content=content).article_id not in index.found(query), (content, query)
 
@@ -129,10 +129,10 @@ FORMATTED = {
 }
 
 
-def test_an_excerpt_loses_only_the_marks_of_markdown(index: Index) -> None:
+def test_excerpt_drops_markdown_syntax_but_keeps_literal_punctuation(index: Index) -> None:
     for content, shown in (dict(zip(AS_TYPED, AS_TYPED, strict=True)) | FORMATTED).items():
         article_id = index.write("제목", content).article_id
-        assert {one["article_id"]: one["excerpt"]["text"] for one in index.ask("제목")["items"]}[article_id] == shown
+        assert {hit["article_id"]: hit["excerpt"]["text"] for hit in index.ask("제목")["items"]}[article_id] == shown
 
 
 def test_an_excerpt_has_the_reply_unless_only_its_quotation_matches(index: Index) -> None:
@@ -164,14 +164,14 @@ def test_any_text_is_a_query_and_finds_its_own_title(index: Index, typed: str) -
         ("서울 부산", "서울", "부산"),
     ],
 )
-def test_an_excerpt_is_where_most_words_are(content: str, begins: str, ends: str) -> None:
+def test_excerpt_shows_the_part_with_the_most_query_words(content: str, begins: str, ends: str) -> None:
     shown = Marker(queries.parse("서울 부산")).excerpt(text.plain(content))
     assert sorted(marked(shown._asdict())) == ["부산", "서울"]
     assert shown.text.startswith(begins) and shown.text.endswith(ends) and len(shown.text) <= 202
 
 
 @pytest.mark.full
-def test_many_words_are_compared_at_few_places(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_choosing_an_excerpt_for_many_words_takes_bounded_work(monkeypatch: pytest.MonkeyPatch) -> None:
     words = " ".join(chr(0xAC00 + index) for index in range(100))
     near = Mock(wraps=marking._has_one_near)
     monkeypatch.setattr(marking, "_has_one_near", near)
@@ -181,7 +181,7 @@ def test_many_words_are_compared_at_few_places(monkeypatch: pytest.MonkeyPatch) 
 
 @pytest.mark.full
 def test_a_long_query_is_marked_only_in_the_beginning_of_a_long_text() -> None:
-    """Each of its words may be compared at each place."""
+    """The work is bounded, because each word of the query may be compared at each position."""
     content = "a " * 32_000 + "b"
     assert Marker(queries.parse('"a a b"')).excerpt(content).text.endswith("a a b")
     long = Marker(queries.parse(f'"{"a " * 98}b"'))
