@@ -1,4 +1,4 @@
-"""Stand-ins for the other services, static files, and passwords that are hashed quickly."""
+"""Fixtures of web's tests: fakes of the other services, a Valkey, collected static files, and a fast password hasher."""
 
 import shutil
 from collections.abc import Iterator
@@ -15,7 +15,7 @@ Argon2.time_cost, Argon2.memory_cost = 1, 8
 
 @pytest.fixture(scope="session", autouse=True)
 def _static_files() -> Iterator[None]:
-    """Templates name them by their hashes, which are known once they are collected."""
+    """Collect the static files, because templates refer to them by their hashes."""
     from django.conf import settings
     from django.core.management import call_command
 
@@ -33,7 +33,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ValkeyServer]:
 
 @pytest.fixture
 def services(settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[BoardServices]:
-    """The other services; their boards are known already, as they are after the first page."""
+    """Yield the fake of the other services, with the list of boards already loaded."""
     from board_web.clients import board
 
     found = BoardServices()

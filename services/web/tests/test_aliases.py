@@ -1,9 +1,9 @@
-"""Released names are found at their former places."""
+"""Checks that released names of `board_web` can still be imported from their former modules."""
 
 from board_web.learn.state import Gate
 from board_web.markup import markdown
 from board_web.pages.views import lists
 
 
-def test_moved_and_renamed_names() -> None:
+def test_moved_and_renamed_names_still_resolve() -> None:
     assert (markdown.HEADING_MAX, lists.NUMBERED_PAGES, Gate.MEMBER) == (6, 10, Gate.FOR_STAFF)

@@ -37,7 +37,7 @@ def test_a_wrong_host_without_a_proxy_is_no_fault(client):
     assert warning(client) is None
 
 
-def test_a_scanner_counts_only_while_nobody_else_is_served(client, monkeypatch):
+def test_scanner_causes_a_warning_only_while_no_visitor_is_served(client, monkeypatch):
     assert (visit(client, "localhost"), visit(client, "scanner.example")) == (200, 400)
     assert warning(client) is None
     monkeypatch.setattr(proxy_health, "QUIET_SECONDS", -1)
@@ -46,7 +46,7 @@ def test_a_scanner_counts_only_while_nobody_else_is_served(client, monkeypatch):
 
 
 @pytest.mark.parametrize("header", ["X-Real-IP", "X-Forwarded-Host", "X-Forwarded-Proto", "Via"])
-def test_any_header_of_a_proxy_counts(client, header):
+def test_any_forwarding_header_identifies_a_proxy(client, header):
     assert visit(client, HOST, {header: "x"}) == 400
     assert "BOARD_PUBLIC_URL is not set" in warning(client)
 

@@ -1,4 +1,4 @@
-"""Republishing accounts and views. The article service's tests have the machinery."""
+"""Tests of republishing accounts and view counts to Kafka. The article service's tests cover the shared mechanism."""
 
 import uuid
 from datetime import timedelta
@@ -20,7 +20,7 @@ def view(article_id: int, count: int) -> None:
 
 
 def short(events: list[Envelope]) -> set[tuple[object, ...]]:
-    return {(one.type, int(one.subject), one.aggregateversion, one.data.get("view_count")) for one in events}
+    return {(event.type, int(event.subject), event.aggregateversion, event.data.get("view_count")) for event in events}
 
 
 def test_accounts_and_views_outlast_a_restored_database_and_a_lost_log(stores: Stores) -> None:
@@ -50,7 +50,7 @@ def test_accounts_and_views_outlast_a_restored_database_and_a_lost_log(stores: S
     stores.republish()
     found = stores.events()
     assert short(found) == accounts | views
-    assert [one.data["view_count"] for one in found if one.time == first_day] == [5]
+    assert [event.data["view_count"] for event in found if event.time == first_day] == [5]
 
 
 def test_a_clock_that_was_set_back_moves_no_count_to_an_earlier_day(stores):
@@ -58,4 +58,4 @@ def test_a_clock_that_was_set_back_moves_no_count_to_an_earlier_day(stores):
     later = first_day + timedelta(days=2)
     views_import([{"article_id": "7", "view_count": count, "counted_at": at} for count, at in ((3, first_day), (5, later))])
     stores.send()
-    assert {(one.data["view_count"], one.time) for one in stores.events(stores.republish())} == {(3, first_day), (5, later)}
+    assert {(event.data["view_count"], event.time) for event in stores.events(stores.republish())} == {(3, first_day), (5, later)}

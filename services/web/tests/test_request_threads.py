@@ -1,4 +1,4 @@
-"""What Django is told of a request, and what it answers, on the way between the event loop and its thread."""
+"""Tests of the bridge between the ASGI event loop and Django's WSGI threads: the request's environ, and the response."""
 
 import asyncio
 import io
@@ -22,7 +22,7 @@ SCOPE = {
 
 
 class Answer(list[bytes]):
-    """A response of Django, which has to be closed."""
+    """A WSGI response that records whether it was closed."""
 
     is_closed = False
 
@@ -33,7 +33,7 @@ class Answer(list[bytes]):
 def request(
     headers: list[tuple[bytes, bytes]], body: bytes = b"", answer: Any = None
 ) -> tuple[dict[str, Any], list[Any], Answer]:
-    """The environment that the application was given, the messages that were sent, and the closed answer."""
+    """Run one request. Return the environ that the application got, the ASGI messages that were sent, and the response."""
     seen: dict[str, Any] = {}
     answer, sent = answer or Answer([b"do", b"ne"]), list[Any]()
 
@@ -52,7 +52,7 @@ def request(
     return seen, sent, answer
 
 
-def test_the_request_is_the_one_that_came() -> None:
+def test_environ_has_the_requests_path_headers_and_body() -> None:
     headers = [(b"host", b"board"), (b"cookie", b"a=1"), (b"cookie", b"b=2"), (b"accept", b"x"), (b"accept", b"y")]
     seen, _, _ = request([*headers, (b"content-type", b"text/plain"), (b"transfer-encoding", b"chunked")], "글".encode())
     assert seen["PATH_INFO"].encode("latin-1").decode() == "/b/자유"
@@ -63,12 +63,12 @@ def test_the_request_is_the_one_that_came() -> None:
 
 
 @pytest.mark.parametrize("name", [b"x_forwarded_for", b"content_length"])
-def test_no_header_passes_for_another(name: bytes) -> None:
+def test_header_cannot_impersonate_another_in_the_environ(name: bytes) -> None:
     seen, _, _ = request([(name, b"7")])
     assert "HTTP_X_FORWARDED_FOR" not in seen and seen["CONTENT_LENGTH"] == "0"
 
 
-def test_the_answer_is_sent_whole_and_closed() -> None:
+def test_response_is_sent_in_one_message_and_closed() -> None:
     _, sent, answer = request([])
     assert (sent[0]["status"], sent[0]["headers"]) == (201, [(b"Set-Cookie", b"a=1"), (b"Set-Cookie", b"b=2")])
     assert sent[1] == {"type": "http.response.body", "body": b"done"} and answer.is_closed
@@ -78,13 +78,13 @@ def test_a_file_is_sent_in_pieces_and_closed() -> None:
     content = bytes(range(256)) * 100
     file = io.BytesIO(content)
     _, (_, *pieces), _ = request([], answer=FileResponse(file))
-    assert b"".join(one["body"] for one in pieces) == content and file.closed
-    assert max(len(one["body"]) for one in pieces) == FileResponse.block_size
-    assert [one.get("more_body", False) for one in pieces] == [True] * 7 + [False]
+    assert b"".join(piece["body"] for piece in pieces) == content and file.closed
+    assert max(len(piece["body"]) for piece in pieces) == FileResponse.block_size
+    assert [piece.get("more_body", False) for piece in pieces] == [True] * 7 + [False]
 
 
 @pytest.mark.parametrize(("path", "words"), [("/b/free/new", "65,536 characters"), ("/v1/tokens", '"code": "too_large"')])
-def test_a_large_body_is_refused_with_what_is_allowed(path: str, words: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_oversized_body_gets_413_that_names_the_limit(path: str, words: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(SCOPE, "path", path)
     seen, sent, _ = request([], b"a" * ((1 << 20) + 1))
     assert not seen and sent[0]["status"] == 413 and words in sent[1]["body"].decode()

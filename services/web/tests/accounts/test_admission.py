@@ -1,4 +1,4 @@
-"""Who may sign up over the REST API, and how the operator decides it."""
+"""Tests of who may sign up through the REST API (open, by invitation, closed), and of the commands that control it."""
 
 from collections.abc import Callable
 from datetime import timedelta
@@ -21,7 +21,7 @@ pytestmark = pytest.mark.usefixtures("database")
 
 
 def sign_up(name: str, password: str = PASSWORD, **more: str) -> str:
-    """The code of the refusal, or `made`."""
+    """Sign up, and return the error code or "made"."""
     answer = Client().post("/v1/accounts", {"name": name, "password": password, **more}, content_type="application/json")
     return "made" if answer.status_code == 201 else str(answer.json()["errors"][0]["code"])
 
@@ -36,7 +36,7 @@ def shell(capsys: pytest.CaptureFixture[str]) -> Callable[..., str]:
 
 
 @pytest.mark.full
-def test_an_invitation_works_once_and_no_refusal_uses_it_up(shell: Callable[..., str]) -> None:
+def test_invitation_works_once_and_is_not_used_up_by_a_rejected_sign_up(shell: Callable[..., str]) -> None:
     assert sign_up("early") == "made"
     assert shell("signup", "invitation") == shell("signup") == "sign-up is by invitation"
     link = shell("invite")
@@ -51,14 +51,14 @@ def test_an_invitation_works_once_and_no_refusal_uses_it_up(shell: Callable[...,
     assert not User.objects.filter(is_staff=True).exists()
 
 
-def test_of_several_at_once_one_gets_in() -> None:
+def test_only_one_of_several_concurrent_sign_ups_can_use_an_invitation() -> None:
     admission.set_mode("invitation")
     link, answers = admission.invite(by=None), list[str]()
     at_once([partial(lambda name: answers.append(sign_up(name, invitation=link)), name) for name in ("aa", "bb", "cc", "dd")])
     assert sorted(answers) == [*["invitation_invalid"] * 3, "made"] and User.objects.count() == 1
 
 
-def test_an_invitation_ends_with_its_time_and_with_its_author_s_rights() -> None:
+def test_invitation_is_invalid_once_it_expires_or_its_author_loses_staff_status() -> None:
     admission.set_mode("invitation")
     expired = admission.invite(by=None)
     Invitation.objects.update(expires_at=now())
@@ -68,7 +68,7 @@ def test_an_invitation_ends_with_its_time_and_with_its_author_s_rights() -> None
     assert {sign_up("sora", invitation=link) for link in (expired, orphaned)} == {"invitation_invalid"}
 
 
-def test_a_closed_board_takes_only_the_staff_whom_the_operator_invites(shell: Callable[..., str]) -> None:
+def test_closed_board_admits_only_staff_invited_by_the_operator(shell: Callable[..., str]) -> None:
     earlier = shell("invite")
     shell("signup", "closed")
     assert sign_up("sora") == sign_up("sora", invitation=earlier) == "sign_up_closed"
@@ -81,7 +81,7 @@ def test_a_closed_board_takes_only_the_staff_whom_the_operator_invites(shell: Ca
 
 
 @pytest.mark.full
-def test_the_latest_choice_holds_be_it_the_variable_or_a_person_s(settings: Any) -> None:
+def test_latest_sign_up_mode_wins_whether_set_by_variable_or_by_staff(settings: Any) -> None:
     def start_with(value: str) -> str:
         settings.SIGN_UP = value
         emit_post_migrate_signal(0, False, "default")
@@ -94,7 +94,7 @@ def test_the_latest_choice_holds_be_it_the_variable_or_a_person_s(settings: Any)
     assert start_with("invitation") == "invitation"
 
 
-def test_the_shell_suspends_lifts_and_takes_staff_status_away(shell: Callable[..., str]) -> None:
+def test_commands_suspend_an_account_lift_the_suspension_and_revoke_staff_status(shell: Callable[..., str]) -> None:
     account_create(name="mina", password=PASSWORD, is_staff=True)
     with pytest.raises(CommandError, match="--reason: a reason is needed"):
         shell("suspend", "mina")

@@ -1,4 +1,4 @@
-"""The REST API of accounts, and what signing up publishes."""
+"""Tests of the accounts REST API: sign-up, login, their rate limits, and the event that a sign-up publishes."""
 
 import json
 from concurrent.futures import ThreadPoolExecutor
@@ -26,10 +26,10 @@ def post(path: str, address: str = "127.0.0.1", **body: Any) -> Any:
 
 def problems(answer: Any) -> dict[str, str]:
     assert answer["Content-Type"] == "application/problem+json"
-    return {one["field"]: one["code"] for one in answer.json()["errors"]}
+    return {error["field"]: error["code"] for error in answer.json()["errors"]}
 
 
-def test_sign_up_gives_a_token_and_publishes_the_person() -> None:
+def test_sign_up_returns_a_token_and_publishes_user_created() -> None:
     answer = post("/v1/accounts", name="소나무", password=PASSWORD)
     body = answer.json()
     assert answer.status_code == 201 and body.keys() == {"id", "name", "token", "expires_at"}
@@ -48,7 +48,7 @@ def test_log_in_gives_a_token() -> None:
 
 
 @pytest.mark.parametrize("name", ["Minji", "ｍｉｎｊｉ"])
-def test_a_name_is_given_once(name: str) -> None:
+def test_name_that_is_taken_is_rejected(name: str) -> None:
     post("/v1/accounts", name="minji", password=PASSWORD)
     answer = post("/v1/accounts", name=name, password=PASSWORD)
     assert answer.status_code == 409 and problems(answer) == {"name": "name_taken"}
@@ -57,7 +57,7 @@ def test_a_name_is_given_once(name: str) -> None:
 
 @pytest.mark.full
 @pytest.mark.parametrize("name", ["admin", "Admin7", "board-staff", "운영자"])
-def test_names_of_staff_are_for_no_stranger(name: str) -> None:
+def test_reserved_staff_names_are_rejected(name: str) -> None:
     answer = post("/v1/accounts", name=name, password=PASSWORD)
     assert answer.status_code == 403 and problems(answer) == {"name": "name_reserved"}
 
@@ -83,7 +83,7 @@ def test_bad_input_names_its_field(body: dict[str, str], found: dict[str, str]) 
     assert answer.status_code == 400 and problems(answer) == found
 
 
-def test_nobody_learns_which_names_there_are() -> None:
+def test_wrong_password_and_unknown_name_get_the_same_response() -> None:
     post("/v1/accounts", name="minji", password=PASSWORD)
     wrong, unknown = post("/v1/tokens", name="minji", password="x"), post("/v1/tokens", name="nobody", password="x")
     assert wrong.status_code == unknown.status_code == 401
@@ -101,7 +101,7 @@ def limits(monkeypatch: pytest.MonkeyPatch) -> Any:
     return limits
 
 
-def test_guessing_is_limited_by_name(limits: Any) -> None:
+def test_failed_logins_are_rate_limited_by_name(limits: Any) -> None:
     post("/v1/accounts", name="minji", password=PASSWORD)
     assert [post("/v1/tokens", name=name, password="x").status_code for name in ("minji", "Minji", "MINJI")] == [401] * 3
     answer = post("/v1/tokens", name="minji", password=PASSWORD)
@@ -109,30 +109,30 @@ def test_guessing_is_limited_by_name(limits: Any) -> None:
     assert post("/v1/tokens", name="jun_h", password="x").status_code == 401
 
 
-def test_guessing_is_limited_by_address(limits: Any) -> None:
+def test_failed_logins_are_rate_limited_by_address(limits: Any) -> None:
     codes = [post("/v1/tokens", name=f"name{number}", password="x").status_code for number in range(6)]
     assert codes == [401] * 5 + [429]
 
 
-def test_nobody_is_kept_out_from_elsewhere(limits: Any) -> None:
+def test_failed_logins_from_one_network_do_not_lock_out_another(limits: Any) -> None:
     """Wrong passwords from one network leave the others alone; many networks together are limited too."""
     post("/v1/accounts", name="minji", password=PASSWORD)
     wrong = [post("/v1/tokens", "192.0.2.1", name="minji", password="x").status_code for _ in range(5)]
     assert wrong == [401, 401, 401, 429, 429]
     assert post("/v1/tokens", "192.0.2.2", name="minji", password=PASSWORD).status_code == 201
     networks = [f"2001:db8:{number}::1" for number in range(3)]
-    assert [post("/v1/tokens", one, name="minji", password="x").status_code for one in networks] == [401, 401, 429]
+    assert [post("/v1/tokens", network, name="minji", password="x").status_code for network in networks] == [401, 401, 429]
 
 
-def test_accounts_of_one_network_are_limited(limits: Any) -> None:
-    """Not those that the machine itself makes, for a test or an example."""
+def test_sign_ups_are_rate_limited_by_network(limits: Any) -> None:
+    """Sign-ups from the machine itself, as by a test or an example, are not limited."""
     made = [post("/v1/accounts", "192.0.2.1", name=f"name{number}", password=PASSWORD) for number in range(3)]
     assert [answer.status_code for answer in made] == [201, 201, 429] and int(made[2]["Retry-After"]) > 0
     assert {post("/v1/accounts", name=f"own{number}", password=PASSWORD).status_code for number in range(3)} == {201}
 
 
 @pytest.mark.full
-def test_log_ins_at_the_same_time_do_not_meet() -> None:
+def test_concurrent_logins_all_succeed() -> None:
     account_create(name="minji", password=PASSWORD)
 
     def log_in(_: int) -> int:
@@ -145,14 +145,14 @@ def test_log_ins_at_the_same_time_do_not_meet() -> None:
         assert set(threads.map(log_in, range(45))) == {201}
 
 
-def test_the_right_password_does_not_count(limits: Any) -> None:
+def test_successful_login_does_not_count_towards_the_rate_limit(limits: Any) -> None:
     post("/v1/accounts", name="minji", password=PASSWORD)
     for _ in range(4):
         assert post("/v1/tokens", name="minji", password="x").status_code == 401
         assert post("/v1/tokens", name="minji", password=PASSWORD).status_code == 201
 
 
-def test_the_limit_ends(limits: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_login_rate_limit_expires_after_its_window(limits: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     for _ in range(3):
         post("/v1/tokens", name="minji", password="x")
     later = limits.now() + limits.LOG_IN_WINDOW
@@ -170,7 +170,7 @@ def test_a_name_that_looks_like_another_is_refused(first: str, second: str) -> N
     assert answer.status_code == 409 and problems(answer) == {"name": "name_similar"}
 
 
-def test_accounts_that_looked_alike_before_the_rule_stay() -> None:
+def test_existing_accounts_with_similar_names_keep_working() -> None:
     older, newer = account_create(name="olga", password=PASSWORD), account_create(name="other", password=PASSWORD)
     User.objects.filter(id=newer.id).update(name="oIga", folded_name="oiga")
     User.objects.update(skeleton=None)

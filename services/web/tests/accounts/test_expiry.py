@@ -1,4 +1,4 @@
-"""What has expired is deleted, and nothing else."""
+"""Tests of the expiry of sessions and of the counters of login attempts."""
 
 import threading
 from datetime import timedelta
@@ -12,13 +12,17 @@ from servicekit.outbox.publishing import now
 pytestmark = pytest.mark.usefixtures("database")
 
 
-def test_the_sweeper_deletes_what_has_expired() -> None:
+def test_sweeper_deletes_only_expired_sessions_and_login_attempts() -> None:
     for name, minutes in (("past", -1), ("future", 1)):
         ends_at = now() + timedelta(minutes=minutes)
         Session.objects.create(session_key=name, session_data="", expire_date=ends_at)
         Attempts.objects.create(subject=name, count=1, ends_at=ends_at)
     expiry.make_sweeper().run_once(threading.Event())
-    assert [one.session_key for one in Session.objects.all()] == [one.subject for one in Attempts.objects.all()] == ["future"]
+    assert (
+        [session.session_key for session in Session.objects.all()]
+        == [attempts.subject for attempts in Attempts.objects.all()]
+        == ["future"]
+    )
 
 
 def test_a_clock_that_is_set_back_does_not_prolong_a_lockout(monkeypatch: pytest.MonkeyPatch) -> None:

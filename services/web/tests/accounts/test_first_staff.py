@@ -14,7 +14,7 @@ def sign_up(name: str, **options: Any) -> User:
     return services.sign_up(name=name, password=PASSWORD, address="127.0.0.1", **options)
 
 
-def test_only_the_first_one_is_staff_and_only_where_that_is_wanted(database: Any) -> None:
+def test_first_sign_up_becomes_staff_only_if_that_is_enabled(database: Any) -> None:
     assert not sign_up("jun_h").is_staff
     assert sign_up("minji", first_is_staff=True).is_staff
     assert not sign_up("소나무", first_is_staff=True).is_staff
@@ -22,13 +22,13 @@ def test_only_the_first_one_is_staff_and_only_where_that_is_wanted(database: Any
 
 
 @pytest.mark.parametrize(("password", "is_staff"), [(PASSWORD, False), (None, True)])
-def test_staff_that_can_log_in_leaves_no_place(database: Any, password: str | None, is_staff: bool) -> None:
+def test_first_sign_up_is_staff_only_if_no_staff_can_log_in_yet(database: Any, password: str | None, is_staff: bool) -> None:
     """Seeds and scripts have staff without a password."""
     services.account_create(name="operator", password=password, is_staff=True)
     assert sign_up("minji", first_is_staff=True).is_staff == is_staff
 
 
-def test_of_many_at_the_same_time_one_is_first(database: Any) -> None:
+def test_only_one_of_several_concurrent_sign_ups_becomes_staff(database: Any) -> None:
     barrier = threading.Barrier(6)
     found: list[User] = []
 

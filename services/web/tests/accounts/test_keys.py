@@ -1,4 +1,4 @@
-"""Key files: made once, private where they must be, and a pair."""
+"""Tests of `manage.py keys`, which creates the token signing key pair and Django's secret key as files."""
 
 import stat
 from pathlib import Path
@@ -32,7 +32,7 @@ def is_pair(directory: Path) -> bool:
     return private.public_key() == load_pem_public_key((directory / "public.pem").read_bytes())
 
 
-def test_absent_files_are_made_and_the_others_stay(directory: Path) -> None:
+def test_missing_key_files_are_created_and_existing_ones_kept(directory: Path) -> None:
     call_command("keys")
     before = contents(directory)
     assert is_pair(directory)
@@ -43,14 +43,14 @@ def test_absent_files_are_made_and_the_others_stay(directory: Path) -> None:
 
 
 @pytest.mark.parametrize("lost", ["private/private.pem", "public.pem"])
-def test_a_lost_half_leaves_a_pair(lost: str, directory: Path) -> None:
+def test_matching_pair_is_restored_when_one_key_file_is_lost(lost: str, directory: Path) -> None:
     call_command("keys")
     (directory / lost).unlink()
     call_command("keys")
     assert is_pair(directory)
 
 
-def test_a_crash_between_two_files_leaves_no_false_pair(directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_crash_between_writing_the_two_keys_leaves_no_mismatched_pair(directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """`./board up` makes keys only when a file is missing."""
     call_command("keys")
     (directory / "private/private.pem").unlink()
@@ -65,7 +65,7 @@ def test_a_crash_between_two_files_leaves_no_false_pair(directory: Path, monkeyp
 
 
 def test_a_public_key_of_another_pair_is_replaced(directory: Path) -> None:
-    """As from a backup."""
+    """This can happen when a file is restored from a backup."""
     call_command("keys")
     foreign = (directory / "public.pem").read_bytes()
     (directory / "private/private.pem").unlink()
@@ -75,7 +75,7 @@ def test_a_public_key_of_another_pair_is_replaced(directory: Path) -> None:
     assert is_pair(directory) and (directory / "public.pem").read_bytes() != foreign
 
 
-def test_a_missing_key_is_named(directory: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_missing_key_file_exits_with_the_name_of_its_variable(directory: Path, capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit):
         keys.require()
     assert "TOKEN_PRIVATE_KEY_FILE" in capsys.readouterr().err

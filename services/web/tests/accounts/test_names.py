@@ -1,4 +1,4 @@
-"""Names: what may be in one, and which two are the same."""
+"""Tests of account names: which characters are allowed, which names count as equal or similar, and which are reserved."""
 
 import re
 import unicodedata
@@ -16,12 +16,12 @@ from servicekit.rest.problems import BadInput
     ("given", "shown"),
     [("minji", "minji"), (" jun_h ", "jun_h"), ("배포하는토끼", "배포하는토끼"), ("ｋａｆｋａ１", "kafka1"), ("김-7", "김-7")],
 )
-def test_good_names(given: str, shown: str) -> None:
+def test_valid_name_is_accepted_and_normalized(given: str, shown: str) -> None:
     assert parse_name(given) == shown
 
 
-def test_a_name_typed_on_another_system_is_the_same() -> None:
-    """macOS takes syllables apart."""
+def test_decomposed_hangul_is_normalized_to_the_same_name() -> None:
+    """macOS decomposes syllables (NFD)."""
     assert parse_name(unicodedata.normalize("NFD", "소나무")) == "소나무"
 
 
@@ -48,27 +48,27 @@ def test_a_name_typed_on_another_system_is_the_same() -> None:
         "a\nb",
     ],
 )
-def test_bad_names(given: str) -> None:
+def test_invalid_name_is_rejected(given: str) -> None:
     with pytest.raises(BadInput) as caught:
         parse_name(given)
     assert caught.value.field == "name"
 
 
-def test_case_and_width_make_no_other_name() -> None:
+def test_names_that_differ_only_in_case_or_width_are_equal() -> None:
     assert fold("Minji") == fold("ＭＩＮＪＩ") == fold(" minji ")
     assert fold("minji") != fold("minjl")
 
 
-def test_names_that_a_reader_tells_apart_have_their_own_skeletons() -> None:
+def test_visually_distinct_names_have_different_skeletons() -> None:
     assert len({skeleton(name) for name in ("ali", "all", "ian", "lan", "kim1", "kim2", "kim_1", "민지", "민주")}) == 9
 
 
 @pytest.mark.parametrize("name", ["adrnin", "r00t", "Admln", "adm1n_kim", "admin7"])
-def test_what_looks_like_staff_is_reserved(name: str) -> None:
+def test_names_that_look_like_staff_are_reserved(name: str) -> None:
     assert is_reserved(name)
 
 
-def test_only_the_beginning_of_an_endless_name_is_normalized() -> None:
+def test_only_the_beginning_of_a_very_long_name_is_normalized() -> None:
     assert len(fold("a" + "\u0301\u0316" * 20_000)) <= 100
 
 
@@ -155,7 +155,7 @@ def test_mixed_scripts_and_invisible_characters_are_refused(code: str, names: li
         ),
     ],
 )
-def test_names_that_look_alike(pair: str) -> None:
+def test_confusable_names_are_detected_as_alike(pair: str) -> None:
     assert look_alike(*pair.split("/"))
 
 
@@ -166,7 +166,7 @@ def test_names_that_look_alike(pair: str) -> None:
         *("Vik/Νικ", "Мария/Марйя", "かな/がな", "王伟/王玮", "राम/रमा", "कमल/कमला", "ปู/ปี", "حسن/حسين", "חנה/הנה"),
     ],
 )
-def test_names_that_do_not_look_alike(pair: str) -> None:
+def test_distinct_names_are_not_detected_as_alike(pair: str) -> None:
     assert not look_alike(*pair.split("/"))
 
 

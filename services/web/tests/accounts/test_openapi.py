@@ -1,4 +1,4 @@
-"""The OpenAPI document: valid, without warnings, and complete."""
+"""Tests of the OpenAPI document of web's REST API, and of the language of the API's errors."""
 
 from pathlib import Path
 
@@ -7,11 +7,15 @@ import yaml
 from django.core.management import call_command
 
 
-def test_it_has_the_api_of_accounts(tmp_path: Path) -> None:
+def test_openapi_document_is_valid_and_lists_every_operation(tmp_path: Path) -> None:
     path = tmp_path / "schema.yaml"
     call_command("spectacular", "--validate", "--fail-on-warn", "--file", str(path))
     document = yaml.safe_load(path.read_text(encoding="utf-8"))
-    served = {(path, method): set(one["responses"]) for path, one in document["paths"].items() for method, one in one.items()}
+    served = {
+        (path, method): set(operation["responses"])
+        for path, operations in document["paths"].items()
+        for method, operation in operations.items()
+    }
     assert served == {
         ("/v1/accounts", "post"): {"201", "202", "default"},
         ("/v1/accounts/me/data", "get"): {"200", "default"},

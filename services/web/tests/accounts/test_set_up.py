@@ -1,4 +1,4 @@
-"""The link that creates the first staff account, and the sign-up that waits for it."""
+"""Tests of the one-time set-up link, which creates the first staff account of a new board."""
 
 import threading
 from datetime import timedelta
@@ -30,7 +30,7 @@ def use(visitor: Visitor, link: str, name: str = "olga") -> int:
 
 
 @pytest.mark.parametrize("mode", admission.MODES)
-def test_it_makes_one_staff_account_whatever_the_sign_up_mode(guest: Visitor, mode: str) -> None:
+def test_link_creates_one_staff_account_whatever_the_sign_up_mode(guest: Visitor, mode: str) -> None:
     admission.set_mode(mode)
     admission.set_approval(True)
     link, second = new_link(), Visitor()
@@ -51,7 +51,7 @@ def test_the_key_is_neither_stored_nor_on_a_page(guest: Visitor) -> None:
     assert page.status == 200 and key not in page.html + str(SetUp.objects.values()) + str(dict(guest.client.session))
 
 
-def test_a_refused_form_keeps_the_name_and_the_link(guest: Visitor) -> None:
+def test_rejected_form_keeps_the_name_and_the_link_stays_valid(guest: Visitor) -> None:
     link = new_link()
     guest.get(link)
     page = guest.post("/setup", name="olga", password="short")
@@ -60,14 +60,14 @@ def test_a_refused_form_keeps_the_name_and_the_link(guest: Visitor) -> None:
 
 
 @pytest.mark.parametrize("link", ["/setup", "/setup?key=", "/setup?key=%00%ED%95%9C", f"/setup?key={'0' * 32}"])
-def test_no_other_key_works(guest: Visitor, link: str) -> None:
+def test_wrong_key_is_rejected(guest: Visitor, link: str) -> None:
     assert use(guest, link) == 403
     new_link()
     assert use(guest, link) == 403 and "setup-link" in guest.get("/setup").text
     assert not User.objects.exists()
 
 
-def test_it_ends_with_the_next_link_and_after_its_time(guest: Visitor) -> None:
+def test_link_is_invalid_once_replaced_or_expired(guest: Visitor) -> None:
     first, second = new_link(), new_link()
     assert use(guest, first) == 403
     guest.get(second)
@@ -75,7 +75,7 @@ def test_it_ends_with_the_next_link_and_after_its_time(guest: Visitor) -> None:
     assert use(guest, second) == 403
 
 
-def test_it_stays_dead_when_staff_are_removed(guest: Visitor) -> None:
+def test_link_stays_invalid_when_all_staff_are_removed_again(guest: Visitor) -> None:
     link, mina = new_link(), services.account_create(name="mina", password=PASSWORD)
     standing.set_staff(mina, True, by=None)
     standing.set_staff(mina, False, by=None)
@@ -83,7 +83,7 @@ def test_it_stays_dead_when_staff_are_removed(guest: Visitor) -> None:
     assert use(guest, new_link()) == 303
 
 
-def test_staff_of_scripts_do_not_count(guest: Visitor, settings: Any) -> None:
+def test_staff_accounts_without_a_password_do_not_prevent_set_up(guest: Visitor, settings: Any) -> None:
     settings.PUBLIC_URL, printed = URL, StringIO()
     call_command("setup_link", stdout=printed)
     services.sample_account_ensure(name="board-staff", is_staff=True)
@@ -91,7 +91,7 @@ def test_staff_of_scripts_do_not_count(guest: Visitor, settings: Any) -> None:
     assert use(guest, printed.getvalue().strip().removeprefix(URL)) == 303
 
 
-def test_of_many_at_the_same_time_one_gets_it(database: Any) -> None:
+def test_only_one_of_several_concurrent_requests_can_use_the_link(database: Any) -> None:
     digest, barrier, refused = set_up.digest_of(new_link().partition("=")[2]), threading.Barrier(4), []
 
     def come(name: str) -> None:

@@ -1,4 +1,4 @@
-"""`manage.py staff`: for people who have signed up."""
+"""Tests of `manage.py staff`, which gives staff status to an existing account."""
 
 import pytest
 from board_web.accounts.models import User
@@ -8,7 +8,7 @@ from django.core.management import CommandError, call_command
 pytestmark = pytest.mark.usefixtures("database")
 
 
-def test_a_person_becomes_staff_and_a_wrong_name_makes_nobody() -> None:
+def test_command_makes_an_account_staff_and_rejects_an_unknown_name() -> None:
     account_create(name="minji", password="outbox before broker")
     call_command("staff", "Minji")
     assert User.objects.get(name="minji").is_staff

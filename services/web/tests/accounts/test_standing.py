@@ -1,4 +1,4 @@
-"""Suspensions and staff status: what they end, what they publish, and who may decide."""
+"""Tests of suspensions and staff status: which tokens they revoke, which events they publish, and who may change them."""
 
 from contextlib import suppress
 from datetime import timedelta
@@ -43,7 +43,7 @@ def person(name: str, *, is_staff: bool = False) -> User:
 
 
 def works(token: str) -> bool:
-    """In a service, after its next read of the list."""
+    """Whether a service accepts the token after its next refresh of the revocation list."""
     revocations.known.refresh()
     try:
         TokenAuthentication().authenticate(Request(RequestFactory().get("/", headers={"Authorization": f"Bearer {token}"})))
@@ -59,7 +59,7 @@ def ask_for_token(name: str, password: str = PASSWORD) -> Any:
 
 
 @pytest.mark.usefixtures("valkey")
-def test_a_suspension_ends_tokens_says_why_and_is_published() -> None:
+def test_suspension_revokes_tokens_gives_its_reason_and_is_published() -> None:
     mina, spammer = person("mina", is_staff=True), person("spammer")
     token, until = ask_for_token("spammer").json()["token"], now() + HOUR
     read_before = User.objects.get(id=spammer.id)
@@ -75,7 +75,7 @@ def test_a_suspension_ends_tokens_says_why_and_is_published() -> None:
     standing.unsuspend(spammer, by=None, reason="")
     assert works(ask_for_token("spammer").json()["token"]) and not works(token)
     updates = [event.data for event in outbox_events() if event.type == "user.updated"]
-    assert [(one["suspended_reason"], one["staff_id"], one["version"]) for one in updates] == [
+    assert [(update["suspended_reason"], update["staff_id"], update["version"]) for update in updates] == [
         ("sells watches", str(mina.id), 2),
         ("", None, 3),
     ]
@@ -85,7 +85,7 @@ def test_a_suspension_ends_tokens_says_why_and_is_published() -> None:
     ]
 
 
-def test_a_suspension_ends_by_itself_and_needs_a_reason_and_a_future() -> None:
+def test_suspension_expires_and_requires_a_reason_and_a_future_end() -> None:
     spammer = person("spammer")
     for reason, until, expected in (
         (" \0", None, ("reason", "required", "a reason is needed")),
@@ -101,7 +101,7 @@ def test_a_suspension_ends_by_itself_and_needs_a_reason_and_a_future() -> None:
 
 
 @pytest.mark.usefixtures("valkey")
-def test_tokens_end_with_staff_status_password_and_account() -> None:
+def test_tokens_are_revoked_on_loss_of_staff_status_password_change_and_deletion() -> None:
     mina = person("mina", is_staff=True)
     for change in (
         lambda: standing.set_staff(mina, False, by=None),
@@ -120,9 +120,9 @@ def test_tokens_end_with_staff_status_password_and_account() -> None:
 
 
 def test_revocations_survive_a_valkey_that_is_emptied_or_down(valkey: ValkeyServer) -> None:
-    one, other, announcer = person("one"), person("other"), revoking.Announcer()
-    first, second = keys.token_for(one, HOUR), keys.token_for(other, HOUR)
-    standing.revoke_tokens(one)
+    mina, other, announcer = person("one"), person("other"), revoking.Announcer()
+    first, second = keys.token_for(mina, HOUR), keys.token_for(other, HOUR)
+    standing.revoke_tokens(mina)
     assert not works(first)
     with valkey.client() as client:
         client.flushall()
@@ -150,7 +150,7 @@ def test_an_older_list_in_valkey_brings_no_revoked_token_back() -> None:
     assert not revocations.known.is_revoked(mina.id, 0, (now() + HOUR).timestamp()), "a log-in after a restore of the database"
 
 
-def test_tokens_end_while_valkey_is_full(valkey: ValkeyServer) -> None:
+def test_tokens_are_revoked_while_valkey_is_out_of_memory(valkey: ValkeyServer) -> None:
     mina, jun, announcer = person("mina"), person("jun"), revoking.Announcer()
     suspended, revoked = keys.token_for(mina, HOUR), keys.token_for(jun, HOUR)
     with valkey.client() as client, client.pubsub() as changes:
@@ -174,7 +174,7 @@ def test_tokens_end_while_valkey_is_full(valkey: ValkeyServer) -> None:
             client.config_set("maxmemory", "0")
 
 
-def test_the_last_member_of_staff_stays_unless_the_operator_decides() -> None:
+def test_last_member_of_staff_can_be_removed_only_by_the_operator() -> None:
     mina, member = person("mina", is_staff=True), person("member")
     services.account_ensure(name="program", is_staff=True)  # nobody can log in as this one
     with pytest.raises(standing.LastStaff):
@@ -188,14 +188,14 @@ def test_the_last_member_of_staff_stays_unless_the_operator_decides() -> None:
     assert not services.sign_up(name="next", password=PASSWORD, address="127.0.0.1", first_is_staff=True).is_staff
 
 
-def test_of_two_who_remove_each_other_one_stays() -> None:
-    one, other = person("one", is_staff=True), person("other", is_staff=True)
+def test_one_stays_when_two_staff_remove_each_other_concurrently() -> None:
+    mina, other = person("one", is_staff=True), person("other", is_staff=True)
 
     def remove(user_id: int, by: User) -> None:
         with suppress(PermissionDenied):
             standing.set_staff(User.objects.get(id=user_id), False, by=by)
 
-    at_once([partial(remove, one.id, other), partial(remove, other.id, one)])
+    at_once([partial(remove, mina.id, other), partial(remove, other.id, mina)])
     assert User.objects.filter(is_staff=True).count() == 1
 
 

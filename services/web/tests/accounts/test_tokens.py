@@ -1,4 +1,4 @@
-"""`manage.py tokens`: for the shell, and for what fills the board."""
+"""Tests of `manage.py tokens`, which creates accounts and tokens for scripts and for seeding the board."""
 
 import json
 
@@ -17,7 +17,7 @@ def tokens(capsys: pytest.CaptureFixture[str], *arguments: str) -> dict[str, dic
     return found
 
 
-def test_people_are_made_once(capsys: pytest.CaptureFixture[str]) -> None:
+def test_accounts_are_created_once_and_then_reused(capsys: pytest.CaptureFixture[str]) -> None:
     first = tokens(capsys, "minji", "소나무")
     again = tokens(capsys, "소나무", "--staff", "--minutes", "5")
     assert first.keys() == {"minji", "소나무"} and again["소나무"]["id"] == first["소나무"]["id"]
@@ -26,28 +26,28 @@ def test_people_are_made_once(capsys: pytest.CaptureFixture[str]) -> None:
     assert not User.objects.get(name="minji").has_usable_password()
 
 
-def test_nobody_becomes_staff_by_their_name(capsys: pytest.CaptureFixture[str]) -> None:
+def test_existing_account_becomes_staff_only_with_the_existing_flag(capsys: pytest.CaptureFixture[str]) -> None:
     """A stranger may have signed up with the name that an operator uses."""
     account_create(name="minji", password="outbox before broker")
     with pytest.raises(CommandError, match="--existing"):
         call_command("tokens", "minji", "--staff")
     assert not User.objects.get(name="minji").is_staff
     assert verify(tokens(capsys, "minji", "--staff", "--existing")["minji"]["token"], public_key()).is_staff
-    # Staff already: nothing is given away.
+    # The account is already staff, so the flag is not needed.
     assert tokens(capsys, "minji", "--staff").keys() == {"minji"}
 
 
-def test_a_bad_name_is_named() -> None:
+def test_invalid_name_or_duration_is_rejected() -> None:
     with pytest.raises(CommandError, match="a/b"):
         call_command("tokens", "a/b")
     with pytest.raises(CommandError, match="minutes"):
         call_command("tokens", "minji", "--minutes", "0")
 
 
-def test_sample_people_are_never_members(capsys: pytest.CaptureFixture[str]) -> None:
+def test_sample_accounts_never_reuse_a_real_members_account(capsys: pytest.CaptureFixture[str]) -> None:
     for name in ("Mina", "mina_2", "oIga", "boss"):
         account_create(name=name, password="outbox before broker")
-    first, again = ([one["id"] for one in tokens(capsys, "mina", "olga", "jonas", "--sample").values()] for _ in range(2))
-    assert first == again and [User.objects.get(id=one).name for one in first] == ["mina_3", "olga_2", "jonas"]
+    first, again = ([account["id"] for account in tokens(capsys, "mina", "olga", "jonas", "--sample").values()] for _ in range(2))
+    assert first == again and [User.objects.get(id=user_id).name for user_id in first] == ["mina_3", "olga_2", "jonas"]
     tokens(capsys, "boss", "--sample", "--staff")
-    assert [one.name for one in User.objects.filter(is_staff=True)] == ["boss_2"]
+    assert [user.name for user in User.objects.filter(is_staff=True)] == ["boss_2"]

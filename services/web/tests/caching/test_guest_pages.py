@@ -1,4 +1,4 @@
-"""Guests share a list for as long as it is right."""
+"""Tests of the cache of list pages, which guests share until a live update invalidates it."""
 
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -11,13 +11,13 @@ from board_web.live.update_counter import updates
 
 @pytest.fixture(autouse=True)
 def _news() -> Iterator[None]:
-    """They are heard in this process, as they are once it serves."""
+    """Simulate a connected stream of live updates, which the cache requires."""
     updates.increment()
     yield
     updates.disconnect()
 
 
-def test_a_list_is_kept_until_there_is_news(guest: Any, services: BoardServices) -> None:
+def test_cached_list_is_served_until_a_live_update_arrives(guest: Any, services: BoardServices) -> None:
     services.article(title="하나")
     first = guest.get("/b/free")
     services.article(title="둘")
@@ -26,7 +26,7 @@ def test_a_list_is_kept_until_there_is_news(guest: Any, services: BoardServices)
     assert "둘" in guest.get("/b/free").text
 
 
-def test_a_list_is_kept_for_a_moment_only(guest: Any, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_cached_list_expires_after_its_ttl(guest: Any, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(guest_pages, "TTL_SECONDS", 0)
     services.article(title="하나")
     guest.get("/b/free")
@@ -34,14 +34,14 @@ def test_a_list_is_kept_for_a_moment_only(guest: Any, services: BoardServices, m
     assert "둘" in guest.get("/b/free").text
 
 
-def test_without_news_nothing_is_kept(guest: Any, services: BoardServices) -> None:
+def test_nothing_is_cached_while_live_updates_are_disconnected(guest: Any, services: BoardServices) -> None:
     updates.disconnect()
     guest.get("/b/free")
     services.article(title="하나")
     assert "하나" in guest.get("/b/free").text
 
 
-def test_each_address_and_each_choice_has_a_list_of_its_own(guest: Any, services: BoardServices) -> None:
+def test_each_url_theme_and_language_is_cached_separately(guest: Any, services: BoardServices) -> None:
     services.article(title="하나", like_count=1)
     pages = {guest.get(path).html for path in ("/", "/b/free", "/b/free?sort=liked", "/popular")}
     guest.client.cookies["theme"] = "dark"
@@ -51,7 +51,7 @@ def test_each_address_and_each_choice_has_a_list_of_its_own(guest: Any, services
     assert len(pages) == 6
 
 
-def test_who_is_logged_in_gets_an_own_list(join: Callable[..., Any], guest: Any, services: BoardServices) -> None:
+def test_logged_in_member_bypasses_the_guest_cache(join: Callable[..., Any], guest: Any, services: BoardServices) -> None:
     minji = join("민지")
     services.article(title="하나")
     assert "민지" not in guest.get("/b/free").text and "민지" in minji.get("/b/free").text

@@ -1,4 +1,4 @@
-"""What is kept of a post between its views is never out of date, and never another reader's."""
+"""Tests of the cache of frequently read posts: it is never out of date, and never shows one reader's data to another."""
 
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -37,7 +37,7 @@ def crowd(visitor: Visitor, services: BoardServices, post: dict[str, Any]) -> st
     return f"/a/{post['id']}"
 
 
-def test_a_crowd_shares_the_answers_until_a_change(guest: Visitor, services: BoardServices) -> None:
+def test_hot_post_is_served_from_the_cache_until_it_changes(guest: Visitor, services: BoardServices) -> None:
     post = services.article()
     comment = services.comment(post["id"], content="before")
     path = crowd(guest, services, post)
@@ -49,7 +49,7 @@ def test_a_crowd_shares_the_answers_until_a_change(guest: Visitor, services: Boa
     assert guest.get(path).status == 403
 
 
-def test_guests_share_a_page_in_their_language_and_without_who_has_left(join: Join, services: BoardServices) -> None:
+def test_guests_share_a_page_per_language_and_deleted_accounts_are_left_out(join: Join, services: BoardServices) -> None:
     guest, minji, post = Visitor(), join("minji"), services.article()
     services.comment(post["id"], content="secret", writer_id=minji.id)
     path = crowd(guest, services, post)
@@ -61,7 +61,7 @@ def test_guests_share_a_page_in_their_language_and_without_who_has_left(join: Jo
     assert "secret" not in guest.get(path).html and services.asked == []
 
 
-def test_nothing_is_shared_without_valkey(guest: Visitor, services: BoardServices, server: ValkeyServer) -> None:
+def test_nothing_is_cached_while_valkey_fails(guest: Visitor, services: BoardServices, server: ValkeyServer) -> None:
     path = crowd(guest, services, services.article())
     with server.client() as client:
         client.execute_command("ACL SETUSER default -exists")
@@ -87,7 +87,7 @@ def test_each_reader_has_their_own_likes_blocks_and_links(join: Join, guest: Vis
 
 
 @pytest.mark.full
-def test_what_is_hidden_is_not_shared(join: Join, guest: Visitor, services: BoardServices) -> None:
+def test_hidden_posts_and_comments_are_not_cached_for_others(join: Join, guest: Visitor, services: BoardServices) -> None:
     boss, post, hidden = join("boss", is_staff=True), services.article(), services.article(hidden_reason="spam")
     minji = join("minji")
     services.comment(post["id"], content="secret", hidden_reason="spam", writer_id=minji.id)
@@ -98,7 +98,7 @@ def test_what_is_hidden_is_not_shared(join: Join, guest: Visitor, services: Boar
     assert guest.get(crowd(boss, services, hidden)).status == 403
 
 
-def test_a_page_of_comments_is_used_again_when_its_service_says_so(database: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_comment_page_is_reused_when_its_etag_is_unchanged(database: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     pages = [{"items": [{"content": "one"}]}, None, {"items": [{"content": "two"}]}, None]
     answers, sent = iter(zip(pages, "aabb", strict=True)), []
 
@@ -114,7 +114,7 @@ def test_a_page_of_comments_is_used_again_when_its_service_says_so(database: Any
 
 
 @pytest.mark.full
-def test_who_may_read_a_hidden_post_does_not_share_it_while_read_view_is_behind(
+def test_hidden_post_read_by_its_author_or_staff_is_not_cached_while_read_view_lags(
     join: Join, guest: Visitor, services: BoardServices
 ) -> None:
     minji = join("minji")

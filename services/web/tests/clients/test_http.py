@@ -1,4 +1,4 @@
-"""Services that do not answer are left alone."""
+"""Tests of the circuit breaker in web's HTTP client, which stops calling a service that does not answer."""
 
 from types import SimpleNamespace
 from typing import Any
@@ -13,7 +13,7 @@ URL = "http://comment.example/v1/comments"
 
 
 class Service:
-    """Hangs as long as `hangs`."""
+    """A fake service that times out while `hangs` is true."""
 
     def __init__(self) -> None:
         self.hangs = True
@@ -44,7 +44,9 @@ def unanswered(questions: int, method: str = "GET") -> int:
     return count
 
 
-def test_a_silent_service_is_tried_by_one_question_at_a_time(service: Service, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_open_breaker_lets_one_probe_through_per_interval_until_the_service_recovers(
+    service: Service, monkeypatch: pytest.MonkeyPatch
+) -> None:
     clock = SimpleNamespace(monotonic=lambda: now)
     monkeypatch.setattr(circuit_breaker, "time", clock)
     now = 100.0
@@ -57,13 +59,13 @@ def test_a_silent_service_is_tried_by_one_question_at_a_time(service: Service, m
     assert unanswered(20) == 0
 
 
-def test_what_somebody_wrote_is_sent_nevertheless(service: Service) -> None:
+def test_writes_are_sent_while_the_breaker_is_open_and_close_it(service: Service) -> None:
     unanswered(20)
     service.hangs = False
     assert unanswered(1) == 1 and unanswered(1, "POST") == 0 and unanswered(1) == 0
 
 
-def test_one_failure_concerns_one_question(service: Service) -> None:
+def test_single_failure_does_not_open_the_breaker(service: Service) -> None:
     unanswered(1)
     service.hangs = False
     assert unanswered(1) == 0

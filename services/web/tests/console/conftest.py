@@ -1,4 +1,4 @@
-"""A real broker with the board's topics, and pages that show it as it is right now."""
+"""Fixtures of the console's tests: a real broker with the board's topics, and pages that take a fresh snapshot of it."""
 
 import asyncio
 import time
@@ -17,14 +17,14 @@ TOPICS = ("article-topic", "comment-topic", "user-topic", "article-topic.read-vi
 
 
 class Log:
-    """What a test writes to the broker, always to partition 0."""
+    """Writes records and commits offsets for a test, always in partition 0."""
 
     def __init__(self, bootstrap_servers: str) -> None:
         self.bootstrap_servers = bootstrap_servers
         self._producer = Producer({"bootstrap.servers": bootstrap_servers, "linger.ms": 0})
 
     def write(self, topic: str, value: Envelope | bytes | None, key: str | bytes | None = None, **headers: str) -> int:
-        """The offset of the record."""
+        """Produce a record and return its offset."""
         offsets: list[int] = []
         body = encode(value) if isinstance(value, Envelope) else value
         key = value.subject if key is None and isinstance(value, Envelope) else key
@@ -35,7 +35,7 @@ class Log:
         return offsets[0]
 
     def commit(self, group: str, topic: str, offset: int) -> None:
-        """As a group that has read so far."""
+        """Commit an offset for a group."""
         consumer = Consumer({"bootstrap.servers": self.bootstrap_servers, "group.id": group})
         consumer.commit(offsets=[TopicPartition(topic, 0, offset)], asynchronous=False)
         consumer.close()
@@ -52,7 +52,7 @@ def broker() -> Iterator[str]:
 
 @pytest.fixture
 def log(broker: str, monkeypatch: pytest.MonkeyPatch) -> Log:
-    """Pages look at the broker themselves, without a sampler."""
+    """Return the writer, and make the pages query the broker directly instead of using the sampler's snapshots."""
     from board_web.clients import http
     from board_web.console import brokers, snapshots
 
@@ -61,7 +61,7 @@ def log(broker: str, monkeypatch: pytest.MonkeyPatch) -> Log:
         return snapshots.Snapshot(now_ms, asyncio.run(take_snapshot(broker, 30.0)), now_ms)
 
     monkeypatch.setattr(snapshots, "shown", shown)
-    # A page leaves out what comes late.
+    # A longer timeout, because a page omits the parts that arrive late.
     monkeypatch.setattr(brokers, "TIMEOUT_SECONDS", 30.0)
     monkeypatch.setattr(http, "PAGE_TIMEOUT_SECONDS", 30.0)
     return Log(broker)

@@ -22,7 +22,7 @@ def test_a_page_gets_the_arguments_of_its_route() -> None:
     assert page(request, "orders", partition=2) == ((request, "orders"), {"partition": 2})
 
 
-def test_where_kafka_is_for_staff_its_pages_do_not_exist_for_a_guest(settings: Any) -> None:
+def test_console_is_404_for_guests_when_it_is_restricted_to_staff(settings: Any) -> None:
     settings.KAFKA_IS_FOR_STAFF = True
     with pytest.raises(Http404):
         access.readable(Mock())(RequestFactory().get("/"))

@@ -1,4 +1,4 @@
-"""What happened, as people read it."""
+"""Tests of the sentences and times with which the console describes changes of the Kafka cluster."""
 
 from typing import Any
 
@@ -32,52 +32,56 @@ from tinykraft_cluster.values import Broker, Cluster, Member, Partition
         (MemberLeft("readers", Member("1", "x", "/")), 2, "readers: 컨슈머 2개 나감", "readers: consumers left: 2"),
     ],
 )
-def test_a_sentence_for_each_change(change: Change, count: int, korean: str, english: str) -> None:
+def test_each_kind_of_change_has_a_korean_and_an_english_sentence(change: Change, count: int, korean: str, english: str) -> None:
     for language, text in (("ko", korean), ("en", english)):
         with override(language):
             assert sentence(TimedChange(0, change, count)) == text
 
 
-def test_the_first_has_its_time_and_others_their_distance(settings: Any) -> None:
+def test_first_change_of_a_burst_shows_its_time_and_later_ones_the_delay(settings: Any) -> None:
     stopped = BrokerStopped(2)
     happenings = tuple(TimedChange(at_ms, stopped) for at_ms in (14_200, 14_500, 40_000))
     with override("en"):
         found = lines(Snapshot(50_000, Cluster(), recent_changes=happenings))
-        assert [one.time for one in found] == ["09:00:14.2 KST", "+0.3 s", "09:00:40.0 KST"]
+        assert [line.time for line in found] == ["09:00:14.2 KST", "+0.3 s", "09:00:40.0 KST"]
         assert found[1].at == "1970-01-01T09:00:14.500+09:00"
         # Also when others before it have gone.
         many = tuple(TimedChange(14_200 + 400 * number, stopped) for number in range(LINES_MAX + 1))
         found = lines(Snapshot(50_000, Cluster(), recent_changes=many))
-        assert [one.time for one in found[:3]] == ["09:00:14.6 KST", "+0.4 s", "+0.8 s"] and len(found) == LINES_MAX
+        assert [line.time for line in found[:3]] == ["09:00:14.6 KST", "+0.4 s", "+0.8 s"] and len(found) == LINES_MAX
 
 
-def test_elections_are_told_from_the_newest(settings: Any) -> None:
+def test_elections_are_listed_newest_first(settings: Any) -> None:
     changes = BrokerStopped(2), ControllerChanged(1, 3, 4, 5), ControllerChanged(3, 2, 5, 7)
-    happenings = tuple(TimedChange(14_200 + 1000 * place, one) for place, one in enumerate(changes))
+    happenings = tuple(TimedChange(14_200 + 1000 * place, change) for place, change in enumerate(changes))
     with override("en"):
-        assert [(one.time, one.text) for one in elections(Snapshot(50_000, Cluster(), recent_changes=happenings))] == [
+        assert [(line.time, line.text) for line in elections(Snapshot(50_000, Cluster(), recent_changes=happenings))] == [
             ("09:00:16.2 KST", "Controller 3 → 2, epoch 5 → 7"),
             ("09:00:15.2 KST", "Controller 1 → 3, epoch 4 → 5"),
         ]
 
 
-def test_the_trouble_is_said_with_how_soon_others_led() -> None:
+def test_status_line_names_the_down_broker_and_how_fast_leaders_moved() -> None:
     def cluster(leader: int | None, alive: tuple[int, ...]) -> Cluster:
-        brokers = {one: Broker(one, "localhost", one, fenced=False, answers=one in alive) for one in (1, 2)}
-        partitions = {("orders", one): Partition("orders", one, leader, leader or 1, (1, 2), alive) for one in range(4)}
+        brokers = {
+            broker_id: Broker(broker_id, "localhost", broker_id, fenced=False, answers=broker_id in alive) for broker_id in (1, 2)
+        }
+        partitions = {("orders", index): Partition("orders", index, leader, leader or 1, (1, 2), alive) for index in range(4)}
         return Cluster("id", brokers, None, partitions)
 
-    look = next_snapshot(None, 1000, cluster(1, (1, 2)))
+    snapshot = next_snapshot(None, 1000, cluster(1, (1, 2)))
     with override("en"):
         assert trouble(next_snapshot(None, 1000, None)) == "No broker has answered yet."
-        assert trouble(look) == ""
-        look = next_snapshot(look, 1100, cluster(1, (2,)))
-        assert trouble(look) == "Broker 1 is down."
-        look = next_snapshot(look, 1200, cluster(None, (2,)))
-        assert trouble(look) == "Broker 1 is down. 4 partitions have no leader."
-        look = next_snapshot(look, 1400, cluster(2, (2,)))
-        assert trouble(look) == "Broker 1 is down. 4 partitions had a new leader within 0.3 s."
-        assert trouble(next_snapshot(look, 1500, None)) == "No broker answers. This is how the cluster looked at 09:00:01 KST."
+        assert trouble(snapshot) == ""
+        snapshot = next_snapshot(snapshot, 1100, cluster(1, (2,)))
+        assert trouble(snapshot) == "Broker 1 is down."
+        snapshot = next_snapshot(snapshot, 1200, cluster(None, (2,)))
+        assert trouble(snapshot) == "Broker 1 is down. 4 partitions have no leader."
+        snapshot = next_snapshot(snapshot, 1400, cluster(2, (2,)))
+        assert trouble(snapshot) == "Broker 1 is down. 4 partitions had a new leader within 0.3 s."
+        assert (
+            trouble(next_snapshot(snapshot, 1500, None)) == "No broker answers. This is how the cluster looked at 09:00:01 KST."
+        )
 
 
 @pytest.mark.parametrize(

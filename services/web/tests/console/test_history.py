@@ -1,4 +1,4 @@
-"""Looks in a row: what happened, what is news, and how far groups were behind."""
+"""Tests of `next_snapshot`, which compares successive snapshots of the cluster to record changes and the lag of groups."""
 
 from dataclasses import replace
 
@@ -13,19 +13,25 @@ def cluster(alive: tuple[int, ...] = (1, 2, 3), lag: int = 0, log_end: int = 50,
     leader = 2 if 2 in alive else 3
     return Cluster(
         "id",
-        {one: Broker(one, "localhost", 9000 + one, fenced=False, answers=one in alive) for one in (1, 2, 3)},
-        Quorum(1, 1, tuple(Voter(one, log_end, 0) for one in (1, 2, 3))),
-        {("orders", one): Partition("orders", one, leader, leader, (1, 2, 3), alive, (), 0, 10) for one in range(partitions)},
+        {
+            broker_id: Broker(broker_id, "localhost", 9000 + broker_id, fenced=False, answers=broker_id in alive)
+            for broker_id in (1, 2, 3)
+        },
+        Quorum(1, 1, tuple(Voter(voter_id, log_end, 0) for voter_id in (1, 2, 3))),
+        {
+            ("orders", index): Partition("orders", index, leader, leader, (1, 2, 3), alive, (), 0, 10)
+            for index in range(partitions)
+        },
         {"readers": Group("readers", "Stable", 1, (), (Position("readers", "orders", 0, 10 - lag, 10),))},
         groups_complete=True,
     )
 
 
-def test_changes_that_are_alike_are_one_happening() -> None:
+def test_similar_changes_are_merged_into_one_entry_with_a_count() -> None:
     before = next_snapshot(None, 1000, cluster())
     after = next_snapshot(before, 1500, cluster(alive=(1, 3)))
     assert before.recent_changes == ()
-    assert [(type(one.change), one.at_ms, one.count) for one in after.recent_changes] == [
+    assert [(type(timed.change), timed.at_ms, timed.count) for timed in after.recent_changes] == [
         (BrokerStopped, 1500, 1),
         (LeaderChanged, 1500, 9),
         (IsrChanged, 1500, 9),
@@ -34,48 +40,48 @@ def test_changes_that_are_alike_are_one_happening() -> None:
     assert few.recent_changes[1] == TimedChange(1500, LeaderChanged("orders", 0, 2, 3, 2, 3))
 
 
-def test_another_controller_is_known_after_its_election() -> None:
-    look, voters = next_snapshot(None, 1000, cluster()), cluster().quorum
+def test_controller_change_is_recorded_after_a_gap_without_a_leader() -> None:
+    snapshot, voters = next_snapshot(None, 1000, cluster()), cluster().quorum
     assert voters is not None
     for at_ms in (1500, 2000):
-        look = next_snapshot(look, at_ms, replace(cluster(), quorum=None))
-        assert (look.cluster.quorum, look.recent_changes) == (None, ())
+        snapshot = next_snapshot(snapshot, at_ms, replace(cluster(), quorum=None))
+        assert (snapshot.cluster.quorum, snapshot.recent_changes) == (None, ())
     elected = replace(cluster(), quorum=replace(voters, leader=3, epoch=2))
-    assert next_snapshot(look, 2500, elected).recent_changes == (TimedChange(2500, ControllerChanged(1, 3, 1, 2)),)
-    # Nobody knows when it was.
-    late = next_snapshot(look, 2001 + GAP_MS, replace(cluster(), quorum=None))
+    assert next_snapshot(snapshot, 2500, elected).recent_changes == (TimedChange(2500, ControllerChanged(1, 3, 1, 2)),)
+    # After a longer gap, the time of the election is unknown.
+    late = next_snapshot(snapshot, 2001 + GAP_MS, replace(cluster(), quorum=None))
     assert next_snapshot(late, 2002 + GAP_MS, elected).recent_changes == ()
 
 
 def test_replicas_that_return_one_after_another_are_counted_together() -> None:
-    short, look = cluster(alive=(1, 3)), next_snapshot(None, 1000, cluster(alive=(1, 3)))
+    short, snapshot = cluster(alive=(1, 3)), next_snapshot(None, 1000, cluster(alive=(1, 3)))
     for number in range(3):
-        returned = {key: replace(one, isr=(1, 2, 3)) for key, one in short.partitions.items() if key[1] <= number}
-        look = next_snapshot(look, 2000 + number, replace(short, partitions={**short.partitions, **returned}))
-    assert look.recent_changes == (TimedChange(2000, IsrChanged("orders", 0, (), (2,)), 3),)
+        returned = {key: replace(partition, isr=(1, 2, 3)) for key, partition in short.partitions.items() if key[1] <= number}
+        snapshot = next_snapshot(snapshot, 2000 + number, replace(short, partitions={**short.partitions, **returned}))
+    assert snapshot.recent_changes == (TimedChange(2000, IsrChanged("orders", 0, (), (2,)), 3),)
 
 
-def test_what_changed_while_nobody_looked_did_not_happen_now() -> None:
+def test_change_during_a_gap_between_snapshots_is_not_recorded() -> None:
     before = next_snapshot(None, 1000, cluster())
     assert next_snapshot(before, 1001 + GAP_MS, cluster(alive=(1, 3))).recent_changes == ()
 
 
-def test_it_is_forgotten_with_the_looks_of_that_time() -> None:
-    look = next_snapshot(next_snapshot(None, 1000, cluster()), 1500, cluster(alive=(1, 3)))
+def test_recent_changes_expire() -> None:
+    snapshot = next_snapshot(next_snapshot(None, 1000, cluster()), 1500, cluster(alive=(1, 3)))
     for now_ms in range(1500, 1501 + CHANGES_MS, GAP_MS):
-        look = next_snapshot(look, now_ms, cluster(alive=(1, 3)))
-    assert look.recent_changes
-    assert next_snapshot(look, 1501 + CHANGES_MS, cluster(alive=(1, 3))).recent_changes == ()
+        snapshot = next_snapshot(snapshot, now_ms, cluster(alive=(1, 3)))
+    assert snapshot.recent_changes
+    assert next_snapshot(snapshot, 1501 + CHANGES_MS, cluster(alive=(1, 3))).recent_changes == ()
 
 
-def test_groups_stay_while_nobody_coordinates_them() -> None:
+def test_groups_are_kept_while_their_coordinator_is_unavailable() -> None:
     before = next_snapshot(None, 1000, cluster(lag=3))
     lost = next_snapshot(before, 1500, replace(cluster(), groups={}, groups_complete=False))
     assert (lost.cluster.groups, lost.lags) == (before.cluster.groups, before.lags)
     assert next_snapshot(lost, 2000, replace(cluster(), groups={})).cluster.groups == {}
 
 
-def test_the_last_picture_stays_when_no_broker_answers() -> None:
+def test_last_state_is_kept_when_no_broker_answers() -> None:
     before = next_snapshot(None, 1000, cluster())
     after = next_snapshot(before, 1500, None)
     assert (after.seen_ms, after.cluster.alive, after.cluster.partitions) == (1000, (), before.cluster.partitions)
@@ -83,7 +89,7 @@ def test_the_last_picture_stays_when_no_broker_answers() -> None:
     assert next_snapshot(None, 1000, None).cluster == Cluster()
 
 
-def test_what_grows_by_itself_is_no_news() -> None:
+def test_growing_offsets_and_ages_do_not_count_as_a_change() -> None:
     before = next_snapshot(None, 1000, cluster())
     assert not has_changed(before, next_snapshot(before, 1500, cluster(log_end=52)))
     abandoned = cluster().groups["readers"]
@@ -93,38 +99,38 @@ def test_what_grows_by_itself_is_no_news() -> None:
     assert has_changed(before, next_snapshot(before, 1500, cluster(alive=(1, 3))))
 
 
-def test_lags_are_the_most_of_each_span() -> None:
+def test_lag_history_keeps_the_maximum_of_each_interval() -> None:
     span = LAG_SECONDS * 1000
-    look = next_snapshot(None, span, cluster(lag=1))
+    snapshot = next_snapshot(None, span, cluster(lag=1))
     for at_ms, lag in ((span + 1, 7), (span + 2, 2), (2 * span, 3), (5 * span, 4)):
-        look = next_snapshot(look, at_ms, cluster(lag=lag))
-    assert look.lags == {"readers": (7, 3, None, None, 4)}
-    assert len(next_snapshot(look, span * 10_000, cluster()).lags["readers"]) == LAGS_MAX
+        snapshot = next_snapshot(snapshot, at_ms, cluster(lag=lag))
+    assert snapshot.lags == {"readers": (7, 3, None, None, 4)}
+    assert len(next_snapshot(snapshot, span * 10_000, cluster()).lags["readers"]) == LAGS_MAX
 
 
-def test_a_group_keeps_its_line_while_its_coordinator_moves() -> None:
+def test_group_keeps_its_lag_history_while_its_coordinator_moves() -> None:
     span, found = LAG_SECONDS * 1000, cluster(lag=2)
-    look = next_snapshot(None, span, found)
+    snapshot = next_snapshot(None, span, found)
     for at_ms in (span + 1, 2 * span):
-        look = next_snapshot(look, at_ms, replace(found, groups={}, groups_complete=False))
-    assert next_snapshot(look, 3 * span, found).lags == {"readers": (2, None, 2)}
-    assert next_snapshot(look, 3 * span, replace(found, groups={})).lags == {}
+        snapshot = next_snapshot(snapshot, at_ms, replace(found, groups={}, groups_complete=False))
+    assert next_snapshot(snapshot, 3 * span, found).lags == {"readers": (2, None, 2)}
+    assert next_snapshot(snapshot, 3 * span, replace(found, groups={})).lags == {}
 
 
-def test_a_look_comes_back_as_it_was() -> None:
-    look: Snapshot = next_snapshot(next_snapshot(None, 1000, cluster(lag=3)), 1500, cluster(alive=(1, 3)))
-    assert decode(encode(look)) == look
+def test_snapshot_survives_encoding_and_decoding() -> None:
+    snapshot: Snapshot = next_snapshot(next_snapshot(None, 1000, cluster(lag=3)), 1500, cluster(alive=(1, 3)))
+    assert decode(encode(snapshot)) == snapshot
 
 
-def test_a_replica_that_leaves_twice_is_told_twice() -> None:
-    look = next_snapshot(None, 1000, cluster())
+def test_replica_that_leaves_the_isr_twice_is_recorded_twice() -> None:
+    snapshot = next_snapshot(None, 1000, cluster())
     for at_ms, alive in ((1500, (1, 2)), (2000, (1, 2, 3)), (2500, (1, 2))):
-        look = next_snapshot(look, at_ms, cluster(alive))
-    told = [(one.change.left, one.count) for one in look.recent_changes if isinstance(one.change, IsrChanged)]
-    assert told == [((3,), 9), ((), 9), ((3,), 9)]
+        snapshot = next_snapshot(snapshot, at_ms, cluster(alive))
+    isr_changes = [(timed.change.left, timed.count) for timed in snapshot.recent_changes if isinstance(timed.change, IsrChanged)]
+    assert isr_changes == [((3,), 9), ((), 9), ((3,), 9)]
 
 
-def test_a_broker_that_has_hung_is_not_down_before_it_is_back() -> None:
+def test_hanging_broker_stays_marked_as_hanging_until_it_answers_or_is_fenced() -> None:
     def with_broker(**state: bool) -> Cluster:
         return replace(cluster(), brokers={**cluster().brokers, 3: Broker(3, "localhost", 9003, **state)})
 
@@ -135,7 +141,7 @@ def test_a_broker_that_has_hung_is_not_down_before_it_is_back() -> None:
     assert not next_snapshot(hung, 1500, with_broker(fenced=True)).cluster.brokers[3].hangs
 
 
-def test_a_transaction_that_begins_is_news() -> None:
+def test_new_transaction_counts_as_a_change() -> None:
     before = next_snapshot(None, 1000, cluster())
     opened = replace(cluster(), transactions={"writer": Transaction("writer", "Ongoing", 1, 7, 0, 1200, 60_000)})
     after = next_snapshot(before, 1500, opened)

@@ -1,4 +1,4 @@
-"""The cluster as a table."""
+"""Tests of the console's cluster map: a table with a row for each partition and a tile for each replica."""
 
 import pytest
 from board_web.console.maps import FOUND_PARTITIONS_MAX, PARTITIONS_MAX, Folded, draw, matching
@@ -22,11 +22,11 @@ def cluster(topics: dict[str, int], groups: int = 0) -> Cluster:
     return Cluster("id", brokers, None, partitions, found, groups_complete=True)
 
 
-def test_a_tile_for_each_replica() -> None:
+def test_each_replica_gets_a_tile_with_its_state() -> None:
     (row,) = draw(cluster({"orders": 1}, groups=1)).rows
     states = [None if tile is None else (tile.state, tile.end) for tile in row.tiles]
     assert states == [("leader", 7), ("silent", None), ("off", None), None, ("behind", None)]
-    assert [(one.committed, one.lag) for one in row.readers if one] == [(5, 2)]
+    assert [(reader.committed, reader.lag) for reader in row.readers if reader] == [(5, 2)]
 
 
 @pytest.mark.full
@@ -41,19 +41,19 @@ def test_a_thousand_partitions_and_a_hundred_groups_are_folded() -> None:
     assert len(draw(many, matching(many, "topic")).rows) <= FOUND_PARTITIONS_MAX
 
 
-def test_what_matches_nothing_shows_nothing() -> None:
+def test_filter_that_matches_nothing_gives_no_rows() -> None:
     found = cluster({"orders": 1})
     assert draw(found, matching(found, "payments")).rows == ()
 
 
-def test_what_matches_and_has_no_room_is_folded() -> None:
+def test_matching_topic_with_too_many_partitions_is_folded() -> None:
     found = cluster({"orders": 1000, "orders-late": 2, "payments": 1})
     drawn = draw(found, matching(found, "orders"))
-    assert (len(drawn.rows), [one.topic for one in drawn.folded]) == (2, ["orders"])
+    assert (len(drawn.rows), [summary.topic for summary in drawn.folded]) == (2, ["orders"])
     assert draw(found, ["orders"]).rows == ()
 
 
-def test_folded_topics_keep_their_order_and_those_with_trouble_their_room() -> None:
+def test_folded_topics_keep_their_order_and_troubled_ones_are_always_listed() -> None:
     names = [f"topic-{number:03}" for number in range(FOLDED_MAX + 1)]
     folded = [Folded(name, 3, int(name == names[-1])) for name in names]
-    assert [one.topic for one in listed(folded)] == [*names[:-2], names[-1]]
+    assert [summary.topic for summary in listed(folded)] == [*names[:-2], names[-1]]

@@ -1,4 +1,4 @@
-"""What the pages of the console say, on a real broker."""
+"""Tests of the console's pages (records, topics, groups, quorum, outbox, dead letters, access) against a real broker."""
 
 import gzip
 import itertools
@@ -26,21 +26,21 @@ from tinykraft_cluster.values import Broker, Cluster, Group, Member, Partition, 
 
 RECORDS = "/console/topics/read_view-jobs/0"
 See = Callable[..., None]
-# The tests share a log, and the way of a post begins with the first record of its creation.
+# The tests share a log, and a post's journey begins at its first record, so each test needs unused post ids.
 UNUSED_IDS = itertools.count(5001)
 
 
 @pytest.fixture
 def seen(log: Any, monkeypatch: pytest.MonkeyPatch) -> See:
-    """Pages see the present cluster with these changes."""
-    look = snapshots.shown(HttpRequest())
+    """Return a function that makes the pages see the present snapshot with some fields replaced."""
+    snapshot = snapshots.shown(HttpRequest())
     return lambda **changes: monkeypatch.setattr(
-        snapshots, "shown", lambda request: replace(look, cluster=replace(look.cluster, **changes))
+        snapshots, "shown", lambda request: replace(snapshot, cluster=replace(snapshot.cluster, **changes))
     )
 
 
 def offsets(page: Any) -> list[int]:
-    """Of the records on a page, in order."""
+    """Return the offsets of the records on a page, in order."""
     return [int(found.replace(",", "")) for found in re.findall(r'<a class="at" href="\?offset=\d+">([\d,]+)</a>', page.html)]
 
 
@@ -59,7 +59,7 @@ def written(broker: str) -> range:
     return range(written[0], written[-1] + 1)
 
 
-def test_records_are_read_by_pages(log: Any, written: range, guest: Visitor) -> None:
+def test_records_are_paginated(log: Any, written: range, guest: Visitor) -> None:
     last = written.stop - 1
     newest = guest.get(RECORDS)
     assert offsets(newest) == list(range(last, last - 25, -1))
@@ -94,8 +94,8 @@ def test_a_time_leads_to_its_first_record(log: Any, written: range, guest: Visit
     assert offsets(later)[0] == written.stop - 1 and "그 뒤로 기록된 레코드가 없습니다" in later.text
 
 
-def test_live_records_wait_for_a_leader(log: Any, seen: See, guest: Visitor) -> None:
-    """An open page follows only the elements that it was opened with."""
+def test_live_records_page_says_when_the_partition_has_no_leader(log: Any, seen: See, guest: Visitor) -> None:
+    """The live element must exist even then, because an open page updates only the elements that it was rendered with."""
     seen(partitions={("read_view-jobs", 0): Partition("read_view-jobs", 0, None, 1, (1,), ())})
     page = guest.get(f"{RECORDS}?live")
     live = re.search(r'data-live="records">(.*?)</div>', page.html, re.DOTALL)
@@ -106,25 +106,25 @@ def test_live_records_wait_for_a_leader(log: Any, seen: See, guest: Visitor) -> 
 
 @pytest.mark.full
 @pytest.mark.parametrize("query", ["offset=x", "offset=-1", "offset=1" + "0" * 18, "time=x", "time=10000-01-01"])
-def test_a_bad_place_is_a_page_that_is_missing(query: str, log: Any, guest: Visitor) -> None:
+def test_invalid_offset_or_time_is_404(query: str, log: Any, guest: Visitor) -> None:
     assert guest.get(f"{RECORDS}?{query}").status == 404
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("path", ["topics/none", "topics/none/0", "topics/article-topic/7", "groups/none", "journey/5"])
-def test_what_does_not_exist(path: str, log: Any, guest: Visitor) -> None:
+def test_unknown_topic_partition_or_group_is_404(path: str, log: Any, guest: Visitor) -> None:
     assert guest.get(f"/console/{path}").status == 404
 
 
 @pytest.mark.full
-def test_topics_and_their_settings(log: Any, guest: Visitor) -> None:
+def test_topic_pages_show_settings_and_consumer_groups(log: Any, guest: Visitor) -> None:
     log.commit("a-reader", "user-topic", 0)
     assert "article-topic" in guest.get("/console/topics").text
     page = guest.get("/console/topics/user-topic")
     assert "a-reader" in page.text and "cleanup.policy delete" in page.text
 
 
-def test_a_group_and_its_lag(log: Any, guest: Visitor) -> None:
+def test_group_page_shows_its_lag(log: Any, guest: Visitor) -> None:
     end = log.write("user-topic", b"x") + 1
     log.commit("behind", "user-topic", end - 1)
     page = guest.get("/console/groups/behind")
@@ -132,7 +132,7 @@ def test_a_group_and_its_lag(log: Any, guest: Visitor) -> None:
     assert "behind" in guest.get("/console/groups").text
 
 
-def test_a_group_whose_members_are_not_described(log: Any, seen: See, guest: Visitor) -> None:
+def test_group_with_undescribed_members_shows_dashes(log: Any, seen: See, guest: Visitor) -> None:
     """It reads a topic that the console may not see; a partition without a leader has an unknown lag."""
     unknown = Position("newer", "user-topic", 0, 5, None)
     seen(groups={"newer": Group("newer", "Stable", 1, (), (unknown,))})
@@ -155,27 +155,27 @@ def test_groups_have_their_type_and_epoch(log: Any, seen: See, guest: Visitor) -
     assert "그룹 유형 share · 에포크 7" in shared and "worker-1 /127.0.0.1 user-topic·0" in shared
 
 
-def test_a_group_whose_coordinator_moves(log: Any, seen: See, guest: Visitor) -> None:
+def test_group_is_503_while_its_coordinator_moves(log: Any, seen: See, guest: Visitor) -> None:
     assert "마지막으로 확인한" not in guest.get("/console/groups").text
     seen(groups={}, groups_complete=False)
     assert guest.get("/console/groups/read-view").status == 503
     assert "마지막으로 확인한" in guest.get("/console/groups").text
 
 
-def test_the_quorum(log: Any, guest: Visitor) -> None:
+def test_quorum_page_names_the_leader(log: Any, guest: Visitor) -> None:
     assert "리더는 컨트롤러 1입니다" in guest.get("/console/quorum").text
 
 
-def test_without_a_controller(log: Any, seen: See, guest: Visitor) -> None:
+def test_quorum_page_says_when_the_leader_is_unknown(log: Any, seen: See, guest: Visitor) -> None:
     seen(quorum=None)
     assert "지금은 어느 컨트롤러가 리더인지 알 수 없습니다" in guest.get("/console/quorum").text
 
 
 @pytest.mark.full
-def test_a_group_read_a_post_at_a_known_time(
+def test_journey_shows_when_a_group_read_the_post(
     log: Any, guest: Visitor, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """As the looks of the last minutes tell."""
+    """The time is derived from the snapshots of the last minutes."""
     article = services.article(at=datetime.now(UTC), id=str(next(UNUSED_IDS)))
     offset = log.write("article-topic", History(article["id"]).create())
     log.commit("a-reader", "article-topic", offset)
@@ -186,18 +186,18 @@ def test_a_group_read_a_post_at_a_known_time(
     path, time = f"/console/journey/{article['id']}", "<b>a-reader</b> <time"
     monkeypatch.setattr(snapshots, "past", lambda at_ms: after)
     assert time not in guest.get(path).html
-    # Nobody had looked for a while, so it may have been long before.
+    # After a gap between snapshots, the post may have been read long before.
     earlier = replace(before, at_ms=before.at_ms - 60_000)
     monkeypatch.setattr(snapshots, "past", lambda at_ms: earlier if at_ms < after.at_ms else after)
     assert time not in guest.get(path).html
     monkeypatch.setattr(snapshots, "past", lambda at_ms: before if at_ms < after.at_ms else after)
     assert time in guest.get(path).html
-    # What was found once is not looked for again.
+    # A time that was found once is cached.
     monkeypatch.setattr(snapshots, "past", lambda at_ms: None)
     assert time in guest.get(path).html
 
 
-def test_the_way_of_a_post(log: Any, guest: Visitor, services: BoardServices) -> None:
+def test_journey_follows_a_post_from_the_outbox_to_the_consumer_groups(log: Any, guest: Visitor, services: BoardServices) -> None:
     article = services.article(at=datetime.now(UTC), id=str(next(UNUSED_IDS)))
     path = f"/console/journey/{article['id']}"
     services.unsent = 3
@@ -214,7 +214,7 @@ def test_the_way_of_a_post(log: Any, guest: Visitor, services: BoardServices) ->
 
 
 @pytest.mark.parametrize(
-    ("age", "event_age", "is_sent", "said"),
+    ("age", "event_age", "is_sent", "expected"),
     [
         (1, 1, False, "브로커가 받았다고 답할 때까지 아웃박스에서 기다립니다"),
         (1, 1, True, "로그에서 찾지 않았습니다"),
@@ -223,16 +223,18 @@ def test_the_way_of_a_post(log: Any, guest: Visitor, services: BoardServices) ->
     ],
 )
 @pytest.mark.full
-def test_a_post_whose_record_is_not_found(
-    age: int, event_age: int, is_sent: bool, said: str, log: Any, guest: Visitor, services: BoardServices
+def test_journey_explains_why_a_posts_record_is_not_found(
+    age: int, event_age: int, is_sent: bool, expected: str, log: Any, guest: Visitor, services: BoardServices
 ) -> None:
     written, event = (datetime.now(UTC) - timedelta(hours=hours) for hours in (age, event_age))
     services.events = [{"created_at": format_time(event), "sent_at": format_time(event) if is_sent else None}]
     # No other test writes about it.
-    assert said in guest.get(f"/console/journey/{services.article(at=written, id='555')['id']}").text
+    assert expected in guest.get(f"/console/journey/{services.article(at=written, id='555')['id']}").text
 
 
-def test_a_post_whose_record_cannot_be_read_now(log: Any, seen: See, guest: Visitor, services: BoardServices) -> None:
+def test_journey_says_when_the_records_partition_has_no_leader(
+    log: Any, seen: See, guest: Visitor, services: BoardServices
+) -> None:
     now = datetime.now(UTC)
     services.events = [{"created_at": format_time(now), "sent_at": format_time(now)}]
     seen(partitions={("article-topic", 0): Partition("article-topic", 0, None, 1, (1,), ())})
@@ -240,7 +242,7 @@ def test_a_post_whose_record_cannot_be_read_now(log: Any, seen: See, guest: Visi
     assert "리더가 생기면 레코드를 읽을 수 있습니다" in page.text and "찾지 않았습니다" not in page.text
 
 
-def test_a_page_of_the_past_reads_the_record_where_it_is_now(
+def test_journey_at_an_earlier_time_reads_the_record_from_the_present_leader(
     log: Any, seen: See, guest: Visitor, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     article = services.article(at=datetime.now(UTC), id=str(next(UNUSED_IDS)))
@@ -253,7 +255,7 @@ def test_a_page_of_the_past_reads_the_record_where_it_is_now(
     assert f"@{offset}" not in guest.get(path).text
 
 
-def test_an_empty_outbox_is_good(log: Any, guest: Visitor, services: BoardServices) -> None:
+def test_outbox_page_shows_unsent_events_and_unavailable_services(log: Any, guest: Visitor, services: BoardServices) -> None:
     assert "이벤트를 모두 보냈습니다" in guest.get("/console/outbox").text
     services.unsent = 1204
     assert "1,204" in guest.get("/console/outbox").text
@@ -269,13 +271,15 @@ def test_the_outbox_names_a_database_that_the_log_does_not_agree_with(log: Any, 
 
 
 @pytest.mark.full
-def test_every_part_of_the_map_follows_the_look_and_the_language(seen: See, guest: Visitor) -> None:
-    """Parts of it are remembered."""
+def test_map_is_rendered_again_when_the_snapshot_or_language_changes(seen: See, guest: Visitor) -> None:
+    """Parts of the map are cached."""
     before = guest.get("/console").text
     assert "브로커 1/1" in before and "꺼짐" not in before
     keys = ("article-topic", 0), ("other", 0)
     seen(
-        brokers={one: Broker(one, "localhost", one, fenced=False, answers=one == 1) for one in (1, 2)},
+        brokers={
+            broker_id: Broker(broker_id, "localhost", broker_id, fenced=False, answers=broker_id == 1) for broker_id in (1, 2)
+        },
         partitions={key: Partition(*key, 1, 1, (1, 2), (1,), (), 0, 1234) for key in keys},
         groups={"slow": Group("slow", "Empty", 1, (), (Position("slow", *keys[0], 1230, 1234),))},
     )
@@ -288,7 +292,7 @@ def test_every_part_of_the_map_follows_the_look_and_the_language(seen: See, gues
 
 
 @pytest.mark.full
-def test_a_thousand_partitions_and_a_hundred_groups(seen: See, guest: Visitor) -> None:
+def test_pages_stay_small_with_a_thousand_partitions_and_a_hundred_groups(seen: See, guest: Visitor) -> None:
     partitions = {("large", index): Partition("large", index, None, 1, (1,), (), (), 0, index) for index in range(1000)}
     groups = {name: Group(name, "Empty", 1) for name in (f"group-{number:02}" for number in range(99))}
     groups["all"] = Group("all", "Empty", 1, (), tuple(Position("all", *key, 0, key[1]) for key in partitions))
@@ -310,7 +314,7 @@ def test_a_filter_that_finds_nothing_says_so_and_keeps_the_moment(path: str, log
 
 
 @pytest.mark.full
-def test_a_group_may_have_any_name(seen: See, guest: Visitor) -> None:
+def test_group_name_with_special_characters_is_escaped_in_links(seen: See, guest: Visitor) -> None:
     name, path = "team/a?b#c", "/console/groups/team%2Fa%3Fb%23c"
     seen(groups={name: Group(name, "Empty", 1, (), (Position(name, "article-topic", 0, 0, 0),))})
     for page in ("", "/groups", "/topics/article-topic"):
@@ -320,14 +324,14 @@ def test_a_group_may_have_any_name(seen: See, guest: Visitor) -> None:
 
 @pytest.mark.parametrize("path", ["/topics", "/topics/article-topic", "/groups?at=-1000"])
 @pytest.mark.full
-def test_an_old_picture_says_its_time(path: str, seen: See, guest: Visitor) -> None:
+def test_outdated_snapshot_is_shown_with_its_time(path: str, seen: See, guest: Visitor) -> None:
     assert " 기준" not in guest.get(f"/console{path}").text
     seen(brokers={})
     assert re.search(r"\d\d:\d\d:\d\d KST 기준", guest.get(f"/console{path}").text)
     assert re.search(r'<time datetime="[^"]+">\d\d:\d\d:\d\d KST</time>', guest.get("/console?at=-1000").html)
 
 
-def test_a_voter_that_the_new_leader_has_not_heard_of(seen: See, guest: Visitor) -> None:
+def test_voter_with_an_unknown_offset_shows_dashes(seen: See, guest: Visitor) -> None:
     seen(quorum=Quorum(1, 2, (Voter(1, 50, 0), Voter(2, -1, 51))))
     assert "2 팔로워 (컨트롤러 전용) – –" in guest.get("/console/quorum").text
 
@@ -335,7 +339,7 @@ def test_a_voter_that_the_new_leader_has_not_heard_of(seen: See, guest: Visitor)
 # Dead letters.
 
 
-def test_letters_without_a_leader_are_not_said_to_be_none(seen: See, guest: Visitor) -> None:
+def test_dead_letter_page_does_not_claim_to_be_empty_without_a_leader(seen: See, guest: Visitor) -> None:
     key = "article-topic.read-view.dlt", 0
     seen(partitions={key: Partition(*key, 1, 1, (1,), (1,), (), 0, 0)})
     assert "데드 레터가 없습니다" in guest.get("/console/dead-letters").text
@@ -345,7 +349,7 @@ def test_letters_without_a_leader_are_not_said_to_be_none(seen: See, guest: Visi
 
 @pytest.fixture
 def letter(log: Any) -> str:
-    """The address of a new one."""
+    """Write a new dead letter and return its URL."""
     headers = {"dlt.reason": "the effect failed 3 times: ValueError()", "dlt.topic": "article-topic", "dlt.partition": "0"}
     more = {"dlt.offset": "12", "dlt.group": "read-view"}
     offset = log.write("article-topic.read-view.dlt", b"{}", "100", **headers, **more)
@@ -353,7 +357,7 @@ def letter(log: Any) -> str:
 
 
 @pytest.mark.full
-def test_staff_let_a_group_handle_a_record_again(
+def test_staff_can_replay_a_dead_letter(
     letter: str, join: Callable[..., Visitor], services: BoardServices, guest: Visitor
 ) -> None:
     staff = join("cheolsu", is_staff=True)
@@ -367,7 +371,9 @@ def test_staff_let_a_group_handle_a_record_again(
 
 
 @pytest.mark.full
-def test_what_fails_again_stays(letter: str, join: Callable[..., Visitor], services: BoardServices) -> None:
+def test_dead_letter_stays_listed_when_its_replay_fails(
+    letter: str, join: Callable[..., Visitor], services: BoardServices
+) -> None:
     staff = join("cheolsu", is_staff=True)
     services.replay_status = 409
     page = staff.post(letter, "/console/dead-letters", action="replay")
@@ -382,17 +388,19 @@ def test_what_fails_again_stays(letter: str, join: Callable[..., Visitor], servi
 
 
 @pytest.mark.full
-def test_letters_of_a_topic_that_was_created_again_are_open(letter: str, seen: See, join: Callable[..., Visitor]) -> None:
+def test_decisions_do_not_apply_to_dead_letters_of_a_recreated_topic(
+    letter: str, seen: See, join: Callable[..., Visitor]
+) -> None:
     staff = join("cheolsu", is_staff=True)
     staff.post(letter, "/console/dead-letters", action="drop")
     assert letter not in staff.get("/console/dead-letters").html
     partitions = snapshots.shown(HttpRequest()).cluster.partitions
-    seen(partitions={key: replace(one, topic_id=f"new {one.topic}") for key, one in partitions.items()})
+    seen(partitions={key: replace(partition, topic_id=f"new {partition.topic}") for key, partition in partitions.items()})
     assert letter in staff.get("/console/dead-letters").html
 
 
 @pytest.mark.full
-def test_older_letters_follow_when_newer_ones_are_done(
+def test_older_dead_letters_appear_when_newer_ones_are_resolved(
     letter: str, log: Any, join: Callable[..., Visitor], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(dead_letters, "LETTERS_MAX", 1)
@@ -406,7 +414,9 @@ def test_older_letters_follow_when_newer_ones_are_done(
 
 
 @pytest.mark.full
-def test_only_staff_decide(letter: str, join: Callable[..., Visitor], services: BoardServices, guest: Visitor) -> None:
+def test_only_staff_can_replay_or_drop_dead_letters(
+    letter: str, join: Callable[..., Visitor], services: BoardServices, guest: Visitor
+) -> None:
     assert letter not in guest.get("/console/dead-letters").html
     assert join("younghee").post(letter, "/settings", action="drop").status == 403
     assert guest.post(letter, "/login", action="drop").status == 403
@@ -423,7 +433,7 @@ def test_only_staff_decide(letter: str, join: Callable[..., Visitor], services: 
 
 @pytest.mark.full
 @pytest.mark.parametrize("path", ["", "/topics", "/topics/article-topic/0", "/groups", "/quorum", "/outbox", "/dead-letters"])
-def test_staff_alone_read_where_a_setting_says_so(
+def test_only_staff_can_read_a_console_that_is_not_public(
     path: str, log: Any, settings: Any, guest: Visitor, join: Callable[..., Visitor]
 ) -> None:
     settings.CONSOLE_IS_PUBLIC = False
@@ -453,7 +463,9 @@ def test_a_console_that_is_open_to_this_machine_is_closed_behind_a_proxy(
     assert answer.headers["Location"].startswith("/login")
 
 
-def test_a_post_leads_to_its_record(log: Any, settings: Any, guest: Visitor, services: BoardServices) -> None:
+def test_post_links_to_its_record_only_if_the_console_is_public(
+    log: Any, settings: Any, guest: Visitor, services: BoardServices
+) -> None:
     article = services.article()
     path = "/console/topics/article-topic/1?offset=4211"
     assert path in guest.get(f"/a/{article['id']}").html
@@ -461,12 +473,14 @@ def test_a_post_leads_to_its_record(log: Any, settings: Any, guest: Visitor, ser
     assert "/console/" not in guest.get(f"/a/{article['id']}").html
 
 
-def test_a_broker_that_hangs_costs_its_part(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Nothing answers at one, and nothing listens at the other."""
+def test_unreachable_broker_gives_no_result_instead_of_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
+    """One broker accepts connections but never answers, and the other refuses them."""
     monkeypatch.setattr(brokers, "TIMEOUT_SECONDS", 0.1)
     silent = socket.create_server(("127.0.0.1", 0))
     ports = {1: silent.getsockname()[1], 2: 1}
-    cluster = Cluster(brokers={one: Broker(one, "127.0.0.1", port, fenced=False) for one, port in ports.items()})
+    cluster = Cluster(
+        brokers={broker_id: Broker(broker_id, "127.0.0.1", port, fenced=False) for broker_id, port in ports.items()}
+    )
 
     asked = [(node_id, lambda connection: topic_settings(connection, "a")) for node_id in (1, 2, 3)]
     assert brokers.ask_each(cluster, asked) == [None, None, None]
@@ -474,7 +488,7 @@ def test_a_broker_that_hangs_costs_its_part(monkeypatch: pytest.MonkeyPatch) -> 
     silent.close()
 
 
-def test_a_broker_that_hung_in_the_last_look_is_not_asked() -> None:
+def test_broker_that_hung_in_the_last_snapshot_is_not_queried() -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
         cluster = Cluster(brokers={1: Broker(1, *silent.getsockname(), fenced=False, hangs=True)})
         assert brokers.ask_each(cluster, [(1, lambda connection: topic_settings(connection, "a"))]) == [None]
@@ -485,7 +499,10 @@ def test_a_broker_that_hung_in_the_last_look_is_not_asked() -> None:
 
 def test_controllers_racks_and_moving_replicas_are_shown(seen: See, guest: Visitor) -> None:
     seen(
-        brokers={one: Broker(one, "host", 9092, fenced=False, answers=True, rack=f"<zone-{one}>") for one in (1, 2, 3)},
+        brokers={
+            broker_id: Broker(broker_id, "host", 9092, fenced=False, answers=True, rack=f"<zone-{broker_id}>")
+            for broker_id in (1, 2, 3)
+        },
         quorum=Quorum(100, 1, (Voter(1, 70, 0), Voter(100, 70, 0), Voter(101, 20, 50))),
         partitions={("article-topic", 0): Partition("article-topic", 0, 1, 0, (3, 1, 2), (1, 2), adding=(3,), removing=(1, 2))},
     )

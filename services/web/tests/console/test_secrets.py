@@ -1,4 +1,4 @@
-"""The log keeps what people have deleted, and what staff have hidden. Nobody but staff reads it there."""
+"""Checks that the console shows deleted or hidden texts, which the Kafka log still contains, only to staff."""
 
 import dataclasses
 import json
@@ -29,7 +29,7 @@ def found(page: Any) -> set[str]:
 
 
 class Story:
-    """An article with its events, and how the board shows it. Every text is a secret of its own."""
+    """An article with its events and its state in the fake services. Each text is a unique secret that tests search for."""
 
     def __init__(self, services: BoardServices, log: Any) -> None:
         self.services, self.log = services, log
@@ -57,7 +57,7 @@ def story(services: BoardServices, log: Any) -> Callable[[], Story]:
 
 @pytest.fixture
 def newest(guest: Any) -> Callable[[str], set[str]]:
-    """The secrets on the pages of a topic that everybody gets: the newest records, and those that are live."""
+    """Return a function that finds the secrets on a topic's public pages: the newest records and the live view."""
 
     def read(topic: str) -> set[str]:
         page, live = guest.get(f"/console/topics/{topic}/0"), guest.get(f"/console/topics/{topic}/0?live")
@@ -68,65 +68,71 @@ def newest(guest: Any) -> Callable[[str], set[str]]:
     return read
 
 
-def test_everybody_reads_what_the_board_shows(story: Callable[[], Story], newest: Callable[[str], set[str]]) -> None:
-    one = story()
-    comment = one.comment()
-    assert one.texts <= newest("article-topic")
+def test_texts_that_the_board_shows_are_public_in_the_console(
+    story: Callable[[], Story], newest: Callable[[str], set[str]]
+) -> None:
+    post = story()
+    comment = post.comment()
+    assert post.texts <= newest("article-topic")
     assert comment["content"] in newest("comment-topic")
 
 
-def test_a_deleted_post_is_gone_with_its_comments(
+def test_deleted_post_and_its_comments_are_shown_only_to_staff(
     story: Callable[[], Story], newest: Callable[[str], set[str]], services: BoardServices, join: Callable[..., Any]
 ) -> None:
-    one = story()
-    comment = one.comment()
-    del services.now.articles[one.row["id"]]
-    assert not newest("article-topic") & one.texts
+    post = story()
+    comment = post.comment()
+    del services.now.articles[post.row["id"]]
+    assert not newest("article-topic") & post.texts
     # The comment service still has it.
     assert comment["content"] not in newest("comment-topic")
     staff = join("cheolsu", is_staff=True)
-    assert one.texts <= found(staff.get("/console/topics/article-topic/0"))
+    assert post.texts <= found(staff.get("/console/topics/article-topic/0"))
     assert comment["content"] in found(staff.get("/console/topics/comment-topic/0"))
-    # What is live is the same for all.
-    assert not one.texts & found(staff.get("/console/topics/article-topic/0?live"))
-    assert not one.texts & found(join("younghee").get("/console/topics/article-topic/0"))
+    # The live view is the same for everybody, so it withholds the texts from staff too.
+    assert not post.texts & found(staff.get("/console/topics/article-topic/0?live"))
+    assert not post.texts & found(join("younghee").get("/console/topics/article-topic/0"))
 
 
-def test_a_hidden_post_and_why_it_is_hidden(story: Callable[[], Story], newest: Callable[[str], set[str]], guest: Any) -> None:
-    one = story()
+def test_hidden_post_and_the_reason_are_withheld(
+    story: Callable[[], Story], newest: Callable[[str], set[str]], guest: Any
+) -> None:
+    post = story()
     reason = secret()
-    one.row["hidden_reason"] = reason
-    one.tell(saying(one.history.hide(), reason=reason))
-    assert not newest("article-topic") & {*one.texts, reason}
-    journey = guest.get(f"/console/journey/{one.row['id']}")
+    post.row["hidden_reason"] = reason
+    post.tell(saying(post.history.hide(), reason=reason))
+    assert not newest("article-topic") & {*post.texts, reason}
+    journey = guest.get(f"/console/journey/{post.row['id']}")
     assert journey.status == 403 and not found(journey)
-    # Shown again, and the reason stays between staff.
-    one.row["hidden_reason"] = ""
-    assert one.texts <= newest("article-topic") and reason not in newest("article-topic")
+    # The post is visible again, but the reason stays withheld.
+    post.row["hidden_reason"] = ""
+    assert post.texts <= newest("article-topic") and reason not in newest("article-topic")
 
 
-def test_an_earlier_text(story: Callable[[], Story], newest: Callable[[str], set[str]]) -> None:
-    one = story()
-    comment = one.comment()
-    before, said = one.texts, comment["content"]
-    one.row |= {"content": secret()}
-    one.tell(saying(one.history.update(), title=one.row["title"], content=one.row["content"]))
+def test_earlier_version_of_an_edited_text_is_withheld(story: Callable[[], Story], newest: Callable[[str], set[str]]) -> None:
+    post = story()
+    comment = post.comment()
+    before, content = post.texts, comment["content"]
+    post.row |= {"content": secret()}
+    post.tell(saying(post.history.update(), title=post.row["title"], content=post.row["content"]))
     comment["content"] = secret()
-    assert newest("article-topic") & {*before, *one.texts} == one.texts
-    assert not newest("comment-topic") & {said}
+    assert newest("article-topic") & {*before, *post.texts} == post.texts
+    assert not newest("comment-topic") & {content}
 
 
-def test_a_deleted_comment(story: Callable[[], Story], newest: Callable[[str], set[str]]) -> None:
-    """Be it that its tombstone stays."""
-    one = story()
-    comment = one.comment()
-    said = comment["content"]
+def test_deleted_comment_is_withheld(story: Callable[[], Story], newest: Callable[[str], set[str]]) -> None:
+    """This holds even while the comment's tombstone exists."""
+    post = story()
+    comment = post.comment()
+    content = comment["content"]
     comment |= {"deleted": True}
-    assert said not in newest("comment-topic")
+    assert content not in newest("comment-topic")
 
 
 @pytest.mark.full
-def test_a_hidden_comment(story: Callable[[], Story], newest: Callable[[str], set[str]], join: Callable[..., Any]) -> None:
+def test_hidden_comment_is_shown_only_to_staff(
+    story: Callable[[], Story], newest: Callable[[str], set[str]], join: Callable[..., Any]
+) -> None:
     comment = story().comment()
     comment["hidden_reason"] = "욕설"
     assert comment["content"] not in newest("comment-topic")
@@ -136,7 +142,9 @@ def test_a_hidden_comment(story: Callable[[], Story], newest: Callable[[str], se
 
 
 @pytest.mark.full
-def test_what_is_no_event_of_the_board(log: Any, newest: Callable[[str], set[str]], join: Callable[..., Any]) -> None:
+def test_records_that_are_not_board_events_are_shown_only_to_staff(
+    log: Any, newest: Callable[[str], set[str]], join: Callable[..., Any]
+) -> None:
     """Anything may be in keys, headers and values."""
     written = [secret() for _ in range(9)]
     event = History("100").create(title=written[0])
@@ -153,30 +161,32 @@ def test_what_is_no_event_of_the_board(log: Any, newest: Callable[[str], set[str
     assert found(staff.get("/console/topics/read_view-jobs/0")) == set(written) - {written[7]}
 
 
-def test_accounts_and_who_likes_what(story: Callable[[], Story], log: Any, newest: Callable[[str], set[str]], guest: Any) -> None:
+def test_account_names_and_the_ids_of_likers_are_withheld(
+    story: Callable[[], Story], log: Any, newest: Callable[[str], set[str]], guest: Any
+) -> None:
     name = secret()
     log.write("user-topic", joined("77", name))
     assert newest("user-topic") == set()
-    one = story()
-    one.tell(one.history.like(user_id="987654321"))
+    post = story()
+    post.tell(post.history.like(user_id="987654321"))
     page = guest.get("/console/topics/article-topic/0")
     assert "like_count" in page.html and "987654321" not in page.html
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("down", [{"article"}, {"comment"}, {"article", "comment"}])
-def test_without_the_services_nothing_is_shown(
+def test_texts_are_withheld_while_their_service_is_down(
     down: set[str], story: Callable[[], Story], newest: Callable[[str], set[str]], services: BoardServices
 ) -> None:
-    one = story()
-    comment = one.comment()
+    post = story()
+    comment = post.comment()
     services.down = down
     assert comment["content"] not in newest("comment-topic")
-    assert bool(newest("article-topic") & one.texts) == ("article" not in down)
+    assert bool(newest("article-topic") & post.texts) == ("article" not in down)
 
 
 @pytest.mark.full
-def test_a_reason_may_quote_a_text(log: Any, guest: Any, join: Callable[..., Any]) -> None:
+def test_dead_letter_reason_is_shown_only_to_staff(log: Any, guest: Any, join: Callable[..., Any]) -> None:
     reason = secret()
     headers = {
         "dlt.reason": reason,

@@ -1,4 +1,4 @@
-"""Looks in a real Valkey, as pages ask for them, and a sampler that works only while somebody does."""
+"""Tests of the cluster snapshots in a real Valkey, and of the sampler, which takes them only while a page asks for them."""
 
 import threading
 import time
@@ -32,7 +32,7 @@ def ask(query: str = "") -> Snapshot:
 @pytest.fixture
 def client(server: ValkeyServer, settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[Redis]:
     settings.VALKEY_URL = server.url
-    # A busy machine may need long for the first look.
+    # A busy machine may need long for the first snapshot.
     monkeypatch.setattr(snapshot_store, "TIMEOUT_SECONDS", 2 * TIMEOUT_SECONDS)
     monkeypatch.setattr(snapshot_store, "WAIT_MS", int(1000 * TIMEOUT_SECONDS))
     with snapshot_store.connect(server.url) as found:
@@ -42,7 +42,7 @@ def client(server: ValkeyServer, settings: Any, monkeypatch: pytest.MonkeyPatch)
 
 
 class FakeWatch:
-    """A cluster that looks different each time, or does not answer."""
+    """A fake cluster watcher that returns a different snapshot each time, or does not answer."""
 
     looks = 0
     answers = True
@@ -85,10 +85,10 @@ def sampling(client: Redis, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 
 @pytest.mark.usefixtures("sampling")
 @pytest.mark.full
-def test_it_looks_only_while_somebody_wants_to_see_it(client: Redis, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_sampler_takes_snapshots_only_while_pages_ask_for_them(client: Redis, monkeypatch: pytest.MonkeyPatch) -> None:
     with client.pubsub() as news:
         news.subscribe(CLUSTER_CHANNEL)
-        # It says which brokers are up, and has not looked.
+        # The sampler has published which brokers are up, but has taken no full snapshot.
         wait_until(lambda: (news.get_message() or {}).get("type") == "message", "news")
     assert FakeWatch.looks == 0
     assert ask().cluster.brokers == cluster().brokers
@@ -101,7 +101,7 @@ def test_it_looks_only_while_somebody_wants_to_see_it(client: Redis, monkeypatch
 
 @pytest.mark.full
 @pytest.mark.usefixtures("sampling")
-def test_the_last_picture_when_no_broker_answers() -> None:
+def test_last_snapshot_is_served_when_no_broker_answers() -> None:
     assert ask().is_current
     FakeWatch.answers = False
     wait_until(lambda: not ask().cluster.alive, "a look without an answer")
@@ -109,7 +109,7 @@ def test_the_last_picture_when_no_broker_answers() -> None:
     assert not found.is_current and found.cluster.brokers[1].host == "localhost"
 
 
-def test_one_can_go_back(client: Redis) -> None:
+def test_earlier_snapshot_is_found_by_its_time(client: Redis) -> None:
     started = int(time.time() * 1000) - 100_000
     for number in range(3):
         client.xadd(
@@ -125,12 +125,12 @@ def test_one_can_go_back(client: Redis) -> None:
 
 
 @pytest.mark.parametrize("at", ["soon", "-", "1.5", "9" * 20, "٣"])
-def test_another_time_is_refused(client: Redis, at: str) -> None:
+def test_invalid_time_is_rejected(client: Redis, at: str) -> None:
     with pytest.raises(BadRequest, match=r"at: .* is no time in milliseconds"):
         ask(f"?at={at}")
 
 
-def test_without_a_sampler_there_is_no_page(client: Redis, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_missing_or_unreadable_snapshot_raises_unavailable(client: Redis, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(snapshot_store, "WAIT_MS", 1)
     with pytest.raises(Unavailable, match="does the worker of this service run"):
         ask()

@@ -15,7 +15,7 @@ PAGE = "/console/transactions"
 
 
 @pytest.mark.full
-def test_a_transaction_from_its_first_record_to_its_marker(log: Any, guest: Visitor) -> None:
+def test_pages_follow_a_transaction_from_its_first_record_to_its_marker(log: Any, guest: Visitor) -> None:
     assert "열린 트랜잭션이 없습니다" in guest.get(PAGE).text
     writer = Transacting(log.bootstrap_servers)
     writer.write(TOPIC, b"secret").commit().write(TOPIC, b"secret").abort().write(TOPIC, b"secret")
@@ -42,17 +42,24 @@ def show(monkeypatch: pytest.MonkeyPatch, cluster: Cluster) -> None:
     monkeypatch.setattr(snapshots, "shown", lambda request: snapshots.Snapshot(100_000, cluster, 100_000))
 
 
-def test_coordinators_that_do_not_tell_are_not_taken_for_idle(guest: Visitor, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_page_warns_of_missing_transactions_when_a_coordinator_does_not_answer(
+    guest: Visitor, monkeypatch: pytest.MonkeyPatch
+) -> None:
     show(monkeypatch, Cluster(partitions={("orders", 0): Partition("orders", 0, None, 1, (1,), ())}))
     page = guest.get(PAGE)
     assert "빠진 것이 있을 수 있습니다" in page.text and "열린 트랜잭션이 없습니다" not in page.text
 
 
-def test_the_oldest_of_many_are_shown(guest: Visitor, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_the_oldest_of_many_transactions_are_listed(guest: Visitor, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(transaction_pages, "ROWS_MAX", 2)
     old = Transaction("<b>old", "Ongoing", 1, 1234, 5, 88_000, 60_000, tuple(("orders", index) for index in range(13)))
     others = [replace(old, transactional_id=name, began_ms=at_ms) for name, at_ms in (("later", 101_000), ("new", 99_000))]
-    show(monkeypatch, Cluster(transactions={one.transactional_id: one for one in (*others, old)}, transactions_complete=True))
+    show(
+        monkeypatch,
+        Cluster(
+            transactions={transaction.transactional_id: transaction for transaction in (*others, old)}, transactions_complete=True
+        ),
+    )
     page = guest.get(PAGE)
     assert "&lt;b&gt;old" in page.html and "Ongoing 12초 1분 1234 5 1 orders·0" in page.text
     assert "orders·9" in page.text and "orders·10" not in page.text

@@ -1,4 +1,4 @@
-"""Views: once per reader in ten minutes, and once in the rows and events, also when the worker is killed in between."""
+"""Tests of view counting: once per reader in ten minutes, and exactly once in rows and events even if the worker is killed."""
 
 import io
 import json
@@ -22,7 +22,7 @@ ARTICLE = 182736451234816
 
 
 class Killed(BaseException):
-    """The worker ends here."""
+    """Raised at a crash point to simulate a killed worker."""
 
 
 @pytest.fixture
@@ -39,14 +39,14 @@ def counter(database: Any, client: Redis) -> writing.ViewCounter:
 
 
 def counts() -> dict[int, tuple[int, int]]:
-    return {one.article_id: (one.view_count, one.view_version) for one in Views.objects.all()}
+    return {row.article_id: (row.view_count, row.view_version) for row in Views.objects.all()}
 
 
 def published() -> list[dict[str, Any]]:
     return [json.loads(bytes(row.value))["data"] for row in OutboxEvent.objects.order_by("id")]
 
 
-def test_a_reader_counts_once_per_article_in_a_while(client: Redis, counter: writing.ViewCounter) -> None:
+def test_reader_counts_once_per_article_within_the_window(client: Redis, counter: writing.ViewCounter) -> None:
     for reader in ("a", "b", "a"):
         valkey.see(client, ARTICLE, reader)
     valkey.see(client, 5, "a")
@@ -60,7 +60,7 @@ def test_a_reader_counts_once_per_article_in_a_while(client: Redis, counter: wri
     assert 0 < client.ttl(f"board_web:seen:{ARTICLE}:a") <= valkey.SEEN_SECONDS
 
 
-def test_open_pages_hear_of_new_sums(client: Redis, counter: writing.ViewCounter) -> None:
+def test_new_view_count_is_published_to_open_pages(client: Redis, counter: writing.ViewCounter) -> None:
     with client.pubsub(ignore_subscribe_messages=False) as subscription:
         subscription.subscribe(valkey.UPDATES_CHANNEL)
         assert subscription.get_message(timeout=30)["type"] == "subscribe"
@@ -70,7 +70,7 @@ def test_open_pages_hear_of_new_sums(client: Redis, counter: writing.ViewCounter
 
 
 @pytest.mark.parametrize("point", ["service.before-commit", "service.after-commit"])
-def test_killed_while_it_writes_it_counts_once(
+def test_view_counts_once_when_the_worker_is_killed_while_writing(
     point: str, client: Redis, counter: writing.ViewCounter, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def kill(name: str) -> None:
@@ -90,7 +90,7 @@ def test_killed_while_it_writes_it_counts_once(
 
 
 @pytest.mark.parametrize("articles", [1, 5])
-def test_a_valkey_that_forgets_its_last_second_counts_nothing_twice(
+def test_nothing_counts_twice_when_valkey_loses_its_last_writes(
     articles: int, client: Redis, counter: writing.ViewCounter, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(valkey, "BATCH_ARTICLES", 2)
@@ -126,7 +126,7 @@ def test_many_articles_are_written_in_batches(
 
 
 @pytest.mark.full
-def test_the_counter_says_when_valkey_is_down(counter: writing.ViewCounter, server: ValkeyServer, client: Redis) -> None:
+def test_counter_reports_a_valkey_outage_and_recovers(counter: writing.ViewCounter, server: ValkeyServer, client: Redis) -> None:
     stop = threading.Event()
     server.kill()
     thread = threading.Thread(target=counter.run, args=(stop,))
@@ -148,15 +148,14 @@ def request(user_id: int | None = None, agent: str = "Firefox", address: str = "
     return found
 
 
-def test_who_is_the_same_reader() -> None:
-    """An account wherever it reads; a guest by browser and address."""
+def test_reader_is_identified_by_account_or_by_browser_and_address() -> None:
     same = reading.reader_of(request(7))
     assert same == reading.reader_of(request(7, agent="Chrome", address="10.0.0.2"))
     others = [request(8), request(), request(agent="Chrome"), request(address="10.0.0.2")]
     assert len({same, *map(reading.reader_of, others)}) == 5
 
 
-def test_people_count_and_bots_do_not(client: Redis, counter: writing.ViewCounter) -> None:
+def test_bots_and_prefetches_are_not_counted(client: Redis, counter: writing.ViewCounter) -> None:
     readers = reading.Readers()
     for agent in ("Googlebot/2.1", "my-crawler", "Baiduspider"):
         readers.reads(request(agent=agent), ARTICLE)
@@ -167,7 +166,7 @@ def test_people_count_and_bots_do_not(client: Redis, counter: writing.ViewCounte
     assert counts() == {ARTICLE: (1, 1)}
 
 
-def test_views_from_elsewhere_keep_their_times(database: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_imported_views_keep_their_times(database: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     records = [
         {"article_id": str(ARTICLE), "view_count": 20, "counted_at": "2026-01-02T23:59:59+09:00"},
         {"article_id": str(ARTICLE), "view_count": 31, "counted_at": "2026-01-05T00:00:00Z"},

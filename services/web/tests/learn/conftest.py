@@ -1,4 +1,4 @@
-"""Visitors of the lessons, a cluster that looks whole, and a control port that notes what it was asked."""
+"""Fixtures of the lessons' tests: visitors, a fake cluster snapshot, and a fake of the supervisor's control port."""
 
 import json
 import threading
@@ -22,14 +22,17 @@ STEPS = [{"seconds": 1.2, "ko": "브로커 2를 끕니다", "en": "broker 2 is k
 
 def cluster(*alive: int) -> Cluster:
     """Three brokers, and a partition that broker 2 leads while it is alive."""
-    brokers = {one: Broker(one, "localhost", 9091 + one, fenced=one not in alive, answers=one in alive) for one in (1, 2, 3)}
+    brokers = {
+        broker_id: Broker(broker_id, "localhost", 9091 + broker_id, fenced=broker_id not in alive, answers=broker_id in alive)
+        for broker_id in (1, 2, 3)
+    }
     leader = 2 if 2 in alive else min(alive)
     partition = Partition("article-topic", 0, leader, 5, (1, 2, 3), alive, log_start=0, log_end=4198)
     return Cluster("a-cluster", brokers, None, {("article-topic", 0): partition}, {}, groups_complete=True)
 
 
 class ControlPort:
-    """The supervisor, as the pages see it: one run at a time, which ends when a test says so."""
+    """A fake of the supervisor's control port. It runs one drill at a time, which ends when the test calls `end` or `fail`."""
 
     def __init__(self) -> None:
         self.run: Json | None = None
@@ -97,7 +100,7 @@ def _handler(port: ControlPort) -> type[BaseHTTPRequestHandler]:
 
 @pytest.fixture
 def looked(monkeypatch: pytest.MonkeyPatch) -> Any:
-    """Says which brokers are alive; all are until then."""
+    """Return a function that sets which brokers are alive in the snapshot. At first all are."""
     from board_web.console import snapshots
 
     def say(*alive: int) -> None:

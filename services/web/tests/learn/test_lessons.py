@@ -1,4 +1,7 @@
-"""Predict, press, see, why: what the pages say comes from the run, and the result belongs to the prediction before it."""
+"""Tests of the interactive lessons: a visitor predicts a result, starts a drill (a failure experiment), and sees the verdict.
+
+The verdict must come from what the drill measured, and must be compared with the prediction made before it started.
+"""
 
 import re
 from typing import Any
@@ -23,13 +26,13 @@ def press(visitor: Any, answer: str = HARDLY_STOPS, **fields: str) -> Any:
 
 
 def at_the_machine(visitor: Any) -> Any:
-    """Django's test client asks for the host `testserver`, which is not of the loopback interface."""
+    """Make the visitor's requests local. Django's default host, `testserver`, does not count as the loopback interface."""
     visitor.client.defaults["HTTP_HOST"] = "localhost:8000"
     return visitor
 
 
 @pytest.mark.full
-def test_nineteen_sentences_lead_to_their_lessons(guest: Any, control: ControlPort) -> None:
+def test_index_links_to_all_nineteen_lessons(guest: Any, control: ControlPort) -> None:
     page = guest.get("/learn")
     assert "0/19" in page.text and page.text.count("아직") == 19
     for lesson in LESSONS:
@@ -48,7 +51,7 @@ def test_every_drill_has_a_page_of_its_own(guest: Any, control: ControlPort) -> 
 
 
 @pytest.mark.full
-def test_the_first_person_predicts_signs_up_presses_and_understands(guest: Any, control: ControlPort) -> None:
+def test_first_visitor_predicts_signs_up_runs_the_drill_and_sees_the_explanation(guest: Any, control: ControlPort) -> None:
     assert "먼저 가입하기" in at_the_machine(guest).get("/learn/12").text
     answer = press(guest)
     assert answer.location == "/signup?next=%2Flearn%2F12" and control.orders == []
@@ -74,7 +77,7 @@ def test_the_first_person_predicts_signs_up_presses_and_understands(guest: Any, 
         ("en", ["old leader: broker 2", "new leader: broker 3", "0 lost"], "practice posts deleted to clean up: 7"),
     ],
 )
-def test_results_are_in_the_order_of_the_drill_and_cleaning_up_is_not_among_them(
+def test_results_follow_the_drills_order_and_exclude_the_clean_up(
     join: Any, control: ControlPort, language: str, listed: list[str], cleaned: str
 ) -> None:
     staff = join("minji", is_staff=True, language=language)
@@ -84,7 +87,7 @@ def test_results_are_in_the_order_of_the_drill_and_cleaning_up_is_not_among_them
     assert re.findall("<li>(.*)</li>", measured) == listed and cleaned in below
 
 
-def test_the_function_can_be_read_with_the_result(join: Any, control: ControlPort) -> None:
+def test_drills_source_code_is_shown_only_with_the_result(join: Any, control: ControlPort) -> None:
     staff = join("minji", is_staff=True)
     press(staff)
     assert "def changes_without(" not in staff.get("/learn/12").text
@@ -129,7 +132,7 @@ def test_a_run_with_one_replica_has_no_grade_and_an_explanation_of_its_own(join:
     assert "예상과 달랐습니다" in staff.get("/learn/12").text and "1/19" in staff.get("/learn").text
 
 
-def test_a_result_belongs_to_the_prediction_before_it(join: Any, control: ControlPort) -> None:
+def test_prediction_cannot_be_changed_once_the_run_has_started(join: Any, control: ControlPort) -> None:
     staff = join("minji", is_staff=True)
     press(staff, STOPS)
     # Too late: the run has begun.
@@ -141,7 +144,9 @@ def test_a_result_belongs_to_the_prediction_before_it(join: Any, control: Contro
     assert "예상과 달랐습니다" in staff.get("/learn/12").text
 
 
-def test_a_run_that_began_although_the_answer_came_late(join: Any, control: ControlPort, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_run_is_graded_although_the_start_request_timed_out(
+    join: Any, control: ControlPort, monkeypatch: pytest.MonkeyPatch
+) -> None:
     staff, start = join("minji", is_staff=True), module.start
 
     def late(*order: Any) -> None:
@@ -164,7 +169,7 @@ def test_a_run_that_failed_has_no_verdict(join: Any, control: ControlPort) -> No
     assert "예상과" not in staff.get("/learn").text
 
 
-def test_a_result_that_nobody_saw_is_gone_and_the_page_says_so(join: Any, control: ControlPort) -> None:
+def test_page_says_when_an_unseen_result_was_replaced_by_another_run(join: Any, control: ControlPort) -> None:
     staff = join("minji", is_staff=True)
     press(staff)
     control.begin("acks", "jun")
@@ -173,7 +178,7 @@ def test_a_result_that_nobody_saw_is_gone_and_the_page_says_so(join: Any, contro
     assert "결과가 남아 있지 않습니다" in page.text and "예상과" not in page.text
 
 
-def test_a_run_of_somebody_else_is_theirs_and_a_second_one_waits(join: Any, control: ControlPort) -> None:
+def test_run_of_another_member_blocks_a_new_one_and_is_not_graded(join: Any, control: ControlPort) -> None:
     staff = join("minji", is_staff=True)
     control.begin("acks", "jun")
     page = staff.get("/learn/12")
@@ -185,7 +190,7 @@ def test_a_run_of_somebody_else_is_theirs_and_a_second_one_waits(join: Any, cont
     assert "jun 님의 지난 실행" in page.text and "예상과" not in page.text and DRILLS["acks"].why.ko not in page.text
 
 
-def test_a_cluster_that_is_not_whole_is_restored_first(join: Any, control: ControlPort, looked: Any) -> None:
+def test_degraded_cluster_must_be_restored_before_a_drill(join: Any, control: ControlPort, looked: Any) -> None:
     staff = join("minji", is_staff=True)
     looked(1, 3)
     page = staff.get("/learn/12")
@@ -195,7 +200,7 @@ def test_a_cluster_that_is_not_whole_is_restored_first(join: Any, control: Contr
 
 @pytest.mark.full
 @pytest.mark.parametrize("host", ["localhost:8000", "127.0.0.1:8000", "[::1]:8000"])
-def test_at_the_machine_every_member_starts_drills(join: Any, control: ControlPort, host: str) -> None:
+def test_every_member_on_the_local_machine_may_start_drills(join: Any, control: ControlPort, host: str) -> None:
     join("minji", is_staff=True)
     member = join("jun_h")
     member.client.defaults["HTTP_HOST"] = host
@@ -215,7 +220,7 @@ def test_at_the_machine_every_member_starts_drills(join: Any, control: ControlPo
         ({}, ["127.0.0.1"]),
     ],
 )
-def test_from_elsewhere_a_guest_reads_before_signing_up_that_drills_are_for_staff(
+def test_remote_visitors_are_told_that_drills_are_for_staff(
     guest: Any, join: Any, control: ControlPort, settings: Any, way: dict[str, str], proxies: list[str]
 ) -> None:
     member, staff = join("jun_h", language="en"), join("minji", is_staff=True)
@@ -234,7 +239,7 @@ def test_from_elsewhere_a_guest_reads_before_signing_up_that_drills_are_for_staf
     assert "Started by minji" in page.text and "data-follow" in page.html and "You can press" not in page.text
 
 
-def test_members_from_elsewhere_read_how_they_become_staff(join: Any, control: ControlPort) -> None:
+def test_remote_member_is_told_how_to_become_staff(join: Any, control: ControlPort) -> None:
     member = join("jun_h")
     assert "./board staff jun_h" in member.get("/learn/12").text
     assert press(member).location == "/learn/12#run" and control.orders == []
@@ -242,12 +247,12 @@ def test_members_from_elsewhere_read_how_they_become_staff(join: Any, control: C
 
 @pytest.mark.full
 @pytest.mark.parametrize("answer", ["", "3", "-1", "x"])
-def test_without_an_answer_nothing_begins(join: Any, control: ControlPort, answer: str) -> None:
+def test_drill_does_not_start_without_a_prediction(join: Any, control: ControlPort, answer: str) -> None:
     page = press(join("minji", is_staff=True), answer)
     assert page.status == 422 and "먼저 답을 하나 골라" in page.text and control.orders == []
 
 
-def test_pressing_needs_the_token_of_the_form(join: Any, control: ControlPort) -> None:
+def test_starting_a_drill_requires_the_csrf_token(join: Any, control: ControlPort) -> None:
     staff = join("minji", is_staff=True)
     assert staff.client.post("/learn/12", {"answer": "1"}).status_code == 403 and control.orders == []
 
@@ -258,14 +263,14 @@ def test_a_drill_that_the_board_cannot_run_says_why(join: Any, control: ControlP
     assert page.status == 422 and "there is no Java" in page.text and "예상과" not in page.text
 
 
-def test_without_a_supervisor_that_answers_nothing_can_be_pressed(join: Any, control: ControlPort) -> None:
+def test_drills_cannot_be_started_while_the_supervisor_is_down(join: Any, control: ControlPort) -> None:
     staff = join("minji", is_staff=True)
     control.stop()
     assert "지금은 훈련을 시작할 수 없습니다" in staff.get("/learn/12").text
     assert staff.get("/learn").status == 200
 
 
-def test_elsewhere_the_page_shows_commands_and_no_verdict(guest: Any, looked: Any, settings: Any) -> None:
+def test_under_compose_the_page_shows_commands_instead_of_a_verdict(guest: Any, looked: Any, settings: Any) -> None:
     settings.COMPOSE_BROKERS = PUBLISHED
     assert "docker compose" not in guest.get("/learn/12").text
     assert press(guest).location == "/learn/12#run"
@@ -275,7 +280,7 @@ def test_elsewhere_the_page_shows_commands_and_no_verdict(guest: Any, looked: An
     assert "PATH" in page.text and "./board drill leader-dies" in page.text and "changes_without" in page.text
 
 
-def test_commands_come_with_what_one_must_know_to_run_them(guest: Any, looked: Any, settings: Any) -> None:
+def test_commands_come_with_their_prerequisites_and_the_published_addresses(guest: Any, looked: Any, settings: Any) -> None:
     settings.COMPOSE_BROKERS = PUBLISHED
     press(guest)
     text = guest.get("/learn/12").text
@@ -299,7 +304,7 @@ def test_in_compose_a_member_finds_the_way_to_the_map(join: Any, looked: Any, se
     assert page.status == 403 and "docker compose run --rm board staff jun_h" in page.text
 
 
-def test_a_lesson_that_these_brokers_cannot_show_leads_to_a_second_board(guest: Any, control: ControlPort) -> None:
+def test_lesson_that_this_board_cannot_run_explains_how_to_start_a_second_board(guest: Any, control: ControlPort) -> None:
     control.offered = ["one-post"]
     at_the_machine(guest)
     assert "먼저 가입하기" in guest.get("/learn/1").text and "먼저 가입하기" not in guest.get("/learn/12").text
@@ -310,7 +315,7 @@ def test_a_lesson_that_these_brokers_cannot_show_leads_to_a_second_board(guest: 
     assert "lsof" not in page.text and "예상과 같" not in page.text
 
 
-def test_pressing_in_another_tab_keeps_the_result_that_was_not_seen_yet(join: Any, control: ControlPort) -> None:
+def test_starting_another_lesson_keeps_an_unseen_result(join: Any, control: ControlPort) -> None:
     staff = join("minji", is_staff=True)
     press(staff)
     control.end(1, holds=True)
@@ -318,7 +323,7 @@ def test_pressing_in_another_tab_keeps_the_result_that_was_not_seen_yet(join: An
     assert "예상과 같았습니다" in staff.get("/learn/12").text
 
 
-def test_english_is_as_complete(join: Any, control: ControlPort) -> None:
+def test_result_is_also_shown_in_english(join: Any, control: ControlPort) -> None:
     staff = join("minji", is_staff=True, language="en")
     press(staff)
     control.end(1, holds=True, taken=128)
@@ -334,7 +339,7 @@ def test_the_map_shows_the_topic_that_the_run_is_about(join: Any, control: Contr
     assert "playground-single 토픽은 처음 누를 때 만들어집니다" in page.text and "article -topic ·0" not in page.text
 
 
-def test_who_may_not_read_the_console_sees_no_map(guest: Any, control: ControlPort, settings: Any) -> None:
+def test_map_is_hidden_from_visitors_who_may_not_read_the_console(guest: Any, control: ControlPort, settings: Any) -> None:
     settings.CONSOLE_IS_PUBLIC = False
     page = guest.get("/learn/12")
     assert LEADER_DIES.question.ko in page.text and "article -topic ·0" not in page.text

@@ -1,4 +1,4 @@
-"""What is known of the articles that changed last."""
+"""Tests of `Changes`, the bounded record of recently changed articles from which reconnecting pages catch up."""
 
 from typing import Any
 
@@ -6,7 +6,7 @@ from board_web.live import changes
 from board_web.live.changes import Changes
 
 
-def test_a_page_hears_what_changed_since_it_was_made() -> None:
+def test_changes_since_a_time_are_merged_per_article() -> None:
     known = Changes(now=10)
     assert known.take("1", {"like_count": 1}, 11) and known.take("2", {"like_count": 5}, 12)
     assert known.take("1", {"view_count": 3}, 13)
@@ -16,14 +16,14 @@ def test_a_page_hears_what_changed_since_it_was_made() -> None:
     assert known.of(["2", "3"]) == {"2": {"like_count": 5}}
 
 
-def test_what_is_known_is_no_news() -> None:
+def test_unchanged_values_are_not_recorded_again() -> None:
     known = Changes(now=0)
     known.take("1", {"like_count": 1, "view_count": 3}, 1)
     assert not known.take("1", {"like_count": 1}, 2)
     assert known.since(1.5) == {}
 
 
-def test_an_older_page_has_to_look_for_itself(monkeypatch: Any) -> None:
+def test_changes_older_than_the_retained_ones_are_reported_as_unknown(monkeypatch: Any) -> None:
     monkeypatch.setattr(changes, "ARTICLES_MAX", 2)
     known = Changes(now=10)
     assert known.since(9) is None

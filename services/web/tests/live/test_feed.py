@@ -1,4 +1,4 @@
-"""One subscription, many viewers: what they are told, how often, and when they are sent away."""
+"""Tests of the live feed, which fans one Valkey subscription out to many viewers: batching, catching up, and limits."""
 
 import asyncio
 import json
@@ -17,7 +17,7 @@ Scenario = Callable[[Feed, Redis], Awaitable[None]]
 
 @pytest.fixture
 def play(server: ValkeyServer, settings: Any) -> Callable[[Scenario], None]:
-    """Run a scenario with a feed that hears everything."""
+    """Return a function that runs an async scenario with a feed whose subscription is established."""
     settings.VALKEY_URL = server.url
 
     async def run(scenario: Scenario) -> None:
@@ -25,7 +25,7 @@ def play(server: ValkeyServer, settings: Any) -> Callable[[Scenario], None]:
         with feed.viewer(0) as early:
             following = asyncio.create_task(feed.run())
             assert await told(early) == {"brokers": {}, "articles": {}}
-            # Who was there before the news is followed has to come back.
+            # A viewer who joined before the subscription was established is disconnected, and must reconnect.
             assert await told(early) is None
         with Redis.from_url(server.url) as client:
             await scenario(feed, client)
@@ -48,39 +48,39 @@ def say(client: Redis, channel: str, **news: Any) -> None:
 
 
 @pytest.mark.full
-def test_one_message_for_all_that_changed_meanwhile(play: Callable[[Scenario], None], monkeypatch: Any) -> None:
+def test_changes_within_an_interval_are_sent_as_one_message(play: Callable[[Scenario], None], monkeypatch: Any) -> None:
     monkeypatch.setattr(module, "INTERVAL_SECONDS", 2)
 
     async def scenario(feed: Feed, client: Redis) -> None:
-        with feed.viewer(0) as one, feed.viewer(0) as other:
-            assert await told(one) == await told(other) == {"brokers": {}, "articles": {}}
+        with feed.viewer(0) as viewer, feed.viewer(0) as other:
+            assert await told(viewer) == await told(other) == {"brokers": {}, "articles": {}}
             say(client, READ_VIEW, id="7", like_count=1)
-            first = await told(one)
+            first = await told(viewer)
             assert first == await told(other) == {"brokers": {}, "articles": {"7": {"like_count": 1}}}
             say(client, READ_VIEW, id="7", like_count=1)
             say(client, READ_VIEW, id="7", like_count=2)
             say(client, COUNTING, id="8", view_count=5)
             say(client, BROKERS, brokers={"1": True, "2": False})
             articles = {"7": {"like_count": 2}, "8": {"view_count": 5}}
-            assert await told(one) == {"brokers": {"1": True, "2": False}, "articles": articles}
+            assert await told(viewer) == {"brokers": {"1": True, "2": False}, "articles": articles}
 
     play(scenario)
 
 
-def test_many_changes_are_told_bit_by_bit(play: Callable[[Scenario], None], monkeypatch: Any) -> None:
+def test_many_changes_are_split_over_several_messages(play: Callable[[Scenario], None], monkeypatch: Any) -> None:
     monkeypatch.setattr(module, "INTERVAL_SECONDS", 0)
     monkeypatch.setattr(module, "ARTICLES_MAX", 2)
 
     async def scenario(feed: Feed, client: Redis) -> None:
-        with feed.viewer(0) as one:
-            await told(one)
+        with feed.viewer(0) as viewer:
+            await told(viewer)
             with client.pipeline() as pipe:
                 for number in range(5):
                     pipe.publish(READ_VIEW, json.dumps({"id": str(number), "like_count": 1}))
                 pipe.execute()
             heard: list[str] = []
             while len(heard) < 5:
-                message = await told(one)
+                message = await told(viewer)
                 assert message is not None and 0 < len(message["articles"]) <= 2
                 heard += message["articles"]
             assert heard == ["0", "1", "2", "3", "4"]
@@ -88,26 +88,26 @@ def test_many_changes_are_told_bit_by_bit(play: Callable[[Scenario], None], monk
     play(scenario)
 
 
-def test_brokers_of_which_nobody_speaks_are_not_known(play: Callable[[Scenario], None], monkeypatch: Any) -> None:
+def test_broker_states_expire_without_updates(play: Callable[[Scenario], None], monkeypatch: Any) -> None:
     monkeypatch.setattr(module, "BROKERS_SECONDS", 0)
 
     async def scenario(feed: Feed, client: Redis) -> None:
-        with feed.viewer(0) as one:
-            await told(one)
+        with feed.viewer(0) as viewer:
+            await told(viewer)
             say(client, BROKERS, brokers={"1": True})
-            while (message := await told(one)) and message["brokers"]:
+            while (message := await told(viewer)) and message["brokers"]:
                 pass
             assert message == {"brokers": {}, "articles": {}}
 
     play(scenario)
 
 
-def test_a_page_hears_what_it_missed(play: Callable[[Scenario], None]) -> None:
+def test_page_older_than_the_known_changes_is_told_to_reload(play: Callable[[Scenario], None]) -> None:
     async def scenario(feed: Feed, client: Redis) -> None:
-        with feed.viewer(0) as one:
-            await told(one)
+        with feed.viewer(0) as viewer:
+            await told(viewer)
             say(client, READ_VIEW, id="7", like_count=1)
-            await told(one)
+            await told(viewer)
         with feed.viewer(0) as fresh, feed.viewer(3600) as old:
             assert await told(fresh) == {"brokers": {}, "articles": {}}
             assert await told(old) == {"brokers": {}, "articles": None}
@@ -115,32 +115,32 @@ def test_a_page_hears_what_it_missed(play: Callable[[Scenario], None]) -> None:
     play(scenario)
 
 
-def test_viewers_have_a_bound_and_whoever_does_not_listen_leaves(play: Callable[[Scenario], None], monkeypatch: Any) -> None:
+def test_viewers_are_limited_and_one_that_does_not_read_is_dropped(play: Callable[[Scenario], None], monkeypatch: Any) -> None:
     monkeypatch.setattr(module, "INTERVAL_SECONDS", 0)
     monkeypatch.setattr(module, "MESSAGES_MAX", 3)
 
     async def scenario(feed: Feed, client: Redis) -> None:
-        with feed.viewer(0) as one, feed.viewer(0) as deaf:
+        with feed.viewer(0) as viewer, feed.viewer(0) as deaf:
             with pytest.raises(TooMany), feed.viewer(0):
                 pass
-            await told(one)
+            await told(viewer)
             for count in range(1, 4):
                 say(client, READ_VIEW, id="7", like_count=count)
-                assert await told(one) == {"brokers": {}, "articles": {"7": {"like_count": count}}}
+                assert await told(viewer) == {"brokers": {}, "articles": {"7": {"like_count": count}}}
             assert await told(deaf) is None
 
     play(scenario)
 
 
-def test_what_is_no_news_harms_nobody(play: Callable[[Scenario], None], monkeypatch: Any) -> None:
+def test_malformed_message_restarts_the_subscription(play: Callable[[Scenario], None], monkeypatch: Any) -> None:
     monkeypatch.setattr(module, "RETRY_SECONDS", 0)
 
     async def scenario(feed: Feed, client: Redis) -> None:
-        with feed.viewer(0) as one:
-            await told(one)
+        with feed.viewer(0) as viewer:
+            await told(viewer)
             client.publish(READ_VIEW, "{")
-            # The subscription begins again, and so does everybody who looks.
-            assert await told(one) is None
+            # The subscription restarts, and all viewers must reconnect.
+            assert await told(viewer) is None
         with feed.viewer(0) as again:
             await told(again)
             say(client, READ_VIEW, id="7", like_count=1)

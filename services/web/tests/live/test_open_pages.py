@@ -1,4 +1,4 @@
-"""Open pages that follow the cluster: one rendering for all viewers, and only what has changed."""
+"""Tests of live console pages: a page is rendered once for all of its viewers, who receive only the parts that changed."""
 
 import asyncio
 import json
@@ -15,7 +15,7 @@ from board_web.live.stream import PAGE_PATH, Streams
 
 
 class Site:
-    """What the pages say right now, and for whom they were rendered."""
+    """A fake renderer that holds the pages' present content and records for whom they were rendered."""
 
     def __init__(self) -> None:
         self.html = {"map": "one", "lines": "nothing"}
@@ -59,22 +59,22 @@ def play(scenario: Callable[[Site, Pages], Awaitable[None]], viewers_max: int = 
     asyncio.run(asyncio.wait_for(run(), 60))
 
 
-def test_one_rendering_for_all_and_only_what_is_new() -> None:
+def test_page_is_rendered_once_for_all_viewers_and_only_changes_are_sent() -> None:
     async def scenario(site: Site, pages: Pages) -> None:
-        async with pages.viewer(request("a")) as one, pages.viewer(request("b")) as other:
-            assert await told(one) == await told(other) == {"map": "one", "lines": "nothing"}
+        async with pages.viewer(request("a")) as viewer, pages.viewer(request("b")) as other:
+            assert await told(viewer) == await told(other) == {"map": "one", "lines": "nothing"}
             site.rendered.clear()
             for number in range(4):
                 site.html["map"] = f"{number}"
                 pages.wake_up()
-                assert await told(one) == await told(other) == {"map": f"{number}"}
-            # Each has a turn, so that each is checked.
+                assert await told(viewer) == await told(other) == {"map": f"{number}"}
+            # The viewers take turns at rendering, so that each one's access is checked.
             assert site.rendered == ["a", "b", "a", "b"]
 
     play(scenario)
 
 
-def test_languages_staff_and_readers_of_the_console_have_pages_of_their_own() -> None:
+def test_page_is_rendered_separately_per_language_and_access_level() -> None:
     async def scenario(site: Site, pages: Pages) -> None:
         async with (
             pages.viewer(request("a")),
@@ -92,24 +92,24 @@ def test_languages_staff_and_readers_of_the_console_have_pages_of_their_own() ->
     play(scenario)
 
 
-def test_a_viewer_who_may_no_longer_see_it_leaves() -> None:
+def test_viewer_who_loses_access_is_disconnected() -> None:
     async def scenario(site: Site, pages: Pages) -> None:
-        async with pages.viewer(request("a")) as one, pages.viewer(request("b")) as other:
-            await told(one)
+        async with pages.viewer(request("a")) as viewer, pages.viewer(request("b")) as other:
+            await told(viewer)
             await told(other)
             site.refused["a"] = 403
             site.html["map"] = "two"
             pages.wake_up()
             assert await told(other) == {"map": "two"}
-            assert await told(one) is None
+            assert await told(viewer) is None
 
     play(scenario)
 
 
-def test_trouble_passes_and_a_slow_page_holds_no_other_up() -> None:
+def test_temporary_failure_is_retried_and_a_slow_page_delays_no_other() -> None:
     async def scenario(site: Site, pages: Pages) -> None:
-        async with pages.viewer(request("a")) as one, pages.viewer(request("b", "/slow")) as slow:
-            await told(one)
+        async with pages.viewer(request("a")) as viewer, pages.viewer(request("b", "/slow")) as slow:
+            await told(viewer)
             await told(slow)
             site.refused["a"], site.slow["b"] = 503, asyncio.Event()
             pages.wake_up()
@@ -118,7 +118,7 @@ def test_trouble_passes_and_a_slow_page_holds_no_other_up() -> None:
             site.refused.clear()
             site.html["map"] = "two"
             pages.wake_up()
-            assert await told(one) == {"map": "two"}
+            assert await told(viewer) == {"map": "two"}
             site.slow.pop("b").set()
             assert await told(slow) == {"map": "two"}
 
@@ -126,13 +126,13 @@ def test_trouble_passes_and_a_slow_page_holds_no_other_up() -> None:
 
 
 @pytest.mark.parametrize("lasts", [True, False])
-def test_viewers_leave_a_page_that_stays_in_trouble(lasts: bool, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Many failures within a short time are none of these."""
+def test_viewers_are_disconnected_from_a_page_that_keeps_failing(lasts: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Only the duration counts, so many failures within a short time disconnect nobody."""
     monkeypatch.setattr(module, "TROUBLE_SECONDS", 0 if lasts else 3600)
 
     async def scenario(site: Site, pages: Pages) -> None:
-        async with pages.viewer(request("a")) as one:
-            await told(one)
+        async with pages.viewer(request("a")) as viewer:
+            await told(viewer)
             site.refused["a"], site.slow["a"] = 503, asyncio.Event()
             site.slow["a"].set()
             for _ in range(2):
@@ -143,12 +143,12 @@ def test_viewers_leave_a_page_that_stays_in_trouble(lasts: bool, monkeypatch: py
                 site.refused.clear()
                 site.html["map"] = "two"
                 pages.wake_up()
-            assert await told(one) == (None if lasts else {"map": "two"})
+            assert await told(viewer) == (None if lasts else {"map": "two"})
 
     play(scenario)
 
 
-def test_one_client_cannot_take_all_places(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_one_client_cannot_use_up_all_live_pages(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "PAGES_OF_A_CLIENT_MAX", 1)
 
     async def scenario(site: Site, pages: Pages) -> None:
@@ -161,7 +161,7 @@ def test_one_client_cannot_take_all_places(monkeypatch: pytest.MonkeyPatch) -> N
     play(scenario)
 
 
-def test_the_page_is_the_one_that_the_browser_shows() -> None:
+def test_rendered_page_has_the_path_and_query_that_the_browser_sent() -> None:
     asked: list[dict[str, Any]] = []
 
     class Asked(Pages):
@@ -183,7 +183,7 @@ def test_the_page_is_the_one_that_the_browser_shows() -> None:
     assert asked[0]["QUERY_STRING"] == "topic=a%26b"
 
 
-def test_who_is_not_let_in(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_viewer_is_rejected_without_access_or_beyond_the_limits(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "PAGES_MAX", 1)
 
     async def scenario(site: Site, pages: Pages) -> None:

@@ -1,4 +1,4 @@
-"""The worker asks the cluster often only while a page is open."""
+"""Checks that the worker polls the Kafka cluster frequently only while a live page is open."""
 
 import asyncio
 from typing import Any
@@ -14,7 +14,7 @@ from waiting import wait_until
 
 
 class SilentWatch:
-    """Counts the questions."""
+    """A fake cluster watcher that counts how often it is polled."""
 
     asked = 0
 
@@ -23,7 +23,9 @@ class SilentWatch:
         raise NoResponse("silence")
 
 
-def test_an_open_page_is_known_to_the_sampler(server: ValkeyServer, settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_sampler_polls_the_cluster_when_a_page_is_open(
+    server: ValkeyServer, settings: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
     settings.VALKEY_URL = server.url
     monkeypatch.setattr(sampler, "UNSEEN_SECONDS", 1e9)
     monkeypatch.setattr(snapshot_store, "sleep", lambda client, seconds, brokers: False)

@@ -1,4 +1,4 @@
-"""People's text: what Korean needs of Markdown, and what must never come out of it."""
+"""Tests of the Markdown renderer for users' texts: Korean emphasis, links, excerpts, plain text, and protection against XSS."""
 
 import re
 import unicodedata
@@ -26,16 +26,16 @@ from django.utils import translation
         ("~~취소~~", "<s>취소</s>"),
     ],
 )
-def test_inline(text: str, html: str) -> None:
+def test_inline_markup_is_rendered(text: str, html: str) -> None:
     assert html.replace("&quot;", '"') in render(text).replace("&quot;", '"')
 
 
-def test_links() -> None:
+def test_bare_urls_and_markdown_links_get_nofollow() -> None:
     link = '<a href="https://example.com/a" rel="nofollow noopener ugc">'
     assert link in render("https://example.com/a") and link in render("[글](https://example.com/a)")
 
 
-def test_images_are_links_and_badges_have_one() -> None:
+def test_external_image_becomes_a_link_and_a_linked_image_keeps_its_target() -> None:
     assert re.findall(
         r'<a href="(.*?)"[^>]*>(.*?)</a>', render("![그림](https://a.kr/1) [![build](https://a.kr/2)](https://b.kr)")
     ) == [
@@ -44,7 +44,7 @@ def test_images_are_links_and_badges_have_one() -> None:
     ]
 
 
-def test_headings_begin_below_those_of_the_page_and_leave_none_out() -> None:
+def test_headings_start_below_the_pages_and_skip_no_level() -> None:
     html = render("# 가\n### 나\n###### 다\n# 라", top_heading=3)
     assert re.findall(r"<(h\d)>", html) == ["h3", "h4", "h5", "h3"]
 
@@ -80,8 +80,8 @@ ALLOWED = re.compile(
 
 
 @pytest.mark.parametrize("text", ATTACKS)
-def test_attacks_are_text(text: str) -> None:
-    """Whatever is left of the markup is on the list above."""
+def test_html_and_script_injection_is_escaped(text: str) -> None:
+    """Any remaining markup must match `ALLOWED`."""
     assert "<" not in ALLOWED.sub("", render(text)).replace("&lt;", "")
 
 
@@ -266,7 +266,7 @@ def compact(text: str) -> str:
         ("- مرحبا\n\n가\u202e나", '<ul dir="rtl"><li dir="rtl">مرحبا</li></ul><p dir="ltr">가나</p>'),
     ],
 )
-def test_blocks_and_deliberate_marks(text: str, html: str) -> None:
+def test_block_markup_and_deliberate_marks_are_rendered(text: str, html: str) -> None:
     assert compact(text) == html
 
 
@@ -320,7 +320,7 @@ def test_blocks_and_deliberate_marks(text: str, html: str) -> None:
         *("{www.example.com}", "{www.example.com}에서", "{naver.com}에서", "{example.co.kr/map}.", "{youtu.be/a-b_c}"),
     ],
 )
-def test_where_an_address_ends(marked: str) -> None:
+def test_bare_url_ends_before_trailing_punctuation_and_particles(marked: str) -> None:
     html = compact(re.sub("[{}]", "", marked))
     assert unescape(re.sub(r'(?i)<a href="https?://[^"]+">(.*?)</a>', r"{\1}", html)) == f"<p>{marked}</p>"
 
@@ -330,7 +330,7 @@ def test_a_second_list_begins_at_one_again() -> None:
 
 
 @pytest.mark.parametrize("depth", [10, 40])
-def test_what_is_deep_and_what_follows_it_is_shown(depth: int) -> None:
+def test_deeply_nested_content_and_the_text_after_it_are_shown(depth: int) -> None:
     items = "".join(f"{'  ' * level}- 항목{level}\n" for level in range(depth))
     html = render(f"{items}\n{'> ' * depth}인용\n\n**끝**")
     assert re.findall(r"항목(\d+)", html) == [str(level) for level in range(depth)]
@@ -338,7 +338,7 @@ def test_what_is_deep_and_what_follows_it_is_shown(depth: int) -> None:
     assert min(html.count("<ul>"), html.count("<blockquote>")) >= 10
 
 
-def test_an_excerpt_has_no_marks_that_only_change_the_look() -> None:
+def test_excerpt_drops_formatting_marks() -> None:
     assert excerpt("# **가**\n\n3. [나](https://a.kr 'a>b')\n7. 다\n\n- 라\u202e") == "가 3. 나 (https://a.kr) 7. 다 - 라"
 
 
@@ -356,7 +356,7 @@ def test_mentions_are_marked(text: str, marked: list[str]) -> None:
 
 @pytest.mark.parametrize("alt", ["사진", "Picture"])
 @pytest.mark.parametrize("rest", [f"{'a' * 24}-10x10.jpg)", "aa"], ids=["whole", "cut"])
-def test_a_picture_without_a_description_is_no_word_of_an_excerpt(alt: str, rest: str) -> None:
+def test_excerpt_shows_a_picture_as_its_description_in_brackets(alt: str, rest: str) -> None:
     assert excerpt(f"@mina 봐요\n\n![{alt}](/pictures/{rest}") == f"@mina 봐요 [{alt}]"
 
 
@@ -390,5 +390,5 @@ def test_plain_text_has_tables_link_targets_and_pictures(settings) -> None:
         ("```\n> a\n**b**\n```", "`> a` `**b**`"),
     ],
 )
-def test_an_excerpt_says_the_same_whether_or_not_a_service_has_shortened_the_text(text: str, end: str) -> None:
+def test_excerpt_ends_the_same_whether_or_not_a_service_shortened_the_text(text: str, end: str) -> None:
     assert excerpt(text).endswith(end) and excerpt(excerpts.excerpt(text)).endswith(end)

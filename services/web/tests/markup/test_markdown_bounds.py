@@ -1,4 +1,4 @@
-"""Whatever is typed: no word disappears, and neither the work nor the HTML grows faster than the text."""
+"""Property tests of the Markdown renderer: no word is lost, and both the work and the HTML grow linearly with the text."""
 
 import random
 import re
@@ -78,7 +78,7 @@ def test_no_word_disappears(seed: int) -> None:
 
 
 def work(text: str) -> int:
-    """Lines of Python that rendering takes; it also holds the HTML to its bound."""
+    """Return the number of Python lines that rendering executes, and assert that the HTML's size is bounded."""
     lines = 0
 
     def count(*_: Any) -> Any:
@@ -110,7 +110,7 @@ COSTLY = {
 
 @pytest.mark.full
 @pytest.mark.parametrize("kind", COSTLY)
-def test_costly_kinds_take_linear_work(kind: str) -> None:
+def test_pathological_inputs_take_linear_work(kind: str) -> None:
     text = COSTLY[kind](4000)
     assert work(text) < 400 * len(text)
 
@@ -124,7 +124,7 @@ def test_repeated_marks_take_linear_work(seed: int) -> None:
 
 
 @pytest.mark.full
-def test_a_text_over_its_budget_is_shown_whole() -> None:
+def test_text_over_its_rendering_budget_is_shown_as_plain_text() -> None:
     text = COSTLY["a long address, used often"](32_000) + "<b>"
     assert render(text) == f'<p class="plain-text" dir="auto">{text.replace("<b>", "&lt;b&gt;")}</p>'
 
@@ -135,7 +135,7 @@ def test_long_lists_tables_and_many_links_are_within_the_budget() -> None:
     assert (html.count("<li>"), html.count("<td>"), html.count("<a ")) == (500, 1000, 500)
 
 
-def test_a_cache_holds_no_more_bytes_than_it_was_given() -> None:
+def test_memoized_cache_stays_within_its_byte_limit() -> None:
     calls = []
 
     @memoized(100_000)

@@ -1,4 +1,4 @@
-"""Visitors of the pages. These pages have queries of their own, so they run on both databases."""
+"""Imports the visitor fixtures. These pages make their own queries, so their tests run on both databases."""
 
 from page_visitor import guest, join
 

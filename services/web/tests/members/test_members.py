@@ -1,4 +1,4 @@
-"""Names, joining, the member list, profiles and mentions, as visitors meet them."""
+"""Tests of members through the pages and the REST API: names, invitations, the member list, profiles and mentions."""
 
 import io
 import json
@@ -45,7 +45,7 @@ def links(html: str) -> list[str]:
     return re.findall('<a class="mention" href="[^"]+">@(.*?)</a>', html)
 
 
-def test_names_as_people_have_them(guest: Visitor) -> None:
+def test_real_world_names_can_sign_up_log_in_and_be_mentioned(guest: Visitor) -> None:
     for name in NAMES:
         assert send("/v1/accounts", name).json()["name"] == name
         assert send("/v1/tokens", name.upper().replace("'", "’")).status_code == 201
@@ -92,7 +92,7 @@ def test_accounts_of_release_0_12_keep_their_names_and_their_protection(guest: V
     assert "Lisa Lée" in guest.get("/members?q=salee").text
 
 
-def test_an_address_logs_in_within_the_limit_of_its_name(guest: Visitor) -> None:
+def test_login_by_email_shares_the_rate_limit_of_the_account_name(guest: Visitor) -> None:
     account_create(name="minji", password=PASSWORD, email="Home@example.org")
     account_create(name="jun", password=PASSWORD + "2", email="home@example.org")
     assert guest.post("/login", name="HOME@example.org", password=PASSWORD).status == 303
@@ -126,7 +126,7 @@ def test_one_link_admits_several_who_wait_for_approval(join: Join, guest: Visito
     assert send("/v1/accounts", "chief", invitation=admission.invite(by=None, makes_staff=True)).status_code == 201
 
 
-def test_finding_members(guest: Visitor, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_member_list_is_paginated_searchable_and_completes_names(guest: Visitor, monkeypatch: pytest.MonkeyPatch) -> None:
     create("김지훈", "지훈", "민지", "광수", "José", "홍길동(총무)")
     monkeypatch.setattr(views, "PAGE_SIZE", 4)
     assert [guest.get(f"/members?page={page}").html.count('class="profile"') for page in (1, 2, "x")] == [4, 2, 4]
@@ -155,7 +155,9 @@ def test_a_profile_is_shown_exported_cleared_and_erased(join: Join) -> None:
     assert not Profile.objects.exists()
 
 
-def test_only_members_are_linked_and_only_the_writer_is_warned(join: Join, guest: Visitor, services: BoardServices) -> None:
+def test_only_existing_members_are_linked_and_only_the_writer_is_warned_of_too_many_mentions(
+    join: Join, guest: Visitor, services: BoardServices
+) -> None:
     writer, many = join("olga", is_staff=True, language="en"), [f"kim{number}" for number in range(11)]
     post = services.article(content="@nobody @olga\n\n> @olga", writer_id=writer.id)["id"]
     services.comment(post, content=" ".join(f"@{name}" for name in many), writer_id=writer.id)
@@ -169,7 +171,7 @@ def test_only_members_are_linked_and_only_the_writer_is_warned(join: Join, guest
     assert "Too many mentions" not in page.text and links(page.html) == ["olga", *many]
 
 
-def test_another_spelling_logs_in_within_the_limit_of_its_account(guest: Visitor) -> None:
+def test_login_with_another_spelling_shares_the_rate_limit_of_the_account(guest: Visitor) -> None:
     for name, typed in {"박 영희": "박영희", "Nguyễn Văn An": "Nguyen Van An", "j.kim": "JKIM"}.items():
         account_create(name=name, password=PASSWORD)
         assert send("/v1/tokens", typed).json()["name"] == name

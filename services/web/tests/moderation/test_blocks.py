@@ -1,4 +1,4 @@
-"""A member does not see what blocked people write. Everybody else does."""
+"""Tests of blocking: a member no longer sees what a blocked person writes, while everybody else still does."""
 
 from collections.abc import Callable
 
@@ -13,7 +13,7 @@ from page_visitor import Visitor
 Join = Callable[..., Visitor]
 
 
-def test_what_a_blocked_person_writes_is_left_out(guest: Visitor, join: Join, services: BoardServices) -> None:
+def test_posts_and_comments_of_a_blocked_person_are_left_out(guest: Visitor, join: Join, services: BoardServices) -> None:
     member, pest = join("minji", language="en"), join("pest")
     post = services.article(title="A good post", like_count=1)["id"]
     for _ in range(30):
@@ -56,9 +56,9 @@ def test_a_post_of_a_blocked_person_stays_out_of_the_lists_of_staff_who_lock_it(
 
 
 @pytest.mark.full
-def test_blocks_are_bounded(join: Join, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_number_of_blocks_is_limited(join: Join, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(blocks, "BLOCKS_MAX", 1)
     member, _, _ = join("minji", language="en"), join("pest"), join("other")
     answers = [member.post(f"/u/{name}/block", form_at="/settings") for name in ("minji", "pest", "pest", "nobody", "other")]
-    assert [one.status for one in answers] == [303, 303, 303, 404, 409]
+    assert [response.status for response in answers] == [303, 303, 303, 404, 409]
     assert "at most 1 people" in answers[-1].text and "Unblock pest" in answers[-1].text and "/u/other" not in answers[-1].html

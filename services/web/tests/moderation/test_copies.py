@@ -1,4 +1,4 @@
-"""A report keeps the text as it was reported, whatever its author does, until 30 days after staff have closed it."""
+"""Tests of the copy of a reported text, which survives edits and deletion until 30 days after staff have closed the report."""
 
 import io
 import json
@@ -68,12 +68,12 @@ def time_passes(days: int) -> None:
 
 
 def purge(step: str) -> dict[str, Any]:
-    said = io.StringIO()
-    call_command("purge", step, "--began", timezone.now().isoformat(), stdout=said)
-    return dict(json.loads(said.getvalue().splitlines()[-1]))
+    output = io.StringIO()
+    call_command("purge", step, "--began", timezone.now().isoformat(), stdout=output)
+    return dict(json.loads(output.getvalue().splitlines()[-1]))
 
 
-def test_staff_see_both_wordings_of_an_edited_text(
+def test_staff_see_both_the_reported_and_the_edited_text(
     staff: Visitor, author: Visitor, member: Visitor, services: BoardServices
 ) -> None:
     post = services.article(writer_id=author.id, content=f"{INSULT} <script>")
@@ -89,7 +89,7 @@ def test_staff_see_both_wordings_of_an_edited_text(
 
 @pytest.mark.full
 @pytest.mark.parametrize("way", ["page", "page, with comments", "comment", "REST", "account"])
-def test_the_authors_deletion_closes_no_report(
+def test_report_stays_open_when_the_author_deletes_the_text(
     way: str, staff: Visitor, author: Visitor, member: Visitor, services: BoardServices
 ) -> None:
     post = services.article(writer_id=author.id, content=INSULT)
@@ -110,14 +110,14 @@ def test_the_authors_deletion_closes_no_report(
 
 
 @pytest.mark.full
-def test_a_report_has_what_the_form_showed(
+def test_report_keeps_the_text_that_its_form_showed(
     staff: Visitor, author: Visitor, member: Visitor, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     post, other = services.article(writer_id=author.id, content=INSULT), services.article(content="harmless")
     path = f"/report/article/{post['id']}"
     signed = hidden(member.get(path).html, "shown")
     del services.now.articles[post["id"]]
-    # It is of no use when it is altered, for another member or subject, or later.
+    # The signed copy is rejected if it is altered, expired, or used by another member or for another text.
     assert member.post(path, form_at="/", reason="abuse", shown=f"{signed}x").status == 404
     assert staff.post(path, form_at="/", reason="abuse", shown=signed).status == 404
     member.post(f"/report/article/{other['id']}", reason="abuse", shown=signed)
@@ -133,7 +133,7 @@ def test_a_report_has_what_the_form_showed(
 
 
 @pytest.mark.full
-def test_further_reports_reach_staff(
+def test_dismissal_closes_only_the_reports_that_staff_have_seen(
     staff: Visitor, member: Visitor, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     post = services.article(content="first wording")
@@ -156,7 +156,7 @@ def test_further_reports_reach_staff(
     post["content"] = "third wording"
     report(member, post)
     dismiss(staff, post)
-    assert [one.text.content for one in Report.objects.filter(is_open=True)] == ["third wording"]
+    assert [open_report.text.content for open_report in Report.objects.filter(is_open=True)] == ["third wording"]
 
 
 def test_a_decision_that_is_tried_again_leaves_a_later_report_open(
@@ -172,7 +172,7 @@ def test_a_decision_that_is_tried_again_leaves_a_later_report_open(
     post["content"] = INSULT
     report(member, post)
     assert staff.post(path, form_at="/", action="lock", up_to=hidden(again.html, "up_to")).status == 303
-    assert [one.text.content for one in Report.objects.filter(is_open=True)] == [INSULT]
+    assert [open_report.text.content for open_report in Report.objects.filter(is_open=True)] == [INSULT]
 
 
 @pytest.mark.full
@@ -180,7 +180,7 @@ def test_a_long_copy_has_a_page_of_its_own(staff: Visitor, author: Visitor, memb
     report(member, services.article(writer_id=author.id, content="word " * 1000 + INSULT))
     (path,) = re.findall(r'href="(/mod/copy/\d+)"', staff.get("/mod").html)
     assert INSULT in staff.get(path).text
-    assert {one.get(page).status for one in (author, member) for page in (path, "/mod/closed")} == {403}
+    assert {visitor.get(page).status for visitor in (author, member) for page in (path, "/mod/closed")} == {403}
 
 
 @pytest.mark.full
@@ -214,13 +214,13 @@ def test_staff_see_the_reported_pictures_until_the_copy_is_erased(
 ) -> None:
     settings.MEDIA_ROOT = tmp_path / "uploads"
     deleted, left, unreported, private = map(upload, (author, author, author, member))
-    content = "\n".join(one.address.markdown("x") for one in (deleted, left, private))
+    content = "\n".join(picture.address.markdown("x") for picture in (deleted, left, private))
     post = services.article(writer_id=author.id, content=content)
     report(member, post)
 
     def seen_by(visitor: Visitor) -> list[Picture]:
-        answers = [(one, visitor.client.get(one.address.path)) for one in (deleted, left, unreported, private)]
-        return [one for one, answer in answers if answer.getvalue().startswith(b"\xff\xd8")]
+        answers = [(picture, visitor.client.get(picture.address.path)) for picture in (deleted, left, unreported, private)]
+        return [picture for picture, answer in answers if answer.getvalue().startswith(b"\xff\xd8")]
 
     def stored() -> set[str]:
         return {path.name[: len(left.id)] for path in settings.MEDIA_ROOT.rglob("*.jpg")}

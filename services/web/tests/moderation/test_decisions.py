@@ -1,4 +1,4 @@
-"""What staff decide about posts and comments, as staff, authors and others see it; and the public log."""
+"""Tests of staff decisions (hide, lock, pin, move) as staff, authors and others see them, and of the public moderation log."""
 
 import re
 from collections.abc import Callable
@@ -16,15 +16,15 @@ Join = Callable[..., Visitor]
 
 
 def rows(visitor: Visitor, path: str) -> list[str]:
-    """The ids of a list's posts; that of a pinned one has a star."""
+    """Return the ids of the posts in a list, with a star after each pinned one."""
     return [
-        one + "*" * bool(mark)
-        for one, mark in re.findall(r'<li data-article="(\d+)"( class="[^"]*pinned)?', visitor.get(path).html)
+        post_id + "*" * bool(mark)
+        for post_id, mark in re.findall(r'<li data-article="(\d+)"( class="[^"]*pinned)?', visitor.get(path).html)
     ]
 
 
 @pytest.mark.full
-def test_staff_see_their_decisions_before_the_events_have_come(guest: Visitor, join: Join, services: BoardServices) -> None:
+def test_staff_see_their_decisions_before_the_events_are_processed(guest: Visitor, join: Join, services: BoardServices) -> None:
     staff = join("olga", is_staff=True, language="en")
     old, spam, astray = (services.article()["id"] for _ in range(3))
     services.hold()
@@ -79,13 +79,13 @@ def test_staff_see_what_somebody_writes_after_they_have_removed_all_earlier_post
 def test_pinned_posts_stand_above_the_first_page(guest: Visitor, join: Join, services: BoardServices) -> None:
     pinned = [services.article(pinned=True)["id"] for _ in range(PINNED_MAX)]
     others = [services.article()["id"] for _ in range(40)]
-    assert rows(guest, "/b/free") == [f"{one}*" for one in pinned[::-1]] + others[::-1]
+    assert rows(guest, "/b/free") == [f"{post_id}*" for post_id in pinned[::-1]] + others[::-1]
     assert "*" not in "".join(rows(guest, "/b/free?page=2") + rows(guest, "/"))
     assert "Unpin one first" in join("olga", is_staff=True, language="en").post(f"/mod/article/{others[0]}", action="pin").text
 
 
 @pytest.mark.full
-def test_a_locked_post_and_hidden_things_say_so(guest: Visitor, join: Join, services: BoardServices) -> None:
+def test_locked_and_hidden_texts_are_labelled_with_their_state(guest: Visitor, join: Join, services: BoardServices) -> None:
     author = join("minji", language="en")
     post = services.article(writer_id=author.id, locked=True)["id"]
     hidden = services.comment(post, writer_id=author.id, content="You fool", hidden_reason="<Be> kind")["id"]
@@ -104,7 +104,9 @@ def test_a_locked_post_and_hidden_things_say_so(guest: Visitor, join: Join, serv
     assert "My offer · Reason: Advertising" in author.get("/u/minji").text and "My offer" not in guest.get("/u/minji").html
 
 
-def test_the_log_merges_the_services(join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_moderation_log_merges_the_decisions_of_all_services(
+    join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(modlog, "ROWS", 2)
     staff, pest, reader = join("olga", is_staff=True), join("pest"), Visitor("en")
     assert "No decisions yet" in reader.get("/modlog").text

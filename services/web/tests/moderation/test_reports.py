@@ -1,4 +1,4 @@
-"""Members report; staff work through the queue."""
+"""Tests of reports: members report posts and comments, and staff work through the queue."""
 
 from collections.abc import Callable
 from datetime import timedelta
@@ -17,10 +17,12 @@ Join = Callable[..., Visitor]
 
 
 @pytest.mark.full
-def test_a_member_reports_once_and_only_so_often(join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_member_reports_a_text_once_and_is_rate_limited(
+    join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(reports, "PER_WINDOW", 1)
     member = join("minji", language="en")
-    first, second, own = (f"/report/article/{services.article(writer_id=one)['id']}" for one in (7, 7, member.id))
+    first, second, own = (f"/report/article/{services.article(writer_id=writer_id)['id']}" for writer_id in (7, 7, member.id))
     assert first in member.get(first.replace("/report/article", "/a")).html
     for wrong in ({}, {"reason": "other", "note": " \n"}, {"reason": "x"}, {"reason": "spam", "note": "a\0"}):
         assert member.post(first, **wrong).status == 422
@@ -38,7 +40,9 @@ def test_a_member_reports_once_and_only_so_often(join: Join, services: BoardServ
 
 
 @pytest.mark.full
-def test_the_queue(join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_queue_lists_reports_until_staff_dismiss_them_or_delete_the_text(
+    join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch
+) -> None:
     staff, minji, jun = join("olga", is_staff=True, language="en"), join("minji"), join("jun")
     assert "No reports are waiting" in staff.get("/mod").text
     post, gone = services.article(title="<Cheap> pills"), services.article()["id"]
@@ -70,7 +74,7 @@ def test_the_queue(join: Join, services: BoardServices, monkeypatch: pytest.Monk
     for _ in range(2):
         assert staff.post(f"/mod/article/{gone}/dismiss", form_at="/").location == "/mod"
     events = [decode(bytes(row.value)) for row in OutboxEvent.objects.all()]
-    decided = [(one.data["action"], one.data["subject_id"]) for one in events if one.type == "user.decided"]
+    decided = [(event.data["action"], event.data["subject_id"]) for event in events if event.type == "user.decided"]
     assert decided == [("dismiss", gone)] and "Reports about a post dismissed olga" in staff.get("/modlog").text
     assert staff.post(f"/a/{post['id']}/delete", reason="Advertising").status == 303
     assert "No reports are waiting" in staff.get("/mod").text
@@ -78,7 +82,7 @@ def test_the_queue(join: Join, services: BoardServices, monkeypatch: pytest.Monk
 
 
 @pytest.mark.full
-def test_the_pages_of_staff_are_for_staff(guest: Visitor, join: Join, services: BoardServices) -> None:
+def test_moderation_pages_require_staff_and_a_csrf_token(guest: Visitor, join: Join, services: BoardServices) -> None:
     member, staff, post = join("minji", language="en"), join("olga", is_staff=True), services.article()
     for path in ("/mod", "/mod/u", "/mod/u/olga", f"/mod/article/{post['id']}", "/mod/comment/5"):
         page = member.get(path)

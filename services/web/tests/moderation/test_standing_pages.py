@@ -1,4 +1,4 @@
-"""The page of an account: suspending it, removing all that it wrote, and making it staff."""
+"""Tests of the staff page of an account: suspending it, removing all that it wrote, and making it staff."""
 
 from collections.abc import Callable
 from datetime import timedelta
@@ -22,7 +22,7 @@ def _no_head_start(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.full
-def test_suspending_and_making_staff(join: Join) -> None:
+def test_staff_suspend_an_account_and_grant_or_revoke_staff_status(join: Join) -> None:
     staff, member = join("olga", is_staff=True, language="en"), join("minji")
     assert staff.get("/mod/u?name=MINJI").location == "/mod/u/minji" and staff.get("/mod/u/nobody").status == 404
     for wrong in ({"action": "suspend", "days": "7"}, {"action": "suspend", "days": "-1", "reason": "x"}, {"action": "x"}):
@@ -36,11 +36,13 @@ def test_suspending_and_making_staff(join: Join) -> None:
     staff.post("/mod/u/minji", action="unsuspend")
     staff.post("/mod/u/minji", action="grant_staff")
     assert staff.post("/mod/u/olga", action="revoke_staff").location == "/u/olga" and staff.get("/mod").status == 403
-    assert [(one.name, one.is_suspended) for one in User.objects.filter(is_staff=True)] == [("minji", False)]
+    assert [(user.name, user.is_suspended) for user in User.objects.filter(is_staff=True)] == [("minji", False)]
 
 
 @pytest.mark.full
-def test_one_step_removes_everything(join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_one_action_suspends_a_spammer_and_removes_all_their_texts(
+    join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch
+) -> None:
     staff, spammer = join("olga", is_staff=True, language="en"), join("spammer")
     good = services.article()["id"]
     spam = [services.article(title="Pills", writer_id=spammer.id)["id"] for _ in range(5)]
@@ -89,7 +91,9 @@ def test_a_removal_continues_after_the_clock_was_set_back(
     assert not services.now.articles
 
 
-def test_a_removal_ends_with_its_suspension(join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_removal_stops_when_the_suspension_is_lifted(
+    join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch
+) -> None:
     staff, member = join("olga", is_staff=True, language="en"), join("minji")
     services.article(writer_id=member.id)
     # As with more posts than a request has time for.

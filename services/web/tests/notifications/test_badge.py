@@ -1,4 +1,4 @@
-"""The count in the header: from memory, and over the stream to its member alone."""
+"""Tests of the badge with the count of unseen notifications: rendered from memory, and streamed only to its own member."""
 
 import asyncio
 import json
@@ -27,12 +27,12 @@ def _forgotten() -> Iterator[None]:
     module._threads.submit(connections.close_all).result()
 
 
-def test_a_page_has_the_count_of_its_member_and_asks_nobody(join: Join, guest: Visitor, services: BoardServices) -> None:
+def test_page_shows_the_members_count_without_calling_a_service(join: Join, guest: Visitor, services: BoardServices) -> None:
     minji, jun, many = join("minji"), join("jun"), join("many")
     badges.replace({minji.id.encode(): b"3", many.id.encode(): b"100"})
     services.asked.clear()
-    for one, shown in ((minji, "3"), (jun, ""), (many, "99+")):
-        assert f" data-unseen>{shown}</span>" in one.get("/rules").html
+    for member, shown in ((minji, "3"), (jun, ""), (many, "99+")):
+        assert f" data-unseen>{shown}</span>" in member.get("/rules").html
     assert "data-unseen" not in guest.get("/rules").html and not services.asked
 
 
@@ -47,15 +47,15 @@ class Stream:
         self.task = asyncio.create_task(Streams(nothing, feed, nothing)(scope, asyncio.Queue[Any]().get, self._sent.put))
 
     async def next(self) -> Any:
-        """What it says of a member; None at its end."""
+        """Return the member-specific part of the next message, or None at the end of the stream."""
         while (sent := await self._sent.get())["type"] != "http.response.body":
             pass
-        said = json.loads(sent["body"][6:]) if "body" in sent else None
-        return said and {name: said[name] for name in said.keys() - {"brokers", "articles"}}
+        message = json.loads(sent["body"][6:]) if "body" in sent else None
+        return message and {name: message[name] for name in message.keys() - {"brokers", "articles"}}
 
 
 @pytest.mark.full
-def test_a_stream_tells_a_count_to_its_member_alone_while_they_are_logged_in(
+def test_stream_sends_a_count_only_to_its_member_and_ends_on_logout(
     join: Join, guest: Visitor, server: ValkeyServer, settings: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     settings.VALKEY_URL = server.url
@@ -73,8 +73,12 @@ def test_a_stream_tells_a_count_to_its_member_alone_while_they_are_logged_in(
             following = asyncio.create_task(feed.run())
             while await early.next() is not None:
                 pass
-        hers, his, guests = streams = [Stream(feed, one) for one in (minji, jun, guest)]
-        assert [await one.next() for one in streams] == [{"member": minji.id, "unseen": 2}, {"member": jun.id, "unseen": 0}, {}]
+        hers, his, guests = streams = [Stream(feed, visitor) for visitor in (minji, jun, guest)]
+        assert [await stream.next() for stream in streams] == [
+            {"member": minji.id, "unseen": 2},
+            {"member": jun.id, "unseen": 0},
+            {},
+        ]
         valkey.publish(module.CHANNEL, f"{minji.id} 3")
         assert await hers.next() == {"member": minji.id, "unseen": 3}
         await asyncio.to_thread(log_out)
@@ -86,7 +90,7 @@ def test_a_stream_tells_a_count_to_its_member_alone_while_they_are_logged_in(
         feed.end()
         assert await guests.next() is None
         following.cancel()
-        await asyncio.gather(following, *(one.task for one in streams), return_exceptions=True)
+        await asyncio.gather(following, *(stream.task for stream in streams), return_exceptions=True)
 
     with Redis.from_url(server.url) as valkey:
         asyncio.run(asyncio.wait_for(scenario(valkey), 60))

@@ -1,4 +1,4 @@
-"""Lists mark threads with comments since the last visit, and a thread leads to the first of them."""
+"""Tests of the marks for comments that are new since a member's last visit, in lists and in a thread."""
 
 import re
 from collections.abc import Callable
@@ -28,7 +28,7 @@ def post(services: BoardServices) -> str:
 
 @pytest.fixture
 def write(services: BoardServices, post: str) -> Write:
-    """A comment, later than all before."""
+    """Return a function that adds a comment, each later than the one before."""
     seconds, began = count(1), datetime.now(UTC)
     return lambda **given: services.comment(post, created_at=format_time(began + timedelta(seconds=next(seconds))), **given)["id"]
 
@@ -43,7 +43,7 @@ def new_ones(html: str) -> list[str]:
 
 @pytest.mark.full
 @pytest.mark.parametrize("is_stored", [False, True])
-def test_comments_since_my_last_visit_are_marked_for_me_alone(
+def test_comments_since_the_last_visit_are_marked_only_for_that_member(
     join: Join, guest: Visitor, services: BoardServices, post: str, write: Write, is_stored: bool
 ) -> None:
     minji, jun = join("minji"), join("jun")
@@ -66,7 +66,7 @@ def test_comments_since_my_last_visit_are_marked_for_me_alone(
     assert marks(minji) == [] and new_ones(minji.get(f"/a/{post}").html) == []
 
 
-def test_my_own_comments_and_those_of_people_i_blocked_are_not_new(join: Join, post: str, write: Write) -> None:
+def test_own_comments_and_those_of_blocked_people_are_not_new(join: Join, post: str, write: Write) -> None:
     minji, jun = join("minji"), join("jun")
     minji.post("/u/jun/block", "/u/jun")
     minji.get(f"/a/{post}")
@@ -88,7 +88,7 @@ def test_a_new_comment_is_marked_although_another_was_deleted(
 
 
 @pytest.mark.full
-def test_new_comments_on_a_later_page_stay_new_on_the_way_there(join: Join, post: str, write: Write) -> None:
+def test_new_comments_on_a_later_page_are_still_marked_after_following_the_link(join: Join, post: str, write: Write) -> None:
     minji, first = join("minji"), write()
     for _ in range(120):
         write()
@@ -103,13 +103,13 @@ def test_new_comments_on_a_later_page_stay_new_on_the_way_there(join: Join, post
 
 @pytest.mark.full
 @pytest.mark.parametrize("since", ["x", "2026-13-45T00:00:00.000Z", "\x00"])
-def test_a_changed_address_shows_the_thread(join: Join, guest: Visitor, post: str, since: str) -> None:
-    for one in (join("minji"), guest):
-        assert one.client.get(f"/a/{post}", {"since": since}).status_code == 200
-        assert one.client.get(f"/a/{post}/comments/new", {"since": since})["Location"] == f"/a/{post}#comments"
+def test_invalid_since_parameter_still_shows_the_thread(join: Join, guest: Visitor, post: str, since: str) -> None:
+    for visitor in (join("minji"), guest):
+        assert visitor.client.get(f"/a/{post}", {"since": since}).status_code == 200
+        assert visitor.client.get(f"/a/{post}/comments/new", {"since": since})["Location"] == f"/a/{post}#comments"
 
 
-def test_a_prefetch_is_no_visit(join: Join, post: str, write: Write) -> None:
+def test_prefetch_does_not_count_as_a_visit(join: Join, post: str, write: Write) -> None:
     minji = join("minji")
     minji.get(f"/a/{post}")
     write()
@@ -117,7 +117,7 @@ def test_a_prefetch_is_no_visit(join: Join, post: str, write: Write) -> None:
     assert marks(minji) == ["1"]
 
 
-def test_visits_go_with_their_account_also_those_that_wait(join: Join, services: BoardServices, post: str) -> None:
+def test_stored_and_buffered_visits_are_deleted_with_the_account(join: Join, services: BoardServices, post: str) -> None:
     minji, other = join("minji"), services.article()["id"]
     minji.get(f"/a/{post}")
     visits.write()
@@ -129,7 +129,7 @@ def test_visits_go_with_their_account_also_those_that_wait(join: Join, services:
 
 
 @pytest.mark.full
-def test_a_list_does_not_count_people_i_blocked(join: Join, services: BoardServices, post: str, write: Write) -> None:
+def test_list_does_not_count_new_comments_of_blocked_people(join: Join, services: BoardServices, post: str, write: Write) -> None:
     minji, jun, olga = join("minji"), join("jun"), join("olga")
     services.now.articles[post]["writer_id"] = olga.id
     minji.post("/u/jun/block", "/u/jun")

@@ -1,4 +1,4 @@
-"""The pages of notifications while their service is away. tests/e2e/test_notifications.py has them with the real one."""
+"""Tests of the notification pages while their service is down. tests/e2e/test_notifications.py uses the real service."""
 
 import json
 from collections.abc import Callable
@@ -16,7 +16,7 @@ Join = Callable[..., Visitor]
 
 @pytest.mark.full
 @pytest.mark.parametrize("path", ["/notifications", "/notifications/7", "/notifications/muted", "/a/7/notifications"])
-def test_a_page_says_what_waits_and_is_for_members(join: Join, guest: Visitor, path: str) -> None:
+def test_page_is_503_with_an_explanation_and_requires_login(join: Join, guest: Visitor, path: str) -> None:
     page = join("minji", language="en").get(path)
     assert page.status == 503 and "New ones are waiting, and none are lost." in page.text
     assert guest.get(path).location.startswith("/login?next=")
@@ -28,16 +28,16 @@ def test_a_block_takes_effect_at_once_and_the_service_is_told_later(join: Join, 
         assert minji.post(f"/u/{name}/block", f"/u/{name}", blocked=blocked).status == 303
     assert "jun" in minji.get("/settings/blocks").text
     assert not blocks.send_all() and ChangedBlocks.objects.count() == 1
-    told: list[Any] = []
-    monkeypatch.setattr(service, "blocks_set", lambda user, ids: told.append((str(user.id), ids)))
+    sent: list[Any] = []
+    monkeypatch.setattr(service, "blocks_set", lambda user, ids: sent.append((str(user.id), ids)))
     assert blocks.send_all() and blocks.send_all()
-    assert told == [(minji.id, [jun.id])]
+    assert sent == [(minji.id, [jun.id])]
 
 
-def test_the_download_has_my_visits_and_says_what_it_lacks(join: Join, services: BoardServices) -> None:
+def test_data_download_has_the_visits_and_names_what_is_missing(join: Join, services: BoardServices) -> None:
     minji, post = join("minji"), services.article()["id"]
     minji.get(f"/a/{post}")
     answer = minji.client.post("/settings/data", {"csrfmiddlewaretoken": minji.client.cookies[settings.CSRF_COOKIE_NAME].value})
     found = json.loads(b"".join(answer.streaming_content))
-    assert [one["article_id"] for one in found["visits"]] == [post]
+    assert [visit["article_id"] for visit in found["visits"]] == [post]
     assert "notifications" in found["missing"][0]["what"] and "notifications" not in found

@@ -1,4 +1,4 @@
-"""The pages of people who are kept out or held back: sign-up modes, invitations, suspensions, and limits on posting."""
+"""Tests of the pages for restricted users: sign-up modes, invitations, suspensions, and rate limits on posting."""
 
 import re
 from collections.abc import Callable
@@ -61,7 +61,7 @@ def test_a_suspension_ends_sessions_for_good_and_is_explained_after_the_right_pa
 
 @pytest.mark.full
 @pytest.mark.parametrize(("seconds", "says"), [(1, "in 1 minute."), (61, "in 2 minutes."), (7201, "in 3 hours.")])
-def test_who_posts_too_much_keeps_the_text_and_learns_how_long_to_wait(
+def test_rate_limited_post_keeps_its_text_and_shows_how_long_to_wait(
     join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch, seconds: int, says: str
 ) -> None:
     def refuse(*arguments: Any, **options: Any) -> None:

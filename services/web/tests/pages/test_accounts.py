@@ -1,4 +1,4 @@
-"""Signing up, logging in and out: sessions, redirects, expired forms."""
+"""Tests of the sign-up, login and logout pages: sessions, redirects, and forms whose session or CSRF token has expired."""
 
 import re
 from collections.abc import Callable
@@ -9,12 +9,12 @@ from board_services import BoardServices
 from django.conf import settings
 from page_visitor import PASSWORD, Page
 
-# As a browser says it of every form on the board's pages.
+# The headers that a browser sends with a form of the board's own pages.
 FROM_THE_BOARD = {"Origin": "http://testserver"}
 Join = Callable[..., Any]
 
 
-def test_sign_up_log_out_log_in(guest: Any) -> None:
+def test_visitor_can_sign_up_log_out_and_log_in(guest: Any) -> None:
     assert guest.post("/signup", name="소나무", password=PASSWORD, next="/b/free").location == "/b/free"
     assert "소나무" in guest.get("/").text
     assert guest.post("/logout", form_at="/").status == 303
@@ -23,7 +23,7 @@ def test_sign_up_log_out_log_in(guest: Any) -> None:
     assert "소나무" in guest.get("/").text
 
 
-def test_errors_stand_beside_their_fields(guest: Any, join: Join) -> None:
+def test_form_errors_are_shown_and_keep_the_name_but_not_the_password(guest: Any, join: Join) -> None:
     join("minji")
     page = guest.post("/signup", name="ＭＩＮＪＩ", password="12345678")
     assert page.status == 422 and "이미 사용 중인 닉네임입니다" in page.text
@@ -35,22 +35,22 @@ def test_errors_stand_beside_their_fields(guest: Any, join: Join) -> None:
 
 @pytest.mark.full
 @pytest.mark.parametrize(
-    ("name", "said"),
+    ("name", "expected"),
     [("", "닉네임을 입력해"), ("7up", "시작해야 합니다"), ("Minji", "이미 사용 중인"), ("admin", "사용할 수 없는")],
 )
-def test_signing_up_tells_all_that_is_wrong_at_once(name: str, said: str, guest: Any, join: Join) -> None:
+def test_sign_up_shows_all_errors_at_once(name: str, expected: str, guest: Any, join: Join) -> None:
     join("minji")
     page = guest.post("/signup", name=name, password="short")
-    assert page.status == 422 and said in page.text and "8자 이상이어야" in page.text
+    assert page.status == 422 and expected in page.text and "8자 이상이어야" in page.text
 
 
-def test_an_error_is_found_by_its_field(guest: Any) -> None:
-    """Two errors of one password, one place that its field refers to."""
+def test_errors_of_a_field_share_one_element_id(guest: Any) -> None:
+    """A password with two errors must have a single element for its field to refer to."""
     page = guest.post("/signup", name="jun_h", password="1234")
     assert page.html.count('class="wrong"') >= 2 and page.html.count('id="id_password_error"') == 1
 
 
-def test_a_guest_is_told_what_the_log_in_is_for(guest: Any, services: BoardServices) -> None:
+def test_login_page_says_which_action_needs_it(guest: Any, services: BoardServices) -> None:
     article = services.article()
     heart, comment = re.findall(r'href="(/login[^"]+(?:like|composer))"', guest.get(f"/a/{article['id']}").html)
     assert "좋아요를 누르려면" in guest.get(heart).text and "댓글을 쓰려면" in guest.get(comment).text
@@ -58,14 +58,14 @@ def test_a_guest_is_told_what_the_log_in_is_for(guest: Any, services: BoardServi
     assert "려면" not in guest.get("/login?next=/b/free").text
 
 
-def test_a_draft_belongs_to_its_writer(join: Join) -> None:
+def test_editor_page_carries_the_user_id_for_drafts(join: Join) -> None:
     """scripts/drafts.js keeps drafts in the browser, which several people may use."""
     minji = join("minji")
     assert f'data-user="{minji.id}"' in minji.get("/b/free/new").html
 
 
 @pytest.mark.full
-def test_guessing_ends_after_ten_tries(guest: Any, join: Join) -> None:
+def test_login_is_blocked_after_ten_wrong_passwords(guest: Any, join: Join) -> None:
     join("minji")
     for _ in range(10):
         assert "올바르지 않습니다" in guest.post("/login", name="Minji", password="guess").text
@@ -94,14 +94,14 @@ def test_a_new_password_ends_other_sessions(join: Join, guest: Any) -> None:
 @pytest.mark.parametrize(
     "address", ["https://evil.example/", "//evil.example", "/\\evil.example", "javascript:alert(1)", "http:evil"]
 )
-def test_next_leads_nowhere_else(address: str, guest: Any, join: Join) -> None:
+def test_next_parameter_cannot_redirect_to_another_site(address: str, guest: Any, join: Join) -> None:
     join("minji")
     assert guest.post("/login", name="minji", password=PASSWORD, next=address).location == "/"
     assert guest.post("/preferences", form_at="/", theme="dark", next=address).location == "/"
 
 
-def test_a_session_from_before_the_log_in_is_worth_nothing(guest: Any, join: Join) -> None:
-    """Session fixation: the key is another one afterwards, and the old one is no session any longer."""
+def test_login_replaces_the_session_key(guest: Any, join: Join) -> None:
+    """This prevents session fixation."""
     join("minji")
     session = guest.client.session
     session["planted"] = True
@@ -121,7 +121,7 @@ def test_a_form_without_its_token_is_shown_again_with_its_text(join: Join, servi
     assert services.now.articles == {}
 
 
-def test_with_all_cookies_gone_one_page_is_enough(join: Join, services: BoardServices) -> None:
+def test_form_sent_without_any_cookie_is_shown_again_with_login_fields(join: Join, services: BoardServices) -> None:
     minji = join("minji")
     minji.client.cookies.clear()
     fields = {"board": "free", "title": "제목", "content": "긴 글"}
@@ -131,7 +131,7 @@ def test_with_all_cookies_gone_one_page_is_enough(join: Join, services: BoardSer
     assert sent.status == 303 and len(services.now.articles) == 1
 
 
-def test_a_log_in_without_its_token_is_asked_for_again(guest: Any, join: Join) -> None:
+def test_login_without_a_csrf_token_is_shown_again(guest: Any, join: Join) -> None:
     join("minji")
     page = Page(guest.client.post("/login", {"name": "minji", "password": PASSWORD, "next": "/b/free"}, headers=FROM_THE_BOARD))
     assert page.status == 422 and "쿠키" in page.text and PASSWORD not in page.html
@@ -139,14 +139,14 @@ def test_a_log_in_without_its_token_is_asked_for_again(guest: Any, join: Join) -
     assert "로그인" in guest.get("/").text
 
 
-def test_a_proxy_that_is_not_named_is_named_in_the_log(guest: Any, caplog: pytest.LogCaptureFixture) -> None:
-    """The browser speaks HTTPS, and this process does not know."""
+def test_csrf_failure_behind_an_unconfigured_proxy_logs_the_missing_setting(guest: Any, caplog: pytest.LogCaptureFixture) -> None:
+    """The browser uses HTTPS, which this process cannot know without BOARD_PROXY."""
     guest.get("/login")
     answer = guest.client.post("/login", {"name": "minji", "password": PASSWORD}, headers={"Origin": "https://testserver"})
     assert answer.status_code == 403 and "BOARD_PROXY" in caplog.text
 
 
-def test_a_form_after_the_session_has_ended_is_sent_with_the_log_in(join: Join, services: BoardServices) -> None:
+def test_form_sent_after_the_session_ended_can_be_resent_with_a_login(join: Join, services: BoardServices) -> None:
     minji = join("minji")
     minji.client.cookies.pop(settings.SESSION_COOKIE_NAME)
     page = minji.post("/b/free/new", form_at="/login", board="free", title="제목", content="긴 글")
@@ -169,7 +169,7 @@ def test_language_and_theme_are_kept(guest: Any) -> None:
     assert '<html lang="en" data-accent="indigo">' in guest.get("/").html
 
 
-def test_the_browser_says_the_language_first(database: Any, services: BoardServices) -> None:
+def test_language_defaults_to_the_browsers_accept_language(database: Any, services: BoardServices) -> None:
     from page_visitor import Visitor
 
     assert '<html lang="en" data-accent="indigo">' in Visitor("en-GB,en;q=0.9").get("/").html

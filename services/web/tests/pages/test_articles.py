@@ -1,4 +1,4 @@
-"""Reading, writing, editing, deleting and liking an article."""
+"""Tests of the pages for reading, writing, editing, deleting and liking an article, against fakes of the other services."""
 
 import gzip
 import re
@@ -14,7 +14,7 @@ from page_visitor import PASSWORD
 Join = Callable[..., Any]
 
 
-def test_an_article_with_its_thread(guest: Any, services: BoardServices) -> None:
+def test_article_page_shows_the_escaped_text_its_comments_and_its_kafka_record(guest: Any, services: BoardServices) -> None:
     article = services.article(title="<오프셋>", content="**굵게(bold)**은 <script>alert(1)</script>")
     first = services.comment(article["id"], content="첫 댓글")
     services.comment(article["id"], parent_id=first["id"], content="답글")
@@ -26,7 +26,7 @@ def test_an_article_with_its_thread(guest: Any, services: BoardServices) -> None
     thread = re.sub(r">\s+<", "><", page.html)
     assert re.search(rf'<li id="c{first["id"]}">.*<ol><li id="c\d+">.*답글.*</li></ol></details></li>', thread, re.DOTALL)
     assert "토픽 article-topic 파티션 1 오프셋 4211" in page.text and "이 글의 경로" in page.text
-    # An event on its way has no offset, but a way.
+    # An event that is still in flight has no offset yet, but it has a journey page.
     services.now.asked_for.add(article["id"])
     page = guest.get(f"/a/{article['id']}")
     assert "article-topic" not in page.text and f'href="/console/journey/{article["id"]}"' in page.html
@@ -41,11 +41,11 @@ def test_a_long_page_is_compressed_with_padding_and_revalidated(guest, services)
     responses = [guest.client.get(path, headers={"Accept-Encoding": "gzip, br"}) for _ in range(6)]
     last = responses[-1]
     assert gzip.decompress(last.content) == guest.client.get(path).content and int(last["Content-Length"]) == len(last.content)
-    assert "Accept-Encoding" in last["Vary"] and len({len(one.content) for one in responses[1:]}) > 1
+    assert "Accept-Encoding" in last["Vary"] and len({len(response.content) for response in responses[1:]}) > 1
     assert last["ETag"].startswith("W/") and guest.client.get(path, headers={"If-None-Match": last["ETag"]}).status_code == 304
 
 
-def test_a_long_thread_goes_on_by_cursor(guest: Any, services: BoardServices) -> None:
+def test_long_thread_is_paginated_by_cursor(guest: Any, services: BoardServices) -> None:
     article = services.article()
     for number in range(120):
         services.comment(article["id"], content=f"댓글 {number}.")
@@ -57,7 +57,7 @@ def test_a_long_thread_goes_on_by_cursor(guest: Any, services: BoardServices) ->
 
 
 @pytest.mark.full
-def test_an_article_asks_twice_however_long_its_thread_is(join: Join, services: BoardServices) -> None:
+def test_article_page_makes_two_service_calls_however_long_its_thread_is(join: Join, services: BoardServices) -> None:
     minji, article = join("minji"), services.article()
     for number in range(100):
         services.comment(article["id"], writer_id=number + 1)
@@ -69,8 +69,7 @@ def test_an_article_asks_twice_however_long_its_thread_is(join: Join, services: 
 
 
 @pytest.mark.full
-def test_notices_are_written_by_staff(join: Join, services: BoardServices) -> None:
-    """The page does not offer it to others, and their form has the other boards."""
+def test_only_staff_can_post_on_the_notice_board(join: Join, services: BoardServices) -> None:
     minji, boss = join("minji"), join("boss", is_staff=True)
     assert 'href="/b/notice/new"' not in minji.get("/b/notice").html and 'value="notice"' not in minji.get("/b/notice/new").html
     assert minji.post("/b/notice/new", board="notice", title="공지", content="아님").status == 422
@@ -79,7 +78,7 @@ def test_notices_are_written_by_staff(join: Join, services: BoardServices) -> No
     assert boss.post("/b/notice/new", board="notice", title="점검", content="일요일").status == 303
 
 
-def test_write_read_edit_delete(join: Join, services: BoardServices) -> None:
+def test_member_can_write_read_edit_and_delete_a_post(join: Join, services: BoardServices) -> None:
     minji = join("minji")
     written = minji.post("/b/questions/new", board="questions", title="질문 있습니다", content="오프셋이 뭔가요?")
     assert written.status == 303
@@ -101,7 +100,9 @@ def test_write_read_edit_delete(join: Join, services: BoardServices) -> None:
 
 @pytest.mark.full
 @pytest.mark.parametrize("hidden_reason", ["", "rude"])
-def test_the_comments_of_others_outlast_a_post(join: Join, guest: Any, services: BoardServices, hidden_reason: str) -> None:
+def test_deleting_a_post_keeps_the_comments_of_others(
+    join: Join, guest: Any, services: BoardServices, hidden_reason: str
+) -> None:
     minji = join("minji", language="en")
     article = services.article(writer_id=minji.id, title="secret title", content="secret text")
     path = f"/a/{article['id']}"
@@ -147,14 +148,14 @@ def test_a_post_is_only_emptied_while_its_comments_are_unknown(join: Join, servi
     assert services.now.articles[article["id"]]["content"] == ""
 
 
-def test_lines_end_as_they_were_typed(join: Join, services: BoardServices) -> None:
-    """A browser sends two characters for each end of a line. Spaces at the beginning may be code."""
+def test_line_endings_are_normalized_and_indentation_is_kept(join: Join, services: BoardServices) -> None:
+    """A browser sends CRLF, and leading spaces may be code."""
     join("minji").post("/b/free/new", board="free", title="코드", content="    if x:\r\n        y()")
-    assert [one["content"] for one in services.now.articles.values()] == ["    if x:\n        y()"]
+    assert [article["content"] for article in services.now.articles.values()] == ["    if x:\n        y()"]
 
 
-def test_browsers_cut_no_text_off(join: Join, services: BoardServices) -> None:
-    """They would, at a `maxlength`, and nobody would notice what is missing of a pasted text."""
+def test_fields_have_no_maxlength_and_overlong_text_is_kept(join: Join, services: BoardServices) -> None:
+    """With `maxlength`, a browser would silently truncate pasted text."""
     minji, path = join("minji"), f"/a/{services.article()['id']}"
     assert not re.search(r"<(textarea|input)[^>]*maxlength", minji.get(path).html + minji.get("/b/free/new").html)
     page = minji.post(f"{path}/comments", form_at=path, content="가" * 4097)
@@ -172,7 +173,7 @@ def test_a_preview_saves_nothing(join: Join, services: BoardServices) -> None:
 
 
 @pytest.mark.full
-def test_two_clicks_are_one_post(join: Join, services: BoardServices) -> None:
+def test_form_submitted_twice_creates_one_post(join: Join, services: BoardServices) -> None:
     key = "0b5f1f64-6d0c-4a4e-9d3b-0f2f4c0e7a11"
     minji = join("minji")
     sent = [minji.post("/b/free/new", board="free", title="한 번", content="글", key=key).location for _ in range(2)]
@@ -183,7 +184,7 @@ def test_two_clicks_are_one_post(join: Join, services: BoardServices) -> None:
 
 
 def test_a_refused_form_keeps_its_text(join: Join, services: BoardServices) -> None:
-    """Refused here, by the service, and because the service is down: beside its field, in the reader's language."""
+    """The form is rejected by validation and by an outage. The error is shown in the reader's language."""
     minji = join("minji")
     empty = minji.post("/b/free/new", board="free", title="", content="긴 글")
     assert empty.status == 422 and "긴 글</textarea>" in empty.html and "제목을 입력해 주세요" in empty.text
@@ -194,7 +195,7 @@ def test_a_refused_form_keeps_its_text(join: Join, services: BoardServices) -> N
     assert minji.post("/b/free/new", board="free", title="제목", content="긴 글").status == 303
 
 
-def test_a_post_outlives_unknown_boards_and_a_locked_database(
+def test_typed_post_is_kept_when_boards_are_unknown_or_the_database_is_locked(
     join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """As when the web service has started, and the article service not yet."""
@@ -221,7 +222,7 @@ def test_a_post_outlives_unknown_boards_and_a_locked_database(
     assert page.status == 503 and "긴 글</textarea>" in page.html
 
 
-def test_a_problem_of_a_service_stands_beside_its_field(
+def test_validation_error_of_a_service_is_shown_beside_its_field(
     join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     from board_web.pages.forms import ArticleForm
@@ -244,7 +245,7 @@ def test_somebody_else_may_not_edit_or_delete(join: Join, services: BoardService
     assert join("staff", is_staff=True).post(f"{path}/delete").status == 303
 
 
-def test_an_edit_of_an_old_version_shows_both_and_loses_none(join: Join, services: BoardServices) -> None:
+def test_conflicting_edit_shows_both_versions(join: Join, services: BoardServices) -> None:
     minji = join("minji")
     article = services.article(writer_id=minji.id)
     article |= {"content": "다른 탭에서 쓴 글", "version": 2}
@@ -263,7 +264,7 @@ def test_saving_twice_is_no_conflict(join: Join, services: BoardServices) -> Non
 
 
 @pytest.mark.full
-def test_a_hidden_post_is_its_authors_still(join: Join, services: BoardServices) -> None:
+def test_hidden_post_can_be_edited_by_its_author_but_not_read_by_others(join: Join, services: BoardServices) -> None:
     minji, staff, other = join("minji"), join("mod", is_staff=True), join("jun_h")
     article = services.article(writer_id=minji.id, content="숨긴 글", hidden_reason="광고")
     path = f"/a/{article['id']}"
@@ -274,7 +275,7 @@ def test_a_hidden_post_is_its_authors_still(join: Join, services: BoardServices)
     assert staff.post(f"{path}/delete").status == 303
 
 
-def test_like_and_take_it_back(join: Join, services: BoardServices) -> None:
+def test_like_can_be_given_and_withdrawn(join: Join, services: BoardServices) -> None:
     minji, article = join("minji"), services.article()
     path = f"/a/{article['id']}"
     assert minji.post(f"{path}/like", form_at=path, liked="1").location == f"{path}#like"
@@ -284,31 +285,31 @@ def test_like_and_take_it_back(join: Join, services: BoardServices) -> None:
     assert "좋아요 0" in minji.get(path).text
 
 
-def test_comments_that_are_down_cost_their_part(guest: Any, services: BoardServices) -> None:
+def test_article_is_shown_while_the_comment_service_is_down(guest: Any, services: BoardServices) -> None:
     article = services.article(content="읽을 수 있는 글")
     services.down = {"comment"}
     page = guest.get(f"/a/{article['id']}")
     assert page.status == 200 and "읽을 수 있는 글" in page.text and "지금은 댓글을 불러올 수 없습니다" in page.text
 
 
-def test_a_page_without_its_service_says_so(guest: Any, services: BoardServices) -> None:
+def test_article_page_is_503_while_its_services_are_down(guest: Any, services: BoardServices) -> None:
     services.down = {"read-view", "article"}
     page = guest.get(f"/a/{services.article()['id']}")
     assert page.status == 503 and "잠시 후 다시" in page.text and page.response["Retry-After"] == "1"
 
 
-def test_guests_are_led_to_the_log_in_and_back(guest: Any, services: BoardServices) -> None:
+def test_guest_is_redirected_to_login_with_a_return_path(guest: Any, services: BoardServices) -> None:
     assert guest.get("/b/free/new").location == "/login?next=%2Fb%2Ffree%2Fnew"
 
 
-def test_guests_come_back_to_what_they_were_about_to_do(guest: Any, join: Join, services: BoardServices) -> None:
+def test_login_links_return_to_the_composer_or_the_like_button(guest: Any, join: Join, services: BoardServices) -> None:
     path = f"/a/{services.article()['id']}"
     page = guest.get(path).html
     assert f'href="/login?next={path.replace("/", "%2F")}%23composer"' in page and f'href="/login?next={path}/like"' in page
     assert join("minji").get(f"{path}/like").location == f"{path}#like"
 
 
-def test_a_guest_who_logs_in_to_like_has_liked(guest: Any, join: Join, services: BoardServices) -> None:
+def test_like_is_applied_after_the_login_that_it_required(guest: Any, join: Join, services: BoardServices) -> None:
     join("minji")
     path = f"/a/{services.article()['id']}"
     assert guest.post("/login", name="minji", password=PASSWORD, next=f"{path}/like").location == f"{path}/like"

@@ -1,4 +1,4 @@
-"""A text and its readers: the composer's warnings, the choice of a board, and the feeds that pages advertise."""
+"""Tests of who can read what a member writes: the editor's warnings, the choice of a board, and the advertised feeds."""
 
 import re
 from collections.abc import Callable
@@ -75,7 +75,7 @@ def check(writer: Visitor, slug: str, content: str) -> list[str]:
     return warnings(writer.post("/b/free/new", board=slug, title="", content=content, preview="warnings"))
 
 
-def test_every_form_comes_back_once_and_is_then_published(club: Club, olga: Visitor, services: BoardServices) -> None:
+def test_form_with_a_warning_is_shown_again_once_and_then_published(club: Club, olga: Visitor, services: BoardServices) -> None:
     post = club.post(COMMITTEE, writer_id=olga.id)["id"]
     comment = services.comment(post, writer_id=olga.id)["id"]
     forms: dict[str, dict[str, Any]] = {
@@ -101,7 +101,7 @@ def test_a_new_warning_holds_the_form_back_again(club: Club, olga: Visitor) -> N
     assert page.status == 422 and len(warnings(page)) == 2
 
 
-def test_only_mentions_of_members_who_cannot_read_are_warned_of(club: Club, olga: Visitor, join: Join) -> None:
+def test_warning_appears_only_for_mentioned_members_who_cannot_read_the_post(club: Club, olga: Visitor, join: Join) -> None:
     assert check(olga, COMMITTEE, "@mina님") == [EXCLUDED]
     assert check(olga, COMMITTEE, "@Colleague @olga @nobody `@Mina`\n\n> @Mina") == check(olga, LOUNGE, "@Mina") == []
     standing.suspend(User.objects.get(name="Mina"), by=None, reason="spam")
@@ -111,7 +111,7 @@ def test_only_mentions_of_members_who_cannot_read_are_warned_of(club: Club, olga
 
 
 @pytest.mark.parametrize("side", [0, 100], ids=["attachment", "picture"])
-def test_a_colleagues_file_is_warned_of_where_it_has_more_readers(club: Club, olga: Visitor, side: int) -> None:
+def test_warning_appears_for_a_colleagues_file_on_a_board_with_more_readers(club: Club, olga: Visitor, side: int) -> None:
     boards = PUBLIC, LOUNGE, COMMITTEE
     for rank, source in enumerate(boards):
         link = club.shared_on(source, side)
@@ -144,7 +144,9 @@ def test_a_warning_does_not_tell_whether_a_private_file_or_post_exists(club: Clu
         assert not warnings(page) and 'data-audience=""' in page.html
 
 
-def test_an_album_is_looked_up_once_and_an_outage_holds_nothing_back(club: Club, olga: Visitor, services: BoardServices) -> None:
+def test_many_pictures_need_one_lookup_and_an_outage_does_not_block_posting(
+    club: Club, olga: Visitor, services: BoardServices
+) -> None:
     album = "\n".join(club.upload(side=100).address.markdown("a") for _ in range(uses.LOOKUPS_MAX + 5))
     club.post(LOUNGE, writer_id=club.colleague.id, content=album)
     assert check(olga, LOUNGE, album) == [] and "(+5)" in check(olga, PUBLIC, album)[0]

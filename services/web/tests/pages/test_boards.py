@@ -37,7 +37,7 @@ def test_a_board_without_an_address_gets_one_from_its_name_or_a_number(join: Joi
     assert menu(guest) == [*before, "book-club-cafe", "board-1", "board-2", "board-3"]
 
 
-def test_a_board_is_renamed_closed_and_taken_out_of_the_menu(join: Join, guest: Visitor) -> None:
+def test_staff_rename_a_board_close_it_and_remove_it_from_the_menu(join: Join, guest: Visitor) -> None:
     staff, member = join("olga", is_staff=True), join("mina")
     assert 'value="자유"' in staff.get("/mod/boards/free").html and "수다" not in guest.get("/b/free").text
     assert staff.post("/mod/boards/free", name_ko="수다", name_en="Chat", staff_only="on").status == 303
@@ -45,7 +45,7 @@ def test_a_board_is_renamed_closed_and_taken_out_of_the_menu(join: Join, guest: 
     assert "/b/free/new" not in member.get("/b/free").html and "메뉴에 없음" in staff.get("/mod/boards").text
 
 
-def test_a_board_moves_past_its_neighbour_on_the_page(join: Join, guest: Visitor, services: BoardServices) -> None:
+def test_staff_reorder_boards(join: Join, guest: Visitor, services: BoardServices) -> None:
     services.boards.insert(1, services.boards[0] | {"id": "99", "slug": "load"})
     staff, (first, second, *others) = join("olga", is_staff=True), menu(guest)
     (down,) = re.findall(r'name="position" value="(\d+)"', staff.get("/mod/boards").html.partition("</li>")[0])
@@ -72,8 +72,8 @@ def test_the_form_is_kept_while_the_service_is_down(join: Join, services: BoardS
     assert page.status == 422 and 'value="산행"' in page.html
 
 
-def test_members_change_nothing(join: Join, services: BoardServices) -> None:
+def test_members_cannot_change_boards(join: Join, services: BoardServices) -> None:
     member = join("mina")
     for path in ("/mod/boards", "/mod/boards/free", "/mod/boards/free/position"):
         assert member.post(path, "/rules", slug="hikes", name_ko="산행", position="2").status == 403
-    assert [one for one in services.asked if "boards" in one[2]] == []
+    assert [request for request in services.asked if "boards" in request[2]] == []

@@ -1,4 +1,4 @@
-"""Comments: writing, replying, finding, editing, deleting."""
+"""Tests of the pages for writing, finding, editing and deleting comments and replies, against fakes of the other services."""
 
 import re
 from collections.abc import Callable
@@ -10,7 +10,7 @@ from board_services import BoardServices
 Join = Callable[..., Any]
 
 
-def test_comment_and_reply(join: Join, services: BoardServices) -> None:
+def test_member_can_comment_and_reply(join: Join, services: BoardServices) -> None:
     minji, article = join("minji"), services.article()
     path = f"/a/{article['id']}"
     sent = minji.post(f"{path}/comments", form_at=path, content="첫 댓글", parent_id="")
@@ -44,7 +44,7 @@ def test_a_refused_comment_keeps_its_text(join: Join, services: BoardServices) -
     assert empty.status == 422 and services.now.comments == {}
 
 
-def test_a_reply_to_a_comment_that_is_gone_can_be_a_comment(join: Join, services: BoardServices) -> None:
+def test_reply_to_a_missing_comment_is_offered_again_as_a_comment(join: Join, services: BoardServices) -> None:
     minji, article = join("minji"), services.article()
     path = f"/a/{article['id']}"
     page = minji.post(f"{path}/comments", form_at=path, content="긴 답글", parent_id="99")
@@ -52,8 +52,7 @@ def test_a_reply_to_a_comment_that_is_gone_can_be_a_comment(join: Join, services
     assert 'name="parent_id" value=""' in page.html
 
 
-def test_a_comment_outlives_its_article(join: Join, services: BoardServices) -> None:
-    """The comment service knows no articles, and would take it."""
+def test_comment_on_a_deleted_article_is_rejected_and_its_text_kept(join: Join, services: BoardServices) -> None:
     minji, article = join("minji"), services.article()
     path = f"/a/{article['id']}"
     del services.now.articles[article["id"]]
@@ -62,13 +61,13 @@ def test_a_comment_outlives_its_article(join: Join, services: BoardServices) -> 
     assert "다시 등록" not in page.text and services.now.comments == {}
 
 
-def test_comments_are_taken_while_the_article_service_is_down(join: Join, services: BoardServices) -> None:
+def test_comments_are_accepted_while_the_article_service_is_down(join: Join, services: BoardServices) -> None:
     minji, article = join("minji"), services.article()
     services.down = {"article"}
     assert minji.post(f"/a/{article['id']}/comments", form_at="/settings", content="댓글").status == 303
 
 
-def test_a_comment_sent_again_after_back_is_one(join: Join, services: BoardServices) -> None:
+def test_comment_resent_after_the_back_button_is_stored_once(join: Join, services: BoardServices) -> None:
     """The browser shows the old text in a new form, which has another key."""
     minji, article = join("minji"), services.article()
     path = f"/a/{article['id']}"
@@ -80,13 +79,13 @@ def test_a_comment_sent_again_after_back_is_one(join: Join, services: BoardServi
 
 
 def follow(visitor: Any, place: str) -> str:
-    """Where a browser ends up."""
+    """Follow redirects until they reach an article's page, and return its URL."""
     while not place.startswith("/a/"):
         place = visitor.get(place).location
     return place
 
 
-def test_a_reply_is_shown_with_what_it_answers(guest: Any, services: BoardServices) -> None:
+def test_reply_is_shown_together_with_its_parent(guest: Any, services: BoardServices) -> None:
     """Also where a page of comments ends between the two."""
     article = services.article()
     for number in range(100):
@@ -103,7 +102,7 @@ def test_a_reply_is_shown_with_what_it_answers(guest: Any, services: BoardServic
     assert f'<a href="/c/{last["id"]}">이전 댓글에 대한 답글</a>' in page.html
 
 
-def test_delete_ones_own_comment(join: Join, services: BoardServices) -> None:
+def test_member_can_delete_only_their_own_comment(join: Join, services: BoardServices) -> None:
     minji, article = join("minji"), services.article()
     comment = services.comment(article["id"], writer_id=minji.id, content="실수")
     path = f"/c/{comment['id']}/delete"
@@ -115,15 +114,15 @@ def test_delete_ones_own_comment(join: Join, services: BoardServices) -> None:
     assert "댓글을 삭제했습니다." in page.text and "실수" not in page.text
 
 
-def test_who_deletes_a_comment_stays_where_it_was(join: Join, services: BoardServices) -> None:
+def test_deleting_a_comment_returns_to_its_place_in_the_thread(join: Join, services: BoardServices) -> None:
     minji, article = join("minji"), services.article()
     before = [services.comment(article["id"]) for _ in range(100)]
     mine, answered, last = (services.comment(article["id"], writer_id=minji.id) for _ in range(3))
     services.comment(article["id"], parent_id=answered["id"])
     page = minji.get(minji.post(f"/c/{mine['id']}/delete").location)
-    places = [page.html.index(f'id="{one}"') for one in (f"c{before[-1]['id']}", "deleted", f"c{answered['id']}")]
+    places = [page.html.index(f'id="{element_id}"') for element_id in (f"c{before[-1]['id']}", "deleted", f"c{answered['id']}")]
     assert places == sorted(places)
-    # With a reply it stays, and says so itself.
+    # A comment with a reply stays as a placeholder, which itself says that it was deleted.
     there = minji.post(f"/c/{answered['id']}/delete").location
     assert there.endswith(f"#c{answered['id']}") and "삭제된 댓글입니다" in minji.get(there).text
     page = minji.get(minji.post(f"/c/{last['id']}/delete").location)
@@ -139,8 +138,7 @@ def test_a_page_whose_comments_are_gone_leads_to_the_last_one(guest: Any, servic
 
 
 @pytest.mark.full
-def test_a_long_thread_is_read_both_ways(guest: Any, services: BoardServices) -> None:
-    """Whichever comment a page begins with."""
+def test_long_thread_can_be_paged_forwards_and_backwards(guest: Any, services: BoardServices) -> None:
     article = services.article()
     comments = [services.comment(article["id"])["id"] for _ in range(450)]
     path = f"/a/{article['id']}"
@@ -159,11 +157,11 @@ def test_a_long_thread_is_read_both_ways(guest: Any, services: BoardServices) ->
 
 
 @pytest.mark.full
-def test_edit_ones_own_comment(join: Join, services: BoardServices) -> None:
+def test_only_the_author_can_edit_a_comment(join: Join, services: BoardServices) -> None:
     minji, staff, article = join("minji"), join("mod", is_staff=True), services.article()
     comment = services.comment(article["id"], writer_id=minji.id, content="실수")
     path, article_path = f"/c/{comment['id']}/edit", f"/a/{article['id']}"
-    # Staff may delete it, and say nothing in its name.
+    # Staff may delete a comment, but not edit it.
     assert path not in staff.get(article_path).html and staff.get(path).status == 403
     assert staff.post(path, form_at="/settings", content="다른 말", version=1).status == 422
     assert path in minji.get(article_path).html and "실수</textarea>" in minji.get(path).html
@@ -180,7 +178,7 @@ def test_edit_ones_own_comment(join: Join, services: BoardServices) -> None:
 
 
 @pytest.mark.full
-def test_two_devices_do_not_overwrite_each_other(join: Join, services: BoardServices) -> None:
+def test_concurrent_edits_of_a_comment_do_not_overwrite_each_other(join: Join, services: BoardServices) -> None:
     minji, article = join("minji"), services.article()
     path = f"/c/{services.comment(article['id'], writer_id=minji.id)['id']}"
     assert 'name="version" value="1"' in minji.get(f"{path}/edit").html
@@ -195,17 +193,17 @@ def test_two_devices_do_not_overwrite_each_other(join: Join, services: BoardServ
     assert minji.post(f"{path}/edit", content="옛 화면에서 고침", version="").location == path
 
 
-def test_what_a_comment_said_before_it_was_edited_can_be_said_again(join: Join, services: BoardServices) -> None:
+def test_former_text_of_an_edited_comment_can_be_posted_again(join: Join, services: BoardServices) -> None:
     minji, article = join("minji"), services.article()
     path = f"/a/{article['id']}"
     keys = ["0b5f1f64-6d0c-4a4e-9d3b-0f2f4c0e7a11", "7c1ff7ac-5a0b-4d55-8f0e-0a4f4b1c2d33"]
     first = minji.post(f"{path}/comments", form_at=path, content="고마워요", key=keys[0]).location
     minji.post(f"{first}/edit", content="고마워요, 잘 읽었어요", version=1)
     assert minji.post(f"{path}/comments", form_at=path, content="고마워요", key=keys[1]).location != first
-    assert [one["content"] for one in services.now.comments[article["id"]]] == ["고마워요, 잘 읽었어요", "고마워요"]
+    assert [stored["content"] for stored in services.now.comments[article["id"]]] == ["고마워요, 잘 읽었어요", "고마워요"]
 
 
-def test_a_comment_that_is_gone(join: Join) -> None:
+def test_missing_comment_is_404(join: Join) -> None:
     minji = join("minji")
     assert minji.get("/c/99").status == minji.get("/c/99/reply").status == 404
 
@@ -225,4 +223,4 @@ def test_a_preview_of_a_comment_saves_nothing(join: Join, services: BoardService
     for page in (new, edited):
         assert page.status == 200 and "<strong>굵게</strong>" in page.html and "**굵게**</textarea>" in page.html
     assert f'name="parent_id" value="{comment["id"]}"' in new.html
-    assert [one["content"] for one in services.now.comments[article_id]] == ["댓글"]
+    assert [stored["content"] for stored in services.now.comments[article_id]] == ["댓글"]

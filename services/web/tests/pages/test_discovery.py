@@ -1,4 +1,4 @@
-"""What programs read: feeds, the sitemap, robots.txt, and the preview of a link."""
+"""Tests of what crawlers and feed readers fetch: Atom feeds, the sitemap, robots.txt, and link previews."""
 
 import re
 import time
@@ -31,8 +31,8 @@ def entries(visitor: Visitor, path: str) -> list[Element]:
     page = visitor.get(path)
     assert (page.status, page.response["Content-Type"]) == (200, "application/atom+xml; charset=utf-8")
     feed = fromstring(page.response.content)
-    for one in (feed, *feed.findall(f"{ATOM}entry")):
-        assert all(len(one.findall(ATOM + name)) == 1 for name in ("id", "title", "updated", "author"))
+    for element in (feed, *feed.findall(f"{ATOM}entry")):
+        assert all(len(element.findall(ATOM + name)) == 1 for name in ("id", "title", "updated", "author"))
     return feed.findall(f"{ATOM}entry")
 
 
@@ -57,7 +57,9 @@ def test_feeds_have_the_newest_posts_and_pages_name_them(guest: Visitor, service
         assert f'type="application/atom+xml" href="{feed}"' in guest.get(path).html
 
 
-def test_any_text_stays_text(guest: Visitor, services: BoardServices) -> None:
+def test_markup_and_control_characters_are_escaped_or_removed_in_feeds_and_previews(
+    guest: Visitor, services: BoardServices
+) -> None:
     post = services.article(title='<b>"a" & ]]>\x01\uffff 한글 🙂', content="**굵게** <script>\x08\ufffe &")
     (entry,) = entries(guest, "/feed.atom")
     assert entry.findtext(f"{ATOM}title") == '<b>"a" & ]]> 한글 🙂'
@@ -72,10 +74,10 @@ def test_a_document_is_sent_again_only_when_it_has_changed(guest: Visitor, servi
     services.article(like_count=1)
     first = guest.get(path).response
     conditions = {"If-None-Match": first["ETag"]}, {"If-Modified-Since": first["Last-Modified"]}
-    assert [guest.client.get(path, headers=one).status_code for one in conditions] == [304, 304]
+    assert [guest.client.get(path, headers=condition).status_code for condition in conditions] == [304, 304]
     assert f"/a/{hidden['id']}" in first.text
     hidden["hidden_reason"] = "spam"
-    for again in (guest.client.get(path, headers=one) for one in conditions):
+    for again in (guest.client.get(path, headers=condition) for condition in conditions):
         assert again.status_code == 200 and f"/a/{hidden['id']}" not in again.text
 
 
@@ -89,7 +91,7 @@ def test_a_feed_that_changes_all_the_time_has_no_date_in_the_future(guest: Visit
 
 
 @pytest.mark.full
-def test_they_have_nothing_that_guests_may_not_read(join: Join, services: BoardServices) -> None:
+def test_feeds_sitemap_and_previews_omit_what_guests_may_not_read(join: Join, services: BoardServices) -> None:
     boss, minji = join("boss", is_staff=True), join("minji")
     hidden = services.article(title="secret", content="secret", hidden_reason="spam", writer_id=boss.id, like_count=1)
     left = services.article(title="secret", content="secret", writer_id=minji.id, like_count=1)
@@ -101,7 +103,7 @@ def test_they_have_nothing_that_guests_may_not_read(join: Join, services: BoardS
     assert "secret" not in boss.get(f"/a/{left['id']}").html
 
 
-def test_addresses_begin_with_the_public_one(guest: Visitor, services: BoardServices, settings: Any) -> None:
+def test_absolute_urls_use_the_public_url(guest: Visitor, services: BoardServices, settings: Any) -> None:
     picture = f"/pictures/{'a' * 24}-400x300.jpg"
     post = services.article(content=f"`/pictures/{'b' * 24}-40x30.jpg`\n\n![산]({picture})", like_count=1)
     assert f"<loc>http://testserver/a/{post['id']}</loc>" in guest.get("/sitemap.xml").html
@@ -121,11 +123,11 @@ def test_the_sitemap_is_bounded_and_crawlers_may_read_all_of_it(
     def places(address: str, kind: str) -> list[str]:
         root = fromstring(guest.get(address.removeprefix("http://testserver")).response.content)
         assert root.tag == SITEMAP + kind
-        return [one.text or "" for one in root.iter(f"{SITEMAP}loc")]
+        return [element.text or "" for element in root.iter(f"{SITEMAP}loc")]
 
     parts = places("/sitemap.xml", "sitemapindex")
     newest, older = (places(part, "urlset") for part in parts)
-    assert [one for one in newest if "/a/" in one] == posts[:0:-1] and "http://testserver/b/free" in newest
+    assert [url for url in newest if "/a/" in url] == posts[:0:-1] and "http://testserver/b/free" in newest
     assert older == posts[-2::-1]
     listed = parts + newest + older
     monkeypatch.setattr(crawlers, "SITEMAP_PAGES", 3)
@@ -133,4 +135,4 @@ def test_the_sitemap_is_bounded_and_crawlers_may_read_all_of_it(
     robots = RobotFileParser()
     robots.parse(guest.get("/robots.txt").html.splitlines())
     assert robots.site_maps() == ["http://testserver/sitemap.xml"]
-    assert all(robots.can_fetch("any", one) for one in listed) and not robots.can_fetch("any", "/search?q=a")
+    assert all(robots.can_fetch("any", url) for url in listed) and not robots.can_fetch("any", "/search?q=a")

@@ -1,4 +1,4 @@
-"""What the web service keeps of texts and names besides accounts: in sessions, attempts to log in, and its log."""
+"""Checks that web keeps no deleted text or account name in its sessions, its login attempts or its log."""
 
 import logging
 from collections.abc import Callable
@@ -19,7 +19,7 @@ def purge(ago: timedelta = timedelta()) -> None:
 
 
 def sessions() -> str:
-    return repr([one.get_decoded() for one in Session.objects.all()])
+    return repr([session.get_decoded() for session in Session.objects.all()])
 
 
 def test_sessions_forget_what_was_written_before_the_purge(join: Callable[..., Visitor]) -> None:
@@ -49,15 +49,19 @@ def test_expired_sessions_and_those_of_an_earlier_key_lose_their_contents(databa
     for key, days in (("expired", -1), ("of another key", 1)):
         Session.objects.create(session_key=key, session_data="secret:1:2", expire_date=timezone.now() + timedelta(days=days))
     purge()
-    assert [(one.session_key, "secret" in one.session_data) for one in Session.objects.all()] == [("of another key", False)]
+    assert [(session.session_key, "secret" in session.session_data) for session in Session.objects.all()] == [
+        ("of another key", False)
+    ]
 
 
-def test_attempts_to_log_in_have_no_name(guest: Visitor) -> None:
+def test_login_attempts_do_not_store_the_name(guest: Visitor) -> None:
     guest.post("/login", name="mina", password="a wrong one")
     assert Attempts.objects.exists() and not Attempts.objects.filter(subject__contains="mina").exists()
 
 
-def test_the_log_has_no_name(join: Callable[..., Visitor], settings: Any, caplog: pytest.LogCaptureFixture) -> None:
+def test_log_does_not_contain_account_names(
+    join: Callable[..., Visitor], settings: Any, caplog: pytest.LogCaptureFixture
+) -> None:
     settings.FIRST_IS_STAFF = True
     with caplog.at_level(logging.DEBUG):
         visitor = join("민아mina")

@@ -1,4 +1,4 @@
-"""The front page leads on to older posts, and shows each once."""
+"""Tests of the front page's pagination."""
 
 import re
 from collections.abc import Callable
@@ -10,7 +10,9 @@ from page_visitor import Visitor
 
 @pytest.mark.full
 @pytest.mark.parametrize(("blocks", "arriving"), [(False, 3), (True, 3), (True, 110)])
-def test_each_post_is_on_one_page(join: Callable[..., Visitor], services: BoardServices, blocks: bool, arriving: int) -> None:
+def test_each_post_appears_on_exactly_one_page(
+    join: Callable[..., Visitor], services: BoardServices, blocks: bool, arriving: int
+) -> None:
     minji, pest = join("minji"), join("pest")
     posts = [services.article(writer_id=7 if number % 3 else pest.id) for number in range(130)]
     if blocks:
@@ -24,9 +26,9 @@ def test_each_post_is_on_one_page(join: Callable[..., Visitor], services: BoardS
         for _ in range(arriving if len(pages) == 1 else 0):
             services.article()
     wanted = [post["id"] for post in reversed(posts) if not blocks or post["writer_id"] != pest.id]
-    assert [one for page in pages for one in page] == wanted and max(map(len, pages)) == 25
+    assert [post_id for page in pages for post_id in page] == wanted and max(map(len, pages)) == 25
 
 
 @pytest.mark.parametrize("query", ["before=x", "below=x", "below=0"])
-def test_an_address_that_no_page_has(guest: Visitor, query: str) -> None:
+def test_invalid_page_query_is_404(guest: Visitor, query: str) -> None:
     assert guest.get(f"/?{query}").status == 404

@@ -1,4 +1,4 @@
-"""A hidden post and its comments are for its author and staff; those of a deleted post are for nobody."""
+"""Checks that only its author and staff see a hidden post and its comments, and that nobody sees those of a deleted post."""
 
 from collections.abc import Callable
 
@@ -7,7 +7,7 @@ from board_services import BoardServices
 from page_visitor import Visitor
 
 
-def test_its_author_and_staff_read_a_hidden_post(join: Callable[..., Visitor], services: BoardServices) -> None:
+def test_author_and_staff_can_read_a_hidden_post(join: Callable[..., Visitor], services: BoardServices) -> None:
     author, staff = join("minji"), join("olga", is_staff=True)
     post = services.article(writer_id=author.id, hidden_reason="광고입니다")["id"]
     comment = services.comment(post, content="비밀 댓글")["id"]
@@ -20,7 +20,9 @@ def test_its_author_and_staff_read_a_hidden_post(join: Callable[..., Visitor], s
 
 
 @pytest.mark.full
-def test_no_page_has_the_comments_for_others(join: Callable[..., Visitor], services: BoardServices) -> None:
+def test_others_cannot_read_or_write_comments_of_a_hidden_or_deleted_post(
+    join: Callable[..., Visitor], services: BoardServices
+) -> None:
     member = join("jun")
     hidden, deleted = services.article(hidden_reason="광고")["id"], services.article()["id"]
     del services.now.articles[deleted]

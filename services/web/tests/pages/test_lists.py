@@ -1,4 +1,4 @@
-"""The home page, boards and popular articles."""
+"""Tests of the list pages (home, boards, popular posts): content, sorting, pagination, and outages of other services."""
 
 import html
 import re
@@ -30,8 +30,8 @@ def test_home_leads_to_the_lessons(guest: Any) -> None:
     assert re.search(' href="/learn">[^<]*열아홉 문장으로', guest.get("/").html)
 
 
-def test_boards_of_machines_are_in_no_menu(join: Callable[..., Any], services: BoardServices) -> None:
-    """They are empty: the drills and the load delete what they write, or nobody wants to read it."""
+def test_drill_and_load_boards_are_not_in_the_menu(join: Callable[..., Any], services: BoardServices) -> None:
+    """Only programs write there."""
     for board_id, slug, name in (("7", "drills", "훈련"), ("8", "load", "부하 시험")):
         services.boards.append(services.boards[0] | {"id": board_id, "slug": slug, "name_ko": name})
     board.boards.reload()
@@ -53,7 +53,7 @@ def test_an_empty_board_says_what_to_do(guest: Any) -> None:
     assert "첫 글을 써 보세요" in guest.get("/b/free").text
 
 
-def test_a_board_has_40_rows_a_page_and_numbers(guest: Any, services: BoardServices) -> None:
+def test_board_has_40_rows_per_page_and_page_numbers(guest: Any, services: BoardServices) -> None:
     for number in range(45):
         services.article(title=f"글 {number}")
     services.article(title="다른 게시판", board_id="2")
@@ -80,7 +80,7 @@ def test_a_board_is_sorted_and_its_pages_keep_the_order(guest: Any, services: Bo
     assert titles(newest.html)[0] == "44" and 'href="/b/free" aria-current="page">최신' in newest.html
 
 
-def test_behind_the_tenth_page_lists_go_on_by_cursor(guest: Any, services: BoardServices) -> None:
+def test_pages_after_the_tenth_use_a_cursor(guest: Any, services: BoardServices) -> None:
     for number in range(410):
         services.article(title=str(number))
     tenth = guest.get("/b/free?page=10")
@@ -108,19 +108,19 @@ def test_behind_the_tenth_page_lists_go_on_by_cursor(guest: Any, services: Board
         "/x",
     ],
 )
-def test_a_wrong_turn_is_a_page_with_a_way_on(path: str, guest: Any) -> None:
+def test_unknown_url_gives_a_404_page_with_a_link_home(path: str, guest: Any) -> None:
     page = guest.get(path)
     assert page.status == 404
     assert "페이지를 찾을 수 없습니다" in page.text and 'href="/"' in page.html
 
 
-def test_a_host_that_is_not_ours_is_named(guest: Any) -> None:
+def test_disallowed_host_gives_400_that_names_the_setting(guest: Any) -> None:
     answer = guest.client.get("/", headers={"Host": "192.168.0.5:8000"})
     assert answer.status_code == 400 and "ALLOWED_HOSTS" in answer.content.decode() and "192.168.0.5" in answer.content.decode()
 
 
 @pytest.mark.parametrize(("path", "place"), [("/b/free/", "/b/free"), ("/popular/?x=1", "/popular?x=1"), ("/logout", "/")])
-def test_addresses_that_people_type_lead_on(path: str, place: str, guest: Any) -> None:
+def test_guessable_urls_redirect_to_the_right_page(path: str, place: str, guest: Any) -> None:
     assert guest.get(path).location == place
 
 
@@ -136,7 +136,9 @@ def test_popular_has_a_page_for_each_of_seven_days(guest: Any, services: BoardSe
 
 @pytest.mark.parametrize(("path", "questions"), [("/", 2), ("/b/free", 1), ("/popular", 1)])
 @pytest.mark.full
-def test_a_list_of_any_length_asks_little(path: str, questions: int, join: Callable[..., Any], services: BoardServices) -> None:
+def test_list_needs_a_constant_number_of_calls_and_queries(
+    path: str, questions: int, join: Callable[..., Any], services: BoardServices
+) -> None:
     """Two calls to other services at most, and five queries, whoever wrote the articles."""
     minji = join("minji")
     for number in range(60):
@@ -156,7 +158,7 @@ def test_a_page_that_has_not_changed_is_not_sent_again(guest: Any, services: Boa
     assert guest.client.get("/b/free", headers={"If-None-Match": tag}).status_code == 200
 
 
-def test_a_list_that_is_behind_says_so(guest: Any, services: BoardServices) -> None:
+def test_list_shows_a_notice_when_the_projection_lags(guest: Any, services: BoardServices) -> None:
     services.article()
     services.lag_ms = 1500
     assert "늦게 갱신" not in guest.get("/").text + guest.get("/b/free").text
@@ -164,7 +166,7 @@ def test_a_list_that_is_behind_says_so(guest: Any, services: BoardServices) -> N
     assert "12초 늦게 갱신되고 있습니다" in guest.get("/").text and "12초 늦게 갱신되고 있습니다" in guest.get("/b/free").text
 
 
-def test_lists_and_articles_say_how_many_have_read(guest: Any, services: BoardServices) -> None:
+def test_lists_and_articles_show_the_view_count(guest: Any, services: BoardServices) -> None:
     from board_web.counting.models import Views
 
     article = services.article()
@@ -173,12 +175,12 @@ def test_lists_and_articles_say_how_many_have_read(guest: Any, services: BoardSe
     assert all("조회 1,204" in guest.get(path).text for path in ("/", "/b/free", f"/a/{article['id']}"))
 
 
-def test_times_are_those_of_seoul(guest: Any, services: BoardServices) -> None:
+def test_dates_are_shown_in_the_seoul_time_zone(guest: Any, services: BoardServices) -> None:
     services.article(at=datetime(2020, 1, 1, 15, 30, tzinfo=UTC))
     assert "20.01.02" in guest.get("/b/free").text
 
 
-def test_a_service_that_is_down_costs_its_part_of_the_page(guest: Any, services: BoardServices) -> None:
+def test_outage_of_a_service_affects_only_its_part_of_the_page(guest: Any, services: BoardServices) -> None:
     services.article(title="글")
     services.down = {"popular"}
     page = guest.get("/")
@@ -188,10 +190,9 @@ def test_a_service_that_is_down_costs_its_part_of_the_page(guest: Any, services:
     assert page.status == 200 and "지금은 새 글을 불러올 수 없습니다" in page.text
 
 
-def test_a_board_without_its_service_waits_for_nobody(
+def test_failed_load_of_the_boards_is_not_retried_by_every_page(
     guest: Any, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Nothing is known yet, and each page would ask again."""
     from board_web.clients import board
 
     boards = board.Boards()
@@ -203,7 +204,7 @@ def test_a_board_without_its_service_waits_for_nobody(
     assert len(boards.all()) == 6
 
 
-def test_a_page_waits_for_other_services_at_the_same_time_and_not_for_ever(
+def test_page_is_served_when_other_services_time_out(
     guest: Any, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("board_web.clients.http.PAGE_TIMEOUT_SECONDS", 0.05)

@@ -1,4 +1,4 @@
-"""The stylesheet: every text can be read on every ground, in both themes and with every accent; nothing stands inline."""
+"""Checks the stylesheet and templates: WCAG contrast in both themes with every accent, and no inline styles or scripts."""
 
 import math
 import re
@@ -35,9 +35,9 @@ def linear_rgb(colour, **variables):
     return [min(1, max(0, sum(factor * cone for factor, cone in zip(row, cones, strict=True)))) for row in rows]
 
 
-def contrast(one, other, **variables):
-    """As WCAG defines it."""
-    colours = linear_rgb(one, **variables), linear_rgb(other, **variables)
+def contrast(colour, other, **variables):
+    """Return the contrast ratio of two colours, as WCAG defines it."""
+    colours = linear_rgb(colour, **variables), linear_rgb(other, **variables)
     dark, light = sorted(0.2126 * red + 0.7152 * green + 0.0722 * blue for red, green, blue in colours)
     return (light + 0.05) / (dark + 0.05)
 
@@ -48,7 +48,7 @@ def test_contrast_is_computed_as_browsers_do():
 
 
 @pytest.mark.parametrize("theme", [0, 1], ids=["light", "dark"])
-def test_contrast(theme):
+def test_every_text_colour_has_enough_contrast_on_every_background(theme):
     assert [name for name, _, _ in ACCENTS] == Accent.values
     pairs = [(text, ground, 4.5) for text in TEXTS for ground in GROUNDS]
     pairs += [("edge", ground, 3.0) for ground in ("bg", "sheet", "well")]
@@ -86,17 +86,17 @@ def test_the_stylesheet_has_the_icons_in_use_and_their_licence():
 
 
 @pytest.mark.parametrize("path", sorted(PAGES.rglob("*.html")), ids=lambda path: path.name)
-def test_no_template_has_anything_inline(path: Path) -> None:
+def test_no_template_has_inline_styles_or_scripts(path: Path) -> None:
     """The content security policy would block it."""
     assert re.findall(r"\sstyle=|<style|\son[a-z]{4,}=|<script(?! src)|javascript:", path.read_text(encoding="utf-8")) == []
 
 
-def test_the_policy_allows_nothing_inline(guest: Any) -> None:
+def test_content_security_policy_forbids_inline_code(guest: Any) -> None:
     policy = guest.get("/").response["Content-Security-Policy"]
     assert "default-src 'self'" in policy and "unsafe" not in policy
 
 
-def test_scripts_share_no_name() -> None:
+def test_scripts_define_no_name_twice() -> None:
     """They are joined to one (`board_web.pages.storage`): the later of two functions would replace the other."""
     scripts = [path.read_text("utf-8") for path in PAGES.parent.glob("*/static/scripts/*.js")]
     names = re.findall(r"^(?:async )?(?:function|const|let) (\w+)", "\n".join(scripts), re.MULTILINE)

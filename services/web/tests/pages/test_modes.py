@@ -1,4 +1,4 @@
-"""A club's board and a learner's: which one a new board becomes, and what each shows."""
+"""Tests of the two modes of a board: "club", which hides Kafka, and "learner", which shows the console and lessons."""
 
 import os
 import re
@@ -49,21 +49,25 @@ def test_a_board_that_was_there_before_gets_no_mode(tmp_path: Path) -> None:
 
 
 @pytest.mark.full
-def test_nor_does_a_laptop_that_becomes_public(tmp_path: Path) -> None:
+def test_local_board_that_becomes_public_later_gets_no_mode(tmp_path: Path) -> None:
     assert migrate(tmp_path) == migrate(tmp_path, BOARD_PUBLIC_URL=URL) == []
 
 
 @pytest.mark.parametrize(
     ("fixed", "stored", "expected"), [("", "", ""), ("", "club", "club"), ("learner", "club", "learner"), ("club", "", "club")]
 )
-def test_the_variable_wins(settings: Any, monkeypatch: pytest.MonkeyPatch, fixed: str, stored: str, expected: str) -> None:
+def test_mode_variable_overrides_the_stored_mode(
+    settings: Any, monkeypatch: pytest.MonkeyPatch, fixed: str, stored: str, expected: str
+) -> None:
     settings.MODE = fixed
     monkeypatch.setattr(current, "site", Site(mode=stored))
     assert (mode.fixed_mode(), mode.current_mode()) == (fixed, expected)
 
 
 @pytest.mark.parametrize("is_for_staff", [False, True])
-def test_a_public_learners_board_links_only_to_what_opens(guest: Visitor, settings: Any, is_for_staff: bool) -> None:
+def test_public_learner_board_links_to_the_console_only_if_guests_may_open_it(
+    guest: Visitor, settings: Any, is_for_staff: bool
+) -> None:
     settings.MODE, settings.PUBLIC_URL, settings.PROXIES = "learner", URL, ["127.0.0.1"]
     settings.CONSOLE_IS_PUBLIC, settings.KAFKA_IS_FOR_STAFF, settings.CONSOLE_IS_FOR_STAFF = False, True, is_for_staff
     page = guest.get("/learn")
@@ -72,17 +76,17 @@ def test_a_public_learners_board_links_only_to_what_opens(guest: Visitor, settin
 
 
 def routes(patterns: list[Any], prefix: str = "") -> Iterator[str]:
-    for one in patterns:
-        route = prefix + str(one.pattern)
-        yield from routes(one.url_patterns, route) if isinstance(one, URLResolver) else [route]
+    for pattern in patterns:
+        route = prefix + str(pattern.pattern)
+        yield from routes(pattern.url_patterns, route) if isinstance(pattern, URLResolver) else [route]
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("language", ["ko", "en"])
-def test_no_page_of_a_club_speaks_of_kafka(join: Join, services: BoardServices, settings: Any, language: str) -> None:
+def test_no_page_of_a_club_mentions_kafka(join: Join, services: BoardServices, settings: Any, language: str) -> None:
     # BOARD_CONSOLE=everybody, which these tests have, changes nothing in a club.
     settings.MODE = "club"
-    services.boards[:] = [one for one in services.boards if one["slug"] not in ("kafka", "django")]
+    services.boards[:] = [board for board in services.boards if board["slug"] not in ("kafka", "django")]
     guest, member, staff = Visitor(language), join("mina", language=language), join("olga", is_staff=True, language=language)
     board.boards.reload()
     post = services.article(writer_id=member.id, title="산행", content="토요일")
@@ -107,4 +111,4 @@ def test_no_page_of_a_club_speaks_of_kafka(join: Join, services: BoardServices, 
                 assert not TECHNICAL.findall(re.sub(r'value="\w{64}"', "", text)), path
                 shown |= {path} if response.status_code == 200 else set()
     assert {"/", f"/a/{post['id']}", "/settings", "/mod/system", "/mod/boards"} <= shown
-    assert [one.get("/console/outbox").status for one in (guest, member, staff)] == [404, 404, 200]
+    assert [visitor.get("/console/outbox").status for visitor in (guest, member, staff)] == [404, 404, 200]

@@ -1,4 +1,4 @@
-"""The page of a person, and the names that lead there."""
+"""Tests of a member's profile page, with their posts and comments, and of the links that lead to it."""
 
 import re
 from collections.abc import Callable
@@ -17,7 +17,7 @@ def links(html: str, path: str) -> list[str]:
     return re.findall(rf'<a(?: class="person")? href="{path}[^"]*">([^<]*)</a>', html)
 
 
-def test_a_person_has_posts(guest: Any, join: Join, services: BoardServices) -> None:
+def test_profile_lists_the_members_posts(guest: Any, join: Join, services: BoardServices) -> None:
     minji, jun = join("minji"), join("jun")
     services.article(title="민지의 글", writer_id=minji.id, board_id="2")
     services.article(title="준의 글", writer_id=jun.id)
@@ -28,7 +28,7 @@ def test_a_person_has_posts(guest: Any, join: Join, services: BoardServices) -> 
     assert services.asked == [("read-view", "GET", f"/v1/writers/{minji.id}/articles")]
 
 
-def test_a_person_has_comments_with_their_posts(guest: Any, join: Join, services: BoardServices) -> None:
+def test_profile_lists_the_members_comments_with_their_posts(guest: Any, join: Join, services: BoardServices) -> None:
     minji, jun = join("minji"), join("jun")
     own = services.article(title="민지의 글", writer_id=minji.id)
     other = services.article(title="준의 <글>", writer_id=jun.id)
@@ -47,13 +47,13 @@ def test_a_person_has_comments_with_their_posts(guest: Any, join: Join, services
     assert services.asked == [("comment", "GET", f"/v1/writers/{minji.id}/comments"), ("read-view", "GET", "/v1/articles")]
 
 
-def test_comments_go_with_a_post_that_staff_delete(guest: Any, join: Join, services: BoardServices) -> None:
+def test_comments_of_a_deleted_post_leave_the_profile(guest: Any, join: Join, services: BoardServices) -> None:
     minji, jun = join("minji", is_staff=True), join("jun")
     article = services.article()
     services.comment(article["id"], content="댓글", writer_id=jun.id)
     services.hold()
     minji.post(f"/a/{article['id']}/delete")
-    # Who has deleted it does not wait for the event.
+    # The person who deleted the post sees the change before its event is processed.
     assert links(minji.get("/u/jun/comments").html, "/c/") == []
     assert links(guest.get("/u/jun/comments").html, "/c/") == ["댓글"]
     services.release()
@@ -69,32 +69,32 @@ def test_a_name_is_found_however_it_is_spelled(spelling: str, guest: Any, join: 
 
 @pytest.mark.full
 @pytest.mark.parametrize("name", ["nobody", "%00", "a%20b", "x" * 300, "%ff", "7"])
-def test_nobody_of_that_name(name: str, guest: Any) -> None:
+def test_unknown_name_is_404(name: str, guest: Any) -> None:
     for page in (guest.get(f"/u/{name}"), guest.get(f"/u/{name}/comments")):
         assert page.status == 404
         assert "존재하지 않는 사용자입니다" in page.text and 'href="/"' in page.html
 
 
-def test_somebody_who_wrote_nothing(guest: Any, join: Join) -> None:
+def test_empty_profile_says_that_there_are_no_posts_or_comments(guest: Any, join: Join) -> None:
     join("minji")
     assert "작성한 글이 없습니다" in guest.get("/u/minji").text
     assert "작성한 댓글이 없습니다" in guest.get("/u/minji/comments").text
 
 
-def test_posts_and_comments_have_pages(guest: Any, join: Join, services: BoardServices) -> None:
+def test_posts_and_comments_are_paginated(guest: Any, join: Join, services: BoardServices) -> None:
     minji = join("minji")
     for number in range(25):
         article = services.article(title=f"글 {number}", writer_id=minji.id)
         services.comment(article["id"], content=f"댓글 {number}", writer_id=minji.id)
-    for path, kind, said in (("/u/minji", "/a/", "글"), ("/u/minji/comments", "/c/", "댓글")):
+    for path, kind, word in (("/u/minji", "/a/", "글"), ("/u/minji/comments", "/c/", "댓글")):
         first = guest.get(path)
         (older,) = re.findall(r'href="(\?before=[^"]+)"', first.html)
-        assert links(first.html, kind) == [f"{said} {number}" for number in range(24, 4, -1)]
-        assert links(guest.get(path + older).html, kind) == [f"{said} {number}" for number in range(4, -1, -1)]
+        assert links(first.html, kind) == [f"{word} {number}" for number in range(24, 4, -1)]
+        assert links(guest.get(path + older).html, kind) == [f"{word} {number}" for number in range(4, -1, -1)]
     assert guest.get("/u/minji?before=x").status == 404
 
 
-def test_a_service_that_is_down_costs_its_part(guest: Any, join: Join, services: BoardServices) -> None:
+def test_outage_of_a_service_affects_only_its_part_of_the_profile(guest: Any, join: Join, services: BoardServices) -> None:
     minji = join("minji")
     services.comment(services.article(title="글", writer_id=minji.id)["id"], content="댓글", writer_id=minji.id)
     services.down = {"comment"}
@@ -105,7 +105,7 @@ def test_a_service_that_is_down_costs_its_part(guest: Any, join: Join, services:
     assert links(guest.get("/u/minji/comments").html, "/c/") == ["댓글"]
 
 
-def test_own_posts_are_on_ones_own_page_at_once(join: Join, services: BoardServices) -> None:
+def test_new_post_appears_on_its_authors_profile_at_once(join: Join, services: BoardServices) -> None:
     minji, jun = join("minji"), join("jun")
     services.hold()
     minji.post("/b/free/new", board="free", title="방금 쓴 글", content="내용")
@@ -114,7 +114,7 @@ def test_own_posts_are_on_ones_own_page_at_once(join: Join, services: BoardServi
 
 
 class Nesting(HTMLParser):
-    """Whether an <a> stands in an <a>: browsers would end the first one there."""
+    """Detects an <a> nested in another, where browsers would end the outer one."""
 
     def __init__(self, html: str) -> None:
         super().__init__()
@@ -131,7 +131,7 @@ class Nesting(HTMLParser):
         self.open -= tag == "a"
 
 
-def test_every_name_leads_to_its_person(join: Join, services: BoardServices) -> None:
+def test_every_name_links_to_its_profile_without_nested_links(join: Join, services: BoardServices) -> None:
     minji, jun = join("minji"), join("준서")
     article = services.article(writer_id=jun.id, like_count=1, like_version=1)
     comment = services.comment(article["id"], writer_id=jun.id)

@@ -1,4 +1,4 @@
-"""What BOARD_PUBLIC_URL changes: settings, links, and what members see of Kafka."""
+"""Tests of BOARD_PUBLIC_URL and BOARD_PROXY: the settings derived from them, absolute links, and hiding Kafka from members."""
 
 import asyncio
 import json
@@ -49,7 +49,7 @@ def read(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Read:
     return read
 
 
-def test_one_setting_gives_all(read: Read) -> None:
+def test_public_url_sets_hosts_secure_cookies_and_console_access(read: Read) -> None:
     found = read(BOARD_PUBLIC_URL="https://Board.example.org:8443/")
     assert {"board.example.org", "127.0.0.1"} <= set(found["ALLOWED_HOSTS"]) and found["CSRF_TRUSTED_ORIGINS"] == [f"{URL}:8443"]
     assert found["SESSION_COOKIE_SECURE"] and found["CSRF_COOKIE_SECURE"] and found["KAFKA_IS_FOR_STAFF"]
@@ -74,7 +74,9 @@ def test_plain_http_in_a_private_network_is_public_with_plain_cookies(read: Read
         ({"BOARD_PUBLIC_URL": URL, "BOARD_COMPOSE_ADDRESS": "0.0.0.0"}, ["127.0.0.1", "::1"]),
     ],
 )
-def test_whose_word_is_taken(read: Read, variables: dict[str, str], proxies: list[str]) -> None:
+def test_trusted_proxies_follow_the_variables_and_close_the_console(
+    read: Read, variables: dict[str, str], proxies: list[str]
+) -> None:
     found = read(**variables)
     assert (found["PROXIES"], found["CONSOLE_IS_PUBLIC"]) == (proxies, not proxies)
 
@@ -95,7 +97,7 @@ def test_links_have_the_public_address_whatever_the_request_says(settings: Any) 
 
 
 @pytest.mark.usefixtures("public")
-def test_a_proxy_that_is_not_trusted_is_named(settings: Any) -> None:
+def test_untrusted_proxy_gets_400_that_names_the_setting(settings: Any) -> None:
     settings.SECURE_SSL_REDIRECT = True
     client = Visitor().client
     answer = client.get("/", REMOTE_ADDR="10.0.0.2", headers={"X-Forwarded-Proto": "https"})
@@ -111,8 +113,8 @@ def test_a_proxy_that_does_not_say_https_causes_no_endless_redirect(
     settings.SECURE_SSL_REDIRECT, settings.SECURE_SSL_HOST, settings.ALLOWED_HOSTS = True, "board.example.org", ["*"]
     client = Visitor().client
     answers = [client.get("/", headers=headers) for _ in range(7)]
-    # One that leaves no trace in the request is known by the cookie that counts redirects.
-    assert [one.status_code for one in answers] == ([400] * 7 if headers else [301] * 5 + [400] * 2)
+    # A proxy that adds no header is detected by a cookie that counts redirects.
+    assert [response.status_code for response in answers] == ([400] * 7 if headers else [301] * 5 + [400] * 2)
     assert "X-Forwarded-Proto: https" in answers[-1].content.decode()
     assert sum("X-Forwarded-Proto" in line for line in caplog.messages) == (1 if headers else 2)
     assert Visitor().client.get("/", headers=headers | {"X-Forwarded-Proto": "http"})["Location"] == f"{URL}/"
@@ -120,7 +122,7 @@ def test_a_proxy_that_does_not_say_https_causes_no_endless_redirect(
 
 @pytest.mark.usefixtures("public")
 @pytest.mark.full
-def test_members_find_nothing_about_kafka(join: Join, guest: Visitor) -> None:
+def test_members_of_a_public_board_see_nothing_about_kafka(join: Join, guest: Visitor) -> None:
     member, staff = join("mina"), join("olga", is_staff=True)
     assert "./board" not in guest.get("/").text
     post = member.post("/b/free/new", board="free", title="제목", content="본문").location
@@ -129,14 +131,16 @@ def test_members_find_nothing_about_kafka(join: Join, guest: Visitor) -> None:
             assert not [
                 word for word in ("/console", "/learn", "brokers", "article-topic", 'name="events"', "콘솔") if word in html
             ]
-    assert {one.get(path).status for one in (guest, member) for path in ABOUT_KAFKA} == {404}
+    assert {visitor.get(path).status for visitor in (guest, member) for path in ABOUT_KAFKA} == {404}
     assert member.post("/learn/1", "/", answer="0").status == 404
     for_staff = staff.get(post).html
     assert staff.get("/learn").status == 200 and "/console/journey" in for_staff and "article-topic" in for_staff
 
 
 @pytest.mark.parametrize(("is_hidden", "brokers"), [(False, {"1": True}), (True, {})])
-def test_nor_in_the_stream(settings: Any, is_hidden: bool, brokers: dict[str, bool]) -> None:
+def test_live_stream_omits_broker_states_when_kafka_is_for_staff(
+    settings: Any, is_hidden: bool, brokers: dict[str, bool]
+) -> None:
     settings.KAFKA_IS_FOR_STAFF = is_hidden
 
     async def first_message() -> Any:

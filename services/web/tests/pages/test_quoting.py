@@ -1,4 +1,4 @@
-"""Quoting a comment."""
+"""Tests of quoting a comment in a reply."""
 
 import re
 from html import unescape

@@ -1,4 +1,4 @@
-"""Saved posts: a private list that follows its posts, and goes with its account."""
+"""Tests of saved posts: a member's private list of bookmarks."""
 
 import re
 from collections.abc import Callable
@@ -29,9 +29,9 @@ def test_a_post_is_saved_once_for_one_member(join: Join, guest: Visitor, service
 
 
 @pytest.mark.full
-def test_what_cannot_be_read_loses_its_title_and_can_be_removed(join: Join, services: BoardServices) -> None:
+def test_unreadable_saved_post_is_listed_without_its_title(join: Join, services: BoardServices) -> None:
     minji, pest = join("minji", language="en"), join("pest")
-    hidden, deleted, _ = saved = [services.article(title="secret", writer_id=one) for one in (7, 7, pest.id)]
+    hidden, deleted, _ = saved = [services.article(title="secret", writer_id=writer_id) for writer_id in (7, 7, pest.id)]
     for post in saved:
         save(minji, post["id"])
     hidden["hidden_reason"] = "spam"
@@ -46,12 +46,12 @@ def test_what_cannot_be_read_loses_its_title_and_can_be_removed(join: Join, serv
 
 
 @pytest.mark.full
-def test_the_list_has_pages_and_a_bound(join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_saved_list_is_paginated_and_limited(join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(views, "ROWS", 2)
     monkeypatch.setattr(posts, "SAVED_MAX", 3)
     minji, ids = join("minji", language="en"), [services.article(title=f"post{number}")["id"] for number in range(4)]
-    answers = [save(minji, one) for one in (*ids, ids[0])]
-    assert [one.status for one in answers] == [303, 303, 303, 409, 303] and "at most 3 posts" in answers[3].text
+    answers = [save(minji, post_id) for post_id in (*ids, ids[0])]
+    assert [response.status for response in answers] == [303, 303, 303, 409, 303] and "at most 3 posts" in answers[3].text
     first = minji.get("/saved")
     (older,) = re.findall('href="([^"]+)" rel="next"', first.html)
     assert re.findall(r"post\d", first.text + minji.get(older).text) == ["post2", "post1", "post0"]
@@ -60,7 +60,7 @@ def test_the_list_has_pages_and_a_bound(join: Join, services: BoardServices, mon
 
 
 @pytest.mark.full
-def test_they_go_with_the_account(join: Join, services: BoardServices) -> None:
+def test_saved_posts_are_deleted_with_the_account(join: Join, services: BoardServices) -> None:
     minji, jun, post = join("minji"), join("jun"), services.article()["id"]
     save(minji, post)
     save(jun, post)

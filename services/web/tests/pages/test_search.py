@@ -1,4 +1,4 @@
-"""The search page: what it asks the service, and what it shows of the answer to whom."""
+"""Tests of the search page: the queries that it sends to a fake search service, and which results it shows to whom."""
 
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
@@ -21,12 +21,12 @@ def hit(title: str = "제목", excerpt: str = "본문", marks: list[list[int]] |
     return ids | texts | {"created_at": "2026-03-01T00:00:00.000Z"} | given
 
 
-def test_every_page_has_one_form(guest: Visitor) -> None:
+def test_every_page_has_one_search_form(guest: Visitor) -> None:
     for path in ("/", "/b/free", "/login", "/no-such-page", "/search"):
         assert guest.get(path).html.count('role="search" action="/search"') == 1, path
 
 
-def test_results_are_text_with_marks_and_lead_to_their_places(guest: Visitor, services: BoardServices) -> None:
+def test_results_are_escaped_highlighted_and_linked(guest: Visitor, services: BoardServices) -> None:
     services.found |= {"items": [hit("<i>", "😀<b>서울</b>에서", [[1, 6], [10, 12]]), hit(comment_id="12")], "count": 2}
     services.found["next_cursor"] = "1-5-2"
     page = guest.get("/search?q=%22%3E서울&in=free")
@@ -55,17 +55,17 @@ def test_filters_are_passed_on_by_id(guest: Visitor, join: Join, services: Board
     assert before <= datetime.fromisoformat(asked["since"]) <= datetime.now(UTC) - timedelta(days=7)
 
 
-@pytest.mark.parametrize(("query", "said"), [("in=no", "no such board"), ("by=no", "Nobody has"), ("since=no", "no such period")])
+@pytest.mark.parametrize(
+    ("query", "expected"), [("in=no", "no such board"), ("by=no", "Nobody has"), ("since=no", "no such period")]
+)
 @pytest.mark.full
-def test_a_filter_that_names_nothing_is_explained(join: Join, services: BoardServices, query: str, said: str) -> None:
+def test_invalid_filter_is_explained_without_searching(join: Join, services: BoardServices, query: str, expected: str) -> None:
     page = join("minji", language="en").get(f"/search?q=kept&{query}")
-    assert (page.status, services.searched) == (200, []) and said in page.text and 'value="kept"' in page.html
+    assert (page.status, services.searched) == (200, []) and expected in page.text and 'value="kept"' in page.html
 
 
 @pytest.mark.full
-def test_nothing_is_shown_of_blocked_people_and_of_those_who_have_left(
-    guest: Visitor, join: Join, services: BoardServices
-) -> None:
+def test_results_omit_blocked_people_and_deleted_accounts(guest: Visitor, join: Join, services: BoardServices) -> None:
     member, pest, gone = join("minji", language="en"), join("pest"), join("gone")
     member.post("/u/pest/block", form_at="/u/pest")
     account_delete(user_by_name("gone"), by=None, reason="asked")
@@ -83,7 +83,7 @@ def test_nothing_is_shown_of_blocked_people_and_of_those_who_have_left(
     assert "Noise" in others.text and "Secret" not in others.html
 
 
-def test_it_says_what_waits(join: Join, services: BoardServices) -> None:
+def test_page_says_when_the_index_is_building_lagging_or_down(join: Join, services: BoardServices) -> None:
     member = join("minji", language="en")
     assert "Nothing was found" in member.get("/search?q=a").text
     services.found["index"] = {"state": "building", "percent": 42, "age_ms": None}
@@ -95,7 +95,7 @@ def test_it_says_what_waits(join: Join, services: BoardServices) -> None:
     assert page.status == 200 and "not available right now" in page.text and 'value="kept"' in page.html
 
 
-def test_it_says_when_the_particles_were_left_out(guest: Visitor, services: BoardServices) -> None:
+def test_page_says_when_korean_particles_were_removed_from_the_query(guest: Visitor, services: BoardServices) -> None:
     services.found |= {"items": [hit()], "count": 1}
     assert "조사를 뺀" not in guest.get("/search?q=서울을").text
     services.found |= {"query": "<i>서울", "without_particles": True, "next_cursor": "1-5-2-s"}

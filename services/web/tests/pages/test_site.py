@@ -1,4 +1,4 @@
-"""A board has its own name, tagline and rules, and staff write them."""
+"""Tests of the site's name, tagline and rules, which staff edit."""
 
 from collections.abc import Callable, Iterator
 
@@ -26,7 +26,7 @@ def _forget_the_site() -> Iterator[None]:
 
 
 def test_staff_name_the_board_and_every_page_follows_at_once(join: Join, guest: Visitor) -> None:
-    updates.increment()  # lists are kept for guests
+    updates.increment()  # enables the cache of lists for guests
     assert "<title>board</title>" in guest.get("/").html and "규칙이 없습니다" in guest.get("/rules").text
     staff = join("olga", is_staff=True)
     assert staff.post("/mod/site", **GIVEN).status == 303
@@ -43,12 +43,12 @@ def test_staff_name_the_board_and_every_page_follows_at_once(join: Join, guest: 
 
 
 @pytest.mark.usefixtures("database")
-def test_another_process_finds_what_was_saved() -> None:
+def test_site_saved_by_another_process_is_seen_after_a_reload() -> None:
     Site.objects.create(name="Hikers")
     assert (current.site.name, current.load().name, current.site.name) == ("board", "Hikers", "Hikers")
 
 
-def test_members_change_nothing(join: Join, guest: Visitor) -> None:
+def test_members_cannot_change_the_site(join: Join, guest: Visitor) -> None:
     member = join("mina")
     assert guest.get("/mod/site").location.startswith("/login")
     assert (member.get("/mod/site").status, member.post("/mod/site", "/rules", **GIVEN).status) == (403, 403)

@@ -1,4 +1,4 @@
-"""A time is right for a reader in any zone: it is an age, or it names its zone."""
+"""Checks that times are unambiguous for readers in any time zone: each is shown as an age, or together with its zone."""
 
 import re
 from datetime import UTC, datetime, timedelta
@@ -19,7 +19,7 @@ NOW = datetime(2026, 7, 10, 3, 0, tzinfo=UTC)
         ("en", ["just now", "59m ago", "23h ago", "Jul 8"], "Jul 8, 12:00 KST"),
     ],
 )
-def test_times_of_posts(
+def test_post_time_is_shown_as_an_age_or_with_its_zone(
     database: Any, services: BoardServices, monkeypatch: pytest.MonkeyPatch, language: str, listed: list[str], on_its_page: str
 ) -> None:
     monkeypatch.setattr(timezone, "now", lambda: NOW)

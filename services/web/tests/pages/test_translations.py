@@ -1,4 +1,4 @@
-"""The translations: complete, compiled, and without particles glued to names."""
+"""Checks that the translations are complete and compiled, and that no Korean particle directly follows a placeholder."""
 
 import re
 
@@ -12,7 +12,7 @@ PARTICLE = re.compile(r"%\(\w+\)[sd](은|는|이|가|을|를|과|와|으로|로)
 
 
 def texts(catalog: Catalog) -> dict[str, str]:
-    """Of a text with a plural, all forms in one."""
+    """Return the translation of each message, with plural forms joined into one string."""
     return {joined(message.id): joined(message.string) for message in catalog if message.id}
 
 

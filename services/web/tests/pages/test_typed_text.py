@@ -1,4 +1,4 @@
-"""What forms and pages do with text that is odd: too much of it, in parts, or in another direction."""
+"""Tests of unusual text in forms and pages: overlong, decomposed (NFD), right-to-left, or with control characters."""
 
 import re
 import unicodedata
@@ -22,12 +22,12 @@ def test_text_beyond_a_limit_is_kept_and_not_previewed(join: Join, content: str,
     assert page.status == 422 and error in page.text and page.html.count(content) == 1
 
 
-def test_syllables_in_parts_count_once(join: Join) -> None:
+def test_decomposed_syllables_count_as_one_character(join: Join) -> None:
     title = unicodedata.normalize("NFD", "한" * 200)
     assert join("minji").post("/b/free/new", board="free", title=title, content="글").status == 303
 
 
-def test_a_title_has_its_own_direction_and_no_override(join: Join) -> None:
+def test_title_direction_is_isolated_and_bidi_overrides_are_removed(join: Join) -> None:
     minji = join("minji")
     address = minji.post("/b/free/new", board="free", title="مرحبا \u202eabc", content="글").location
     post, rows = minji.get(address).html, minji.get("/b/free").html
@@ -35,13 +35,13 @@ def test_a_title_has_its_own_direction_and_no_override(join: Join) -> None:
     assert re.search('dir="auto">مرحبا abc</a>', rows) and "\u202e" not in post + rows
 
 
-def test_a_page_takes_only_forms(guest: Visitor) -> None:
+def test_page_rejects_a_json_body_with_415(guest: Visitor) -> None:
     answer = guest.client.post("/login", {"name": "minji"}, content_type="application/json")
     assert answer.status_code == 415 and b"application/x-www-form-urlencoded" in answer.content
 
 
-def test_the_console_writes_no_more_of_a_record_than_it_shows() -> None:
-    """Behind what is shown stands something that cannot be written."""
+def test_console_formats_only_the_shown_part_of_a_record() -> None:
+    """The list ends with an object that cannot be serialized, so formatting all of it would fail."""
     assert len(contents._indented([*range(1000), object()])) == contents.SHOWN_MAX + len(" …")
     assert contents._pretty('"a\u202eb"'.encode()) == '"a\\u202eb"'
 

@@ -1,4 +1,4 @@
-"""The file that a task writes: whose it is, and when it goes. `test_writings` has its contents."""
+"""Tests of the export file of a member's data: who may fetch it, and when it is deleted. `test_writings` checks its content."""
 
 import json
 from collections.abc import Callable, Iterator
@@ -22,7 +22,7 @@ PAGE, FILE = "/settings/export", "/settings/export/file"
 
 @pytest.fixture(autouse=True)
 def directory(settings: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """Of the files. Nobody has written anything."""
+    """Return the directory of export files, and stub the members' texts as empty."""
     settings.MEDIA_ROOT = tmp_path
     for name in ("articles", "comments", "likes"):
         monkeypatch.setattr(writings, name, lambda user: iter(()))
@@ -41,19 +41,19 @@ def name_in_file(visitor: Visitor) -> str | None:
     return json.loads(response.getvalue())["account"]["name"] if response.status_code == 200 else None
 
 
-def test_a_file_is_written_once_and_is_only_its_owners(join: Join, guest: Visitor, directory: Path) -> None:
+def test_export_is_written_once_and_only_its_owner_can_fetch_it(join: Join, guest: Visitor, directory: Path) -> None:
     minji, jun = join("민지"), join("jun")
     assert f'action="{PAGE}"' in minji.get("/settings").html
     assert minji.post(PAGE).location == minji.post(PAGE).location == PAGE
     assert "준비하고 있습니다" in minji.get(PAGE).text and name_in_file(minji) is None
     assert run_tasks() == run_tasks(again=True) == [None]
     assert FILE in minji.get(PAGE).html and FILE not in jun.get(PAGE).html
-    assert [name_in_file(one) for one in (minji, jun, guest)] == ["민지", None, None]
+    assert [name_in_file(visitor) for visitor in (minji, jun, guest)] == ["민지", None, None]
     assert [path.stat().st_mode & 0o777 for path in directory.iterdir()] == [0o600]
 
 
 @pytest.mark.full
-def test_a_person_has_one_file_and_may_not_ask_for_ever(join: Join, directory: Path) -> None:
+def test_member_has_one_export_and_requests_are_rate_limited(join: Join, directory: Path) -> None:
     minji = join("minji")
     for _ in range(limits.DOWNLOADS_PER_ACCOUNT):
         prepared(minji)
@@ -62,7 +62,7 @@ def test_a_person_has_one_file_and_may_not_ask_for_ever(join: Join, directory: P
 
 
 @pytest.mark.full
-def test_a_file_goes_after_a_day_with_a_purge_and_with_its_account(join: Join, directory: Path) -> None:
+def test_export_is_deleted_after_a_day_by_a_purge_and_with_its_account(join: Join, directory: Path) -> None:
     minji = prepared(join("minji"))
     Export.objects.update(created_at=now() - export_files.RETENTION)
     assert name_in_file(minji) is None
@@ -79,7 +79,7 @@ def test_a_file_goes_after_a_day_with_a_purge_and_with_its_account(join: Join, d
     assert not list(directory.iterdir())
 
 
-def test_a_file_that_a_purge_overtakes_is_written_again(join: Join, directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_export_is_written_again_if_a_purge_ran_meanwhile(join: Join, directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     minji = join("minji")
     minji.post(PAGE)
     with monkeypatch.context() as patch:
@@ -89,7 +89,7 @@ def test_a_file_that_a_purge_overtakes_is_written_again(join: Join, directory: P
     assert run_tasks() == [None] and name_in_file(minji) == "minji"
 
 
-def test_an_outage_is_waited_out_and_a_file_is_bounded(join: Join, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_export_is_retried_after_an_outage_and_limited_in_size(join: Join, monkeypatch: pytest.MonkeyPatch) -> None:
     def down(user: User) -> Iterator[Any]:
         raise Unavailable("comment does not answer")
 

@@ -1,4 +1,4 @@
-"""Deleting an account, as far as this service does it alone."""
+"""Tests of account deletion within web. `test_writings` covers the removal of texts from the other services."""
 
 from collections.abc import Callable
 from typing import Any
@@ -21,13 +21,13 @@ Join = Callable[..., Visitor]
 
 
 def rows() -> str:
-    """All but the outbox, which the purge empties."""
+    """Return the content of all tables as text, except the outbox, which the purge empties."""
     with connection.cursor() as cursor:
         tables = set(connection.introspection.table_names()) - {OutboxEvent._meta.db_table}
         return str([cursor.execute(f'SELECT * FROM "{table}"').fetchall() for table in tables])
 
 
-def test_an_account_goes_with_its_name_and_address(join: Join) -> None:
+def test_deleting_an_account_erases_its_name_and_email(join: Join) -> None:
     minji, jun, elsewhere = join("Minji"), join("jun"), Visitor()
     elsewhere.post("/login", name="minji", password=PASSWORD)
     User.objects.filter(id=minji.id).update(email="kim@example.org")
@@ -46,7 +46,7 @@ def test_an_account_goes_with_its_name_and_address(join: Join) -> None:
 
 
 @pytest.mark.full
-def test_pages_show_nothing_of_who_has_left_while_the_services_still_have_it(join: Join, services: BoardServices) -> None:
+def test_pages_hide_a_deleted_accounts_texts_before_the_services_remove_them(join: Join, services: BoardServices) -> None:
     minji, jun = join("minji"), join("jun", language="en")
     post = services.article(writer_id=minji.id, title="secret title", content="secret text")
     comment = services.comment(post["id"], writer_id=minji.id, content="secret comment")
@@ -77,7 +77,7 @@ def test_staff_delete_the_account_of_a_suspended_member(join: Join) -> None:
 
 
 @pytest.mark.full
-def test_the_last_of_the_staff_stays_and_no_newcomer_inherits(join: Join, database: Any) -> None:
+def test_last_member_of_staff_cannot_leave_and_no_newcomer_becomes_staff(join: Join, database: Any) -> None:
     olga, tom = join("olga", is_staff=True), join("tom", is_staff=True)
     assert tom.post("/settings/delete", password=PASSWORD).status == 303
     assert "마지막 운영진" in olga.post("/settings/delete", password=PASSWORD).text

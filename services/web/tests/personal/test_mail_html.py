@@ -1,4 +1,4 @@
-"""The colours of the HTML part of mails. Its content is tested with that of the plain part."""
+"""Checks that the colours in HTML mail match the stylesheet's. The mail's content is tested with the plain text part."""
 
 import math
 import re
@@ -30,12 +30,12 @@ def light(token: str) -> list[str]:
     return re.search(rf"--{token}: light-dark\(oklch\((\S+ \S+)", TOKENS)[1].split()
 
 
-def test_the_accents_are_those_of_the_pages() -> None:
+def test_accent_colours_match_the_stylesheet() -> None:
     found = re.findall(r'data-accent="(\w+)"\]:checked\) { --hue: (\d+); --chroma: ([\d.]+);', TOKENS)
     assert {name: hex_of(light("accent")[0], chroma, hue) for name, hue, chroma in found} == mail_html.ACCENTS
     assert set(mail_html.ACCENTS) == set(Accent.values)
 
 
-def test_the_avatars_are_those_of_the_pages() -> None:
+def test_avatar_colours_match_the_stylesheet() -> None:
     hues = re.findall(r"\.(c\d) { --h: (\d+);", TOKENS)
     assert {name: (hex_of(*light("wash"), hue), hex_of(*light("ink"), hue)) for name, hue in hues} == mail_html.AVATARS

@@ -1,4 +1,4 @@
-"""Staff set the mail server on a page. Every server here is a real one on this machine, which the test starts."""
+"""Tests of the page on which staff configure the SMTP server. Each test starts a real SMTP server on this machine."""
 
 import logging
 import socket
@@ -69,7 +69,9 @@ def test_a_saved_server_sends_all_mail_until_it_is_turned_off(chair: Chair, gues
     assert not Row.objects.exists() and not smtp.is_configured() and not smtp.is_tested() and chair.resets() == 0
 
 
-def test_other_processes_find_it_and_pages_do_not_ask(chair: Chair, guest: Visitor, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_other_processes_find_the_saved_server_and_pages_do_not_query_it(
+    chair: Chair, guest: Visitor, monkeypatch: pytest.MonkeyPatch
+) -> None:
     assert make_mail_collector().is_standby()
     chair.save()
     monkeypatch.setattr(smtp, "_has_stored", False)
@@ -86,7 +88,7 @@ def test_the_page_about_the_system_says_that_mail_is_paused(chair):
     assert finding.state == "needs-attention" and finding.link[0].endswith("#mail")
 
 
-def test_a_web_process_finds_it_at_its_start(chair, monkeypatch):
+def test_web_process_loads_the_saved_server_at_start(chair, monkeypatch):
     chair.save()
     monkeypatch.setattr(smtp, "_has_stored", False)
     monkeypatch.setattr("board_web.site.current.threading.Timer.start", lambda timer: None)
@@ -94,7 +96,7 @@ def test_a_web_process_finds_it_at_its_start(chair, monkeypatch):
     assert smtp.is_configured()
 
 
-def test_the_section_stands_in_another_page(chair: Chair) -> None:
+def test_form_can_be_embedded_by_its_template_tag(chair: Chair) -> None:
     chair.save()
     html = Template("{% load mail_server %}{% mail_server_form %}").render(
         Context({"user": User.objects.get(), "csrf_token": "t"})
@@ -103,7 +105,7 @@ def test_the_section_stands_in_another_page(chair: Chair) -> None:
     assert 'value="t"' in html and 'value="127.0.0.1"' in html and 'value="chair@example.org"' in html
 
 
-def test_the_password_is_nowhere(chair: Chair, caplog: pytest.LogCaptureFixture) -> None:
+def test_smtp_password_appears_in_no_page_log_or_table(chair: Chair, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.DEBUG, "board_web")
     pages = [chair.save(), chair.visitor.get("/mod/mail"), chair.save(sender="")]
     chair.server.refusals["DATA"] = f"554 no mail with {SECRET}"
@@ -113,7 +115,7 @@ def test_the_password_is_nowhere(chair: Chair, caplog: pytest.LogCaptureFixture)
     assert SECRET not in str([kept, [page.html for page in pages]])
 
 
-def test_the_stored_password_goes_only_where_it_went(chair: Chair) -> None:
+def test_stored_password_is_reused_only_for_the_same_server_and_user(chair: Chair) -> None:
     chair.save()
     other = MailServer(password=SECRET)
     with other.up():
@@ -125,14 +127,14 @@ def test_the_stored_password_goes_only_where_it_went(chair: Chair) -> None:
     assert other.passwords == [] and chair.server.passwords == [SECRET, SECRET]
 
 
-def test_only_staff_with_their_own_password_change_it(chair: Chair, join: Callable[..., Visitor]) -> None:
+def test_change_requires_staff_and_their_own_password(chair: Chair, join: Callable[..., Visitor]) -> None:
     assert Chair(join("member"), chair.server).save().status in (403, 404)
     for _ in range(limits.PER_NAME_AND_NETWORK):
         assert "The current password is incorrect." in chair.save(password="a guess").text
     assert "Too many attempts." in chair.save().text and chair.server.passwords == [] and not Row.objects.exists()
 
 
-def test_test_messages_are_limited(chair: Chair, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_number_of_test_messages_is_limited(chair: Chair, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(server_form, "TESTS_MAX", 2)
     assert [chair.save(recipient=f"a{n}@example.org").status for n in range(3)] == [303, 303, 422]
     assert len(chair.server.texts) == 2
@@ -169,12 +171,12 @@ def test_a_failure_is_explained_and_changes_nothing(chair: Chair, change: Any, r
     assert "sender" in change or 'value="typed@example.org"' in page.html
 
 
-def test_no_password_is_taken_for_an_unencrypted_network(chair: Chair) -> None:
+def test_password_is_rejected_for_an_unencrypted_remote_server(chair: Chair) -> None:
     typed = {"host": "mail.invalid", "encryption": smtp.PLAIN, "username": "club", "password_of_server": SECRET}
     assert "encryption" in server_form.ServerForm(typed, User.objects.get()).errors
 
 
-def test_the_port_may_stand_behind_the_name(chair: Chair) -> None:
+def test_port_can_be_given_after_the_host_name(chair: Chair) -> None:
     assert chair.save(host=f" 127.0.0.1:{chair.server.port} ", port="", sender="산악회 <club@example.org>").status == 303
 
 
@@ -190,7 +192,7 @@ def test_an_untrusted_server_gets_no_password(
 
 
 @pytest.mark.parametrize("greeting", [b"220-wait\r\n", b"SSH-2.0-internal\r\n"], ids=["endless", "another program"])
-def test_the_wait_is_bounded_and_other_programs_are_not_quoted(
+def test_test_message_times_out_and_a_non_smtp_reply_is_not_shown(
     chair: Chair, greeting: bytes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(mailer, "TEST_SECONDS", 0.5)
@@ -216,7 +218,7 @@ def test_a_server_that_is_down_or_unknown_is_named(chair: Chair) -> None:
 
 
 @pytest.mark.parametrize("how", ["restore", "LOCAL_URL", "PUBLIC_URL", "SESSION_COOKIE_NAME"])
-def test_a_copy_sends_nothing_until_staff_resume(chair: Chair, settings: Any, how: str) -> None:
+def test_restored_or_copied_board_sends_no_mail_until_staff_resume_it(chair: Chair, settings: Any, how: str) -> None:
     chair.save()
     if how == "restore":
         subscriptions.skip_restored_mail()
@@ -228,13 +230,15 @@ def test_a_copy_sends_nothing_until_staff_resume(chair: Chair, settings: Any, ho
     assert chair.save(password_of_server="").status == 303 and chair.resets() == 1
 
 
-def test_another_key_cannot_read_the_password(chair: Chair, settings: Any) -> None:
+def test_stored_password_is_unreadable_with_another_secret_key(chair: Chair, settings: Any) -> None:
     chair.save()
     settings.SECRET_KEY = "another"
     assert smtp.stored().password == ""
 
 
-def test_the_variables_win_and_can_be_tested(chair: Chair, settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_smtp_variables_override_the_stored_server_and_can_be_tested(
+    chair: Chair, settings: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
     chair.save()
     given = MailServer()
     for name, value in given.environment.items():
@@ -248,7 +252,7 @@ def test_the_variables_win_and_can_be_tested(chair: Chair, settings: Any, monkey
     assert len(given.texts) == 2 and len(chair.server.texts) == 1 and smtp.stored().port == chair.server.port
 
 
-def test_the_sender_alone_can_be_a_variable(chair: Chair, settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_sender_variable_applies_to_the_stored_server(chair: Chair, settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("BOARD_MAIL_FROM", "given@example.org")
     settings.DEFAULT_FROM_EMAIL = smtp.sender()
     assert "BOARD_MAIL_FROM" in chair.visitor.get(chair.save().location).text

@@ -1,4 +1,4 @@
-"""Notifications by mail, through a real SMTP server. The other services are stand-ins here."""
+"""Tests of notification mail, sent through a real SMTP server. The other services are fakes."""
 
 import email
 import email.policy
@@ -80,9 +80,9 @@ class Club(MailServer):
         for cause in (entry["cause"] for entry in self.queue if entry["cause"] in set(causes) - self.unreadable):
             post, comment_id = self.subjects[cause]
             ids = {"article_id": post, "comment_id": comment_id, "first_comment_id": comment_id, "actor_id": self.member.id}
-            said = {"title": "outdated", "excerpt": "outdated", "action": "", "reason": ""}
+            outdated = {"title": "outdated", "excerpt": "outdated", "action": "", "reason": ""}
             kind = "thread" if comment_id else "notice" if cause.startswith("notice:") else "post"
-            items.append(ids | said | {"kind": kind, "cause": cause, "count": 1})
+            items.append(ids | outdated | {"kind": kind, "cause": cause, "count": 1})
         return {"items": items[:50], "unread": len(items), "delayed": self.is_delayed}
 
     def retry(self) -> list[str]:
@@ -123,10 +123,10 @@ def club(join: Callable[..., Visitor], settings: Any, monkeypatch: pytest.Monkey
         yield found
 
 
-def test_mail_goes_once_and_only_to_the_confirmed_address(club: Club, guest: Visitor) -> None:
+def test_mail_is_sent_once_and_only_to_a_confirmed_address(club: Club, guest: Visitor) -> None:
     club.member.post("/settings/mail", frequency="at_once", language="ko")
     link = club.confirmation_link()
-    assert [guest.get(one).status for one in (link, link + "x", "/mail/confirm?key=%00")] == [200, 410, 410]
+    assert [guest.get(url).status for url in (link, link + "x", "/mail/confirm?key=%00")] == [200, 410, 410]
     club.notify("early")
     guest.post(link)
     club.notify("first")
@@ -210,7 +210,9 @@ def warning() -> str | None:
         ("DATA", "550 5.4.5 Daily user sending limit exceeded"),
     ],
 )
-def test_every_kind_of_mail_outlasts_a_refusal_of_the_sender(club: Club, guest: Visitor, command: str, reply: str) -> None:
+def test_every_kind_of_mail_is_retried_after_the_server_rejects_the_sender(
+    club: Club, guest: Visitor, command: str, reply: str
+) -> None:
     club.subscribe()
     applicant = User.objects.create(id=7, name="jun", folded_name="jun", email="j@example.org", is_waiting=True, created_at=now())
     for cause_mail in (
@@ -226,7 +228,7 @@ def test_every_kind_of_mail_outlasts_a_refusal_of_the_sender(club: Club, guest: 
         assert len(club.retry()) == 1 and warning() is None
 
 
-def test_a_refused_recipient_drops_the_mail_and_a_full_mailbox_is_no_fault_of_the_board(club: Club) -> None:
+def test_unknown_recipient_drops_the_mail_and_a_full_mailbox_retries_without_a_warning(club: Club) -> None:
     club.subscribe()
     for reply, mails_later in (("550 5.1.1 <minji@example.org>: User unknown", 0), ("452 4.2.2 Mailbox full", 1)):
         club.refusals["RCPT"] = reply
@@ -237,7 +239,7 @@ def test_a_refused_recipient_drops_the_mail_and_a_full_mailbox_is_no_fault_of_th
 
 
 @pytest.mark.parametrize("reply", ["554 5.7.1 This looks like spam", "421 closing the connection"])
-def test_a_mail_that_is_always_refused_waits_ever_longer_and_holds_up_no_other(club: Club, reply: str) -> None:
+def test_rejected_mail_is_retried_with_backoff_and_delays_no_other(club: Club, reply: str) -> None:
     club.subscribe()
     club.refusals["DATA"], club.refused_text = reply, "casino"
     club.write("1", "casino")
@@ -303,7 +305,7 @@ def test_a_post_and_its_notice_that_wait_together_are_mailed_as_the_notice(club:
     assert text.count("We meet at nine") == 1 and "Notice from staff" in text and "more notification" not in text
 
 
-def test_a_mail_has_what_the_owners_of_its_texts_say_when_it_is_sent(club: Club) -> None:
+def test_mail_has_the_texts_as_they_are_at_sending_time(club: Club) -> None:
     club.subscribe()
     edited, hidden, deleted = (club.write("1", "secret") for _ in range(3))
     club.write("2", "secret")
@@ -337,7 +339,7 @@ def test_korean_mail_passes_a_seven_bit_server_unchanged(club: Club, settings: A
 
 
 @pytest.mark.parametrize(("language", "words"), [("en", "Staff have approved the account jun"), ("ko", "jun 님의 가입을 승인")])
-def test_staff_hear_of_an_applicant_who_is_told_once_of_the_approval(
+def test_staff_are_notified_of_an_applicant_who_gets_one_approval_mail(
     club: Club, monkeypatch: pytest.MonkeyPatch, language: str, words: str
 ) -> None:
     monkeypatch.setattr(admission, "needs_approval", lambda: True)
@@ -354,9 +356,7 @@ def test_staff_hear_of_an_applicant_who_is_told_once_of_the_approval(
 
 
 @pytest.mark.parametrize("language", ["en", "ko"])
-def test_every_mail_has_html_with_the_same_links_and_only_text_of_users(
-    club: Club, monkeypatch: pytest.MonkeyPatch, language: str
-) -> None:
+def test_html_part_has_the_same_links_and_escapes_users_text(club: Club, monkeypatch: pytest.MonkeyPatch, language: str) -> None:
     markup = '<img src="x"><b>'
     monkeypatch.setattr(current, "site", current.site)
     Site.objects.update_or_create(id=1, defaults={"name": f"{markup}\r\nBcc: a@b.org\u202e", "accent": "rose"})

@@ -1,4 +1,4 @@
-"""A forgotten password: links from staff, from the operator, and by mail through a real SMTP server."""
+"""Tests of password reset links: made by staff, made by the operator, or mailed through a real SMTP server."""
 
 import email
 import email.policy
@@ -66,7 +66,7 @@ def can_log_in(name: str, password: str) -> bool:
     return Visitor().post("/login", name=name, password=password).status == 303
 
 
-def test_a_link_works_once_and_ends_sessions_tokens_and_limits(join: Join, caplog: pytest.LogCaptureFixture) -> None:
+def test_link_works_once_and_resets_sessions_tokens_and_login_limits(join: Join, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.DEBUG)
     minji, link, other_link = join("민지"), link_of("민지"), link_of("민지")
     for _ in range(limits.PER_NAME_AND_NETWORK):
@@ -116,7 +116,7 @@ def test_a_link_lasts_24_hours_across_a_change_of_the_clocks(
         assert resetting.Tokens().check_token(user, token) == is_valid
 
 
-def test_staff_make_links_for_members_alone(join: Join) -> None:
+def test_staff_can_make_links_for_members_but_not_for_other_staff(join: Join) -> None:
     olga, minji = join("olga", is_staff=True), join("minji")
     join("tom", is_staff=True)
     assert minji.post("/mod/reset/minji").status == olga.post("/mod/reset/tom").status == 403
@@ -144,7 +144,7 @@ def test_without_a_mail_server_people_are_sent_to_the_staff(guest: Visitor) -> N
 
 
 class Mailbox:
-    """aiosmtpd's handler."""
+    """An aiosmtpd handler that collects mail."""
 
     def __init__(self) -> None:
         self.received: list[Any] = []
@@ -207,7 +207,7 @@ def ask(text: str, language: str = "ko") -> Page:
 
 
 @pytest.mark.full
-def test_who_gave_an_address_gets_a_link_in_their_language(guest: Visitor, mailbox: Mailbox) -> None:
+def test_member_with_an_email_address_gets_a_link_in_their_language(guest: Visitor, mailbox: Mailbox) -> None:
     assert guest.post("/signup", name="민지", password=PASSWORD, email="민지@example.org").status == 422
     assert guest.post("/signup", name="민지", password=PASSWORD, email=" Minji@example.org ").status == 303
     assert not any(b"example.org" in bytes(row.value) for row in OutboxEvent.objects.all())
@@ -256,7 +256,9 @@ def test_changing_the_address_needs_the_password_and_ends_links(join: Join, mail
 
 
 @pytest.mark.full
-def test_all_get_one_answer_and_mail_is_limited(join: Join, mailbox: Mailbox, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_response_does_not_reveal_whether_an_account_exists_and_mail_is_rate_limited(
+    join: Join, mailbox: Mailbox, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(limits, "RESET_REQUESTS_PER_NETWORK", 6)
     monkeypatch.setattr(limits, "MAILS_PER_ADDRESS", 2)
     User.objects.filter(id=join("minji").id).update(email="minji@example.org")
@@ -267,7 +269,7 @@ def test_all_get_one_answer_and_mail_is_limited(join: Join, mailbox: Mailbox, mo
     assert "시도" in ask("nobody").text
 
 
-def test_no_answer_waits_for_a_silent_server(
+def test_response_does_not_wait_for_a_silent_smtp_server(
     join: Join, configure: Callable[[str], None], caplog: pytest.LogCaptureFixture
 ) -> None:
     User.objects.filter(id=join("minji").id).update(email="minji@example.org")
@@ -286,7 +288,7 @@ def give_address(visitor: Visitor, address: str) -> None:
     User.objects.filter(id=visitor.id).update(email=address)
 
 
-def test_every_request_enqueues_the_same_and_keeps_nothing_that_was_typed(join: Join, mailbox: Mailbox) -> None:
+def test_every_request_enqueues_the_same_task_and_stores_nothing_that_was_typed(join: Join, mailbox: Mailbox) -> None:
     give_address(join("minji"), "minji@example.org")
     OutboxEvent.objects.all().delete()
     for typed in ("minji", "minji@example.org", "nobody", "nobody@example.org"):
@@ -297,7 +299,7 @@ def test_every_request_enqueues_the_same_and_keeps_nothing_that_was_typed(join: 
     assert len(mailbox.take()) == 2 and not ResetMail.objects.exists()
 
 
-def test_a_mail_is_retried_ever_later_counts_once_and_is_sent_once(join: Join, mailbox: Mailbox) -> None:
+def test_mail_is_retried_with_backoff_and_is_counted_and_sent_once(join: Join, mailbox: Mailbox) -> None:
     give_address(join("minji"), "minji@example.org")
     mailbox.refusals["minji@example.org"] = "451 try again later"
     ask("minji")
@@ -313,7 +315,7 @@ def test_a_mail_is_retried_ever_later_counts_once_and_is_sent_once(join: Join, m
 
 
 @pytest.mark.full
-def test_a_mail_ends_with_a_final_refusal_its_account_or_a_day(join: Join, mailbox: Mailbox) -> None:
+def test_mail_is_dropped_on_a_permanent_error_account_deletion_or_after_a_day(join: Join, mailbox: Mailbox) -> None:
     for name, answer in (("refused", "550 no such person"), ("leaver", "451 later"), ("late", "451 later")):
         give_address(join(name), f"{name}@example.org")
         mailbox.refusals[f"{name}@example.org"] = answer
@@ -327,7 +329,7 @@ def test_a_mail_ends_with_a_final_refusal_its_account_or_a_day(join: Join, mailb
     assert not ResetMail.objects.exists()
 
 
-def test_a_task_that_was_lost_is_replaced_and_does_nothing_if_it_comes(join: Join, mailbox: Mailbox) -> None:
+def test_lost_task_is_enqueued_again_and_a_duplicate_sends_nothing(join: Join, mailbox: Mailbox) -> None:
     give_address(join("minji"), "minji@example.org")
     ask("minji")
     tender, enqueued = retry_sweeper.RetrySweeper(), OutboxEvent.objects.filter(topic=tasks.QUEUE)
@@ -361,7 +363,7 @@ def test_waiting_mails_are_bounded(mailbox: Mailbox, monkeypatch: pytest.MonkeyP
 
 @pytest.mark.full
 @pytest.mark.parametrize("scheme", ["smtp+starttls", "smtps"])
-def test_the_password_goes_to_a_trusted_server_alone_and_into_no_log(
+def test_smtp_password_is_sent_only_to_a_trusted_server_and_never_logged(
     scheme: str, request: pytest.FixtureRequest, join: Join
 ) -> None:
     configure, monkeypatch, caplog, tmp_path = map(request.getfixturevalue, ("configure", "monkeypatch", "caplog", "tmp_path"))
@@ -385,7 +387,7 @@ def test_the_password_goes_to_a_trusted_server_alone_and_into_no_log(
         monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "server.pem"))
         assert mails_with("mistyped") == 0 and "refused user and password (535)" in caplog.text
         assert mails_with("p%40ss%2Fword") == 1
-    ours = " ".join(one.getMessage() for one in caplog.records if one.name.startswith("board_web"))
+    ours = " ".join(record.getMessage() for record in caplog.records if record.name.startswith("board_web"))
     assert "mistyped" not in ours and SMTP_PASSWORD not in ours
 
 
@@ -411,5 +413,5 @@ def test_a_wrong_setting_is_refused_with_its_fix(
     monkeypatch.setenv("BOARD_MAIL_FROM", sender)
     with pytest.raises(SystemExit):
         _ = smtp.server(), smtp.sender()
-    said = capsys.readouterr().err
-    assert words in said and "hunter2" not in said
+    printed = capsys.readouterr().err
+    assert words in printed and "hunter2" not in printed

@@ -1,4 +1,4 @@
-"""Which refusals of a mail server concern the recipient, and what the operator is shown of them."""
+"""Tests of how SMTP errors are classified (the recipient's fault or not), and how they are redacted for the operator."""
 
 import base64
 import smtplib
@@ -46,11 +46,11 @@ def test_a_refusal_that_names_the_address_or_the_mailbox_concerns_the_recipient(
         ("MAIL", "550 5.1.1 no such user"),
     ],
 )
-def test_any_other_refusal_does_not(command: str, reply: str) -> None:
+def test_other_refusals_do_not_concern_the_recipient(command: str, reply: str) -> None:
     assert not smtp_replies.concerns_recipient(refusal(command, reply))
 
 
-def test_the_servers_words_have_no_address_password_or_control_character() -> None:
+def test_description_of_a_reply_has_no_address_password_or_control_character() -> None:
     sent = base64.b64encode(b"\0me\0hunter2").decode()
     error = refusal("RCPT", f"554 <mina@example.org>:\n\x1bdenied hunter2 {sent} {'x' * 1000}")
     described = smtp_replies.describe(error, "me", "hunter2")

@@ -1,4 +1,4 @@
-"""Downloading and removing what a person wrote, with the real article and comment services."""
+"""Tests of exporting and erasing what a member wrote, with the real article and comment services as processes."""
 
 import json
 import os
@@ -34,7 +34,7 @@ Json = dict[str, Any]
 
 @pytest.fixture(scope="module")
 def origins(tmp_path_factory: pytest.TempPathFactory, server: ValkeyServer) -> Iterator[dict[str, str]]:
-    """Their addresses, by the name of the setting."""
+    """Start the article and comment services, and yield their URLs by the name of the setting."""
     directory, urls = tmp_path_factory.mktemp("origins"), {"VALKEY_URL": server.url}
     with ExitStack() as stack:
         for name in ("article", "comment"):
@@ -48,7 +48,7 @@ def origins(tmp_path_factory: pytest.TempPathFactory, server: ValkeyServer) -> I
 
 @dataclass
 class Story:
-    """What minji and jun wrote, by names for this test."""
+    """The test data: the accounts, and the ids of what minji and jun wrote, by name."""
 
     visitor: Visitor
     minji: User
@@ -86,24 +86,24 @@ def story(join: Callable[..., Visitor], origins: dict[str, str], settings: Any, 
     visitors = join("민지"), join("jun"), join("olga", is_staff=True)
     for name, url in origins.items():
         setattr(settings, name, url)
-    minji, jun, olga = (User.objects.get(id=one.id) for one in visitors)
-    told = Story(visitors[0], minji, jun, olga, f"{settings.ARTICLE_URL}/v1/articles", f"{settings.COMMENT_URL}/v1/comments", {})
+    minji, jun, olga = (User.objects.get(id=visitor.id) for visitor in visitors)
+    made = Story(visitors[0], minji, jun, olga, f"{settings.ARTICLE_URL}/v1/articles", f"{settings.COMMENT_URL}/v1/comments", {})
     for title in ("alone", "monologue", "discussed", "hidden", "hidden and discussed"):
-        told.post(minji, title)
+        made.post(minji, title)
     for title in ("of jun", "gone"):
-        told.post(jun, title)
+        made.post(jun, title)
     for title in ("discussed", "hidden and discussed"):
-        told.comment(jun, title, f"about {title}")
+        made.comment(jun, title, f"about {title}")
     for title in ("monologue", "of jun", "gone"):
-        told.comment(minji, title, f"댓글 {title}")
-    told.comment(jun, "of jun", "an answer", parent="댓글 of jun")
-    told.put(minji, "of jun", "likes/me")
+        made.comment(minji, title, f"댓글 {title}")
+    made.comment(jun, "of jun", "an answer", parent="댓글 of jun")
+    made.put(minji, "of jun", "likes/me")
     for title, what in (("hidden",) * 2, ("hidden and discussed", "hidden"), ("discussed", "pinned")):
-        told.put(olga, title, what)
+        made.put(olga, title, what)
     for title in ("alone", "discussed", "of jun"):
-        told.put(olga, title, "locked")
-    ask("DELETE", f"{told.articles}/{told.ids['gone']}", user=jun)
-    return told
+        made.put(olga, title, "locked")
+    ask("DELETE", f"{made.articles}/{made.ids['gone']}", user=jun)
+    return made
 
 
 def download(visitor: Visitor) -> Any:
@@ -111,7 +111,7 @@ def download(visitor: Visitor) -> Any:
     return visitor.client.post("/settings/data")
 
 
-def test_the_download_has_everything_or_is_refused(story: Story, services: BoardServices, settings: Any) -> None:
+def test_download_is_complete_or_fails_with_503(story: Story, services: BoardServices, settings: Any) -> None:
     User.objects.filter(id=story.minji.id).update(email="minji@example.org")
     Block.objects.create(user=story.minji, blocked=story.jun, created_at=now())
     Report.objects.create(reporter=story.minji, kind="article", subject_id=1, reason="spam", note="광고", created_at=now())
@@ -124,12 +124,12 @@ def test_the_download_has_everything_or_is_refused(story: Story, services: Board
     assert text == json.dumps(found, ensure_ascii=False, indent=2) + "\n"
     assert response["Content-Disposition"].startswith("attachment") and response["Content-Type"] == "application/json"
     assert (found["account"]["name"], found["account"]["email"]) == ("민지", "minji@example.org") and "argon2" not in text
-    assert [(one["title"], one["hidden_reason"]) for one in found["posts"]][1:3] == [("hidden", "광고"), ("discussed", "")]
+    assert [(post["title"], post["hidden_reason"]) for post in found["posts"]][1:3] == [("hidden", "광고"), ("discussed", "")]
     assert len(found["posts"]) == 5 and (found["posts"][4]["content"], found["posts"][4]["board"]) == ('"alone"의\n본문', "free")
-    assert [one["content"] for one in found["comments"]] == ["댓글 gone", "댓글 of jun", "댓글 monologue"]
-    assert [one["article_id"] for one in found["saved"]] == ["5"]
-    assert [one["article_id"] for one in found["likes"]] == [story.ids["of jun"]]
-    assert ([one["name"] for one in found["blocks"]], [one["note"] for one in found["reports"]]) == (["jun"], ["광고"])
+    assert [comment["content"] for comment in found["comments"]] == ["댓글 gone", "댓글 of jun", "댓글 monologue"]
+    assert [saved["article_id"] for saved in found["saved"]] == ["5"]
+    assert [like["article_id"] for like in found["likes"]] == [story.ids["of jun"]]
+    assert ([block["name"] for block in found["blocks"]], [report["note"] for report in found["reports"]]) == (["jun"], ["광고"])
 
     headers = {"Authorization": f"Bearer {keys.token_for(story.minji, timedelta(minutes=1))}"}
     assert json.loads(Visitor().client.get("/v1/accounts/me/data", headers=headers).getvalue())["posts"] == found["posts"]
@@ -141,7 +141,7 @@ def test_the_download_has_everything_or_is_refused(story: Story, services: Board
 
 
 class StopsAfter(threading.Event):
-    """A worker that is ended after some steps."""
+    """A stop event that becomes set after a number of checks, to interrupt the worker."""
 
     def __init__(self, steps: int) -> None:
         super().__init__()
@@ -153,7 +153,7 @@ class StopsAfter(threading.Event):
 
 
 def clear(clearer: account_eraser.AccountEraser, stop: threading.Event | None = None) -> Departure:
-    """The next round, without waiting for it."""
+    """Run the next round of erasure now, and return the account's `Departure` row."""
     Departure.objects.update(due_at=now())
     clearer.erase_due(stop or threading.Event())
     return Departure.objects.get()
@@ -174,7 +174,9 @@ def test_a_clock_that_was_set_back_postpones_no_erasure(
     assert story.left_of_minji()["comments"] == [] and Departure.objects.get().left_at <= now()
 
 
-def test_all_goes_but_the_threads_of_others_whatever_interrupts_it(story: Story, services: BoardServices, settings: Any) -> None:
+def test_erasure_removes_all_but_the_threads_of_others_despite_interruptions(
+    story: Story, services: BoardServices, settings: Any
+) -> None:
     leaving.account_delete(story.minji, by=story.minji)
     Departure.objects.update(left_at=now() - 2 * account_eraser.WARN_AFTER)
     clearer, comment_url = account_eraser.AccountEraser(), settings.COMMENT_URL
@@ -185,7 +187,7 @@ def test_all_goes_but_the_threads_of_others_whatever_interrupts_it(story: Story,
     assert clear(clearer).is_done and clearer.warning() is None
 
     left = story.left_of_minji()
-    assert [(one["id"], one["title"], one["content"], one["pinned"], one["hidden_reason"]) for one in left["posts"]] == [
+    assert [(post["id"], post["title"], post["content"], post["pinned"], post["hidden_reason"]) for post in left["posts"]] == [
         (story.ids["hidden and discussed"], "[deleted]", "", False, "광고"),
         (story.ids["discussed"], "[deleted]", "", False, ""),
     ]
@@ -193,7 +195,7 @@ def test_all_goes_but_the_threads_of_others_whatever_interrupts_it(story: Story,
     assert ask("GET", f"{story.articles}/{story.ids['of jun']}").body["like_count"] == 0
     for title, texts in (("of jun", ["", "an answer"]), ("discussed", ["about discussed"])):
         thread = ask("GET", story.comments, query={"article_id": story.ids[title]}).body["items"]
-        assert [one["content"] for one in thread] == texts
+        assert [comment["content"] for comment in thread] == texts
     assert Session.objects.count() == 2 and not Decision.objects.exists()
 
     # A request that was on its way. The later rounds find it, and change nothing else.
@@ -210,7 +212,7 @@ def test_a_post_whose_only_comment_of_another_is_hidden_stays(story: Story) -> N
     assert story.ids["discussed"] in [post["id"] for post in story.left_of_minji()["posts"]]
 
 
-def test_posts_on_a_board_that_is_closed_to_their_writer_go_like_any_others(story: Story, settings: Any) -> None:
+def test_posts_on_a_board_that_their_writer_cannot_read_are_erased_too(story: Story, settings: Any) -> None:
     boards = f"{settings.ARTICLE_URL}/v1/boards"
     body = {"slug": "committee", "name_ko": "운영", "name_en": "Committee", "reading": "staff"}
     closed = ask("POST", boards, user=story.olga, body=body).body["id"]

@@ -1,4 +1,4 @@
-"""Visitors of the pages."""
+"""Imports the fixtures that simulate visitors of the pages."""
 
 from page_visitor import guest, join, pytest_generate_tests
 

@@ -1,4 +1,4 @@
-"""Attachments through the pages and the REST API: their names, who may download them, and when they go."""
+"""Tests of attachments through the pages and the REST API: their names, who may download them, and when they are deleted."""
 
 import base64
 import json
@@ -52,7 +52,7 @@ def stored() -> list[str]:
     return [f"/files/{Path(name).name}" for name in operations.walk(default_storage)]
 
 
-def test_a_file_from_a_mac_is_a_download_for_the_readers_of_its_post(
+def test_file_with_a_decomposed_name_is_downloadable_by_the_readers_of_its_post(
     mina: Visitor, guest: Visitor, services: BoardServices
 ) -> None:
     file = SimpleUploadedFile(unicodedata.normalize("NFD", NAME), PDF, "text/html")
@@ -88,7 +88,7 @@ def test_names_lose_directories_and_controls_but_keep_their_extension() -> None:
     assert file_names.clean("가" * 300 + ".hwpx") == "가" * 250 + ".hwpx"
 
 
-def test_only_the_beginning_of_an_endless_name_is_normalized() -> None:
+def test_only_the_beginning_of_a_very_long_name_is_normalized() -> None:
     """Normalizing all of it would sort the marks below before those above."""
     assert file_names.clean("x" + "\u0301" * 5000 + "\u0316" * 5000 + ".pdf") == "x" + "\u0301" * 250 + ".pdf"
 
@@ -124,13 +124,13 @@ def test_any_punctuation_is_shown_in_a_link_and_in_a_description() -> None:
         assert [unescape(label) for label in labels] == [name] * 3, html
 
 
-def test_the_rest_api(api: Client, settings: Any) -> None:
+def test_rest_api_uploads_lists_validates_and_deletes_files(api: Client, settings: Any) -> None:
     settings.PICTURE_QUOTA_MB = 1
     first = upload(api, **{"Idempotency-Key": "k"}).json()
     assert api.post(f"/v1/files?name={quote(NAME)}", PDF, "application/pdf", headers={"Idempotency-Key": "k"}).json() == first
     assert api.post("/v1/files", PDF, "application/pdf").json()["errors"][0]["field"] == "name"
     refused = upload(api, "a.pdf.exe"), upload(api, "pdf"), upload(api, data=b""), upload(api, data=bytes(990_000))
-    assert [one.json()["code"] for one in refused] == ["file_type", "file_type", "empty", "over_quota"]
+    assert [response.json()["code"] for response in refused] == ["file_type", "file_type", "empty", "over_quota"]
     files, pictures = api.get("/v1/files").json(), api.get("/v1/pictures").json()
     assert (files["items"], pictures["items"], pictures["used_bytes"]) == ([first], [], len(PDF))
     assert api.get(first["url"]).getvalue() == PDF and Client().get(first["url"]).status_code == 404
@@ -149,10 +149,10 @@ def test_a_purge_keeps_only_linked_files_and_a_lost_one_is_noticed(api: Client, 
     assert list(inventory.missing(default_storage).values()) == [kept["id"]]
 
 
-def test_they_are_exported_and_erased_with_the_account(api: Client, mina: Visitor, services: BoardServices) -> None:
+def test_files_are_exported_and_erased_with_the_account(api: Client, mina: Visitor, services: BoardServices) -> None:
     upload(api)
     exported = json.loads(api.get("/v1/accounts/me/data").getvalue())
-    assert [(one["name"], base64.b64decode(one["base64"])) for one in exported["files"]] == [(NAME, PDF)]
+    assert [(file["name"], base64.b64decode(file["base64"])) for file in exported["files"]] == [(NAME, PDF)]
     assert exported["pictures"] == []
     user = User.objects.get(id=mina.id)
     leaving.account_delete(user, by=user)

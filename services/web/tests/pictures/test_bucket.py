@@ -61,7 +61,7 @@ def test_a_bad_url_is_refused_without_showing_a_password(url: str) -> None:
     assert "hush" not in str(refusal.value)
 
 
-def test_a_missing_extra_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_missing_s3_extra_is_reported_with_the_install_command(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(locations, "find_spec", lambda name: None)
     with pytest.raises(ImproperlyConfigured, match=r"pip install .*\[s3\]"):
         locations.bucket_settings("s3://bucket")
@@ -133,7 +133,7 @@ def test_a_timeout_opens_the_circuit_breaker(bucket: str, monkeypatch: pytest.Mo
 
 
 @pytest.mark.parametrize("versioned", [False, True])
-def test_a_key_that_may_not_list_versions_deletes_only_where_there_are_none(minio: Minio, versioned: bool) -> None:
+def test_credentials_that_cannot_list_versions_delete_only_in_an_unversioned_bucket(minio: Minio, versioned: bool) -> None:
     storage: Any = operations.storage_at(f"s3://{minio.new_bucket(versioned=versioned)}")
 
     def deny(**_: object) -> None:

@@ -1,4 +1,4 @@
-"""What becomes of each kind of file. Here the decoder runs in the process of the tests."""
+"""Tests of how uploaded images of each format are decoded and re-encoded. The decoder runs in the test's own process."""
 
 import io
 import random
@@ -46,12 +46,12 @@ def swapped_profile() -> bytes:
         enumerate([T.FLIP_LEFT_RIGHT, T.ROTATE_180, T.FLIP_TOP_BOTTOM, T.TRANSPOSE, T.ROTATE_90, T.TRANSVERSE, T.ROTATE_270], 2)
     ),
 )
-def test_it_is_turned_upright(kind: str, orientation: int, stored: Image.Transpose) -> None:
+def test_picture_is_rotated_according_to_its_exif_orientation(kind: str, orientation: int, stored: Image.Transpose) -> None:
     made = result_of(scene().transpose(stored), kind, exif=exif(orientation))
     assert (made.format, made.size) == (kind, (64, 48)) and shows_scene(made) and not made.getexif()
 
 
-def test_nothing_but_pixels_is_carried_over() -> None:
+def test_all_metadata_is_stripped() -> None:
     text = PngImagePlugin.PngInfo()
     text.add_text("Location", SECRET)
     large, turned = scene((1400, 100)), scene().rotate(180)
@@ -100,7 +100,7 @@ def test_a_colour_profile_is_applied() -> None:
         assert is_near(opened(convert(data, kind)[0]).getpixel((4, 4)), BLUE), kind
 
 
-def test_sixteen_bits_and_transparency() -> None:
+def test_sixteen_bit_and_transparent_pictures_keep_their_values() -> None:
     assert result_of(Image.new("I;16", (4, 4), 0x8000), "PNG").getpixel((0, 0)) == (128, 128, 128)
     assert result_of(Image.new("1", (4, 4), 1), "PNG").getpixel((0, 0)) == (255, 255, 255)
     assert result_of(Image.new("LA", (4, 4), (9, 77)), "PNG").getpixel((0, 0)) == (9, 9, 9, 77)
@@ -109,7 +109,7 @@ def test_sixteen_bits_and_transparency() -> None:
         assert result_of(Image.new(mode, (4, 4), 0), kind, transparency=0).getchannel("A").getpixel((0, 0)) == 0, mode
 
 
-def test_heic_is_turned_once_and_reduced_without_seams(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_heic_is_rotated_once_and_scaled_down_without_seams(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(decoding, "STRIP_ROWS", 16)
     monkeypatch.setattr(picture_sizes.fit, "__defaults__", (101 * 75, picture_sizes.KEPT_SIDE))
     made = opened(convert(heic(scene((202, 150)).transpose(T.ROTATE_90), exif=exif(6)), "HEIF")[0])
@@ -117,7 +117,7 @@ def test_heic_is_turned_once_and_reduced_without_seams(monkeypatch: pytest.Monke
     assert all(is_near(made.getpixel((90, y)), BLUE) for y in range(75))
 
 
-def test_heic_with_ten_bits_or_transparency() -> None:
+def test_heic_with_ten_bits_or_transparency_is_converted() -> None:
     grey = opened(convert(heic(Image.new("I;16", (64, 64), 0x8000)), "HEIF")[0])
     assert is_near(grey.getpixel((9, 9)), (128, 128, 128))
     clear = opened(convert(heic(Image.new("RGBA", (64, 64), (*RED, 128))), "HEIF")[0])
@@ -130,7 +130,7 @@ def test_a_wide_picture_gets_a_version_for_pages() -> None:
     assert convert(photo((1344, 200)), "JPEG")[1] == b""
 
 
-def test_sizes() -> None:
+def test_scaled_sizes_keep_the_aspect_ratio_within_the_limits() -> None:
     assert picture_sizes.fit((16320, 12240)) == (4096, 3072)
     assert picture_sizes.fit((1080, 10_000)) == picture_sizes.for_page((1080, 10_000)) == (1080, 10_000)
     assert (picture_sizes.fit((1, 60_000)), picture_sizes.for_page((16_383, 1))) == ((1, 16_383), (1344, 1))
@@ -150,7 +150,7 @@ def test_an_animation_keeps_its_frames_and_times(kind: str) -> None:
 
 
 @pytest.mark.full
-def test_animations_are_bounded() -> None:
+def test_animation_with_too_many_frames_or_pixels_is_rejected() -> None:
     frames = [Image.new("L", (2, 2), number % 2 * 255) for number in range(picture_sizes.FRAMES_MAX + 1)]
     many = encoded(frames[0], "GIF", save_all=True, append_images=frames[1:])
     few = encoded(frames[0], "GIF", save_all=True, append_images=frames[1:9])
@@ -167,7 +167,7 @@ def test_avif_and_bmp_are_recognized(kind: str, stored: str) -> None:
 
 
 @pytest.mark.parametrize("kind", ["JPEG", "PNG"])
-def test_a_long_capture_keeps_its_width(kind: str) -> None:
+def test_tall_screenshot_keeps_its_width(kind: str) -> None:
     assert [picture_sizes.kept(size) for size in ((860, 40_000), (1080, 131_000))] == [(860, 40_000), (540, 65_500)]
     noise = Image.frombytes("RGB", (8, 20_000), random.Random(1).randbytes(480_000))
     assert result_of(noise, kind).size == noise.size

@@ -1,4 +1,4 @@
-"""Pictures through the pages and the REST API: adding them, who sees them, and when they go."""
+"""Tests of pictures through the pages and the REST API: uploading them, who sees them, and when they are deleted."""
 
 import base64
 import json
@@ -95,7 +95,9 @@ def test_a_form_without_javascript_posts_pictures(mina: Visitor, guest: Visitor)
         assert image.size == (int(width), int(height)) and shows_scene(image)
 
 
-def test_a_picture_alone_is_a_comment_and_one_when_sent_twice(mina: Visitor, services: BoardServices, uploads: Path) -> None:
+def test_comment_with_only_a_picture_is_accepted_and_stored_once_when_sent_twice(
+    mina: Visitor, services: BoardServices, uploads: Path
+) -> None:
     article = services.article()["id"]
     html = mina.get(f"/a/{article}").html
     assert not re.search("<textarea[^>]* required", html)
@@ -118,13 +120,13 @@ def test_edits_and_previews_take_pictures(mina: Visitor, services: BoardServices
 
 
 @pytest.mark.full
-def test_a_refused_file_costs_neither_the_text_nor_the_other_files(mina: Visitor, services: BoardServices) -> None:
+def test_rejected_file_loses_neither_the_text_nor_the_other_files(mina: Visitor, services: BoardServices) -> None:
     page = mina.post("/b/free/new", board="free", title="산", content="긴 글", pictures=[file(SVG, "<a>.png"), file()])
     assert page.status == 422 and "&lt;a&gt;.png: This is not a picture" in page.html and not services.now.articles
     assert "긴 글\n\n![Picture](/pictures/" in page.html and 'value="산"' in page.html
 
 
-def test_who_was_logged_out_keeps_the_text_and_is_told_of_the_pictures(mina: Visitor) -> None:
+def test_upload_after_logout_keeps_the_text_and_says_that_the_files_were_dropped(mina: Visitor) -> None:
     token = re.findall(r'name="csrfmiddlewaretoken" value="(\w+)"', mina.get("/b/free/new").html)[0]
     mina.client.session.flush()
     page = Page(mina.client.post("/b/free/new", {"csrfmiddlewaretoken": token, "content": "긴 글", "pictures": file()}))
@@ -133,7 +135,7 @@ def test_who_was_logged_out_keeps_the_text_and_is_told_of_the_pictures(mina: Vis
     assert answer.status_code == 403 and "logged out" in answer.json()["problem"]
 
 
-def test_a_text_that_is_far_too_long_is_told_the_limits(mina: Visitor) -> None:
+def test_oversized_text_gives_413_with_the_limit(mina: Visitor) -> None:
     page = mina.post("/b/free/new", content="x" * (2 << 20))
     assert page.status == 413 and "65,536 characters" in page.text
 
@@ -157,7 +159,7 @@ def with_size(data: bytes, width: int, height: int) -> bytes:
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )
-def test_what_is_no_good_picture_is_refused(mina: Visitor, uploads: Path, data: bytes, code: str) -> None:
+def test_invalid_picture_is_rejected_and_not_stored(mina: Visitor, uploads: Path, data: bytes, code: str) -> None:
     answer = upload(mina, data)
     assert (answer.status_code, answer.json()["code"], answer.json()["errors"][0]["field"]) == (400, code, "file")
     assert not stored(uploads) and not Picture.objects.exists()
@@ -174,7 +176,7 @@ def test_what_is_no_good_picture_is_refused(mina: Visitor, uploads: Path, data: 
         (files, "FREE_BYTES_MIN", 1 << 62, 503, "not_stored"),
     ],
 )
-def test_past_each_bound_nothing_is_stored(
+def test_upload_beyond_any_limit_is_rejected_and_not_stored(
     mina: Visitor, uploads: Path, monkeypatch: pytest.MonkeyPatch, module: Any, name: str, value: Any, status: int, code: str
 ) -> None:
     monkeypatch.setattr(module, name, value)
@@ -184,7 +186,7 @@ def test_past_each_bound_nothing_is_stored(
     assert not stored(uploads) and not Picture.objects.exists()
 
 
-def test_one_member_cannot_take_all_places() -> None:
+def test_one_member_cannot_take_all_upload_slots() -> None:
     places = Slots(total=2, each=1)
     with places.take(1):
         with pytest.raises(NotTaken), places.take(1):
@@ -193,7 +195,7 @@ def test_one_member_cannot_take_all_places() -> None:
             pass
 
 
-def test_the_rest_api(mina: Visitor, join: Join, uploads: Path) -> None:
+def test_rest_api_uploads_lists_and_deletes_only_the_owners_pictures(mina: Visitor, join: Join, uploads: Path) -> None:
     client, other = program(mina), program(join("jun"))
     assert Client().post("/v1/pictures", photo(), "image/jpeg").status_code == 401
     assert upload(mina, b"").status_code == 400
@@ -203,14 +205,16 @@ def test_the_rest_api(mina: Visitor, join: Join, uploads: Path) -> None:
     assert second == again and stored(uploads) == {first["url"], second["url"]}
     page = client.get("/v1/pictures?page_size=1").json()
     rest = client.get(f"/v1/pictures?cursor={page['next_cursor']}").json()
-    assert [one["id"] for one in page["items"] + rest["items"]] == sorted([first["id"], second["id"]])
+    assert [picture["id"] for picture in page["items"] + rest["items"]] == sorted([first["id"], second["id"]])
     assert (page["used_bytes"], page["quota_bytes"]) == (40_000, 500_000_000)
-    assert [fetch(one, first["url"])[0] for one in (client, other)] == [200, 404]
-    assert [one.delete(f"/v1/pictures/{first['id']}").status_code for one in (other, client, client)] == [404, 204, 404]
+    assert [fetch(caller, first["url"])[0] for caller in (client, other)] == [200, 404]
+    assert [caller.delete(f"/v1/pictures/{first['id']}").status_code for caller in (other, client, client)] == [404, 204, 404]
     assert stored(uploads) == {second["url"]}
 
 
-def test_a_picture_follows_its_post(mina: Visitor, guest: Visitor, join: Join, services: BoardServices) -> None:
+def test_picture_is_visible_to_the_readers_of_its_post(
+    mina: Visitor, guest: Visitor, join: Join, services: BoardServices
+) -> None:
     picture, jun, staff = upload(mina).json(), join("jun"), join("boss", is_staff=True)
     everybody = picture["url"], guest, jun, mina, staff
     services.comment(
@@ -227,14 +231,16 @@ def test_a_picture_follows_its_post(mina: Visitor, guest: Visitor, join: Join, s
     assert statuses(*everybody) == [404, 404, 404, 404]
 
 
-def test_staff_see_a_picture_when_they_decide(join: Join, services: BoardServices) -> None:
+def test_moderation_page_shows_the_pictures_of_a_long_post(join: Join, services: BoardServices) -> None:
     address = Address("a" * 24, (64, 48), "jpg")
     article = services.article(content="long " * 400 + address.markdown("산"))
     assert f'<img src="{address.path}"' in join("boss", is_staff=True).get(f"/mod/article/{article['id']}").html
 
 
 @pytest.mark.full
-def test_a_picture_follows_its_comment_and_the_post_above(mina: Visitor, guest: Visitor, services: BoardServices) -> None:
+def test_picture_in_a_comment_is_visible_only_while_the_comment_and_its_post_are(
+    mina: Visitor, guest: Visitor, services: BoardServices
+) -> None:
     picture, article = upload(mina).json(), services.article()
     comment = services.comment(article["id"], writer_id=mina.id, content=picture["markdown"])
     for hidden in (comment, article):
@@ -247,7 +253,9 @@ def test_a_picture_follows_its_comment_and_the_post_above(mina: Visitor, guest: 
 
 
 @pytest.mark.full
-def test_only_browsers_cache_and_revalidation_costs_one_question(mina: Visitor, guest: Visitor, services: BoardServices) -> None:
+def test_pictures_are_cached_privately_and_revalidation_needs_one_service_call(
+    mina: Visitor, guest: Visitor, services: BoardServices
+) -> None:
     path = upload(mina).json()["url"]
     services.article(writer_id=mina.id, content=path)
     first = guest.client.get(path, headers={"Accept-Encoding": "gzip"})
@@ -279,7 +287,7 @@ def test_the_quota_has_room_again_when_a_post_is_deleted(mina: Visitor, services
 
 
 @pytest.mark.full
-def test_unused_pictures_go_after_two_days_and_in_a_purge(
+def test_unused_pictures_are_deleted_after_two_days_or_by_a_purge(
     mina: Visitor, services: BoardServices, uploads: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     draft, hidden, deleted = (upload(mina).json()["url"] for _ in range(3))
@@ -301,7 +309,7 @@ def test_unused_pictures_go_after_two_days_and_in_a_purge(
 
 
 @pytest.mark.full
-def test_nothing_goes_while_a_service_cannot_tell(
+def test_nothing_is_deleted_while_a_service_is_down_or_has_lost_its_database(
     mina: Visitor, services: BoardServices, uploads: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     path = upload(mina).json()["url"]
@@ -317,7 +325,7 @@ def test_nothing_goes_while_a_service_cannot_tell(
 
 
 @pytest.mark.full
-def test_they_are_exported_and_erased_with_the_account(
+def test_pictures_are_exported_and_erased_with_the_account(
     mina: Visitor, guest: Visitor, services: BoardServices, uploads: Path
 ) -> None:
     path = upload(mina).json()["url"]
@@ -333,10 +341,10 @@ def test_they_are_exported_and_erased_with_the_account(
 
 
 @pytest.mark.full
-def test_two_uploads_cannot_share_the_last_room(
+def test_concurrent_uploads_cannot_exceed_the_quota(
     mina: Visitor, uploads: Path, settings: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The second has found room before the first was stored."""
+    """The second upload passes the first check of the quota before the first upload is stored."""
     settings.PICTURE_QUOTA_MB, path = 1, upload(mina).json()["url"]
     Picture.objects.update(stored_bytes=990_000)
     monkeypatch.setattr("board_web.pictures.adding._make_room", lambda owner, needed: None)
@@ -344,9 +352,9 @@ def test_two_uploads_cannot_share_the_last_room(
 
 
 @pytest.mark.full
-def test_a_download_makes_no_copy_of_the_pictures(mina: Visitor, uploads: Path) -> None:
+def test_data_download_streams_pictures_without_copying_them(mina: Visitor, uploads: Path) -> None:
     path = upload(mina).json()["url"]
     response = program(mina).get("/v1/accounts/me/data")
     shutil.rmtree(uploads)
-    assert [(one["url"], one["base64"]) for one in json.loads(response.getvalue())["pictures"]] == [(path, None)]
+    assert [(picture["url"], picture["base64"]) for picture in json.loads(response.getvalue())["pictures"]] == [(path, None)]
     assert "Content-Length" not in response

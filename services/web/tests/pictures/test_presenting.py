@@ -31,7 +31,7 @@ def thumbnail(mina, guest):
 
 
 @pytest.mark.full
-def test_a_thumbnail_has_the_readers_of_its_picture_and_goes_with_it(thumbnail, mina, guest, services):
+def test_thumbnail_has_the_readers_of_its_picture_and_is_deleted_with_it(thumbnail, mina, guest, services):
     response = guest.client.get(thumbnail)
     assert Image.open(io.BytesIO(response.content)).size == (192, 192) and "private" in response["Cache-Control"]
     assert bytes(Picture.objects.get().thumbnail) == response.content
@@ -44,7 +44,7 @@ def test_a_thumbnail_has_the_readers_of_its_picture_and_goes_with_it(thumbnail, 
 
 
 @pytest.mark.full
-def test_the_picture_stands_in_while_another_thumbnail_is_made(thumbnail, guest, monkeypatch):
+def test_request_is_redirected_to_the_picture_while_another_thumbnail_is_being_made(thumbnail, guest, monkeypatch):
     monkeypatch.setattr(thumbnails, "WAIT_SECONDS", 0)
     with thumbnails._cropping:
         response = guest.client.get(thumbnail)
@@ -62,11 +62,11 @@ def test_the_picture_stands_in_while_another_thumbnail_is_made(thumbnail, guest,
         (f'`{PICTURE}{PICTURE}`\n<a href="/files/{"b" * 24}.pdf">typed</a>', [], []),
     ],
 )
-def test_galleries_and_cards(database, text, galleries, cards):
+def test_adjacent_pictures_form_a_gallery_and_attachments_become_cards(database, text, galleries, cards):
     plain = render(text)
     html = with_galleries_and_cards(plain)
-    assert [one.count("<img") for one in re.findall('<span class="gallery">(.*?)</span>', html)] == galleries
-    assert [one.count('class="file"') for one in re.findall('<span class="files">(.*?)</a></span>', html)] == cards
+    assert [gallery.count("<img") for gallery in re.findall('<span class="gallery">(.*?)</span>', html)] == galleries
+    assert [group.count('class="file"') for group in re.findall('<span class="files">(.*?)</a></span>', html)] == cards
     for kept in ("<img", "words", "a &lt;b&gt;.pdf"):
         assert html.count(kept) == plain.count(kept)
     assert html.count("<p>") == html.count("</p>")

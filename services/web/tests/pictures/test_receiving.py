@@ -1,4 +1,4 @@
-"""Large bodies on their way to Django."""
+"""Tests of how the server receives large upload bodies before Django sees them: limits, early rejection, and fair queueing."""
 
 import asyncio
 import io
@@ -22,7 +22,7 @@ LARGE = photo() + bytes(3 << 20)
 
 
 class Exchange:
-    """A form with a large picture, sent in pieces. `unsent`: how many were left when the answer had come."""
+    """Sends a form with a large picture in chunks. `unsent` is the number of chunks left when the response arrived."""
 
     def __init__(self, visitor: Visitor, path: str = "/b/free/new", *, declared: int | None = None, places: int = 1) -> None:
         token = re.findall(r'name="csrfmiddlewaretoken" value="(\w+)"', visitor.get("/login").html + visitor.get("/").html)[0]
@@ -52,7 +52,7 @@ class Exchange:
 
 
 class Threads(RequestThreads):
-    """Its threads leave no connection to the database open."""
+    """Request threads that close their database connections."""
 
     async def in_thread(self, function: Callable[..., Any], *arguments: Any) -> Any:
         def closing() -> Any:
@@ -64,10 +64,10 @@ class Threads(RequestThreads):
         return await super().in_thread(closing)
 
 
-def test_a_member_sends_more_than_other_requests_may_have(join: Callable[..., Visitor], services: Any) -> None:
+def test_upload_form_may_exceed_the_body_limit_of_other_requests(join: Callable[..., Visitor], services: Any) -> None:
     mina = join("mina")
     assert Exchange(mina).status == 303
-    assert [one["content"][:24] for one in services.now.articles.values()] == ["긴 글\n\n![Picture](/picture"]
+    assert [article["content"][:24] for article in services.now.articles.values()] == ["긴 글\n\n![Picture](/picture"]
     assert Exchange(mina, "/settings").status == 413
 
 
@@ -76,7 +76,7 @@ def test_a_member_sends_more_than_other_requests_may_have(join: Callable[..., Vi
     [({"declared": 10**9}, "may have 100 MB"), ({}, "may have 100 MB"), ({"places": 0}, "busy with other pictures")],
 )
 @pytest.mark.full
-def test_a_form_that_is_cut_off_comes_back_early_with_its_text(
+def test_rejected_upload_is_answered_early_and_keeps_its_text(
     join: Callable[..., Visitor], monkeypatch: pytest.MonkeyPatch, options: dict[str, int], reason: str
 ) -> None:
     monkeypatch.setattr(receiving, "REQUEST_BYTES_MAX", 2 << 20)
@@ -85,7 +85,7 @@ def test_a_form_that_is_cut_off_comes_back_early_with_its_text(
     assert done.unsent > 0 and not done.pieces
 
 
-def test_a_guest_gets_no_room_and_keeps_the_text(guest: Visitor) -> None:
+def test_guests_upload_is_rejected_early_and_keeps_its_text(guest: Visitor) -> None:
     done = Exchange(guest)
     assert done.status == 403 and "긴 글</textarea>" in done.text and "have not been kept" in done.text and done.unsent > 0
 

@@ -12,7 +12,7 @@ from servicekit.db.pooled import PoolExhausted
 from servicekit.rest import problems
 
 
-def test_a_post_without_a_key_is_told_when_to_come_back() -> None:
+def test_exhausted_pool_gives_503_with_retry_after_for_a_post_without_an_idempotency_key() -> None:
     answer = problems.handle(PoolExhausted(), {"request": RequestFactory().post("/v1/tokens")})
     assert (answer.status_code, answer["Retry-After"]) == (503, "1")
 

@@ -1,4 +1,4 @@
-"""The web process as it runs: uvicorn, static files, bounds, and a clean end."""
+"""Tests of web as a real process under uvicorn: static files, limits, proxy settings, and graceful shutdown."""
 
 import os
 import re
@@ -33,7 +33,7 @@ def test_open_connections_are_served_after_sigterm(database: Database, tmp_path:
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
-def test_pages_and_static_files(web: ServiceProcess, services: BoardServices) -> None:
+def test_process_serves_compressed_pages_and_immutable_static_files(web: ServiceProcess, services: BoardServices) -> None:
     services.article(title="글")
     with web:
         assert web.ready().json() == {"status": "ok", "problems": {}}
@@ -49,7 +49,7 @@ def test_pages_and_static_files(web: ServiceProcess, services: BoardServices) ->
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
-def test_a_body_has_a_bound_and_slow_ones_hold_nobody_up(web: ServiceProcess) -> None:
+def test_body_size_is_limited_and_slow_bodies_block_nobody(web: ServiceProcess) -> None:
     with web:
         assert requests.post(f"{web.url}/v1/accounts", data=b"x" * (2 << 20), timeout=30).status_code == 413
         slow = [socket.create_connection(("127.0.0.1", web.port), timeout=30) for _ in range(40)]
@@ -61,7 +61,7 @@ def test_a_body_has_a_bound_and_slow_ones_hold_nobody_up(web: ServiceProcess) ->
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
-def test_a_taken_port_is_one_line(web: ServiceProcess, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_port_in_use_gives_a_clear_error(web: ServiceProcess, monkeypatch: pytest.MonkeyPatch) -> None:
     # These start threads that never end, and would use the database during later tests.
     command = "board_web.server.management.commands.web"
     beside_pages = "board_web.notifications.blocks.follow", "board_web.pages.unread.follow"
@@ -72,7 +72,9 @@ def test_a_taken_port_is_one_line(web: ServiceProcess, monkeypatch: pytest.Monke
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
-def test_behind_a_proxy_everything_is_https(database: Database, services: BoardServices, tmp_path: Path) -> None:
+def test_behind_a_proxy_http_is_redirected_and_cookies_are_secure(
+    database: Database, services: BoardServices, tmp_path: Path
+) -> None:
     with ServiceProcess(MANAGE, "web", tmp_path / "web.log", BOARD_PROXY="127.0.0.1") as web:
         plain = requests.get(f"{web.url}/login", timeout=30, allow_redirects=False)
         assert (plain.status_code, plain.headers["Location"]) == (301, f"{web.url}/login".replace("http", "https"))
@@ -81,7 +83,7 @@ def test_behind_a_proxy_everything_is_https(database: Database, services: BoardS
 
 
 @pytest.mark.parametrize("proxy", ["", "10.0.0.2"])
-def test_django_finds_nothing_to_say_about_a_deployment(proxy: str) -> None:
+def test_django_deployment_check_has_no_warnings(proxy: str) -> None:
     command = [sys.executable, str(MANAGE), "check", "--deploy", "--fail-level", "WARNING"]
     done = subprocess.run(command, env={**os.environ, "BOARD_PROXY": proxy}, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
@@ -99,21 +101,22 @@ def test_django_finds_nothing_to_say_about_a_deployment(proxy: str) -> None:
         ({"BOARD_COMPOSE_ADDRESS": "192.168.0.5", "BOARD_CONSOLE": "everybody"}, True),
     ],
 )
-def test_the_console_is_public_on_the_loopback_interface_or_when_that_is_said(variables: dict[str, str], is_public: bool) -> None:
+def test_console_is_public_only_on_loopback_or_when_configured(variables: dict[str, str], is_public: bool) -> None:
     command = [sys.executable, "-c", "from board_web import settings; print(settings.CONSOLE_IS_PUBLIC)"]
     environment = {**os.environ, "BOARD_CONSOLE": "", **variables}
     assert subprocess.run(command, env=environment, capture_output=True, text=True, check=True).stdout.strip() == str(is_public)
 
 
-def test_a_bad_proxy_is_named() -> None:
+def test_invalid_proxy_setting_is_rejected() -> None:
     command = [sys.executable, str(MANAGE), "check"]
     done = subprocess.run(command, env={**os.environ, "BOARD_PROXY": "nginx"}, capture_output=True, text=True, check=False)
     assert done.returncode == 2 and "BOARD_PROXY='nginx' is not allowed" in done.stderr
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
-def test_the_stream_of_news_holds_nobody_up(database: Database, services: BoardServices, tmp_path: Path) -> None:
-    """More open pages than requests at a time, and the process still ends at once."""
+def test_open_live_streams_block_neither_requests_nor_shutdown(
+    database: Database, services: BoardServices, tmp_path: Path
+) -> None:
     with valkey(tmp_path) as server, ServiceProcess(MANAGE, "web", tmp_path / "web.log", VALKEY_URL=server.url) as web:
         assert requests.get(f"{web.url}/live?age=soon", timeout=30).status_code == 400
         assert requests.post(f"{web.url}/live", timeout=30).status_code in (403, 404)

@@ -1,4 +1,4 @@
-"""What a client may do to the web process before its request is known."""
+"""Tests of the web server's protection against slow or oversized requests and overload, using raw sockets."""
 
 import asyncio
 import socket
@@ -29,7 +29,7 @@ def application(environ: dict[str, Any], start_response: Any) -> Answer:
 
 @pytest.fixture
 def port(monkeypatch: pytest.MonkeyPatch) -> Iterator[int]:
-    """Of a server that soon loses patience."""
+    """Yield the port of a server with short timeouts."""
     monkeypatch.setattr(protocol, "HEAD_SECONDS", 0.2)
     monkeypatch.setattr(request_threads, "BODY_SECONDS", 0.2)
     listener = socket.create_server(("127.0.0.1", 0))
@@ -49,7 +49,7 @@ def connect(port: int) -> socket.socket:
 
 
 def read(connection: socket.socket) -> bytes:
-    """What comes until the server closes the connection."""
+    """Read until the server closes the connection."""
     found = b""
     try:
         while part := connection.recv(65536):
@@ -60,7 +60,7 @@ def read(connection: socket.socket) -> bytes:
 
 
 def send_lines(connection: socket.socket, count: int) -> int:
-    """Lines of a head, until the server closes the connection; how many it took."""
+    """Send header lines until the server closes the connection, and return how many were sent."""
     for number in range(count):
         try:
             connection.sendall(b"X-Line: " + b"x" * 1000 + b"\r\n")
@@ -71,28 +71,27 @@ def send_lines(connection: socket.socket, count: int) -> int:
 
 @pytest.mark.full
 @pytest.mark.parametrize("begin", [b"", GET], ids=["silence", "half a head"])
-def test_a_client_that_says_too_little_is_left(begin: bytes, port: int) -> None:
+def test_connection_with_incomplete_headers_is_closed_after_a_timeout(begin: bytes, port: int) -> None:
     with connect(port) as client:
         client.sendall(begin)
         assert read(client) == b""
 
 
-def test_a_head_has_an_end(port: int, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_endless_headers_are_cut_off(port: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(protocol, "HEAD_SECONDS", 60.0)
     with connect(port) as client:
         client.sendall(GET)
         assert send_lines(client, 100_000) < 100_000
 
 
-def test_a_body_that_does_not_come_is_refused(port: int) -> None:
+def test_incomplete_body_gets_408(port: int) -> None:
     with connect(port) as client:
         client.sendall(POST + b"half")
         assert b" 408 " in read(client).splitlines()[0]
 
 
 @pytest.mark.full
-def test_a_connection_that_is_used_stays(port: int) -> None:
-    """Between two requests a client may say nothing for longer than within a head."""
+def test_keep_alive_connection_may_idle_longer_than_the_header_timeout(port: int) -> None:
     with connect(port) as client:
         for _ in range(2):
             client.sendall(POST + b"0123456789")

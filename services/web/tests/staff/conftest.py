@@ -1,4 +1,4 @@
-"""Visitors of the pages."""
+"""Fixtures of the staff pages' tests: visitors, and a stub of the site's reading policy."""
 
 from collections.abc import Callable, Iterator
 from typing import Any

@@ -1,4 +1,4 @@
-"""The checklist follows what staff have done, and they decide reports on their cards."""
+"""Tests of the staff's overview page: the set-up checklist, report cards, and waiting applicants."""
 
 import re
 from collections.abc import Callable
@@ -25,7 +25,7 @@ def done(staff: Visitor) -> list[str]:
     return re.findall(r"Completed: (\w+)", staff.get(PAGE).text)
 
 
-def test_each_step_is_done_by_its_own_cause(staff: Visitor, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_each_checklist_step_is_completed_by_its_own_action(staff: Visitor, monkeypatch: pytest.MonkeyPatch) -> None:
     admission.invite(by=None, makes_staff=True)
     staff.post("/mod/settings", mode="club")
     staff.post("/mod/site", content="Be kind")
@@ -43,7 +43,7 @@ def test_each_step_is_done_by_its_own_cause(staff: Visitor, monkeypatch: pytest.
     assert "Your board is ready 5 of 5 done" in staff.get(PAGE).text
 
 
-def test_a_new_board_counts_for_its_step(staff: Visitor) -> None:
+def test_creating_a_board_completes_its_checklist_step(staff: Visitor) -> None:
     assert staff.post("/mod/boards", name_en="Hikes").status == 303 and done(staff) == ["Make"]
 
 

@@ -1,4 +1,4 @@
-"""One page has all settings. Each section saves only its own fields, and a variable that is set wins."""
+"""Tests of the staff's settings page. Each section saves only its own fields, and environment variables take precedence."""
 
 import io
 import re
@@ -30,7 +30,7 @@ def chosen(html: str) -> list[str]:
     return re.findall(r'type="radio" name="(?:reading|mode)" value="(\w+)" checked', html)
 
 
-def test_the_look_and_the_rules_are_saved_apart(staff: Visitor, guest: Visitor) -> None:
+def test_appearance_and_rules_are_saved_separately(staff: Visitor, guest: Visitor) -> None:
     assert staff.post("/mod/site", PAGE, content="Be kind").location == f"{PAGE}?saved=rules#rules"
     saved = staff.post("/mod/site", PAGE, site_name="Hikers", tagline="", accent="pine")
     assert saved.location == f"{PAGE}?saved=look#look" and staff.get(saved.location).text.count("have been saved") == 1
@@ -59,7 +59,7 @@ def test_a_wide_logo_is_kept_whole_until_it_is_removed(staff: Visitor, guest: Vi
     assert guest.client.get(path).status_code == 404 and not current.load().logo
 
 
-def test_reading_and_joining_are_one_form(staff: Visitor, policy: dict[str, Any]) -> None:
+def test_reading_and_sign_up_settings_are_saved_by_one_form(staff: Visitor, policy: dict[str, Any]) -> None:
     assert staff.post("/mod/reading", PAGE, reading="members", mode="invitation", approval=["", "on"]).status == 303
     assert chosen(staff.get(PAGE).html)[:2] == ["members", "invitation"] and admission.needs_approval()
     assert staff.post("/mod/reading", reading="everybody").status == 303
@@ -68,14 +68,15 @@ def test_reading_and_joining_are_one_form(staff: Visitor, policy: dict[str, Any]
     assert staff.post("/mod/reading", PAGE, approval="").status == 303 and not admission.needs_approval()
 
 
-def test_variables_are_named_and_win(staff: Visitor, policy: dict[str, Any], settings: Any) -> None:
+def test_environment_variables_are_shown_and_override_the_form(staff: Visitor, policy: dict[str, Any], settings: Any) -> None:
     policy |= {"site": "members", "site_is_fixed": True}
     settings.SIGN_UP, settings.MODE = "invitation", "club"
     admission.take_variable()
     page = staff.get(PAGE)
     assert page.html.count('<fieldset class="field" disabled>') == 3
     assert all(
-        f"{one} sets this" in page.text for one in ("BOARD_READING=members", "BOARD_SIGN_UP=invitation", "BOARD_MODE=club")
+        f"{variable} sets this" in page.text
+        for variable in ("BOARD_READING=members", "BOARD_SIGN_UP=invitation", "BOARD_MODE=club")
     )
     refused = staff.post("/mod/reading", PAGE, reading="everybody", mode="open")
     assert refused.status == 422 and chosen(refused.html) == ["members", "invitation"]
@@ -100,7 +101,7 @@ def test_staff_choose_the_mode(staff: Visitor, guest: Visitor) -> None:
     assert staff.post(PAGE, mode="learner").status == 303 and 'href="/learn"' in guest.get("/login").html
 
 
-def test_the_page_works_while_nobody_knows_who_reads(staff: Visitor, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_page_works_while_the_article_service_is_down(staff: Visitor, monkeypatch: pytest.MonkeyPatch) -> None:
     def fail(*arguments: Any) -> None:
         raise Unavailable("the article service is down")
 
@@ -118,7 +119,7 @@ def test_a_clubs_staff_pages_have_no_technical_words(
     join: Callable[..., Visitor], services: BoardServices, language: str
 ) -> None:
     current.change(mode="club")
-    services.boards[:] = [one for one in services.boards if one["slug"] != "kafka"]
+    services.boards[:] = [stored for stored in services.boards if stored["slug"] != "kafka"]
     board.boards.reload()
     staff, post = join("olga", is_staff=True, language=language), services.article(writer_id=7)["id"]
     join("mina").post(f"/report/article/{post}", reason="spam")
@@ -127,7 +128,7 @@ def test_a_clubs_staff_pages_have_no_technical_words(
         assert page.status == 200 and not re.findall("(?i)kafka|broker|partition|offset|카프카|브로커|파티션|오프셋", page.html)
 
 
-def test_members_change_nothing(join: Callable[..., Visitor]) -> None:
+def test_members_cannot_change_settings(join: Callable[..., Visitor]) -> None:
     member, before = join("mina"), current.load()
     for path in (PAGE, "/mod/overview", "/mod/reading"):
         assert member.get(path).status == member.post(path, "/rules", mode="club", action="hide").status == 403

@@ -1,4 +1,4 @@
-"""The page that says whether the board is well."""
+"""Tests of the staff's system page, which reports the health of the board: services, backups, purges, disk and mail."""
 
 import json
 import os
@@ -34,7 +34,7 @@ GROUPS = ("popular", "read-view", "search", "notification")
 
 
 def sample(monkeypatch: pytest.MonkeyPatch, *, dead: int = 0, idle: str = "", age_ms: int = 0) -> None:
-    """Let the sampler have seen three brokers and all groups, but for a dead broker or a group without members."""
+    """Stub the cluster snapshot with three brokers and all groups, optionally with a dead broker or a group without members."""
     brokers = {number: Broker(number, "host", 1, fenced=False, answers=number != dead) for number in (1, 2, 3)}
     groups = {name: Group(name, "Stable", 1, (Member("a", "b", "c"),)) for name in GROUPS} | {idle: Group(idle, "Empty", 1)}
     snapshot = Snapshot(age_ms, Cluster(brokers=brokers, groups=groups, groups_complete=True))
@@ -50,7 +50,7 @@ def read(
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
 ) -> Callable[[], str]:
-    """The page's text, on a board that is well."""
+    """Return a function that reads the page's text. The board is healthy unless the test changes that."""
     settings.DATA_DIRECTORY, settings.VALKEY_URL, settings.NOTIFICATION_URL = str(tmp_path), server.url, f"{services.url}/bell"
     answer = services.answer
     monkeypatch.setattr(services, "answer", lambda asked: {"status": "ok"} if asked.path == "/readyz" else answer(asked))
@@ -64,45 +64,45 @@ def read(
     return lambda: " ".join(staff.get("/mod/system").text.split())
 
 
-def test_only_staff_see_it(join: Callable[..., Visitor], guest: Visitor) -> None:
+def test_only_staff_can_open_the_system_page(join: Callable[..., Visitor], guest: Visitor) -> None:
     assert (guest.get("/mod/system").status, join("mina").get("/mod/system").status) == (302, 403)
 
 
-def test_a_board_that_is_well(read: Callable[[], str]) -> None:
+def test_healthy_board_needs_no_attention(read: Callable[[], str]) -> None:
     text = read()
     assert "The board is well." in text and "30.0 GB of 40.0 GB are free." in text and "Console" in text
     assert "Needs attention" not in text and "Unknown" not in text
 
 
 @pytest.mark.parametrize(
-    ("content", "said"),
+    ("content", "expected"),
     [
         ("", "No backup is on record."),
         ('{"at": "yesterday"}', "No backup is on record."),
         ('{"at": 1700000000, "is_complete": true}', "more than two days old: 2023-11-15 07:13 KST."),
     ],
 )
-def test_a_backup_that_is_missing_or_old(read: Callable[[], str], tmp_path: Path, content: str, said: str) -> None:
+def test_missing_or_old_backup_needs_attention(read: Callable[[], str], tmp_path: Path, content: str, expected: str) -> None:
     (tmp_path / "notes" / "backup.json").write_text(content)
     text = read()
-    assert said in text and "1 thing needs your attention." in text and "board backup ~/board-" in text
+    assert expected in text and "1 thing needs your attention." in text and "board backup ~/board-" in text
 
 
-def test_a_backup_without_lost_files(read: Callable[[], str], tmp_path: Path) -> None:
+def test_incomplete_backup_is_reported(read: Callable[[], str], tmp_path: Path) -> None:
     notes.note_backup(tmp_path, is_complete=False)
     assert "lacks pictures or files" in read()
 
 
-def test_the_states_of_the_purge(read: Callable[[], str], tmp_path: Path) -> None:
+def test_each_state_of_the_purge_is_described(read: Callable[[], str], tmp_path: Path) -> None:
     record = Record(tmp_path)
     assert "is not due yet" in read()
-    for history, said in (
+    for history, expected in (
         (History(erased_until=time.time()), "is erased from the disk"),
         (History(tried_at=time.time(), failures=1, problem="a broker has refused"), "The purge failed at"),
     ):
         record.note(history)
         notes.note_purge(tmp_path)
-        assert said in read() and "broker" not in read()
+        assert expected in read() and "broker" not in read()
     record.note(History())
     record.note_start(0)
     notes.note_purge(tmp_path)
@@ -111,7 +111,7 @@ def test_the_states_of_the_purge(read: Callable[[], str], tmp_path: Path) -> Non
     assert "The purge is overdue" in read()
 
 
-def test_in_kubernetes_the_notes_are_in_valkey(
+def test_in_kubernetes_backup_and_purge_states_are_read_from_valkey(
     read: Callable[[], str], settings: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     settings.HELM_RELEASE, settings.DATA_DIRECTORY = "club", ""
@@ -126,7 +126,7 @@ def test_in_kubernetes_the_notes_are_in_valkey(
     assert text.count("Unknown") == 1 and "cannot be measured" in text
 
 
-def test_disk_mail_and_reports(read: Callable[[], str], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_low_disk_failing_mail_and_open_reports_need_attention(read: Callable[[], str], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(shutil, "disk_usage", lambda path: SimpleNamespace(free=GIB, total=40 * GIB))
     ResetMail.objects.create(
         task_id=uuid4(), created_at=timezone.now(), user_ids=[], language="en", due_at=timezone.now(), failure="535 <b>no</b>"
@@ -145,7 +145,9 @@ def test_parts_that_are_down_are_named(read: Callable[[], str], services: BoardS
     assert "Not responding: Comments, Search, Delivery of changes." in text and "waited for over a minute" in text
 
 
-def test_without_a_fresh_snapshot_the_rest_is_unknown(read: Callable[[], str], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_state_of_brokers_and_consumers_is_unknown_without_a_fresh_snapshot(
+    read: Callable[[], str], monkeypatch: pytest.MonkeyPatch
+) -> None:
     def none(request: object) -> None:
         raise Unavailable("nobody has looked")
 

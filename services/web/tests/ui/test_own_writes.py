@@ -1,4 +1,4 @@
-"""Own writes are visible at once, while the events are held up and while read-view is down; others see what the events made."""
+"""Tests of read-your-own-writes: writers see their changes at once, even while read-view lags or is down."""
 
 import re
 from collections.abc import Callable
@@ -20,7 +20,7 @@ def rows(page: Any) -> list[str]:
 
 
 def write(visitor: Any, title: str) -> str:
-    """The path of a new article."""
+    """Write an article and return its path."""
     answer = visitor.post("/b/free/new", board="free", title=title, content="내용")
     assert answer.status == 303
     return str(answer.location)
@@ -58,7 +58,9 @@ def test_a_new_post_is_on_top_of_its_list_and_marked(minji: Any, guest: Any, ser
     assert rows(shown) == ["방금 쓴 글", "먼저 있던 글"] and "반영 중" not in shown.text
 
 
-def test_after_five_seconds_a_sentence_says_why(minji: Any, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_delayed_post_gets_an_explanation_after_a_few_seconds(
+    minji: Any, services: BoardServices, monkeypatch: pytest.MonkeyPatch
+) -> None:
     services.hold()
     write(minji, "글")
     assert "조금 늦게" not in minji.get("/b/free").text
@@ -67,7 +69,9 @@ def test_after_five_seconds_a_sentence_says_why(minji: Any, services: BoardServi
 
 
 @pytest.mark.full
-def test_what_staff_took_away_is_not_on_its_way(minji: Any, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_post_that_staff_hid_or_moved_is_not_marked_as_pending(
+    minji: Any, services: BoardServices, monkeypatch: pytest.MonkeyPatch
+) -> None:
     hidden, moved = (services.now.articles[write(minji, title).removeprefix("/a/")] for title in ("숨긴 글", "옮긴 글"))
     hidden.update(hidden_reason="광고", version=2)
     moved.update(board_id="2", version=2)
@@ -96,7 +100,7 @@ def test_a_deleted_post_is_gone_at_once(minji: Any, guest: Any, services: BoardS
     assert page.status == 410 and "삭제된 글입니다" in page.text
 
 
-def test_a_like_counts_once(minji: Any, services: BoardServices) -> None:
+def test_own_like_is_counted_exactly_once(minji: Any, services: BoardServices) -> None:
     path = f"/a/{services.article(like_count=3, like_version=3)['id']}"
     services.hold()
     minji.post(f"{path}/like", form_at=path, liked="1")
@@ -107,7 +111,7 @@ def test_a_like_counts_once(minji: Any, services: BoardServices) -> None:
     assert "좋아요 9" in minji.get(path).text and "좋아요 9" in minji.get("/b/free").text
 
 
-def test_a_comment_and_its_number_come_from_the_same_place(minji: Any, services: BoardServices) -> None:
+def test_own_comment_is_shown_and_counted_at_once(minji: Any, services: BoardServices) -> None:
     path = f"/a/{services.article()['id']}"
     services.hold()
     minji.post(f"{path}/comments", form_at=path, content="내 댓글", parent_id="")
@@ -115,14 +119,14 @@ def test_a_comment_and_its_number_come_from_the_same_place(minji: Any, services:
     assert "내 댓글" in page.text and "댓글 1" in page.text
 
 
-def test_popular_is_never_faked(minji: Any, services: BoardServices) -> None:
+def test_own_like_does_not_change_the_popular_list(minji: Any, services: BoardServices) -> None:
     path = f"/a/{services.article(title='글')['id']}"
     services.hold()
     minji.post(f"{path}/like", form_at=path, liked="1")
     assert rows(minji.get("/popular")) == []
 
 
-def test_pages_without_read_view(minji: Any, services: BoardServices) -> None:
+def test_own_post_is_shown_while_read_view_is_down(minji: Any, services: BoardServices) -> None:
     """Its article and its list come from the article service meanwhile."""
     services.down = {"read-view"}
     path = write(minji, "글")
@@ -131,7 +135,7 @@ def test_pages_without_read_view(minji: Any, services: BoardServices) -> None:
     assert rows(shown) == rows(minji.get("/")) == ["글"] and "반영 중" in shown.text
 
 
-def test_the_session_forgets(minji: Any, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_own_writes_expire_from_the_session(minji: Any, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
     services.hold()
     write(minji, "글")
     monkeypatch.setattr("board_web.ui.own_writes.TTL_SECONDS", -1)

@@ -1,4 +1,4 @@
-"""Private reading in web: the rule of every route, the reader's token, shared caches and open streams."""
+"""Tests of private boards and sites in web: the reading rule of every route, shared caches, and open live streams."""
 
 import asyncio
 import json
@@ -34,9 +34,9 @@ OPEN = {
 
 
 def routes(resolver: Any = None, prefix: str = "") -> Iterator[tuple[str, Rule | None]]:
-    for one in (resolver or get_resolver()).url_patterns:
-        route = prefix + str(one.pattern)
-        yield from routes(one, route) if isinstance(one, URLResolver) else [(route, rule_of(one.callback))]
+    for pattern in (resolver or get_resolver()).url_patterns:
+        route = prefix + str(pattern.pattern)
+        yield from routes(pattern, route) if isinstance(pattern, URLResolver) else [(route, rule_of(pattern.callback))]
 
 
 def paths(*rules: Rule) -> list[str]:
@@ -57,7 +57,7 @@ def minutes(services: BoardServices, reading: Reading, monkeypatch: pytest.Monke
         return found | {"items": []}
 
     monkeypatch.setattr(services, "answer", withhold)
-    reading.set(boards={one["id"]: "everybody" for one in services.boards}, posts={article_id: 1})
+    reading.set(boards={board["id"]: "everybody" for board in services.boards}, posts={article_id: 1})
     return str(article_id)
 
 
@@ -72,7 +72,7 @@ def test_a_route_without_a_rule_is_not_served(guest: Visitor, monkeypatch: pytes
 
 
 @pytest.mark.full
-def test_every_route_keeps_to_its_rule(join: Join, guest: Visitor, reading: Reading) -> None:
+def test_every_route_enforces_its_rule(join: Join, guest: Visitor, reading: Reading) -> None:
     member, suspended = join("mina"), join("spammer")
     standing.suspend(User.objects.get(name="spammer"), by=None, reason="spam")
     reading.set(site="members")
@@ -98,7 +98,7 @@ def test_a_guest_is_led_to_log_in_and_back(join: Join, guest: Visitor, reading: 
     assert "the minutes" in guest.get(path).text
 
 
-def test_a_form_that_brings_the_password_along_is_read_as_its_member(join: Join, guest: Visitor, reading: Reading) -> None:
+def test_form_with_login_fields_is_authorized_as_that_member(join: Join, guest: Visitor, reading: Reading) -> None:
     join("mina")
     reading.set(site="members")
     fields = {"login-name": "mina", "login-password": PASSWORD, "board": "free", "title": "title", "content": "text"}
@@ -126,7 +126,7 @@ def test_caches_keep_audiences_and_revisions_apart(
     assert member.get("/console/topics").status == 403
 
 
-def test_in_doubt_only_staff_read(join: Join, guest: Visitor, reading: Reading, minutes: str) -> None:
+def test_only_staff_can_read_while_the_policy_is_unknown(join: Join, guest: Visitor, reading: Reading, minutes: str) -> None:
     reading.is_down = True
     lease.reset()
     assert guest.get("/").status == 503 and "/b/free" not in guest.get("/login").html
@@ -142,7 +142,7 @@ def test_staff_make_a_board_private_and_it_is_marked(join: Join, services: Board
     assert all("Staff only" in staff.get(path).text for path in ("/b/free", "/b/free/new", f"/a/{minutes}"))
 
 
-def test_staff_keep_the_site_for_members(
+def test_staff_restrict_the_site_to_members(
     join: Join, guest: Visitor, services: BoardServices, reading: Reading, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def policy(asked: Question) -> Any:
@@ -166,7 +166,9 @@ def test_an_open_stream_follows_moves_and_suspensions(join: Join, reading: Readi
         monkeypatch.setattr(filtering, name, 0)
     monkeypatch.setattr(filtering, "TIMEOUT_SECONDS", 60)
     cookies = join("mina").client.cookies.output(attrs=[], header="", sep=";").encode()
-    guest, member = (filtering.StreamFilter(filtering.SharedFilter(), {"headers": [(b"cookie", one)]}) for one in (b"", cookies))
+    guest, member = (
+        filtering.StreamFilter(filtering.SharedFilter(), {"headers": [(b"cookie", cookie)]}) for cookie in (b"", cookies)
+    )
 
     def sent(stream: filtering.StreamFilter) -> list[str] | None:
         message = asyncio.run(stream.apply(encode({"brokers": {}, "articles": {"7": {}, "8": {}}})))

@@ -1,4 +1,4 @@
-"""Links by the names of URL patterns: the same paths as Django's, and no error for an odd argument."""
+"""Tests of the cached URL reversing: it gives the same paths as Django's, and does not fail for an unusual argument."""
 
 import re
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""A form of another site never comes back with a token; the text of a writer whose page has expired does."""
+"""Tests of CSRF failures: a cross-site form never gets a token back, while the board's own expired form keeps its text."""
 
 import re
 from collections.abc import Callable
@@ -29,7 +29,7 @@ def has_token(page: Page) -> bool:
 
 @pytest.mark.full
 @pytest.mark.parametrize("is_logged_in", [True, False])
-def test_no_answer_to_another_site_has_a_token_or_its_text(
+def test_response_to_a_cross_site_form_has_neither_a_token_nor_its_text(
     join: Callable[..., Visitor], guest: Visitor, services: BoardServices, is_logged_in: bool
 ) -> None:
     visitor, post = join("olga", is_staff=True) if is_logged_in else guest, services.article()["id"]
@@ -44,7 +44,7 @@ def test_no_answer_to_another_site_has_a_token_or_its_text(
     assert post in services.now.articles
 
 
-def test_an_error_in_a_view_that_needs_no_token_gives_none(guest: Visitor, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_error_page_of_a_csrf_exempt_view_has_no_token(guest: Visitor, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("board_web.pages.views.preferences.safe_next", lambda request: 1 / 0)
     page = Page(guest.client.post("/preferences", TEXT, headers=FOREIGN[0]))
     assert (page.status, has_token(page)) == (500, False)
@@ -60,7 +60,7 @@ def test_an_expired_form_of_the_board_is_sent_again_with_one_click(
     assert (page.status, "a long text</textarea>" in page.html) == (403, True)
     token = re.findall(r'name="csrfmiddlewaretoken" value="(\w+)"', page.html)[-1]
     olga.client.post(f"/a/{post}/comments", {"content": "a long text", "csrfmiddlewaretoken": token}, headers=headers)
-    assert [one["content"] for one in services.now.comments[post]] == ["a long text"]
+    assert [comment["content"] for comment in services.now.comments[post]] == ["a long text"]
 
 
 def test_an_expired_form_without_a_text_is_not_offered_again(join: Callable[..., Visitor], services: BoardServices) -> None:

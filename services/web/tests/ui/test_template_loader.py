@@ -1,4 +1,4 @@
-"""Which white space of a template reaches the page."""
+"""Tests of the template loader that removes line breaks and indentation from templates."""
 
 import pytest
 from board_web.ui.template_loader import join_lines
@@ -13,7 +13,7 @@ from django.template.loader import render_to_string
         ('<a href="#"\n   rel="next"\n   {% if a %} hidden{% endif %}>', '<a href="#" rel="next"{% if a %} hidden{% endif %}>'),
     ],
 )
-def test_lines_are_joined(source: str, joined: str) -> None:
+def test_line_breaks_and_indentation_between_tags_are_removed(source: str, joined: str) -> None:
     assert join_lines(source) == joined
 
 
@@ -25,7 +25,7 @@ def test_lines_are_joined(source: str, joined: str) -> None:
         "{% blocktranslate trimmed %}\n  Reply to\n  {{ name }}\n{% endblocktranslate %}",
     ],
 )
-def test_white_space_that_matters_stays(verbatim: str) -> None:
+def test_white_space_in_verbatim_elements_is_kept(verbatim: str) -> None:
     assert join_lines(f"<div>\n  {verbatim}\n  <hr>\n  {verbatim}\n</div>") == f"<div>{verbatim}<hr>{verbatim}</div>"
 
 
