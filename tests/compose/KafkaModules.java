@@ -35,13 +35,13 @@ public class KafkaModules {
             var deprecated = new org.testcontainers.containers.KafkaContainer(confluent);
             try (var network = Network.newNetwork()) {
                 switch (name) {
-                    case "apache" -> check(name, new KafkaContainer(apache), one -> one.getBootstrapServers());
-                    case "confluent" -> check(name, new ConfluentKafkaContainer(confluent), one -> one.getBootstrapServers());
+                    case "apache" -> check(name, new KafkaContainer(apache), started -> started.getBootstrapServers());
+                    case "confluent" -> check(name, new ConfluentKafkaContainer(confluent), started -> started.getBootstrapServers());
                     case "listener" -> check(
-                        name, new KafkaContainer(apache).withNetwork(network).withListener("kafka:19092"), one -> one.getBootstrapServers());
-                    case "zookeeper" -> check(name, deprecated, one -> one.getBootstrapServers());
-                    case "kraft" -> check(name, deprecated.withKraft(), one -> one.getBootstrapServers());
-                    case "sasl" -> check(name, deprecated.withEnv(SASL_BROKER), one -> one.getBootstrapServers());
+                        name, new KafkaContainer(apache).withNetwork(network).withListener("kafka:19092"), started -> started.getBootstrapServers());
+                    case "zookeeper" -> check(name, deprecated, started -> started.getBootstrapServers());
+                    case "kraft" -> check(name, deprecated.withKraft(), started -> started.getBootstrapServers());
+                    case "sasl" -> check(name, deprecated.withEnv(SASL_BROKER), started -> started.getBootstrapServers());
                     default -> throw new IllegalArgumentException(name);
                 }
             }

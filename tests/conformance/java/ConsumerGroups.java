@@ -120,7 +120,7 @@ public class ConsumerGroups implements AutoCloseable {
             if (System.currentTimeMillis() > deadline) {
                 throw new IllegalStateException("too late: owners " + owners + ", unread " + unread);
             }
-            readers.forEach(reader -> reader.consumer.poll(Duration.ofMillis(10)).forEach(one -> unread.remove(one.value())));
+            readers.forEach(reader -> reader.consumer.poll(Duration.ofMillis(10)).forEach(record -> unread.remove(record.value())));
         }
     }
 

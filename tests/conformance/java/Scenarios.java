@@ -209,29 +209,29 @@ public class Scenarios {
         String topic = prefix + "-static";
         String group = prefix + "-static-group";
         create(topic, 2);
-        var one = consumer(group, Map.of("group.instance.id", "one"));
-        var two = consumer(group, Map.of("group.instance.id", "two"));
+        var first = consumer(group, Map.of("group.instance.id", "one"));
+        var second = consumer(group, Map.of("group.instance.id", "two"));
         Listener listener = new Listener();
-        one.subscribe(List.of(topic), listener);
-        two.subscribe(List.of(topic));
-        while (held(one).size() != 1 || held(two).size() != 1) {
+        first.subscribe(List.of(topic), listener);
+        second.subscribe(List.of(topic));
+        while (held(first).size() != 1 || held(second).size() != 1) {
             within("static members");
-            one.poll(Duration.ofMillis(50));
-            two.poll(Duration.ofMillis(50));
+            first.poll(Duration.ofMillis(50));
+            second.poll(Duration.ofMillis(50));
         }
-        Set<Integer> before = held(two);
+        Set<Integer> before = held(second);
         int assigned = listener.assigned;
-        two.close();
+        second.close();
         var again = consumer(group, Map.of("group.instance.id", "two"));
         again.subscribe(List.of(topic));
         while (held(again).isEmpty()) {
             within("static member comes back");
-            one.poll(Duration.ofMillis(50));
+            first.poll(Duration.ofMillis(50));
             again.poll(Duration.ofMillis(50));
         }
         say("came back same=%b rebalanced=%b", held(again).equals(before), listener.assigned != assigned);
         again.close();
-        one.close();
+        first.close();
     }
 
     static String nameOf(ExecutionException error) {

@@ -38,7 +38,7 @@ public class ShareConsumers {
         while (records.isEmpty() && System.currentTimeMillis() < deadline) {
             consumer.poll(Duration.ofMillis(200)).forEach(records::add);
         }
-        System.out.println(records.stream().map(one -> one.offset() + "#" + one.deliveryCount().orElseThrow()).toList());
+        System.out.println(records.stream().map(record -> record.offset() + "#" + record.deliveryCount().orElseThrow()).toList());
         return records;
     }
 

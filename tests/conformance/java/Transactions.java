@@ -73,7 +73,7 @@ public class Transactions {
         // The epoch shows that the client has chosen version 2 of the protocol.
         say("described", described.state() + " epoch " + described.producerEpoch() + " " + described.topicPartitions().size());
         var listed = admin.listTransactions(new ListTransactionsOptions().filterOnTransactionalIdPattern(name)).all().get();
-        say("listed", listed.stream().map(one -> one.state()).toList());
+        say("listed", listed.stream().map(listing -> listing.state()).toList());
         var producers = admin.describeProducers(List.of(output)).partitionResult(output).get().activeProducers();
         say("open since", producers.get(0).currentTransactionStartOffset().getAsLong());
         var stable = admin.listOffsets(Map.of(output, OffsetSpec.latest()), new ListOffsetsOptions(IsolationLevel.READ_COMMITTED));
