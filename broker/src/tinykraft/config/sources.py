@@ -41,7 +41,7 @@ OLD_NODE_ID = "broker.id"
 SECRETS = "/etc/kafka/secrets"
 STORE_FILES = {f"KAFKA_SSL_{store}_FILENAME": f"KAFKA_SSL_{store}_LOCATION" for store in ("KEYSTORE", "TRUSTSTORE")}
 PASSWORD_FILES = {f"KAFKA_SSL_{store}_CREDENTIALS": f"KAFKA_SSL_{store}_PASSWORD" for store in ("KEY", "KEYSTORE", "TRUSTSTORE")}
-# From these, Bitnami's image derives settings (`cli.bitnami`).
+# From these, Bitnami's image derives settings (`cli.commands.node.bitnami`).
 _BITNAMI_OWN = re.compile(
     r"KAFKA_(CLIENT_(USERS|PASSWORDS|LISTENER_NAME)|(INTER_BROKER|CONTROLLER)_(USER|PASSWORD)|CERTIFICATE_PASSWORD"
     r"|TLS_(TYPE|TRUSTSTORE_FILE|(\w+_)?CLIENT_AUTH))"
