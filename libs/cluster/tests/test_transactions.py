@@ -11,7 +11,7 @@ from tinykraft.testing import BrokerThread
 from tinykraft_cluster import snapshots, transactions
 from tinykraft_cluster.cache import IdentityCache
 from tinykraft_cluster.connection import Connection
-from tinykraft_cluster.picture import Report, has_all_transactions, with_offsets, with_transactions
+from tinykraft_cluster.merging import Report, has_all_transactions, with_offsets, with_transactions
 from tinykraft_cluster.queries import NO_NAMES, Overview
 from tinykraft_cluster.snapshots import TRANSACTIONS_TOPIC, Watch
 from tinykraft_cluster.transactions import UNAVAILABLE, Opened, open_transactions

@@ -26,11 +26,11 @@ from typing import Any, Self
 from tinykraft_wire.client.security import PLAINTEXT, ClientSecurity
 from tinykraft_wire.protocol.errors import KafkaError
 
-from tinykraft_cluster import picture, queries
+from tinykraft_cluster import merging, queries
 from tinykraft_cluster.cache import IdentityCache
 from tinykraft_cluster.connection import Connection
 from tinykraft_cluster.conversation import Address, Conversation, Newest, NoResponse, Query
-from tinykraft_cluster.picture import OFFSETS_TOPIC, TRANSACTIONS_TOPIC, Report
+from tinykraft_cluster.merging import OFFSETS_TOPIC, TRANSACTIONS_TOPIC, Report
 from tinykraft_cluster.queries import EARLIEST, LATEST, NO_NAMES, READ_COMMITTED, Coordinated, Names, Overview, Reassignments
 from tinykraft_cluster.record_times import Place, record_times
 from tinykraft_cluster.skips import Skips
@@ -152,14 +152,14 @@ class Watch:
         metadata = await self.overview()
         reports = await self._ask_each(metadata)
         if self._reassignments.result:
-            metadata = self._cache.of(picture.with_reassignments, metadata, self._reassignments.result)
-        partitions = self._cache.of(picture.with_offsets, metadata, *reports)
-        behind = self._cache.of(picture.next_records, partitions, *reports)
-        if picture.knows_transactions(metadata):
+            metadata = self._cache.of(merging.with_reassignments, metadata, self._reassignments.result)
+        partitions = self._cache.of(merging.with_offsets, metadata, *reports)
+        behind = self._cache.of(merging.next_records, partitions, *reports)
+        if merging.knows_transactions(metadata):
             await self._wait(self._skips.ask(behind, partitions, lambda node_id: self._to(metadata.brokers[node_id])))
         skips = self._skips.known()
         ages = await self._ages(metadata, partitions, behind, skips) if behind and self._with_seconds else NO_AGES
-        groups = self._cache.of(picture.with_groups, partitions, ages, *reports)
+        groups = self._cache.of(merging.with_groups, partitions, ages, *reports)
         self._snapshot_at = time.monotonic()
         responded = {report.node_id for report in reports}
         return Cluster(
@@ -170,11 +170,11 @@ class Watch:
             },
             self._quorum.result,
             partitions,
-            picture.with_skips(groups, partitions, skips) if skips else groups,
-            self._cache.of(picture.has_all_groups, partitions, *reports),
-            self._cache.of(picture.with_transactions, partitions, *reports),
-            self._cache.of(picture.has_all_transactions, partitions, *reports),
-            self._cache.of(picture.with_share_groups, partitions, *reports),
+            merging.with_skips(groups, partitions, skips) if skips else groups,
+            self._cache.of(merging.has_all_groups, partitions, *reports),
+            self._cache.of(merging.with_transactions, partitions, *reports),
+            self._cache.of(merging.has_all_transactions, partitions, *reports),
+            self._cache.of(merging.with_share_groups, partitions, *reports),
         )
 
     # Queries.
@@ -242,7 +242,7 @@ class Watch:
         asked = []
         if asks_all or not self._is_healthy():
             asked = self._quorum.ask(partial(self._quorum_conversation().ask, queries.quorum))
-        if self._cache.of(picture.may_be_moving, metadata):
+        if self._cache.of(merging.may_be_moving, metadata):
             asked += self._reassignments.ask(partial(self._quorum_conversation().ask, queries.reassignments))
         else:
             self._reassignments.result = None
@@ -251,9 +251,9 @@ class Watch:
             asked = []
         for node_id, broker in metadata.brokers.items():
             newest = self._reports[node_id]
-            led = self._cache.of(picture.led_by, node_id, metadata)
+            led = self._cache.of(merging.led_by, node_id, metadata)
             query = _report(
-                node_id, led, newest.result, asks_all=asks_all, with_transactions=picture.knows_transactions(metadata)
+                node_id, led, newest.result, asks_all=asks_all, with_transactions=merging.knows_transactions(metadata)
             )
             task = newest.ask(partial(self._to(broker).ask, query))
             # A broker that is known to hang is queried again, but only a first snapshot waits for it.

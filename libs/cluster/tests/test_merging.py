@@ -1,6 +1,6 @@
 """Tests how contradictory reports of two Kafka brokers are merged into one snapshot."""
 
-from tinykraft_cluster.picture import OFFSETS_TOPIC, Report, with_groups, with_offsets
+from tinykraft_cluster.merging import OFFSETS_TOPIC, Report, with_groups, with_offsets
 from tinykraft_cluster.queries import NO_NAMES, Coordinated, Overview
 from tinykraft_cluster.values import Partition
 
