@@ -1,4 +1,4 @@
-"""The checksum is CRC-32C, by its published check value, bit by bit, and in parts."""
+"""Tests the CRC-32C of Kafka record batches against its published check value and a bit-by-bit implementation."""
 
 import random
 
@@ -16,12 +16,12 @@ def bit_by_bit(data: bytes, value: int = 0) -> int:
     return value ^ 0xFFFFFFFF
 
 
-def test_the_check_value() -> None:
+def test_checksum_of_123456789_is_the_published_check_value() -> None:
     assert crc32c(b"123456789") == 0xE3069283
     assert crc32c(b"") == 0
 
 
-def test_against_the_definition_and_in_parts() -> None:
+def test_checksum_matches_a_bitwise_implementation_and_can_be_computed_in_parts() -> None:
     rng = random.Random(1)
     for size in (1, 7, 8, 63, 64, 65, 1000):
         data = rng.randbytes(size)
