@@ -6,6 +6,7 @@ The list of exceptions to the length limit is empty and must stay so.
 
 import ast
 import os
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import cache
@@ -21,6 +22,9 @@ SOURCE_DIRECTORIES = ("broker", "libs", "services", "cli", "simulation", "playgr
 
 # Functions over FUNCTION_LINES_MAX lines: none.
 LONG_FUNCTIONS: frozenset[str] = frozenset()
+
+# Variable names that say nothing about what they hold.
+VAGUE_NAME = re.compile(r"\b(one|some|those)\b")
 
 # The seam: only these parts of the broker may import time, randomness, sockets, threads, or open files.
 OUTSIDE_WORLD = frozenset(
@@ -129,6 +133,57 @@ def test_every_module_has_a_header_docstring() -> None:
         if not outline(path.read_text()).has_docstring:
             silent.append(relative(path))
     assert silent == []
+
+
+@pytest.mark.full
+def test_no_variable_is_called_one_some_or_those() -> None:
+    # The compatibility tests stay as they were released.
+    paths = [path for path in committed_files() if path.suffix == ".py" and not path.is_relative_to(ROOT / "tests/promises")]
+    assert set(broker_sources()) < set(paths)
+    found = [f"{relative(path)}:{line}: {name}" for path in paths for line, name in vague_variables(path.read_text())]
+    assert found == [], "name each of these for what it holds"
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "NAME = 1",
+        "first, *NAME = values",
+        "for NAME in values: pass",
+        "[1 for NAME in values]",
+        "(NAME := 1)",
+        "with lock as NAME: pass",
+        "def function(*, NAME): pass",
+        "lambda NAME: 1",
+        "try: pass\nexcept OSError as NAME: pass",
+        "match values:\n    case NAME: pass",
+        "match values:\n    case [*NAME]: pass",
+        "match values:\n    case {**NAME}: pass",
+    ],
+)
+def test_vague_variable_is_found_however_it_is_bound(source: str) -> None:
+    for vague in ("one", "some", "those"):
+        assert [name for _, name in vague_variables(source.replace("NAME", vague))] == [vague]
+    assert vague_variables(source.replace("NAME", "one_line") + "\nprint(cursor.one(), 'some')  # those") == []
+
+
+def vague_variables(source: str) -> list[tuple[int, str]]:
+    """Return the line and name of each variable or parameter that is bound under a vague name."""
+    if not VAGUE_NAME.search(source):
+        return []
+    found = []
+    for node in ast.walk(ast.parse(source)):
+        match node:
+            case (
+                ast.Name(id=name, ctx=ast.Store())
+                | ast.arg(arg=name)
+                | ast.ExceptHandler(name=name)
+                | ast.MatchAs(name=name)
+                | ast.MatchStar(name=name)
+                | ast.MatchMapping(rest=name)
+            ) if name and VAGUE_NAME.fullmatch(name):
+                found.append((node.lineno, name))
+    return sorted(found)
 
 
 @pytest.mark.full
