@@ -130,7 +130,7 @@ def test_replica_that_leaves_the_isr_twice_is_recorded_twice() -> None:
     assert isr_changes == [((3,), 9), ((), 9), ((3,), 9)]
 
 
-def test_hanging_broker_stays_marked_as_hanging_until_it_answers_or_is_fenced() -> None:
+def test_resumed_broker_is_shown_as_hanging_until_it_is_unfenced() -> None:
     def with_broker(**state: bool) -> Cluster:
         return replace(cluster(), brokers={**cluster().brokers, 3: Broker(3, "localhost", 9003, **state)})
 
