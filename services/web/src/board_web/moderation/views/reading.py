@@ -9,6 +9,7 @@ from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 from django.utils.translation import gettext_lazy as _
 from django.views.decorators.http import require_http_methods
+from servicekit.outbox.publishing import unit_of_work
 from servicekit.rest.problems import Unavailable
 
 from board_web.accounts import admission
@@ -76,8 +77,9 @@ def edit(request: HttpRequest, user: User) -> HttpResponse:
         except (Refused, Unavailable) as error:
             form.add_refusal(error)
         else:
-            admission.set_approval(form.cleaned_data["approval"])
-            admission.set_mode(form.cleaned_data["mode"])
+            with unit_of_work():
+                admission.set_approval(form.cleaned_data["approval"])
+                admission.set_mode(form.cleaned_data["mode"])
             current.mark_saved(Step.ACCESS)
             return see_other(reverse("staff:settings", query={"saved": "access"}, fragment="access"))
     return form_page(request, "moderation/reading.html", form)
