@@ -74,7 +74,7 @@ ATTACKS = [
     "&lt;script&gt;alert(1)&lt;/script&gt;",
 ]
 ALLOWED = re.compile(
-    r'<(/?(p|strong|em|s|code|blockquote|ul|ol|li|h[2-6]|table|thead|tbody|tr|th|td|a)|br|hr|/?pre|pre tabindex="0"'
+    r'<(/?(p|strong|em|s|code|blockquote|ul|ol|li|h[2-6]|table|thead|tbody|tr|th|td|a)|br|hr|/?pre|(pre|table) tabindex="0"'
     r'|a href="(https?://|mailto:)[^"<>]*"( title="[^"<>]*")? rel="nofollow noopener ugc"|a rel="nofollow noopener ugc")>'
 )
 

@@ -55,8 +55,8 @@ def _formatted(text: str, top_heading: int) -> str:
     budget = Budget(text)
     html = _parser.render(masks.mask(text), {"budget": budget, "top_heading": top_heading})
     clean = _cleaner.clean(html)
-    # Makes wide code blocks scrollable by keyboard.
-    clean = clean.replace("<pre>", '<pre tabindex="0">')
+    # Makes wide code blocks and tables scrollable by keyboard.
+    clean = clean.replace("<pre>", '<pre tabindex="0">').replace("<table>", '<table tabindex="0">')
     budget.check_html(len(clean))
     return clean
 
