@@ -46,4 +46,4 @@ def label(board: Board | None) -> str:
     """Render the name of a board in its colour, with a lock if it is private."""
     if not board:
         return ""
-    return format_html('<span class="board {}">{}{}</span>', people.colour_of(board["id"]), name(board), lock(board))
+    return format_html('<span class="board {}"><span>{}</span>{}</span>', people.colour_of(board["id"]), name(board), lock(board))
