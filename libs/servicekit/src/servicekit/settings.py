@@ -38,7 +38,7 @@ DATABASE_POOL_SIZE: int | None = environment.whole_number("BOARD_DB_POOL_SIZE", 
 DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
 # A migration of a large table may take longer than a request's statement; its wait for a lock stays bounded.
 MIGRATIONS_LIFT_STATEMENT_TIMEOUT = True
-# How long a purge may lock a PostgreSQL table, even if requests fail meanwhile. With 0 it gives way to them.
+# How long a purge (erasing deleted data) may lock a PostgreSQL table, even if requests fail meanwhile. With 0 it gives way.
 PURGE_LOCK_SECONDS = environment.whole_number("BOARD_PURGE_LOCK_SECONDS", 0, smallest=0, largest=86_400)
 
 USE_TZ = True
@@ -81,20 +81,21 @@ LOGGING: dict[str, Any] = {
 }
 
 KAFKA_BOOTSTRAP_SERVERS = environment.bootstrap_servers("KAFKA_BOOTSTRAP_SERVERS", "127.0.0.1:9092", file="BOARD_KAFKA_CONFIG")
-KAFKA_PREFERS_CONSUMER_PROTOCOL = True
-# The topics of the board exist before its services start, so a missing one is an outage.
+KAFKA_PREFERS_CONSUMER_PROTOCOL = True  # use the group protocol of KIP-848 where the cluster has it
+# The inbox (the consumer of events) treats a missing topic as an outage, because the setup creates all topics beforehand.
 INBOX_NEEDS_ALL_TOPICS = True
-# Only the board's setup adds partitions, so a topic with more than its history accounts for has lost that history.
+# The outbox keeps each key in its partition by a recorded history of partition counts. It refuses a topic with more partitions
+# than recorded: only the board's setup adds partitions, so that history must have been lost.
 OUTBOX_NEEDS_PARTITION_HISTORY = True
 KAFKA_FETCH_WAIT_MS = environment.whole_number("KAFKA_FETCH_WAIT_MS", 500, smallest=1, largest=30_000)
 VALKEY_URL = environment.valkey_url("VALKEY_URL", "redis://127.0.0.1:6379/0", "VALKEY_PASSWORD_FILE")
 
-# For the app `servicekit.consuming`: the dotted name of a function that returns a `DocumentProjection`, and its consumer group.
+# For a read model in Valkey: the dotted name of a function that returns its `DocumentProjection`, and its consumer group.
 PROJECTION: str | None = None
 GROUP = ""
-# For a group that writes rows instead: the dotted name of its `servicekit.consuming.rebuild.Rebuild`, for `manage.py rebuild`.
+# For a read model in database rows: the dotted name of its `servicekit.consuming.rebuild.Rebuild`, for `manage.py rebuild`.
 REBUILD: str | None = None
 # Periodic jobs: name of a Celery task -> seconds between two runs.
 JOBS: dict[str, int] = {}
-# The name of its Celery queue, if not SERVICE-jobs.
+# The name of the service's Celery queue, if not SERVICE-jobs.
 QUEUE = ""

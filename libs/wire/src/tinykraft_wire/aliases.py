@@ -27,7 +27,7 @@ def install(table: Mapping[str, str]) -> None:
     """Make the former paths in this table importable. A module is imported only when somebody asks for it."""
     modules = {old: new for old, new in table.items() if ":" not in old}
     _FINDER.modules |= modules
-    # `from old_package import old_module` asks for the module under the package's current name.
+    # If a package moved too, `from old_package import old_module` looks for "new_package.old_module". Add that alias as well.
     for old, new in modules.items():
         package, _, name = old.rpartition(".")
         if package and (under_current_name := f"{_FINDER.current_name(package)}.{name}") != new:
@@ -143,7 +143,7 @@ class _ModuleWithFormerNames(ModuleType):
 
 def _add_former_names(module: ModuleType) -> None:
     rows = _FINDER.names[module.__name__]
-    module.__class__ = _ModuleWithFormerNames
+    module.__class__ = _ModuleWithFormerNames  # this serves the "module:name" rows, and the loop the other kinds
     for old, new in rows.items():
         path, _, parameter = old.removesuffix(")").partition("(")
         name, _, attribute = path.partition(".")

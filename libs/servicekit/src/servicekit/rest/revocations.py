@@ -25,8 +25,7 @@ INTERVAL_SECONDS = 3.0
 # Changes are published on a channel with the key's name. After this long without a message the list is read anyway.
 REFRESH_SECONDS = 6.0
 TIMEOUT_SECONDS = 1.0
-# The longest lifetime of a token.
-REMEMBERED_SECONDS = 7 * 86_400
+REMEMBERED_SECONDS = 7 * 86_400  # the longest lifetime of a token, and so how long a dropped revocation matters
 # At maxmemory Valkey refuses a plain SET, and revoked tokens would stay valid. A script with the flag allow-oom may still write.
 # The list takes about 25 bytes for each account that had a revocation within the last week.
 _ANNOUNCE = """#!lua flags=allow-oom
@@ -54,17 +53,18 @@ class Revocations:
 
     def __init__(self) -> None:
         self._generations: dict[int, int] = {}
-        # What a later list has lowered or left out: user id -> the former generation, and the Unix time of that change.
+        # Revocations that a later list has lowered or omitted: user id -> (former lowest generation, Unix time of the change).
         self._dropped: dict[int, tuple[int, float]] = {}
         self._is_failing = False
-        # Whether the last attempt found no list, so that this process may not know of a revocation.
+        # Whether the last attempt found no list, in which case this process may have missed a revocation.
         self.is_in_doubt = False
 
     def is_revoked(self, user_id: int, generation: int, issued_at: float = 0.0) -> bool:
-        """Check a token that was issued at this Unix time. After a database restore, new tokens may have a lower generation."""
+        """Return whether a token with this generation, issued at this Unix time, is revoked."""
         if generation < self._generations.get(user_id, 0):
             return True
         lowest, dropped_at = self._dropped.get(user_id, (0, 0.0))
+        # Tokens issued after the drop are valid: a restored database may really have a lower generation.
         return generation < lowest and issued_at <= dropped_at
 
     def refresh(self) -> None:
@@ -99,7 +99,7 @@ class Revocations:
             with suppress(RedisError), _client(valkey_url()).pubsub() as changes:  # type: ignore[no-untyped-call]
                 changes.subscribe(KEY)
                 while True:
-                    # The first message confirms the subscription: what changed before it is read then.
+                    # The subscription's confirmation also counts as a message, so changes from before it are read too.
                     if changes.get_message(timeout=INTERVAL_SECONDS if self._is_failing else REFRESH_SECONDS) is None:
                         check_subscription(changes)
                     self.refresh()
@@ -107,4 +107,4 @@ class Revocations:
             self.refresh()
 
 
-known = Revocations()
+known = Revocations()  # the one instance that the whole process shares

@@ -25,11 +25,11 @@ WEB_CONNECTIONS_MAX = 500
 WEB_BACKLOG = 512
 # How often an idle server wakes up to close connections that have timed out.
 WEB_IDLE_SECONDS = 10
-# Waitress's limit on a body, as a multiple of Django's. Below it Django rejects the request, with an error in our format.
+# Waitress's body size limit is this multiple of Django's, so that Django rejects most oversized bodies, in our error format.
 WEB_BODY_BOUNDS = 16
-# A request that has waited this long for a thread gets 503, so that an overloaded server works for clients that still wait.
+# A request that has waited this long for a thread gets 503, so that an overloaded server serves clients that have not given up.
 QUEUE_SECONDS = 5.0
-# Load is balanced by connection, so a new replica gets requests only when clients reconnect.
+# Older connections are closed: load is balanced by connection, so a new replica gets requests only when clients reconnect.
 KEEP_ALIVE_SECONDS = 60.0
 DRAIN_POLL_SECONDS = 0.05
 
@@ -66,7 +66,7 @@ class _Channel(HTTPChannel):  # type: ignore[misc] # waitress has no type annota
 
 def serve_web(host: str, port: int) -> None:
     """Serve the Django application until SIGTERM or SIGINT; requests that have begun are finished."""
-    application = headers.bounded(get_wsgi_application())
+    application = headers.bounded(get_wsgi_application())  # rejects overlong headers with 431
     sockets: dict[int, Any] = {}
     with bound(host, port):
         create_server(
@@ -89,7 +89,7 @@ def serve_web(host: str, port: int) -> None:
     def end(number: int, frame: FrameType | None) -> None:
         nonlocal is_stopping
         is_stopping = True
-        listeners[0].pull_trigger()
+        listeners[0].pull_trigger()  # wakes the loop below
 
     signal.signal(signal.SIGTERM, end)
     signal.signal(signal.SIGINT, end)
@@ -102,7 +102,7 @@ def serve_web(host: str, port: int) -> None:
 def _drain(listeners: list[Any], sockets: dict[int, Any]) -> None:
     """Stop listening, serve the open connections for DRAIN_SECONDS at most, and finish the requests that have begun."""
     for listener in listeners:
-        # Closing would reset the connections that the kernel has accepted already.
+        # First accept the connections in the kernel's backlog, which closing the listener would reset.
         for _ in range(WEB_CONNECTIONS_MAX - len(sockets)):
             listener.handle_accept()
         # The listener's own `close` also closes the pipe by which the threads wake this loop.

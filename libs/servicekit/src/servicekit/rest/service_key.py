@@ -1,7 +1,7 @@
 """A shared secret with which a service reads from another one on its own behalf, without a user's token.
 
-The key is in Valkey, and the first process that needs it creates it. Whoever can read it there can read the projections too, so
-it needs no distribution of its own. Deleting it rotates it. What the key allows is up to the service that receives it.
+The first process that needs the key creates it in Valkey. That is safe, because whoever can read Valkey can already read the
+services' read models there. Deleting it rotates it. What the key allows is up to the service that receives it.
 """
 
 import secrets
@@ -16,7 +16,7 @@ from servicekit.runtime.valkey import client_for
 
 HEADER, META_NAME = "X-Service-Key", "HTTP_X_SERVICE_KEY"
 KEY = "servicekit:service-key"
-# As the `authorization` of `Neighbours.get`, this sends the key. A space and a user's header may follow, to send both.
+# Passed as `authorization` to the HTTP client for other services (`Neighbours`), this word stands for the key.
 AS_SERVICE = "service"
 TIMEOUT_SECONDS = 0.5
 # How long the key is cached, and how long the circuit breaker stays open after an error of Valkey.
@@ -28,7 +28,7 @@ return redis.call('SET', KEYS[1], ARGV[1], 'NX', 'GET') or ARGV[1]
 
 
 class _Stored:
-    """The key in one Valkey. During an outage the last one stays in force. Before the first read it is one that nobody knows."""
+    """A copy of the key in Valkey. It stays valid during an outage. Until the first read it is random, and matches nothing."""
 
     def __init__(self, url: str | None) -> None:
         self._client = client_for(url, TIMEOUT_SECONDS, decode_responses=True) if url else None
@@ -50,7 +50,7 @@ class _Stored:
         return is_cached or secrets.compare_digest(sent, self.read().encode())
 
 
-_stored = cache(_Stored)
+_stored = cache(_Stored)  # one instance for each Valkey URL
 
 
 def headers() -> dict[str, str]:
@@ -59,7 +59,7 @@ def headers() -> dict[str, str]:
 
 
 def headers_for(authorization: str) -> dict[str, str]:
-    """Return the headers for an `authorization` of `Neighbours.get`."""
+    """Return the headers for "service" (the key), "service <a user's Authorization value>" (both), or a user's value alone."""
     first_word, _, of_user = authorization.partition(" ")
     if first_word != AS_SERVICE:
         return {"Authorization": authorization}

@@ -1,4 +1,4 @@
-"""Reads BOARD_MODE: whether the message board runs for a club (Kafka is hidden) or for a learner (Kafka is on display)."""
+"""Reads BOARD_MODE: whether the site serves a real community ("club", Kafka is hidden) or teaches Kafka ("learner")."""
 
 import os
 
@@ -14,9 +14,9 @@ def read() -> str:
 
 
 def of_new_board() -> str:
-    """Return the initial mode of a new board, or an empty string if it is undecided.
+    """Return the initial mode of a new installation (a board), or an empty string if it is undecided.
 
-    A board with a public URL is a club's, unless BOARD_CONSOLE shows the Kafka console to everybody.
+    Without BOARD_MODE, a board with a public URL is in club mode, unless BOARD_CONSOLE shows the Kafka console to everybody.
     """
     shows_console = os.environ.get("BOARD_CONSOLE", "").strip().lower() == "everybody"
     return read() or (CLUB if public_url.read() and not shows_console else "")

@@ -11,6 +11,7 @@ from pathlib import Path
 
 CRASH_AT, CRASH_MARK = "BOARD_CRASH_AT", "BOARD_CRASH_MARK"
 
+# Each point's name, and the state that a crash there leaves. The relay is the thread that sends outbox rows to Kafka.
 POINTS = {
     "outbox.before-send": "the relay has read unsent rows and sent none",
     "outbox.after-send-before-mark": "the broker has the events, the rows say unsent",

@@ -14,7 +14,7 @@ CONNECTION_AGE_SECONDS = 60
 # No request waits forever: not for a connection, a forgotten lock, a statement, or a dead server.
 POSTGRES_CONNECT_TIMEOUT_SECONDS = 5
 POSTGRES_TIMEOUTS = {"lock_timeout": "10s", "statement_timeout": "20s", "idle_in_transaction_session_timeout": "30s"}
-POSTGRES_SILENCE_SECONDS = 20
+POSTGRES_SILENCE_SECONDS = 20  # TCP keepalives end a connection whose server has been silent this long
 SSL_MODES = ("disable", "allow", "prefer", "require", "verify-ca", "verify-full")
 PORT_MAX = 65_535
 HTTP = {"http", "https"}
@@ -70,7 +70,7 @@ def url(name: str, schemes: tuple[str, ...], default: str | None = None) -> str:
     if "@" in value and not value.startswith("sqlite:"):
         if set(schemes) & HTTP:
             refuse(name, value, f"{allowed}, without user and password")
-        # Such a password ends the address too early, and what follows would be taken for a port or a path.
+        # An unescaped / ? or # in a password ends the address too early, and the rest would be taken for a port or a path.
         if not complete or "@" in parts.path + parts.query + parts.fragment:
             refuse(name, value, f"{allowed}; in a password, / ? # [ ] and @ are written %2F %3F %23 %5B %5D and %40")
     if not complete:
@@ -103,7 +103,7 @@ def zone(name: str, default: str) -> str:
 
 
 def bootstrap_servers(name: str, default: str, *, file: str = "") -> str:
-    """Return comma-separated host:port pairs. The variable named `file` may name Kafka client properties with a default."""
+    """Return comma-separated host:port pairs. `file` is a variable with the path of Kafka client properties, a fallback."""
     if not os.environ.get(name) and (path := os.environ.get(file, "").strip()):
         from tinykraft_wire.client.client_file import ClientFile, ClientFileError  # noqa: PLC0415 - it imports Kafka's protocol
 

@@ -29,6 +29,7 @@ def livez(request: HttpRequest) -> JsonResponse:
 
 
 def readyz(request: HttpRequest) -> JsonResponse:
+    # A service is ready if its primary store responds: its database, or Valkey if it has no database.
     problems = check_database() | ({} if has_database() else check_valkey())
     return JsonResponse(_report(problems), status=503 if problems else 200)
 
@@ -73,7 +74,7 @@ class HealthServer:
         self._server = ThreadingHTTPServer((host, port), handler)
         self._server.daemon_threads = True
         self._server.timeout = 0  # `handle_request` must not wait for a client that has already left
-        self._stopping, self._stopped = socket.socketpair()
+        self._stopping, self._stopped = socket.socketpair()  # closing the first makes the second readable, and ends `_serve`
         self._thread = threading.Thread(target=self._serve, name="health", daemon=True)
 
     @property

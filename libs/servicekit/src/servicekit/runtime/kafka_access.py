@@ -1,7 +1,7 @@
 """A worker component that reports a rejected Kafka login and missing ACLs in the log and in /readyz.
 
-It runs if BOARD_KAFKA_CONFIG is set. librdkafka retries both errors silently, and the outbox relay has no client before its first
-event. An outage after the first successful login is not reported here, since the clients wait until it ends.
+It runs if BOARD_KAFKA_CONFIG names a client properties file. Without it both errors would stay unnoticed: librdkafka retries them
+silently, and the outbox relay connects only for its first event. Outages after the first login are ignored: clients outwait them.
 """
 
 import logging
@@ -62,7 +62,7 @@ class KafkaAccess:
         try:
             missing = missing_rights(self._servers, self._file.security, self._needed)
         except ClientFileError:
-            return None  # a mechanism that only librdkafka has
+            return None  # the check cannot log in, because only librdkafka has the file's SASL mechanism
         except LoginFailed as error:
             return f"{error}; check {self._file.path}, and restart this process after a change"
         except ConnectionFailed as error:

@@ -1,6 +1,6 @@
 """Reads the file of Kafka client properties that BOARD_KAFKA_CONFIG names, once, when a project's first client needs it.
 
-Its settings override ours and KAFKA_OPTIONS in every client; those that would break a guarantee are refused.
+Its values override our defaults and the setting KAFKA_OPTIONS in every client. Values that could lose records are refused.
 """
 
 import os

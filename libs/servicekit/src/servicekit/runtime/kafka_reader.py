@@ -34,7 +34,7 @@ def reader(bootstrap_servers: str, name: str, *, tells_end: bool = False, is_qui
         **kafka_config.for_consumer(),
         **({"log_level": 0} if is_quiet else {}),
     }
-    return Consumer(with_failover(config))
+    return Consumer(with_failover(config))  # adds short timeouts, so that a hanging broker is given up quickly
 
 
 def is_end(message: Message) -> bool:

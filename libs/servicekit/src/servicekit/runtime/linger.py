@@ -25,5 +25,6 @@ class Linger:
             return 0.0
         now, before_last = self._now(), self._ends[0]
         self._ends = (self._ends[1], now)
+        # Pause if this round had several events or three rounds came in quick succession, but not after a full batch (backlog).
         is_busy = count > 2 or now - before_last < 2 * ROUND_SECONDS
         return ROUND_SECONDS if is_busy and count < self._batch else 0.0

@@ -141,7 +141,8 @@ class Worker:
 
 
 def make_worker() -> Worker:
-    """Create the worker from the apps' `worker_components`. Raises ImproperlyConfigured if there is none, or a bad setting."""
+    """Create the worker. Raises ImproperlyConfigured if it would have no component, or if a setting is invalid."""
+    # An AppConfig's `worker_components` are the dotted names of factories, each of which returns a component or None.
     paths = [path for app in apps.get_app_configs() for path in getattr(app, "worker_components", ())]
     components = [component for path in paths if (component := import_string(path)()) is not None]
     if not components:

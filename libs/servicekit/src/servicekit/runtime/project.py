@@ -1,6 +1,7 @@
 """Reads and validates the Django settings of the outbox, the inbox and the worker, and supplies their defaults.
 
-The board's services get them from `servicekit.settings`. Any other Django project only has to set KAFKA_BOOTSTRAP_SERVERS.
+The outbox's relay sends stored events to Kafka, the inbox consumes events, and the worker process runs both. The message board's
+services get these settings from `servicekit.settings`. Any other Django project only has to set KAFKA_BOOTSTRAP_SERVERS.
 """
 
 import os
@@ -11,8 +12,7 @@ from django.core.exceptions import ImproperlyConfigured
 
 from servicekit.runtime.kafka_config import client_file
 
-# The bound of every setting that is a time: one day.
-SECONDS_MAX = 86_400
+SECONDS_MAX = 86_400  # the upper limit of every duration setting: one day
 
 
 def service_name() -> str:
@@ -99,5 +99,5 @@ def outbox_creates_topics() -> bool:
 
 
 def valkey_url() -> str | None:
-    """VALKEY_URL. Without it the relay polls the outbox every half second."""
+    """VALKEY_URL: the Valkey through which writers wake the relay. Without it the relay polls the outbox every half second."""
     return getattr(settings, "VALKEY_URL", None)

@@ -22,6 +22,7 @@ from redis.sentinel import MasterNotFoundError, Sentinel, SentinelConnectionPool
 SENTINEL_SCHEMES = ("redis+sentinel://", "rediss+sentinel://")
 SENTINEL_PORT = 26379
 SENTINEL_TIMEOUT_SECONDS = 0.5
+# The groups are the scheme, the login, the Sentinels' addresses, the primary's name, the database number and the query.
 _SENTINEL_URL = re.compile(r"(rediss?)\+sentinel://([^/?#]*@)?([^/?#@]+)/([^/?#@]+)(/[0-9]*)?(\?[^#]*)?")
 
 

@@ -23,7 +23,7 @@ _NEEDED = (
     *(f"{command} {_KEY} 1 1" for command in ("HSET", "ZADD")),
     *(f"RENAME {_KEY} {_KEY}", f"XADD {_KEY} * 1 1"),
 )
-# The check raises an error for a command that was renamed or disabled.
+# Returns the commands in ARGV that the user may not run, without running them. `pcall` catches a renamed or disabled command.
 _REFUSED = """#!lua flags=no-writes
 local refused = {}
 for _, line in ipairs(ARGV) do
@@ -69,6 +69,7 @@ def examine(client: Redis) -> tuple[list[str], list[str]]:
     if info.get("role", "master") != "master":
         faults.append("VALKEY_URL names a replica; name the primary, or its Sentinels with redis+sentinel://")
     try:
+        # Only a purge (the erasing of deleted data from all files) needs the two BG commands, so they cause just a warning.
         refused: Any = client.eval(_REFUSED, 0, *_NEEDED, "BGSAVE", "BGREWRITEAOF")
     except ResponseError as error:
         return [*faults, f"Valkey refuses Lua scripts; allow EVAL ({error})"], []

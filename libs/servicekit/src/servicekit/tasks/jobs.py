@@ -1,4 +1,4 @@
-"""Configures and runs Celery for a service's tasks, with the share groups of the Kafka cluster as its broker (ADR 0068).
+"""Configures and runs Celery for a service's tasks, with Kafka's share groups (queues, KIP-932) as its broker (ADR 0068).
 
 A service defines its tasks in `tasks.py`, and the schedule of the periodic ones (jobs) in the setting JOBS. A task is
 acknowledged after it has run, so it must be idempotent. If the cluster has no share groups, a service with periodic jobs uses a
@@ -47,16 +47,16 @@ NO_SHARE_GROUPS = (
     "in docs/security.md; then restart the board"
 )
 IN_MEMORY = "memory://"
-# A worker that exchanges no messages with other workers.
+# Celery's options for a worker that exchanges no messages with other workers.
 ALONE = {"without_gossip": True, "without_mingle": True, "without_heartbeat": True}
 # Without share groups: how long the worker waits for a message at a time, and for a broker's response when it connects.
 WAIT_SECONDS = 2.0
 SESSION_TIMEOUT_MS = 6000
-# And how long the client keeps a job while there is no broker for it.
+# Without share groups: how long the producer keeps a job while no broker takes it.
 DELIVERY_TIMEOUT_MS = 60_000
 VALKEY_TIMEOUT_SECONDS = 2.0
-# Takes or renews a lease. The flag lets it work while Valkey is full, when the jobs that prune are needed most.
-# A lease with more time left than it is given was taken before the clock was set back.
+# Takes or renews the lease that lets one replica schedule a job. allow-oom is for a full Valkey, which needs its pruning jobs.
+# Another holder's lease is taken over if its TTL exceeds the full duration, which means that the clock was set back.
 _HOLD_LEASE = """#!lua flags=allow-oom
 local holder = redis.call('GET', KEYS[1])
 if holder and holder ~= ARGV[1] and redis.call('TTL', KEYS[1]) <= tonumber(ARGV[2]) then return 0 end
@@ -79,7 +79,7 @@ def make_app() -> Celery:
         task_default_queue=queue(),
         task_acks_late=True,
         task_reject_on_worker_lost=True,
-        # Results are rows. Remote control would cost every idle worker another connection.
+        # Tasks store their results in the database. Remote control would cost every idle worker another connection.
         task_ignore_result=True,
         worker_enable_remote_control=False,
         worker_prefetch_multiplier=1,
@@ -134,7 +134,7 @@ def _classic_settings() -> dict[str, Any]:
             "kafka_admin_config": kafka_config.for_producer(),
             "kafka_consumer_config": with_failover(consumer),
         },
-        # Nothing counts deliveries: a task that kills its worker would do so for ever.
+        # This transport does not count deliveries, so with late acks a task that kills its worker would return forever.
         "task_acks_late": False,
     }
 
@@ -158,7 +158,7 @@ def send(
     keywords: Mapping[str, object] | None = None,
     options: Mapping[str, object] | None = None,
 ) -> None:
-    """Send a task once, for the outbox relay. Services call `outbox.enqueue` instead. Raises one of NOT_SENT if it fails."""
+    """Send a task that a service has stored with `outbox.enqueue`, without retries. Raises one of NOT_SENT if it fails."""
     _configured_app().send_task(task, arguments, keywords, task_id=task_id, retry=False, **options or {})
 
 
@@ -202,7 +202,7 @@ def _end_now(**_: Any) -> None:
 
 
 class _Scheduler(Scheduler):  # type: ignore[misc]
-    """Sleeps until the next job is due. In a thread Celery would wake it every second to see whether it must stop."""
+    """Sends the jobs whose lease it holds, and sleeps until the next is due. Celery's default would wake every second."""
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
         super().__init__(*arguments, **options | {"max_interval": None})

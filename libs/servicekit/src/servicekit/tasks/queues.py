@@ -19,7 +19,7 @@ from servicekit.runtime.project import bootstrap_servers, fetch_wait_ms, kafka_o
 
 # The first part of the names of the transport's topics and share groups.
 NAMESPACE = "board"
-ASK_SECONDS = 3.0
+ASK_SECONDS = 3.0  # the timeout for asking the brokers whether they offer share groups
 # Long enough to outlast a broker that hangs. The transport's own retries store a task once; a second send may store it twice.
 SEND_SECONDS = 20
 
@@ -30,12 +30,12 @@ def queue() -> str:
 
 
 def group() -> str:
-    return topics()[0]
+    return topics()[0]  # the queue's share group is named like its first topic
 
 
 def topics() -> list[str]:
     """Return the queue's topics, for waiting, delayed and dead tasks."""
-    return [topic.name for topic in QueueTopics.of(Options((), NAMESPACE), queue()).always]
+    return [topic.name for topic in QueueTopics.of(Options((), NAMESPACE), queue()).always]  # the names need no broker addresses
 
 
 def url() -> str:
@@ -51,7 +51,7 @@ def options() -> dict[str, Any]:
 
 
 def has_share_groups() -> bool | None:
-    """Whether the cluster offers share groups, and lets this client use its queue; None when no broker responds.
+    """Whether the cluster offers share groups (Kafka's queues), and lets this client use its queue; None when no broker responds.
 
     Raises ImproperlyConfigured if the settings for Kafka are invalid.
     """
@@ -59,9 +59,9 @@ def has_share_groups() -> bool | None:
     try:
         security = file.security if file else PLAINTEXT
     except ClientFileError:
-        return False  # a mechanism that only librdkafka has
+        return False  # the transport is not built on librdkafka, and lacks this SASL mechanism
     if file is None and "security.protocol" in kafka_options():
-        return False  # only librdkafka reads these
+        return False  # the transport cannot log in, because only librdkafka reads KAFKA_OPTIONS
     is_offered = offers_share_groups(bootstrap_servers(), security, ASK_SECONDS)
     if not is_offered or file is None:
         return is_offered

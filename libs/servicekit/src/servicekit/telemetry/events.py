@@ -1,6 +1,6 @@
-"""The spans and counters of events, in the relay and in consumers.
+"""OpenTelemetry spans and Prometheus counters for events, as the outbox relay sends them to Kafka and consumers apply them.
 
-An event gets spans only if it was published inside a trace, so a republish or an import does not flood the collector.
+An event gets spans only if it was published inside a trace, so that mass imports and republishing do not flood the collector.
 """
 
 from collections.abc import Iterator, Sequence
@@ -29,6 +29,7 @@ class SendSpan:
     def __init__(self, topic: str, value: bytes) -> None:
         self.headers: list[tuple[str, str]] = []
         self._span: Span | None = None
+        # A traced event has a `traceparent` field in its JSON. Searching the bytes first saves parsing all other events.
         if tracing.tracer is None or tracing.HEADER.encode() not in value:
             return
         with suppress(BadEvent):

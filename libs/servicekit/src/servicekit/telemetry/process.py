@@ -1,7 +1,7 @@
 """Starts metrics and tracing in a server, worker or jobs process, as its environment asks.
 
-The commands call this, and not `AppConfig.ready`: a fork server loads the apps, and threads do not survive a fork. If either
-cannot start, the process logs an error and does its work without it.
+The management commands start them, not `AppConfig.ready`, because the apps may be loaded before a fork, which threads do not
+survive. If metrics or tracing cannot start, the process logs an error and does its work without them.
 """
 
 import logging
@@ -26,7 +26,7 @@ _ADDRESS = re.compile(r"(?:\[(?P<ipv6>[0-9A-Fa-f:.]+)\]|(?P<host>[A-Za-z0-9.-]*)
 
 @contextmanager
 def observed(process: str, **sources: Source) -> Iterator[None]:
-    """Run the main loop of a process of this kind. Its metrics come from `sources`, and from the apps' `metric_sources`."""
+    """Wrap the main loop of a "server", "worker" or "jobs" process. Scrapes call `sources` and the apps' `metric_sources`."""
     _start_metrics(process, sources)
     _start_tracing(process)
     try:

@@ -17,7 +17,7 @@ def observe_tasks() -> None:
 def _begin(task: Any, **_: Any) -> None:
     parent = (task.request.headers or {}).get(tracing.HEADER)
     block = tracing.span(f"run {task.name}", "CONSUMER", {"celery.task_name": task.name}, str(parent) if parent else None)
-    # Celery sends both signals in the task's thread, and has a request object for each run.
+    # The span's context manager stays open until `_end`. Both run in the task's thread, and share the run's request object.
     task.request.telemetry = (time.monotonic(), block, block.__enter__())
 
 

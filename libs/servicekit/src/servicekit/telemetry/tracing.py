@@ -1,7 +1,7 @@
 """Creates spans, and passes their context on as a W3C `traceparent`. While tracing is off, nothing here has an effect.
 
-No purge reaches a tracing backend. So spans have only names from the source code, ids and numbers: never a URL's path or query,
-a header, a payload, or the message of an exception.
+What users delete cannot be erased from a tracing backend. So spans have only names from the source code, ids and numbers: never a
+URL's path or query, a header, a payload, or the message of an exception.
 """
 
 from collections.abc import Iterator

@@ -52,17 +52,18 @@ class Header:
 
 
 def dump() -> Iterator[bytes]:
-    """Yield the lines. Call it in a snapshot (`servicekit.upkeep.snapshots`). Raises BadDump for an empty or lost database."""
+    """Yield the lines. Call it after `snapshots.begin`. Raises BadDump for an empty database, or one that has lost its rows."""
     migrations = sorted(MigrationRecorder(connection).applied_migrations())
     if not migrations:
         raise BadDump("the database is empty: it was never migrated")
     tables = {name: _rows_to_dump(model) for name, model in _tables(migrations).items()}
-    # Otherwise a nightly backup would eventually replace every backup that still has the lost rows.
+    # `log_standing` records this fault if Kafka has events older than the database, which must then have been recreated. Nightly
+    # backups of such a database would eventually replace every backup that still has the lost rows.
     if "log_standing" in tables and tables["log_standing"].filter(fault=Fault.LOST_DATABASE.value).exists():
         raise BadDump("it was lost, so a backup would be incomplete; restore an earlier backup, or republish with --accept-loss")
     yield _line({"migrations": migrations, "rows": sum(rows.count() for rows in tables.values())})
     if not tables:
-        # A load begins with the second line.
+        # Loading starts only when a second line arrives, so write a placeholder.
         yield _line({"table": None, "columns": []})
     for name, rows in tables.items():
         fields = _fields(rows.model)
@@ -73,9 +74,9 @@ def dump() -> Iterator[bytes]:
 def _rows_to_dump(model: type[Model]) -> QuerySet[Any]:
     rows = model._base_manager.order_by("pk")
     match model._meta.db_table:
-        case "outbox_event":  # a sent event may have a text that was deleted since
+        case "outbox_event":  # an event that Kafka already has is not needed, and may hold a text that was deleted since
             return rows.filter(sent_at__isnull=True)
-        case "relay_lease":  # the new relay would wait for one that never ran there
+        case "relay_lease":  # after a restore, the outbox's sender would wait for the lease of a process that never ran there
             return rows.none()
     return rows
 

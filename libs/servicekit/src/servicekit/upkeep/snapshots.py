@@ -11,19 +11,19 @@ from django.db import DEFAULT_DB_ALIAS, connection, connections
 
 from servicekit.db.sqlite_lock import write_lock
 
-# For a lock of PostgreSQL, behind which writers queue. Shorter than its deadlock_timeout, so that no writer is ever aborted.
+# The wait for the outbox table's lock, while writers queue. It is below PostgreSQL's deadlock_timeout, so no writer is aborted.
 LOCK_WAIT_MS = 500
 OUTBOX = "outbox_event"
 
 
 @contextmanager
 def writers_held() -> Iterator[None]:
-    """In this block nothing is committed that another service could depend on. Raises OperationalError if writers stay busy."""
+    """Hold back the commits that other services could depend on. Raises OperationalError if writers stay busy."""
     with write_lock(), closing(connections.create_connection(DEFAULT_DB_ALIAS)) as gate, gate.cursor() as cursor:
         if gate.vendor == "sqlite":
             cursor.execute("BEGIN IMMEDIATE")
         elif OUTBOX in gate.introspection.table_names(cursor):
-            # Every such change writes an event. Locks on all tables would deadlock with writers, which take them in any order.
+            # Each such commit inserts an event into the outbox table. Locking all tables could deadlock with the writers.
             cursor.execute(f"BEGIN; SET LOCAL lock_timeout = {LOCK_WAIT_MS}; LOCK TABLE {OUTBOX} IN SHARE MODE")
         yield
 
@@ -34,9 +34,9 @@ def begin() -> None:
     with connection.cursor() as cursor:
         if connection.vendor == "sqlite":
             cursor.execute("BEGIN")
-            cursor.execute("SELECT count(*) FROM sqlite_master")
+            cursor.execute("SELECT count(*) FROM sqlite_master")  # a snapshot begins only with the first read
         else:
-            # The reader waits while the other databases are read, and for whoever takes its output.
+            # No timeouts: this transaction idles while other databases are read, and while its output is consumed.
             cursor.execute("SET statement_timeout = 0; SET idle_in_transaction_session_timeout = 0")
             cursor.execute("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
             cursor.execute("SELECT 1")

@@ -1,7 +1,7 @@
 """Finds the batches in a Fetch response that belong to aborted transactions.
 
 A broker sends them even to a `read_committed` consumer, and only lists the offset at which each aborted transaction begins. The
-transaction lasts until its producer's next abort marker. Source: ``CompletedFetch``.
+transaction lasts until its producer's next abort marker. Kafka's Java client does this in ``CompletedFetch``.
 """
 
 from collections.abc import Iterable
@@ -19,7 +19,7 @@ class AbortedBatches:
         self._starts = sorted(
             ((aborted.first_offset, aborted.producer_id) for aborted in aborted_transactions or ()), reverse=True
         )
-        self._producers: set[int] = set()
+        self._producers: set[int] = set()  # the producers that are inside an aborted transaction at the current offset
 
     def is_aborted(self, header: BatchHeader, batch: Buffer) -> bool:
         """Return whether a batch was aborted; markers never are. Call it for every batch in order, including markers."""

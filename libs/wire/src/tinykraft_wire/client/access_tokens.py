@@ -26,7 +26,7 @@ REFRESH_AT = 0.8
 UNKNOWN_LIFETIME_S = 60.0
 # A token file is reread this often, because another program renews it.
 FILE_READ_EVERY_S = 1.0
-_TOKEN = re.compile(r"[-\w~+/.]+=*", re.ASCII)
+_TOKEN = re.compile(r"[-\w~+/.]+=*", re.ASCII)  # the syntax of a bearer token (RFC 6750)
 
 
 def read_url(url: str, data: bytes | None = None, headers: Mapping[str, str] | None = None) -> bytes:
@@ -100,7 +100,7 @@ class AccessTokens:
                 raise LoginFailed(f"{text}; check the client id, the secret and the scope") from None
             if is_file or began >= self._expires_at:
                 raise ConnectionFailed(text) from None
-            self._due_at = (time.monotonic() + self._expires_at) / 2
+            self._due_at = (time.monotonic() + self._expires_at) / 2  # keep the valid token, and retry halfway to its expiry
             return
         if not _TOKEN.fullmatch(token):
             raise LoginFailed(f"what {TOKEN_URL} gives is not an access token")

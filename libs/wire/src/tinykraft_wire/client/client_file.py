@@ -37,6 +37,7 @@ RESERVED: dict[str, tuple[tuple[str, ...], str]] = {
     "group.instance.id": ((), _SHARED),
     "transactional.id": ((), _SHARED),
 }
+# Java's names and older aliases, with the librdkafka name for each.
 _FROM_JAVA = {
     "max.request.size": "message.max.bytes",
     "fetch.max.wait.ms": "fetch.wait.max.ms",
@@ -99,7 +100,7 @@ class ClientFile:
             )
         except ValueError as error:
             raise ClientFileError(f"{file}: {error}") from None
-        servers = re.sub(r"\w+://|\s", "", settings.pop("bootstrap.servers", ""))
+        servers = re.sub(r"\w+://|\s", "", settings.pop("bootstrap.servers", ""))  # without prefixes such as SSL://
         return cls(str(file), properties, settings, servers)
 
     @property

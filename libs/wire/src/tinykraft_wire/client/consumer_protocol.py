@@ -17,7 +17,7 @@ from tinykraft_wire.protocol.messages.consumer_protocol import (
 
 PROTOCOL_TYPE = "consumer"
 RANGE = "range"
-SUBSCRIPTION_VERSION = ConsumerProtocolSubscription.VERSIONS[1]
+SUBSCRIPTION_VERSION = ConsumerProtocolSubscription.VERSIONS[1]  # VERSIONS is (oldest, newest)
 ASSIGNMENT_VERSION = ConsumerProtocolAssignment.VERSIONS[1]
 VERSION_BYTES = 2
 

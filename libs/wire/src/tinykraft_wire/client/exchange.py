@@ -2,8 +2,7 @@
 
 It negotiates versions (ApiVersions) and logs in with SASL before it sends other requests. Each request uses the newest version
 that both sides support. Responses must arrive in the order of the requests; an unexpected correlation id fails the connection.
-When most of a SASL session has passed, it logs in again before the next request (KIP-368). TLS is left to the owner of the
-socket.
+When most of a SASL session has passed, it logs in again before the next request (KIP-368). TLS is left to the socket's owner.
 
 Every request has a deadline, and gets exactly one outcome: a response or a `RequestFailed`. At most `in_flight_max` requests are
 in flight, and at most `WAITING_MAX` are queued.
@@ -123,16 +122,14 @@ class Exchange:
         self._waiting: deque[_Submitted] = deque()
         self._in_flight: deque[_Submitted] = deque()
         self._correlation_id = 0
-        self._versions: dict[int, tuple[int, int]] | None = None
+        self._versions: dict[int, tuple[int, int]] | None = None  # the broker's (oldest, newest) version of each API key
         self._login = login
         self._now_ms = now_ms
         self._login_steps: LoginSteps | None = None
-        self._has_logged_in = self._was_served = False
+        self._has_logged_in = self._was_served = False  # served: a request after ApiVersions got its response
         # When the next login is due; None for never.
         self._login_at_ms = None if login is None else now_ms()
         self.failure: ConnectionFailed | None = None
-
-    # Requests.
 
     def start(self, now_ms: int) -> None:
         """Begin the version negotiation. Call it once, when the socket is connected."""
@@ -169,8 +166,6 @@ class Exchange:
         """Return the buffers that must be written to the socket now, in order. Each is returned only once."""
         output, self._output = self._output, []
         return output
-
-    # Deadlines and failures.
 
     def next_deadline(self) -> int | None:
         """Return the earliest deadline of all open requests in milliseconds, or None if there is no request."""
@@ -210,11 +205,9 @@ class Exchange:
         hint = "" if self._was_served or self._has_logged_in else "; is security.protocol that of its listener?"
         self.fail(f"the broker closed the connection{hint}")
 
-    # Responses.
-
     def receive(self, data: Buffer) -> None:
         """Process bytes from the broker, and call the callbacks of complete responses. A malformed one fails the connection."""
-        self._take(self._frames.feed(data))
+        self._process_frames(self._frames.feed(data))
 
     @property
     def room(self) -> memoryview | None:
@@ -223,9 +216,9 @@ class Exchange:
 
     def filled(self, count: int) -> None:
         """Process `count` bytes that were read into `room`, as `receive` would."""
-        self._take(self._frames.filled(count))
+        self._process_frames(self._frames.filled(count))
 
-    def _take(self, frames: Iterator[memoryview]) -> None:
+    def _process_frames(self, frames: Iterator[memoryview]) -> None:
         while self.failure is None:
             try:
                 frame = next(frames, None)
@@ -247,20 +240,18 @@ class Exchange:
         submitted = self._in_flight[0]
         cls = type(submitted.request)
         if isinstance(submitted.request, ApiVersionsRequest) and self._versions is None:
-            return submitted, self._take_versions(submitted, frame)
+            return submitted, self._read_versions(submitted, frame)
         start = response_header_size(cls.API_KEY, flexible=cls.is_flexible(submitted.version))
         response = self._decode(response_class(cls), submitted.version, frame, start)
         self._in_flight.popleft()
         self._was_served = True
         return submitted, response
 
-    # The handshake.
-
     def _handshake(self, version: int, deadline_ms: int) -> None:
         request = ApiVersionsRequest(client_software_name=SOFTWARE_NAME, client_software_version=SOFTWARE_VERSION)
-        self._send(_Submitted(request, lambda outcome: None, deadline_ms, version, True), version)
+        self._send(_Submitted(request, lambda outcome: None, deadline_ms, version, answered=True), version)
 
-    def _take_versions(self, submitted: _Submitted, frame: memoryview) -> Response:
+    def _read_versions(self, submitted: _Submitted, frame: memoryview) -> Response:
         # A broker that does not know the version responds in version 0, whose first field is the error.
         code = int.from_bytes(frame[4:6], "big", signed=True)
         version = 0 if code == ErrorCode.UNSUPPORTED_VERSION else submitted.version
@@ -277,10 +268,8 @@ class Exchange:
         self._versions = {api.api_key: (api.min_version, api.max_version) for api in response.api_keys}
         return response
 
-    # The login.
-
     def _waits_for_login(self) -> bool:
-        """Return whether requests must wait for a login. It starts with nothing in flight, since a long poll would delay it."""
+        """Return whether requests must wait for a login. Start a due one once nothing is in flight, as a long poll delays it."""
         if self._login_steps is not None:
             return True
         if self._login is None or self._login_at_ms is None or self._now_ms() < self._login_at_ms:
@@ -297,7 +286,7 @@ class Exchange:
         now = self._now_ms()
         try:
             request = next(self._login_steps) if outcome is None else self._login_steps.send(outcome)
-            submitted = _Submitted(request, self._continue_login, now + HANDSHAKE_MS, request.VERSIONS[1], True)
+            submitted = _Submitted(request, self._continue_login, now + HANDSHAKE_MS, request.VERSIONS[1], answered=True)
             self._send(submitted, self._agreed_version(submitted))
         except StopIteration as end:
             self._login_steps, self._has_logged_in = None, True
@@ -309,9 +298,7 @@ class Exchange:
         except ConnectionFailed as error:
             self.fail(error)
 
-    # Sending.
-
-    def _send_waiting(self) -> None:
+    def _send_waiting(self) -> None:  # like `_send_queued`, but a login that is due comes first
         if self._login is None or not self._waits_for_login():
             self._send_queued()
 

@@ -28,7 +28,7 @@ class FrameReader:
         self._reuse_buffer = reuse_buffer
         self._buffer = bytearray()
         self._frame_bytes_max = frame_bytes_max
-        self._head = bytearray()
+        self._head = bytearray()  # the bytes of the next frame's length that have arrived
         self._frame: memoryview | None = None
         self._filled = 0
 

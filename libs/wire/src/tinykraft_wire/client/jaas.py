@@ -2,7 +2,7 @@
 
 It is more lenient than Java: the last semicolon may be missing, values need no quotes, and leftovers from YAML, shells and web
 pages are accepted (backslashes of continued lines, escaped or typographic quotes). An error names a position, but never quotes
-the text, which contains passwords. Source: ``JaasConfig``, ``sun.security.provider.ConfigFile``.
+the text, which contains passwords. Modelled on Java's ``JaasConfig`` and ``sun.security.provider.ConfigFile``.
 """
 
 import re
@@ -17,13 +17,14 @@ FILE_PROPERTY = "java.security.auth.login.config"
 EXAMPLE = 'org.apache.kafka.common.security.plain.PlainLoginModule required username="…" password="…";'
 _FLAGS = ("required", "requisite", "sufficient", "optional")
 _QUOTES = "\"'\u201c\u201d\u2018\u2019"
+# A string in double, single or typographic quotes. In `_TOKEN`, "blank" includes comments and stray backslashes.
 _STRING = r'"(?:\\.|[^"\\\n])*"' r"|'(?:\\.|[^'\\\n])*'" "|[\u201c\u201d][^\u201d\n]*\u201d|[\u2018\u2019][^\u2019\n]*\u2019"
 _TOKEN = re.compile(
     rf"(?P<blank>[\s\\{BLANKS}]+|//[^\r\n]*|/\*.*?\*/)|(?P<string>{_STRING})|(?P<mark>[;={{}}])"
     rf"|(?P<word>(?!/\*)[^\s\\;={{}}{_QUOTES}{BLANKS}]+)",
     re.DOTALL,
 )
-_ESCAPE = re.compile(r"\\([0-3][0-7]{2}|[0-7]{1,2}|.)", re.DOTALL)
+_ESCAPE = re.compile(r"\\([0-3][0-7]{2}|[0-7]{1,2}|.)", re.DOTALL)  # an octal escape, or any escaped character
 _ESCAPED = dict(zip("abfnrtv", "\a\b\f\n\r\t\v", strict=True))
 
 
@@ -76,6 +77,7 @@ def parse_file(text: str, system_properties: Mapping[str, str]) -> dict[str, lis
 
 def java_system_properties(java_options: str) -> dict[str, str]:
     """Return the `-Dname=value` system properties among the options of a JVM, as in `KAFKA_OPTS`."""
+    # The value may be in double quotes, in single quotes or bare, so two of its three groups are empty.
     found = re.findall(r"""(?:^|[\s"'])-D([^\s=]+)==?(?:"([^"]*)"|'([^']*)'|([^\s"']*))""", java_options)
     return {name: "".join(value) for name, *value in found}
 
@@ -114,6 +116,7 @@ class _Tokens:
         return found
 
     def take(self, what: str, *kinds: str) -> str:
+        """Consume a token of one of these kinds and return its text, or raise an error that says that `what` was expected."""
         token = self.next
         if not any(self.skip(kind) for kind in kinds):
             raise self.error(what)

@@ -22,12 +22,12 @@ MECHANISMS = (PLAIN, *SCRAMS, OAUTHBEARER)
 # Eight times Kafka's maximum. Without a limit, a malicious broker could make the client compute for minutes.
 ITERATIONS_ACCEPTED_MAX = 1 << 17
 _BASE64 = rb"(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{3}=|[A-Za-z0-9+/]{2}==)?"
-_SERVER_FIRST = re.compile(rb"r=([^,]+),s=(%b),i=([0-9]{1,9})(?:,.*)?" % _BASE64, re.DOTALL)
+_SERVER_FIRST = re.compile(rb"r=([^,]+),s=(%b),i=([0-9]{1,9})(?:,.*)?" % _BASE64, re.DOTALL)  # nonce, salt, iterations
 Tokens = Generator[bytes, bytes, None]
 
 
 class SaslLogin(ABC):
-    """The base of the SASL mechanisms, which sends their tokens in Kafka's requests. Source: ``SaslClientAuthenticator``."""
+    """The base of the SASL mechanisms, which sends their tokens in Kafka's requests. See Java's ``SaslClientAuthenticator``."""
 
     mechanism: str
 

@@ -21,7 +21,7 @@ FEATURE = "group.version"
 # Version 0 was the early access of Kafka 3.7 to 3.9, which librdkafka does not speak.
 HEARTBEAT_VERSION = 1
 SHARE_FEATURE = "share.version"
-# The version of Kafka 4.2, which can renew a lock.
+# The ShareFetch version of Kafka 4.2, with which a consumer can renew its lock on a record.
 SHARE_FETCH_VERSION = 2
 _REQUEST = ApiVersionsRequest(client_software_name="tinykraft-wire", client_software_version="0")
 Condition = Callable[[ApiVersionsResponse], bool | None]
@@ -77,6 +77,7 @@ def _has(versions: ApiVersionsResponse, api: int, version: int, feature: str) ->
 
 def _ask(has: Condition, server: str, security: ClientSecurity, timeout_s: float) -> bool | None:
     address = server.rpartition("://")[2]
+    # Add the default port if there is none. The colons inside an IPv6 address in brackets do not count.
     host, _, port = (address if ":" in address.rpartition("]")[2] else f"{address}:{DEFAULT_PORT}").rpartition(":")
     try:
         with closing(BlockingConnection(host.strip("[]"), int(port), CLIENT_ID, timeout_s, security)) as connection:

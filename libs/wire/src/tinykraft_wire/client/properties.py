@@ -17,11 +17,11 @@ _MARKS = (
     (codecs.BOM_UTF16_LE, "utf-16"),
     (codecs.BOM_UTF16_BE, "utf-16"),
 )
-# Java's three; no-break, typographic and zero-width spaces; marks of direction and byte order; the end-of-file mark of DOS.
+# What counts as whitespace: Java's three characters, Unicode's special spaces, direction and byte order marks, and DOS's EOF.
 BLANKS = " \t\f\xa0\u202f\u205f\u3000\u2060\ufeff\x1a" + "".join(map(chr, range(0x2000, 0x2010)))
 _COMMENTS = ("#", "!")
-_LINE = re.compile(rf"((?:\\.|[^\\=:{BLANKS}])*)[{BLANKS}]*[=:]?[{BLANKS}]*(.*)", re.DOTALL)
-# A setting's name in single-byte characters. It must start a line, because Chinese text in UTF-16 can have the same bytes.
+_LINE = re.compile(rf"((?:\\.|[^\\=:{BLANKS}])*)[{BLANKS}]*[=:]?[{BLANKS}]*(.*)", re.DOTALL)  # name, separator, value
+# An ASCII `name=` shows that a file is not UTF-16. It must start a line, because Chinese text in UTF-16 can have the same bytes.
 _NARROW_NAME = re.compile(rb"(?:\A(?:\xef\xbb\xbf)?|\n\0?)[a-z.]{7,200} ?=")
 _ESCAPE = re.compile(r"\\(u[0-9a-fA-F]{4}|.)", re.DOTALL)
 _ESCAPED = {"t": "\t", "n": "\n", "r": "\r", "f": "\f"}
@@ -46,7 +46,7 @@ def decode(data: bytes, name: str) -> str:
 def _wide_encoding(data: bytes) -> str | None:
     """Detect UTF-16 or UTF-32. Without a byte order mark, UTF-16 shows by the zero byte in each ASCII character."""
     if _NARROW_NAME.search(data):
-        # This includes a file with appended lines in another encoding, whose zero bytes the caller can detect in the text.
+        # Also for a file that mixes UTF-8 and UTF-16 lines. The caller can detect that by the zero bytes in the decoded text.
         return None
     for mark, encoding in _MARKS:
         if data.startswith(mark):
@@ -64,7 +64,7 @@ def parse_properties(text: str) -> dict[str, str]:
         parts = _LINE.fullmatch(line)
         assert parts is not None, "the pattern takes any line"
         value = parts.group(2).rstrip(BLANKS)
-        if _ends_in_escape(value):
+        if _ends_in_escape(value):  # the first trailing space is escaped, so keep it
             value = parts.group(2)[: len(value) + 1]
         found[_unescaped(parts.group(1))] = _unescaped(value)
     return found

@@ -23,7 +23,7 @@ CLIENT_ID = "rights"
 FIND_COORDINATOR_VERSION = 3
 # The last version that reports the authorized operations on a group that does not exist.
 DESCRIBE_GROUPS_VERSION = 5
-_ALL = -1
+_ALL = -1  # a bit field in which every operation is granted
 
 
 class Right(NamedTuple):
@@ -89,5 +89,5 @@ def _on_group(connection: BlockingConnection, security: ClientSecurity, group: s
 def _operations(error_code: int, reported: int) -> int:
     if error_code in (ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.GROUP_AUTHORIZATION_FAILED):
         return 0
-    # A client that gets a response may at least describe, so no operations at all means that the broker does not report them.
+    # A client that gets a response may at least describe, so an empty bit field means that the broker does not report it.
     return reported if error_code == ErrorCode.NONE and reported > 0 else _ALL

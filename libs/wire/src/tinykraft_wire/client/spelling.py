@@ -10,7 +10,7 @@ from tinykraft_wire.client.jaas import LoginModule
 
 TOKEN_URL = "sasl.oauthbearer.token.endpoint.url"  # noqa: S105 - a name
 HOST_CHECK = "ssl.endpoint.identification.algorithm"
-# For each of librdkafka's names: its aliases, and its names among the options of a JAAS login module.
+# librdkafka's name -> (other property names for it, its names among the options of Java's JAAS login module).
 _SASL = {
     "sasl.mechanism": (("sasl.mechanisms",), ()),
     "sasl.username": ((), ("username",)),
@@ -56,11 +56,11 @@ def extensions_of(sasl_settings: Mapping[str, str]) -> dict[str, str]:
 
 def tls_for_java(properties: Mapping[str, str], read_text: Callable[[str], str]) -> dict[str, str]:
     """Return the `ssl.*` settings under Java's names, for `tls.contexts`. Raises ValueError if that is impossible."""
-    found = {name: value for name, value in properties.items() if name.startswith("ssl.") and not _is_librdkafkas(name)}
+    found = {name: value for name, value in properties.items() if name.startswith("ssl.") and not _is_librdkafka_only(name)}
     if "ssl.crl.location" in properties:
         raise ValueError("ssl.crl.location is not supported")
 
-    def pem(part: str) -> str:
+    def pem(part: str) -> str:  # the PEM text of librdkafka's "ca", "certificate" or "key", from its file or inline
         location = properties.get(f"ssl.{part}.location", "probe")
         # With "probe", librdkafka uses the system's certificate authorities.
         if location in ("", "probe"):
@@ -83,7 +83,7 @@ def tls_for_librdkafka(properties: Mapping[str, str]) -> dict[str, str]:
     """Return the TLS settings under librdkafka's names, with Java's stores as PEM text. Raises ValueError if that fails."""
     from tinykraft_wire.tls.stores import pem_of  # noqa: PLC0415 - only a client with TLS needs it
 
-    found = {name: value for name, value in properties.items() if _is_librdkafkas(name)}
+    found = {name: value for name, value in properties.items() if _is_librdkafka_only(name)}
     java = dict(properties)
     if any(name.startswith("ssl.ca.") for name in found):
         java = _without(java, "ssl.truststore.")
@@ -98,7 +98,7 @@ def tls_for_librdkafka(properties: Mapping[str, str]) -> dict[str, str]:
     return found
 
 
-def _is_librdkafkas(name: str) -> bool:
+def _is_librdkafka_only(name: str) -> bool:
     return name.startswith(_ONLY_LIBRDKAFKA_TLS)
 
 

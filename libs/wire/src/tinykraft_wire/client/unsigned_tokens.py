@@ -1,6 +1,6 @@
 """Creates the unsigned JWTs that a test broker accepts with OAUTHBEARER (KIP-255), from Java's or librdkafka's settings.
 
-Source: ``OAuthBearerUnsecuredLoginCallbackHandler``, and `sasl.oauthbearer.config` of librdkafka.
+The options are those of Java's ``OAuthBearerUnsecuredLoginCallbackHandler``, and `sasl.oauthbearer.config` of librdkafka.
 """
 
 import base64

@@ -34,7 +34,7 @@ def decode_prefix(cls: type[M], version: int, buffer: Buffer, offset: int = 0) -
     decoder = _decoders.get((cls, version))
     if decoder is None:
         decoder = _decoders[cls, version] = compiler.compile_decoder(cls, version)
-    compiler.elements_left[0] = ELEMENTS_MAX
+    compiler.elements_left[0] = ELEMENTS_MAX  # resets the budget that the generated decoders count down
     try:
         message, end = decoder(buffer, offset, len(buffer))
     except compiler.LongNumber as error:

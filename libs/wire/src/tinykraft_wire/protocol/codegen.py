@@ -14,7 +14,7 @@ UVARINT_BYTES_MAX = 5
 # Compact lengths could express more, but Kafka rejects longer strings, and older versions have a two-byte length.
 STRING_BYTES_MAX = 2**15 - 1
 UUIDS_CACHED = 4096
-FIXED = {
+FIXED = {  # each fixed-size wire type, with its `struct` format code and its size in bytes
     "boolean": ("?", 1),
     "int8": ("b", 1),
     "int16": ("h", 2),
@@ -25,8 +25,8 @@ FIXED = {
     "float64": ("d", 8),
     "uuid": ("16s", 16),
 }
-elements_left = [ELEMENTS_MAX]
-_fields_of_code: dict[str, list[str]] = {}
+elements_left = [ELEMENTS_MAX]  # the current message's budget, in a list so that `codec` can reset it in place
+_fields_of_code: dict[str, list[str]] = {}  # a generated function's file name -> the field of each of its lines
 
 
 class MalformedMessage(ValueError):
@@ -83,7 +83,7 @@ def refuse_length(name: str, length: int, left: int) -> None:
     raise MalformedMessage(f"{name}: {what}")
 
 
-def refuse_string(name: str, length: int) -> None:
+def refuse_string(name: str, length: int) -> None:  # for decoding; `refuse_text` is the same for encoding
     raise MalformedMessage(f"{name}: its length {length} is more than the {STRING_BYTES_MAX} bytes that a string may have")
 
 
@@ -96,7 +96,7 @@ def refuse_field(name: str, version: int) -> None:
 
 
 def size_min(kind: Any, version: int, flexible: bool) -> int:
-    """The fewest bytes a value can take on the wire."""
+    """Return the fewest bytes of a value. `kind` is a type's name or a struct class; `flexible` versions use varint lengths."""
     if kind in FIXED:
         return FIXED[kind][1]
     if isinstance(kind, str):

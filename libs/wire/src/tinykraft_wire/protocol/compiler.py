@@ -2,7 +2,7 @@
 
 The generators are in `decoding` and `encoding`; this module also re-exports the helpers of `codegen`. Generated functions are
 ``decode(buffer, position, end) -> (value, position)`` and ``encode(value, parts)``, where the last item of `parts` is the
-bytearray being written. Every generated line belongs to a field, so that an error can name the field at no cost otherwise.
+bytearray being written. Every generated line belongs to a field, so a traceback's line number tells which field failed.
 """
 
 from typing import Any
@@ -63,6 +63,7 @@ __all__ = [
 
 
 def is_flexible(cls: type[Struct], version: int, flexible: bool | None) -> bool:
+    # Flexible versions use varint lengths and tagged fields (KIP-482). A nested struct must be told; a message knows it.
     if flexible is not None:
         return flexible
     assert issubclass(cls, Message)

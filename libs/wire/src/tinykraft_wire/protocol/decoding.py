@@ -1,6 +1,8 @@
 """Generates the Python function that decodes one version of a Kafka message or struct, from its declared fields.
 
-In the generated code, `b` is the buffer, `p` the position in it, and `o` the object being filled.
+In the generated code, `b` is the buffer, `p` the position in it, and `o` the object being filled. `source.add(indent, code,
+label)` appends a line, with the field name for errors, and `source.name` makes an object a global of that code. A field's `kind`
+is a type's name or a struct class. `flexible` versions (KIP-482) have varint lengths, and optional tagged fields at the end.
 """
 
 import struct
@@ -34,7 +36,7 @@ class _Decoder:
         source.add(1, f"o = new({source.name(self.cls, 'cls')})")
         source.names["new"] = self.cls.__new__
         present = [f for f in self.cls.FIELDS if self.version in f.versions]
-        self._run(1, [f for f in present if f.tag is None])
+        self._untagged(1, [f for f in present if f.tag is None])
         for field in self.cls.FIELDS:
             if field not in present or field.tag is not None:
                 self._default(field, f"o.{field.name}")
@@ -49,7 +51,7 @@ class _Decoder:
     def _default(self, field: Field, target: str) -> None:
         """Emit the assignment of a field's default. It inlines `Field.default_value` to save a call."""
         source = self.source
-        if field.default is not ...:
+        if field.default is not ...:  # `...` stands for a fresh list or struct
             source.add(1, f"{target} = {source.name(field.default, 'default')}")
         elif field.kind == "array":
             source.add(1, f"{target} = []")
@@ -59,7 +61,7 @@ class _Decoder:
             for inner in field.kind.FIELDS:
                 self._default(inner, f"{made}.{inner.name}")
 
-    def _run(self, indent: int, fields: list[Field]) -> None:
+    def _untagged(self, indent: int, fields: list[Field]) -> None:
         """Emit reads of the fields in order. Adjacent fixed-size fields share one `struct.unpack_from`."""
         index = 0
         while index < len(fields):
@@ -91,13 +93,14 @@ class _Decoder:
         elif field.kind == "array":
             self._array(indent, field, target)
         elif isinstance(field.kind, str):
-            self._sized(indent, field.kind, self.version in field.nullable, target, label)
+            self._length_prefixed(indent, field.kind, self.version in field.nullable, target, label)
         else:
             decoder = source.name(build_decoder(field.kind, self.version, self.flexible), "decode")
             if self.version in field.nullable:
                 marker = source.temporary("m")
                 source.add(indent, f"{marker} = b[p]", label)
                 source.add(indent, "p += 1", label)
+                # A byte before the struct marks null: 0 in a tagged field, and a negative int8 elsewhere.
                 source.add(indent, f"if {marker} {'> 127' if field.tag is None else '== 0'}: {target} = None", label)
                 source.add(indent, f"else: {target}, p = {decoder}(b, p, end)", label)
             else:
@@ -120,7 +123,7 @@ class _Decoder:
             source.add(indent, f"p += {code.size}", label)
         return length
 
-    def _sized(self, indent: int, kind: str, nullable: bool, target: str, label: str) -> None:
+    def _length_prefixed(self, indent: int, kind: str, nullable: bool, target: str, label: str) -> None:
         source = self.source
         length = self._length(indent, kind, label)
         # Records may be null in every version.
@@ -157,7 +160,7 @@ class _Decoder:
             source.add(indent + 1, f"{item} = read_uuid(bytes(b[p:p + 16]))", label)
             source.add(indent + 1, "p += 16", label)
         elif isinstance(element, str):
-            self._sized(indent + 1, element, False, item, label)
+            self._length_prefixed(indent + 1, element, nullable=False, target=item, label=label)
         else:
             decoder = source.name(build_decoder(element, self.version, self.flexible), "decode")
             source.add(indent + 1, f"{item}, p = {decoder}(b, p, end)", label)

@@ -1,6 +1,8 @@
 """Generates the Python function that encodes one version of a Kafka message or struct, from its declared fields.
 
-In the generated code, `o` is the object, `parts` the list of output buffers, and `out` the last of them.
+In the generated code, `o` is the object, `parts` the list of output buffers, and `out` the last of them. `source.add(indent,
+code, label)` appends a line, with the field name for errors, and `source.name` makes an object a global of that code. A field's
+`kind` is a type's name or a struct class. `flexible` versions (KIP-482) have varint lengths, and tagged fields at the end.
 """
 
 import struct
@@ -41,9 +43,9 @@ class _Encoder:
         source.add(1, "out = parts[-1]")
         for field in self.cls.FIELDS:
             if self.version not in field.versions and not field.ignorable:
-                self._refuse(field)
+                self._refuse_if_set(field)
         present = [f for f in self.cls.FIELDS if self.version in f.versions]
-        self._run([f for f in present if f.tag is None])
+        self._untagged([f for f in present if f.tag is None])
         if self.flexible:
             self._tagged([f for f in present if f.tag is not None])
         return source.compile()
@@ -58,12 +60,12 @@ class _Encoder:
             return f"({value} is not {default} and {value} != {default})"
         return "(" + " or ".join(self._differs(inner, f"{value}.{inner.name}") for inner in field.kind.FIELDS) + ")"
 
-    def _refuse(self, field: Field) -> None:
+    def _refuse_if_set(self, field: Field) -> None:
         # An array that is nullable in other versions counts as unset both when it is empty and when it is None.
         unset = self._differs(field, f"o.{field.name}") + (f" and o.{field.name} is not None" if field.kind == "array" else "")
         self.source.add(1, f"if {unset}: refuse_field({self._label(field)!r}, {self.version})", self._label(field))
 
-    def _run(self, fields: list[Field]) -> None:
+    def _untagged(self, fields: list[Field]) -> None:
         index = 0
         while index < len(fields):
             together = []
@@ -91,7 +93,7 @@ class _Encoder:
         elif field.kind == "array":
             self._array(indent, field, value)
         elif isinstance(field.kind, str):
-            self._sized(indent, field.kind, nullable, value, label)
+            self._length_prefixed(indent, field.kind, nullable, value, label)
         else:
             encoder = source.name(build_encoder(field.kind, self.version, self.flexible), "encode")
             if nullable:
@@ -107,7 +109,7 @@ class _Encoder:
     def _length(self, indent: int, kind: str, length: str, label: str) -> None:
         source = self.source
         if self.flexible:
-            source.add(indent, f"if {length} < 127: out.append({length} + 1)", label)
+            source.add(indent, f"if {length} < 127: out.append({length} + 1)", label)  # a varint of length + 1; 0 is null
             if kind == "string":
                 source.add(indent, f"elif {length} > {STRING_BYTES_MAX}: refuse_text({label!r}, {length})", label)
             source.add(indent, f"else: write_uvarint(out, {length} + 1)", label)
@@ -120,7 +122,7 @@ class _Encoder:
         literal = b"\0" if self.flexible else (b"\xff\xff" if kind == "string" else b"\xff\xff\xff\xff")
         self.source.add(indent, f"out += {literal!r}", label)
 
-    def _sized(self, indent: int, kind: str, nullable: bool, value: str, label: str) -> None:
+    def _length_prefixed(self, indent: int, kind: str, nullable: bool, value: str, label: str) -> None:
         source = self.source
         if nullable or kind == "records":
             source.add(indent, f"if {value} is None:", label)
@@ -168,7 +170,7 @@ class _Encoder:
         if element == "uuid":
             source.add(indent + 1, f"out += {item}.bytes", label)
         elif isinstance(element, str):
-            self._sized(indent + 1, element, False, item, label)
+            self._length_prefixed(indent + 1, element, nullable=False, value=item, label=label)
         else:
             encoder = source.name(build_encoder(element, self.version, self.flexible), "encode")
             source.add(indent + 1, f"{encoder}({item}, parts)", label)

@@ -1,6 +1,6 @@
 """Encodes and decodes the headers of Kafka's requests and responses.
 
-A request header carries a client id in the old string form in every version; version 2 (flexible) adds tagged fields.
+A request header carries a client id with a two-byte length in every version. Version 2 ("flexible") adds tagged fields.
 ApiVersions always has response header 0, because the client does not know yet which versions the broker supports (KIP-511).
 """
 
@@ -11,7 +11,7 @@ from tinykraft_wire.protocol.api_keys import ApiKey
 from tinykraft_wire.protocol.compiler import LongNumber, MalformedMessage, read_uvarint
 from tinykraft_wire.protocol.types import Buffer
 
-_FIXED = struct.Struct(">hhih")
+_FIXED = struct.Struct(">hhih")  # API key, API version, correlation id, length of the client id
 _PREFIX = struct.Struct(">hhi")
 _CORRELATION = struct.Struct(">i")
 

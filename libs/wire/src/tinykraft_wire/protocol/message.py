@@ -21,7 +21,7 @@ class MessageType(type):
             del namespace[key]
         namespace["__slots__"] = tuple(fields)
         namespace["FIELDS"] = tuple(fields.values())
-        # Without fields all instances are equal.
+        # `_values` gets the field values for `__eq__`. Without fields it gets the class, so that all instances are equal.
         namespace["_values"] = attrgetter(*(fields or ("__class__",)))
         made = super().__new__(cls, name, bases, namespace)
         made._describe(**options)  # type: ignore[attr-defined]
@@ -39,7 +39,7 @@ class Struct(metaclass=MessageType):
 
     @classmethod
     def _describe(cls) -> None:
-        """Apply the class options of a declaration. The metaclass calls this; a nested struct has none."""
+        """Take the keywords of a declaration such as `class X(Request, key=3, versions="0-13")`. A nested struct has none."""
 
     def __init__(self, **values: Any) -> None:
         """Compile this class's constructor, put it in place of this one, and run it."""
@@ -96,6 +96,7 @@ class Record(Message):
 
 
 def _compile_constructor(cls: type[Struct]) -> Any:
+    # Generates `__init__`. Its global `_d_NAME` is a field's default, or a factory if the declared default is `...`.
     namespace: dict[str, Any] = {}
     parameters, body = [], []
     for field in cls.FIELDS:
@@ -105,7 +106,7 @@ def _compile_constructor(cls: type[Struct]) -> Any:
             parameters.append(f"{name}=_d_{name}")
             body.append(f" self.{name} = {name}")
         else:
-            # A fresh list or struct for each instance. The factory itself marks an omitted value, as null may be valid.
+            # Each instance gets a fresh list or struct. If the field is nullable, the factory, not None, marks an omitted value.
             left_out = f"_d_{name}" if field.nullable.first <= field.nullable.last else "None"
             parameters.append(f"{name}={left_out}")
             body.append(f" self.{name} = {name} if {name} is not {left_out} else _d_{name}()")

@@ -51,7 +51,7 @@ def encode_in_pieces(message: Message, version: int, array: Field, piece_length:
     outline, gap = copy(message), _Gap(len(elements), parts)
     setattr(outline, array.name, gap)
     compiler.compile_encoder(cls, version)(outline, parts)
-    # The rest is a single buffer, because no message has record batches outside of its arrays.
+    # The message without the elements is one buffer: only record batches start another, and those occur only inside arrays.
     (around,) = parts
     parts = [around[: gap.position]]
     encoder = compiler.compile_encoder(array.element, version, cls.is_flexible(version))

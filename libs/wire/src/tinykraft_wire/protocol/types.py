@@ -39,7 +39,7 @@ class Versions:
 
     def __init__(self, text: str) -> None:
         if text == "none":
-            self.first, self.last = 1, 0
+            self.first, self.last = 1, 0  # an empty range
         elif text.endswith("+"):
             self.first, self.last = int(text[:-1]), VERSION_MAX
         else:
@@ -63,7 +63,7 @@ class Field:
         self, kind: Any, versions: Versions, nullable: Versions, *, default: Any, ignorable: bool, tag: int | None
     ) -> None:
         self.name = ""  # set by the metaclass
-        self.kind = kind
+        self.kind = kind  # a scalar type's name, "array", or a struct class
         self.element: Any = None
         self.versions = versions
         self.nullable = nullable
@@ -72,7 +72,7 @@ class Field:
         self.tag = tag
 
     def default_value(self) -> Any:
-        """A fresh default: lists and structs are never shared."""
+        """Return the default. A declared default of `...` stands for a new list or struct, which is never shared."""
         if self.default is not ...:
             return self.default
         return [] if self.kind == "array" else self.kind()

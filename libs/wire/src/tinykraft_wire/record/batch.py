@@ -38,9 +38,9 @@ TRANSACTIONAL_FLAG = 0x10
 CONTROL_FLAG = 0x20
 DELETE_HORIZON_FLAG = 0x40
 
-_HEADER = struct.Struct(">qiibIhiqqqhii")
-_LENGTH = struct.Struct(">qi")
-_START = struct.Struct(">qii")
+_HEADER = struct.Struct(">qiibIhiqqqhii")  # the fields of `BatchHeader`
+_LENGTH = struct.Struct(">qi")  # base offset, batch length
+_START = struct.Struct(">qii")  # base offset, batch length, leader epoch
 _ATTRIBUTES = struct.Struct(">H")
 
 

@@ -104,7 +104,7 @@ class RecordBatchBuilder:
             self._base_timestamp = timestamp if self._delete_horizon_ms is None else self._delete_horizon_ms
         self._max_timestamp = max(self._max_timestamp, timestamp)
         delta = self.count if offset is None else offset - self._base_offset
-        record = bytearray(b"\x00")
+        record = bytearray(b"\x00")  # the record's attributes, which are unused
         write_varint(record, timestamp - self._base_timestamp)
         write_varint(record, delta)
         _write_bytes(record, key)
@@ -131,7 +131,7 @@ class RecordBatchBuilder:
             HEADER_SIZE - LOG_OVERHEAD + len(body),
             self._leader_epoch,
             MAGIC,
-            0,
+            0,  # the checksum, which `_sealed` fills in
             self._attributes,
             self._last_delta if last_offset is None else last_offset - self._base_offset,
             self._base_timestamp,

@@ -29,5 +29,5 @@ class _TimeOfQuery(Expression):
 
 
 def written_before(field: str, began: datetime) -> Q:
-    """Select the rows from before a purge began. A time in the future was written before the clock was set back."""
+    """Select rows whose `field` is before `began`, or in the future: those were written before the clock was set back."""
     return Q(**{f"{field}__lt": began}) | Q(**{f"{field}__gt": _TimeOfQuery(DateTimeField())})

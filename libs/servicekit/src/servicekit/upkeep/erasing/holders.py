@@ -1,4 +1,4 @@
-"""Finds the sessions, replication slots and readers that keep deleted rows in a database's files, so that a purge can wait.
+"""Finds the sessions, replication slots and readers that keep deleted rows in a database's files, so that erasing can wait.
 
 PostgreSQL keeps a deleted row until its vacuum horizon has passed the deletion (`ComputeXidHorizons` in procarray.c). The queries
 use only columns that every role may read.
@@ -10,8 +10,8 @@ from typing import NamedTuple
 
 from servicekit.db.plain_sql import rows
 
-# A snapshot holds only its own database, and that of a WAL sender, which has no database, holds all. A transaction that has
-# written holds all as well, because every new snapshot begins at its id. A plain VACUUM holds nothing.
+# A session's snapshot (backend_xmin) keeps rows only in its own database, but a WAL sender's (datname is null) in all databases.
+# So does a transaction that has written (backend_xid), since every new snapshot begins at its id. A plain VACUUM keeps nothing.
 _SESSIONS = """
     SELECT pid, usename, datname, application_name FROM pg_stat_activity
     WHERE pid <> pg_backend_pid() AND pid NOT IN (SELECT pid FROM pg_stat_progress_vacuum)

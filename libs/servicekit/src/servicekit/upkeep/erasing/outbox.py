@@ -1,4 +1,4 @@
-"""The outbox's steps of a purge, which erases deleted data: its rows are copies of events, and idempotency keys hash texts."""
+"""The outbox's part of a purge (erasing deleted data). Deleted text survives in sent events and in hashes of requests."""
 
 from datetime import datetime
 
@@ -15,17 +15,17 @@ SEND_SECONDS = 60.0
 
 
 def wait_until_sent(began: datetime) -> None:
-    """Wait for unsent events, which would bring deleted text back if sent after the purge. Raises NotErased on a timeout."""
-    for alias in databases.migrated():
+    """Wait until the relay has sent the waiting events, or raise NotErased. Sent later, they could bring deleted text back."""
+    for alias in databases.migrated():  # every database that has an outbox table
         _wait_until_sent(alias)
 
 
 def _wait_until_sent(alias: str) -> None:
     unsent = OutboxEvent.objects.using(alias).filter(sent_at__isnull=True)
-    # Later events are not waited for. Ids tell them apart even after the clock was set back.
+    # Ignore events that are written from now on. They are told apart by id, not by `began`, since the clock may be set back.
     unsent = unsent.filter(id__lte=unsent.aggregate(last=Max("id", default=-1))["last"])
     while count := unsent.count():
-        if refused := refusals.summary(alias):
+        if refused := refusals.summary(alias):  # Kafka or Celery rejects an event, so waiting would not help
             raise NotErased(f"events wait in the outbox, {refused[0]}; see `manage.py outbox`")
         wait_until(
             lambda: unsent.count() < count,

@@ -19,16 +19,17 @@ from django.db import OperationalError, connection
 from servicekit.upkeep.erasing import holders
 from servicekit.upkeep.erasing.waiting import POLL_SECONDS, READERS_SECONDS, NotErased, wait_until
 
-# Requests queue behind a rewrite, also while it waits for its lock. They give up after 10 s.
+# The lock_timeout and statement_timeout of a rewrite. Requests queue behind it during both, and give up after 10 s.
 LOCK_MS, REWRITE_MS = 200, 3000
-LOCK_NOT_AVAILABLE, QUERY_CANCELED = "55P03", "57014"
+LOCK_NOT_AVAILABLE, QUERY_CANCELED = "55P03", "57014"  # SQLSTATE codes
 # A rewrite that was cancelled for a waiting request is tried again after a pause, in which the delayed requests finish.
 TRIES_MAX, PAUSE_SECONDS = 3, 2.0
 WATCH_SECONDS = 0.05
 ANALYZE_MS = 600_000
-# How long to wait for a holder that seldom lets go by itself, such as the slot of a standby that may only be restarting.
+# A holder is a session or slot that keeps deleted rows. This is the wait for an inactive one, whose standby may be restarting.
 INACTIVE_SECONDS = 15.0
 NAMED_HOLDERS_MAX = 5
+# Cancels the statement of the given process if another session has waited for it longer than the given interval.
 _CANCEL_IF_BLOCKING = """
     SELECT pg_cancel_backend(%s::int) FROM pg_locks
     WHERE NOT granted AND waitstart < clock_timestamp() - %s::interval AND %s::int = ANY (pg_blocking_pids(pid)) LIMIT 1
@@ -41,7 +42,7 @@ _TEXT_COLUMNS = """
 """
 # VACUUM FULL sets relfrozenxid to the horizon that it has used: it has copied no row that was deleted before that.
 _FILE_AND_HORIZON = "SELECT pg_relation_filenode(oid), age(relfrozenxid) <= age(%s::xid) FROM pg_class WHERE oid = %s::regclass"
-_STATISTICS = "pg_statistic"
+_STATISTICS = "pg_statistic"  # the planner's statistics, which hold sample values of columns
 
 
 def scrub() -> list[str]:
@@ -62,7 +63,7 @@ def scrub() -> list[str]:
         is_empty = not _query(f"SELECT 1 FROM {table} LIMIT 1")  # noqa: S608 - PostgreSQL has quoted the name (regclass)
         if is_empty and not _run_on(table, f"ALTER TABLE {table} ALTER COLUMN {column} TYPE {kind}"):
             too_slow.add(table)
-    xid = _query("SELECT pg_current_xact_id()::xid::text")[0][0]
+    xid = _query("SELECT pg_current_xact_id()::xid::text")[0][0]  # all rows to erase were deleted before this transaction
     too_slow |= {table for table in (*tables, _STATISTICS) if not _rewrite(table, xid)}
     if too_slow:
         raise NotErased(
@@ -134,12 +135,13 @@ def _run_on(table: str, statement: str) -> bool:
 
 
 def _run_locked(statement: str) -> bool:
-    """Run a statement that needs a table for itself. Return False if it takes too long, and raise NotErased without the lock."""
+    """Run a statement that locks a table exclusively. Return False if it takes too long; raise NotErased if it gets no lock."""
     allowed_ms = _allowed_seconds() * 1000 or REWRITE_MS
     for _ in range(TRIES_MAX):
         failures: list[str] = []
         with _timeouts(lock_timeout=LOCK_MS, statement_timeout=allowed_ms), _watching_waiters() as has_cancelled:
             wait_until(partial(_try_statement, statement, failures), READERS_SECONDS, "the table stays locked")
+        # Done after a success or a statement timeout. Only a statement that was cancelled for a waiting request is retried.
         if QUERY_CANCELED not in failures or not has_cancelled.result():
             return QUERY_CANCELED not in failures
         time.sleep(PAUSE_SECONDS)

@@ -1,4 +1,7 @@
-"""A step of the purge that deletes the partial copies (generations) of a projection that killed rebuilds have left in Valkey."""
+"""Deletes the partial copies of a projection (a read model in Valkey) that killed rebuilds left. They may hold deleted text.
+
+Each rebuild writes a new copy, called a generation. `manage.py purge` calls this as one step of erasing deleted data.
+"""
 
 from datetime import datetime
 
@@ -16,7 +19,7 @@ def clear_generations(began: datetime) -> None:
 
     def is_cleared() -> bool:
         with store.rebuild_lock(LOCK_SECONDS) as lock:
-            if lock is not None:
+            if lock is not None:  # None while a rebuild holds the lock
                 store.clear_others()
             return lock is not None
 

@@ -21,11 +21,11 @@ from servicekit.upkeep.erasing import holders
 from servicekit.upkeep.erasing.waiting import READERS, READERS_SECONDS, NotErased, wait_until
 
 BATCH_PAGES = 1000
-# Writers wait as long as a checkpoint waits for readers.
+# SQLite's busy timeout. It is short, because writers are blocked while a checkpoint waits for readers.
 BUSY_SECONDS = 0.1
 # The first byte of a b-tree page -> the size of its header.
 HEADER_BYTES = {2: 12, 5: 12, 10: 8, 13: 8}
-# All other pages begin with a page number, whose first byte is 0 or 1 below this.
+# Other pages begin with a page number. Below this limit its first byte is 0 or 1, so they cannot be mistaken for b-tree pages.
 PAGES_MAX = 1 << 25
 
 
@@ -38,7 +38,7 @@ def scrub(path: Path, progress: Callable[[int, int], None] = lambda done, total:
         # With auto_vacuum there are pointer maps, which look like b-tree pages.
         if _pragma(database, "journal_mode") != "wal" or _pragma(database, "auto_vacuum") != "0":
             raise NotErased(f"{path} needs journal_mode=WAL and auto_vacuum=NONE")
-        first = 1  # behind the schema, whose page has another header
+        first = 1  # counted from 0; page 0 is skipped, since it has the schema and begins with the file header
         while first < (count := int(_pragma(database, "page_count"))):
             progress(first, count)
             _wait_for_batch(partial(_scrub_batch, database, path, file.fileno(), first), path)
@@ -64,7 +64,7 @@ def _scrub_batch(database: sqlite3.Connection, path: Path, descriptor: int, firs
         with write_lock(), database:
             _pragma(database, "wal_checkpoint(TRUNCATE)")
             database.execute("BEGIN IMMEDIATE")
-            if path.with_name(f"{path.name}-wal").stat().st_size:
+            if path.with_name(f"{path.name}-wal").stat().st_size:  # the checkpoint has not emptied the log
                 return False
             size, count = int(_pragma(database, "page_size")), int(_pragma(database, "page_count"))
             if count >= PAGES_MAX:
@@ -72,7 +72,7 @@ def _scrub_batch(database: sqlite3.Connection, path: Path, descriptor: int, firs
             for number in range(first, min(first + BATCH_PAGES, count)):
                 _zero_gap(descriptor, number * size, size)
             os.fsync(descriptor)
-            # Any commit makes other connections drop the pages that they have cached, and would write again.
+            # This commit changes nothing, but makes other connections drop their cached pages, which still have the old bytes.
             database.execute(f"PRAGMA user_version = {_pragma(database, 'user_version')}")
     except sqlite3.OperationalError as error:
         if error.sqlite_errorcode & 0xFF != sqlite3.SQLITE_BUSY:
@@ -86,7 +86,7 @@ def _zero_gap(descriptor: int, position: int, size: int) -> None:
     page = os.pread(descriptor, size, position)
     if not page or page[0] not in HEADER_BYTES:
         return
-    cells, content = struct.unpack_from(">HH", page, 3)
+    cells, content = struct.unpack_from(">HH", page, 3)  # the number of cells, and where their content starts (0 is 65536)
     begin = HEADER_BYTES[page[0]] + 2 * cells
     gap = page[begin : content or 1 << 16]
     if gap.count(0) != len(gap):

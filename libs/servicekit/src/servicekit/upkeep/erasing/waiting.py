@@ -5,7 +5,7 @@ from collections.abc import Callable
 from servicekit import waiting
 
 POLL_SECONDS = 0.2
-# A backup reads a database in one transaction, for up to minutes.
+# How long to wait for open read transactions, which keep deleted rows (a backup's takes minutes), and the message after that.
 READERS_SECONDS = 600.0
 READERS = f"a transaction, such as that of a backup, has been reading the database for {READERS_SECONDS:.0f} s; end it"
 

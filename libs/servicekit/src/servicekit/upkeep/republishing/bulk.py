@@ -1,8 +1,8 @@
 """A fast path for republishing a database: events that only repeat the log go straight to Kafka, and consumers skip them.
 
-A purge republishes the current state so that the older log can be deleted (ADR 0095). These events need no outbox, because they
-describe no change: if they are lost, the run writes no end mark, and the log is kept. Each key keeps its order, because they are
-sent while their rows are locked, and only if no event of their key waits in the outbox.
+To erase deleted data, a purge publishes every row again as events, and then deletes the older log (ADR 0095). A redundant event
+repeats what consumers have applied, and needs no outbox: if it is lost, the run never marks its end, and the old log is kept.
+Each key keeps its order, because an event is sent while its row is locked, and only if none of its key waits in the outbox.
 """
 
 import json
@@ -49,18 +49,18 @@ class Consumed:
 
 
 def is_redundant(table: Table, logged: Mapping[int, Logged], restated: Restated) -> bool:
-    """Return whether the consumers have already applied an event that says the same."""
-    fact = fact_of(table, restated.event)
+    """Return whether consumers have applied an event equal to `restated`. `logged` is the log's state of each row, by its id."""
+    fact = fact_of(table, restated.event)  # the value that the event gives one part of a row, such as its like count
     in_log = logged.get(fact.row_id)
     if in_log is None or in_log.is_corrected or not in_log.is_applied or (part := in_log.parts.get(fact.part)) is None:
         return False
-    if restated.time is not None:
+    if restated.time is not None:  # a backdated event, which has a counter's value at the end of its first day
         return part.first is not None and (part.first.time, part.first.number) == (restated.time, fact.value)
     return part.digest == fact.digest
 
 
 class BulkSender:
-    """Sends the redundant events of one run. `starts` are the offsets from which the log was summarized.
+    """Sends the redundant events of one run. `starts` are the log start offsets from which the run has read the log.
 
     For each batch, call `prepare`, then `send` while the rows are locked, and then `confirm`. All raise KafkaException.
     """
@@ -68,11 +68,12 @@ class BulkSender:
     def __init__(self, producer: Producer, starts: Mapping[Partition, int]) -> None:
         self._producer = producer
         self._partitioner, self._sending = Partitioner(), position_table.Sending()
-        # The history already covers every key that the log has. Reading it again would let any failover end a long run.
+        # Read the history of partition counts only once: it covers every key in the log, and a reread could fail in a failover.
         self._partitioner.refresh(producer, {topic for topic, _ in starts})
         self._last: dict[Partition, Message] = {}
         self._is_in_order = True
-        # A record names its outbox row, so that an older copy of the database is noticed. These records share one unused id.
+        # Every record has a header with its outbox row's id, by which a restored older database is detected. These records have
+        # no rows, so they share the id of a row that is created, counted as sent, and deleted.
         with unit_of_work():
             row = OutboxEvent.objects.create(topic="", key="", value=b"")
             shared = [("content-type", CONTENT_TYPE), *self._sending.headers(row)]
@@ -90,7 +91,7 @@ class BulkSender:
         """Send the unsaved rows whose keys have only redundant events, and return the others, which belong in the outbox."""
         unsent = OutboxEvent.objects.filter(sent_at__isnull=True, key__in={row.key for row in rows})
         excluded, others = changed_keys | set(unsent.values_list("key", flat=True)), []
-        numbers = {(row.topic, keys.for_record(row)): -1 for row in rows}
+        numbers = {(row.topic, keys.for_record(row)): -1 for row in rows}  # partition numbers; -1 means the outbox
         for topic, key in numbers:
             if (chosen := self._partitioner.choose(topic, key)) is not None:
                 numbers[topic, key] = chosen
@@ -118,7 +119,7 @@ class BulkSender:
         return self._is_in_order
 
     def record_positions(self) -> None:
-        """Store where the last events are, as the relay does, so that a log that loses them is noticed."""
+        """Store the offset of each partition's last event, as the outbox relay does, so that its loss from the log is noticed."""
         placed = [
             (OutboxEvent(topic=topic, value=message.value() or b""), number, int(message.offset() or 0))
             for (topic, number), message in self._last.items()

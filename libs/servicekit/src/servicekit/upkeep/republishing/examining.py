@@ -1,6 +1,8 @@
 """Detects that the Kafka log or the database has lost data, by comparing the log with the offsets that the outbox has stored.
 
-The fault is recorded in `servicekit.outbox.position_table`. It needs proof: a broker that is unreachable or lags raises no alarm.
+The outbox's `position_table` has one `LogStanding` row (the database's id and any recorded fault), and a `LogPosition` for each
+partition: `sent` is the offset after the last sent event, `examined` how far the log was checked, and records before `covered`
+may be deleted, since their state was published again. A fault needs proof: a broker that is unreachable or lags raises no alarm.
 """
 
 import time
@@ -40,10 +42,10 @@ class Examiner:
     """Compares the log with the database incrementally, and keeps its Kafka connections between two examinations."""
 
     def __init__(self, publisher: Publisher) -> None:
-        self._publisher = publisher
+        self._publisher = publisher  # this service's topics and its `source` name in events
         self._topics = Topics(bootstrap_servers(), f"{service_name()}-log-watch")
         self._consumer: Consumer = reader(bootstrap_servers(), f"{service_name()}-log-watch", tells_end=True, is_quiet=True)
-        # The end of each partition and the relay's position when the last event was found in its place.
+        # Each partition's end offset and `sent` when `_check_last_event` last passed. While both are the same, it is skipped.
         self._confirmed: dict[Partition, tuple[int, int]] = {}
         # The id of each partition's topic at the last examination.
         self.topic_ids: dict[Partition, str] = {}
@@ -147,7 +149,7 @@ class Examiner:
         ranges: Mapping[Partition, range],
         seconds: float | None,
     ) -> bool:
-        """Check that all new events of this service come from this database. Return whether all were read in time."""
+        """Check that this service's unexamined events come from this database. Return whether all were read in time."""
         began = time.monotonic()
         new = {
             partition: range(max(offsets.start, positions[partition].examined), offsets.stop)
@@ -167,6 +169,7 @@ class Examiner:
         return is_done
 
     def _check_sources(self, standing: LogStanding, messages: Sequence[Message]) -> None:
+        # Each record's header names the service, the database and the outbox row that it came from. `own` are this database's.
         own: list[tuple[int, Message]] = []
         for message in messages:
             header = position_table.SourceHeader.of(headers_of(message))
@@ -174,14 +177,15 @@ class Examiner:
                 continue
             if header is not None and header.database == standing.database.hex:
                 own.append((header.row_id, message))
-            elif _is_before(message, standing) and (header is not None or self._is_of_source(message)):
+            elif _predates_database(message, standing) and (header is not None or self._is_of_source(message)):
                 raise Found(Fault.LOST_DATABASE, f"the event at {_address(message)} is older than the database")
             elif header is not None:
                 raise Found(Fault.OLDER_DATABASE, f"the event at {_address(message)} is from another database")
         if not own:
             return
         rows = dict(OutboxEvent.objects.filter(id__in=[row_id for row_id, _ in own]).values_list("id", "value"))
-        # Read after the rows: one that is deleted by now was sent before.
+        # An event must equal its outbox row. If the row was pruned, it was sent before, so its id is at most `highest_sent`,
+        # provided that this is read after the rows.
         highest = position_table.standing().highest_sent
         for row_id, message in own:
             if bytes(rows[row_id]) != message.value() if row_id in rows else row_id > highest:
@@ -194,7 +198,7 @@ class Examiner:
         return False
 
 
-def _is_before(message: Message, standing: LogStanding) -> bool:
+def _predates_database(message: Message, standing: LogStanding) -> bool:
     return standing.created_at is not None and 0 < message.timestamp()[1] < standing.created_at.timestamp() * 1000
 
 

@@ -18,7 +18,7 @@ def records(consumer: Consumer, ranges: Mapping[Partition, range], timeout_secon
 
     The consumer needs `enable.partition.eof`, or it would wait forever in a range that ends with transaction markers.
     """
-    left = {partition: offsets.stop for partition, offsets in ranges.items() if offsets}
+    left = {partition: offsets.stop for partition, offsets in ranges.items() if offsets}  # the unfinished ones, with their ends
     consumer.assign([TopicPartition(*partition, ranges[partition].start) for partition in left])
     try:
         received_at = time.monotonic()
@@ -34,7 +34,7 @@ def records(consumer: Consumer, ranges: Mapping[Partition, range], timeout_secon
             if error is None and offset < left.get(partition, 0):
                 yield partition, message
                 received_at = time.monotonic()
-            if (offset + 1 if error is None else offset) >= left.get(partition, 0):
+            if (offset + 1 if error is None else offset) >= left.get(partition, 0):  # an EOF event has the next offset already
                 left.pop(partition, None)
     finally:
         consumer.unassign()

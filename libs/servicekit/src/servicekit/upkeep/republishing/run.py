@@ -1,5 +1,6 @@
 """Republishes a service's database: its current state goes to Kafka as events, between a begin mark and an end mark.
 
+This repairs a fault (log and database disagree), or lets a purge delete the older log. A mark is a record in every partition.
 The begin mark is written before any row is read, so every change is either in the rows or after the mark. Rows are read under
 their locks and published through the outbox (or `bulk`, in a purge), so each key keeps its order during concurrent writes. A
 killed run needs no cleanup: a begin mark without an end mark is ignored, and the next run starts over.
@@ -53,7 +54,7 @@ class RepublishFailed(Exception):
 
 @dataclass
 class Result:
-    """The result of a republish. `begins` has the offsets of the begin mark, and `fault` is what was repaired, if anything.
+    """The result of a republish. `run` is its start time, `begins` the begin mark's offsets, and `fault` what was repaired.
 
     `raised` counts the rows that differed in the log and got a higher version, and `deleted` those that only the log had.
     """
@@ -76,8 +77,8 @@ def republish(
 ) -> Result:
     """Republish this service. Raises RepublishFailed if it is refused or cannot finish. An exception of `progress` ends it.
 
-    A `routine` run requires that log and database agree; with `consumed`, it sends what the consumers already have in bulk, and
-    lets them skip it. `accept_loss` republishes even if the log is all that is left of a lost database.
+    A `routine` run refuses to repair a fault. Given `consumed` (how far consumers have read), it sends what they already have
+    straight to Kafka. `accept_loss` republishes even if the log is all that is left of a lost database.
     """
     publisher = configured_publisher()
     if publisher is None:
@@ -85,7 +86,7 @@ def republish(
     try:
         with correlated(require_id()), closing(Examiner(publisher)) as examiner, closing(Summary(publisher.tables)) as summary:
             examiner.examine_with_retries()
-            standing = position_table.standing()
+            standing = position_table.standing()  # the database row in which the examiner records a fault
             is_only_copy = standing.fault == Fault.LOST_DATABASE and examiner.has_same_topic()
             if (standing.fault and routine) or (is_only_copy and not accept_loss):
                 raise RepublishFailed(f"nothing was published: {position_table.describe(standing)}")
@@ -112,18 +113,18 @@ class _Run:
         self._result.begins = self._mark(marks.BEGAN)
         if standing.fault:
             standing = position_table.start_over(self._examiner.topic_ids, self._result.begins)
-        starts = self._read_log(consumed)
+        starts = self._read_log(consumed)  # fills `_summary` with the log's newest version of each row
         if consumed is None:
             for table in self._publisher.tables:
                 self._publish_table(table)
         else:
             self._publish_in_bulk(bulk.BulkSender(self._producer, starts))
-        position_table.cover(self._result.begins)
+        position_table.cover(self._result.begins)  # records that the log before the begin mark may be deleted
         self._examiner.examine_with_retries()
-        if position_table.standing().revision != standing.revision:
+        if position_table.standing().revision != standing.revision:  # every new fault or repair increments the revision
             raise RepublishFailed("the log or the database was replaced meanwhile; run it again")
         self._mark(marks.ENDED)
-        position_table.clear(standing)
+        position_table.clear(standing)  # the fault is repaired
         self._progress(self._total, self._total)
         return self._result
 
@@ -161,7 +162,7 @@ class _Run:
                 sender.prepare()
                 self._remove_when_sent(self._publish_batch(table, ids, sender))
                 if not sender.confirm():
-                    # The relay outlasts a failover, and this puts the newest state of each row last again.
+                    # An event failed or came late. Repeat the batch through the outbox, so that each row's newest state is last.
                     self._remove_when_sent(self._publish_batch(table, ids))
                 self._advance(len(ids))
         sender.record_positions()
@@ -200,8 +201,8 @@ class _Run:
     def _try_batch(self, table: Table, ids: Sequence[int], sender: bulk.BulkSender | None) -> list[int]:
         logged, run = self._summary.logged(table, ids), self._result.run
         with unit_of_work():
-            restated = list(table.restate(logged))
-            # After the clock is set back, an earlier time would make later views and likes count for a post's first day.
+            restated = list(table.restate(logged))  # locks the rows, and returns their state as (event, time or None)
+            # Never go back in time, even if the clock does: rankings would count later views and likes for a post's first day.
             present = max(now(), run, self._summary.latest)
             rows = [outbox_row(event, time or present, republished=run) for event, time in restated]
             if sender is not None:

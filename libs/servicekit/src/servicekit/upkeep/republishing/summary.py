@@ -1,6 +1,7 @@
 """Summarizes the Kafka log for a republish: for each part of each database row, its newest version and a digest of its value.
 
-The summary is an anonymous temporary SQLite file, so memory use is constant and a killed process leaves nothing behind.
+A republish sends a database's state to Kafka again, and compares it with this summary. A part is what one event describes, such
+as an article's content or its like count. An unnamed temporary SQLite file keeps memory constant, and needs no cleanup.
 """
 
 import json
@@ -11,13 +12,16 @@ from datetime import UTC, datetime
 from servicekit.envelope import Envelope
 from servicekit.upkeep.republishing.tables import CONFLICT, Count, Logged, LoggedPart, Table, day_of
 
-# No column of a service holds more, so no service has published it.
+# Events with larger numbers are ignored: no service's columns can hold them, so no service has published them.
 NUMBER_MAX = 2**63 - 2
+# `tbl` is an index into the tables, and `keep` the fields for a deletion event. `first` has each counter's value at the end of
+# its first day, which rankings use. `unapplied` lists the rows with an event that a consumer may have missed.
 _SCHEMA = """
     CREATE TABLE newest (tbl, id, part, version, digest, keep, PRIMARY KEY (tbl, id, part)) WITHOUT ROWID;
     CREATE TABLE first (tbl, id, part, day, time, version, number, PRIMARY KEY (tbl, id, part)) WITHOUT ROWID;
     CREATE TABLE unapplied (tbl, id, PRIMARY KEY (tbl, id)) WITHOUT ROWID;
 """
+# A higher version wins. Two different values with the same version give the digest CONFLICT, which equals no real one.
 _UPSERT_NEWEST = f"""
     INSERT INTO newest VALUES (?, ?, ?, ?, ?, ?) ON CONFLICT (tbl, id, part) DO UPDATE SET
         digest = CASE WHEN excluded.version > version OR excluded.digest = digest THEN excluded.digest ELSE '{CONFLICT}' END,
@@ -42,7 +46,7 @@ class Summary:
         self._tables = tables
         self._database = sqlite3.connect("")
         self._database.executescript(_SCHEMA)
-        # The latest time of any event that was taken.
+        # The latest time of any event that was added.
         self.latest = datetime.fromtimestamp(0, UTC)
 
     def close(self) -> None:

@@ -22,7 +22,8 @@ from django.utils.module_loading import import_string
 from servicekit.envelope import KINDS, SOURCES
 from servicekit.outbox.publishing import NewEvent, now
 
-# For this many days a row's count at the end of its first day is republished too. Daily rankings are kept for fewer days.
+# Popular posts are ranked by their counts (views, likes) at the end of their first day. So for this many days, which is longer
+# than rankings are kept, that earlier count is republished as well as the current one.
 FIRST_DAYS = 9
 # This replaces the digest if the log has two different values with the same version.
 CONFLICT = ""
@@ -65,7 +66,7 @@ class Count(NamedTuple):
 def first_count(times: Iterable[datetime]) -> Count | None:
     """Return a counter's value at the end of its first day, given the sorted times of its increments.
 
-    Increments that were undone since are missing. Each increment has raised the version, so the true version is at least as high.
+    Undone increments are missing from `times`. The count also serves as the version: a lower bound, as each increment raised it.
     """
     found = None
     for number, time in enumerate(times, start=1):
@@ -92,7 +93,7 @@ class LoggedPart:
 
 
 def fact_of(table: "Table", event: NewEvent) -> Fact:
-    """Events of the log were upcast when they were read, so a new event is upcast too before it is compared with them."""
+    """Return the fact in a new event, after converting it to the newest schema version, as was done with the log's events."""
     kind = KINDS.get(event.type)
     return table.fact(event.type, kind.upcast(event.dataversion, event.data)[1] if kind else event.data)
 
@@ -111,7 +112,7 @@ class Logged:
     def version_for(self, *events: NewEvent) -> int:
         """Return the version to publish these events with: their own, or a higher one if the log is newer or differs."""
         assert isinstance(events[0].aggregate, tuple)
-        own = version = events[0].aggregate[1]
+        own = version = events[0].aggregate[1]  # `aggregate` is the row's (id, version)
         for event in events:
             fact = fact_of(self._table, event)
             in_log = self.parts.get(fact.part)
@@ -129,7 +130,7 @@ class Logged:
         """Return a part's count at the end of its first day, from the log or the database (`own`), or None if it is old."""
         in_log = self.parts.get(part)
         known = [count for count in (in_log.first if in_log is not None else None, own) if count is not None]
-        found = min(known, key=lambda count: (day_of(count.time), -count.version), default=None)
+        found = min(known, key=lambda count: (day_of(count.time), -count.version), default=None)  # earliest day, then newest
         return found if found is not None and is_recent(found.time) else None
 
 

@@ -1,6 +1,7 @@
 """A worker component that detects when the Kafka log or the database has been lost, truncated or restored to an older state.
 
-A fault is a warning: the worker stays ready, and writes go on. It is logged, and marked in the log so that no rebuild trusts it.
+Such a fault is only a warning in /readyz: the worker stays ready, and writes go on. An INCOMPLETE mark (a special record) is also
+written to every partition, so that no consumer rebuilds its read model from that Kafka log.
 """
 
 import logging
@@ -50,7 +51,7 @@ class LogWatch:
     def run(self, stop: threading.Event) -> None:
         while not stop.is_set():
             try:
-                # After an error the clients are new ones: they may have cached leaders and epochs of another log.
+                # Create new Kafka clients after an error, since the old ones may have cached leaders and epochs of a lost log.
                 with closing(Examiner(self._publisher)) as examiner:
                     while not stop.is_set():
                         close_old_connections()
@@ -72,12 +73,12 @@ class LogWatch:
         try:
             is_done = examiner.examine(READING_SECONDS)
         finally:
-            standing = position_table.standing()
+            standing = position_table.standing()  # the database row in which the examiner records a fault
             warning = position_table.describe(standing)
             if warning is not None and warning != self._warning:
                 log.error("%s", warning)
             self._warning = warning
-        # Without the database the log is the only copy, and a rebuild from it is welcome.
+        # A lost database gets no mark, because the log is then the only copy, and rebuilds should use it.
         if standing.noticed_at is not None and standing.fault != Fault.LOST_DATABASE:
             to_mark = (standing.noticed_at, examiner.topic_ids)
             if to_mark != self._marked:

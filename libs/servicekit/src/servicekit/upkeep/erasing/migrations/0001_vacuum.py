@@ -1,4 +1,7 @@
-"""Rewrites an SQLite database that was written without `secure_delete`: now, while no request waits for it."""
+"""Runs VACUUM once, because an SQLite file written without `PRAGMA secure_delete` still holds the text of deleted rows.
+
+VACUUM blocks all writers, so it runs in a migration, while the service handles no requests.
+"""
 
 from typing import Any
 

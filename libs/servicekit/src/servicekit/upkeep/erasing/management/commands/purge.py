@@ -1,8 +1,8 @@
 """`manage.py purge before|after --began TIME` erases deleted data in one service, before and after the Kafka log is truncated.
 
-Each runs the functions that the installed apps name in `before_purge` or `after_purge`, with the time at which the purge began.
-`before` completes deletions that are under way. `after` removes rows that are copies, then what the database keeps of deleted
-rows. The output is lines of JSON: the progress, and at last what `remains`.
+Each step calls the functions that the AppConfigs list in `before_purge` or `after_purge`, with the time at which the purge began.
+`before` completes deletions that are under way. `after` deletes rows that copy deleted data, such as sent events, then scrubs the
+database's files. The output is JSON lines: the progress, and finally `remains`, which lists what could not be erased.
 
 `manage.py purge needed` changes nothing. It prints `is_needed`: whether a function that an app names in `needs_purge` knows of
 something to erase that no event shows, so that the periodic purge has to run.
@@ -24,7 +24,7 @@ from django.utils.module_loading import import_string
 from servicekit.upkeep.erasing import postgresql, sqlite
 from servicekit.upkeep.erasing.waiting import NotErased
 
-# They come last, because the others may publish.
+# The outbox's function for each step. It runs after those of the apps, because they may publish events.
 OF_OUTBOX = {"before": "servicekit.upkeep.erasing.outbox.wait_until_sent", "after": "servicekit.upkeep.erasing.outbox.forget"}
 
 
@@ -48,7 +48,7 @@ class Command(BaseCommand):
 
     def handle(self, *args: Any, **options: Any) -> None:
         if options["check_log"]:
-            call_command("republish", "--check", stdout=StringIO())
+            call_command("republish", "--check", stdout=StringIO())  # only compares, and publishes nothing
         if options["step"] == "needed":
             self._print_json(is_needed=any(import_string(path)() for path in _named_by_apps("needs_purge")))
             return
