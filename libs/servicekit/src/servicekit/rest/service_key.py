@@ -1,7 +1,7 @@
 """A shared secret with which a service reads from another one on its own behalf, without a user's token.
 
 The first process that needs the key creates it in Valkey. That is safe, because whoever can read Valkey can already read the
-services' read models there. Deleting it rotates it. What the key allows is up to the service that receives it.
+services' read models there. Deleting the key rotates it. What the key allows is up to the service that receives it.
 """
 
 import secrets
