@@ -28,7 +28,7 @@ SPEC_VERSION = "1.0"
 CONTENT_TYPE = "application/cloudevents+json; charset=UTF-8"
 ERROR_TEXT_MAX = 300
 _TEXTS = ("specversion", "id", "source", "type", "time", "subject", "aggregate", "correlationid", "causationid")
-NUMBERS = ("dataversion", "aggregateversion")
+NUMBERS = ("dataversion", "aggregateversion")  # The attributes that are integers. Those in _TEXTS are strings.
 _NOT_JSON = (TypeError, ValueError, RecursionError)
 # Limits the search for the path of a bad value, which would not end in data that contains itself.
 _PATH_DEPTH_MAX = 8
@@ -47,8 +47,7 @@ class Kind:
     subject: str
     # Returns the validator for a version of the data.
     validator: "Callable[[int], Validator]"
-    # The supported versions of the data.
-    versions: tuple[int, ...] = (1,)
+    versions: tuple[int, ...] = (1,)  # The supported versions of the data.
     # The first converts data of `versions[0]` to `versions[1]`, and so on. Decoding applies them.
     upcasters: tuple[Upcaster, ...] = ()
 
@@ -82,7 +81,7 @@ class Kind:
 
 KINDS: dict[str, Kind] = {}
 """The registry of described event types, by their names."""
-# The sources that publish on each described topic.
+# The sources (services) that publish on each topic of KINDS.
 SOURCES: dict[str, tuple[str, ...]] = {}
 
 

@@ -1,8 +1,9 @@
 """Detects that a Kafka topic was recreated or truncated, so that a consumer's stored positions (offsets) are no longer valid.
 
-A record takes effect only after its topic's id has been compared with the stored one. A recreated topic is read from its
-beginning. If retention has deleted unread records, the position moves past them, with an error that counts them. In both cases a
-store that implements `StartsOver` is emptied instead, and everything is read again.
+A consumer keeps its positions in its own store (a database), and each change of one is a `Step`, a compare-and-set from the
+expected offset to the next. A record takes effect only after its topic's id has been compared with the stored one. A recreated
+topic is read from its beginning. If retention has deleted unread records, the position moves past them, with an error that counts
+them. In both cases a store that implements `StartsOver` is emptied instead, and everything is read again.
 """
 
 import logging
@@ -66,7 +67,7 @@ class Continuity:
         return f"records were deleted before they were read: {counts}. Restart the worker to clear this" if counts else None
 
     def assigned(self) -> None:
-        """Call it after a rebalance. Its cause may be a broker that hangs, which the idle admin client would still ask first."""
+        """Reconnect after a rebalance, whose cause may be a hanging broker that the admin client would still ask first."""
         self._topics.reconnect()
 
     def check_ids(self, consumer: Consumer, partitions: Sequence[Partition], *, is_idle: bool) -> None:
@@ -134,6 +135,7 @@ class Continuity:
             raise _no_offsets(partition, error) from error
 
     def _start_over(self, why: str) -> None:
+        """If the store implements `StartsOver`, empty it and raise TopicChanged. Otherwise do nothing."""
         if isinstance(self._store, StartsOver):
             self._store.start_over()
             raise TopicChanged(f"{why}; everything is read again")

@@ -67,7 +67,7 @@ class DeadLetters:
             self._producer = self._make_producer()
         producer = self._producer
         original_headers, left_out = records.headers_of(message), ("dlt.value", b"left out: it is too large")
-        for key, value, headers in (
+        for key, value, headers in (  # Try ever smaller copies until one fits.
             (message.key(), message.value(), [*original_headers, *reason_headers]),
             (message.key(), None, [*original_headers, *reason_headers, left_out]),
             (None, None, [*reason_headers, left_out]),

@@ -1,8 +1,9 @@
-"""Removes old documents from a projection when Valkey nears its `maxmemory` (ADR 0098).
+"""Removes old documents from a projection (a read model of JSON documents in Valkey) when Valkey nears `maxmemory` (ADR 0098).
 
 Valkey's own eviction policies would remove positions and indexes as readily as documents, so it runs with `noeviction`, and each
 service decides what it can spare. `Evictor` watches the memory, a service's `Policy` chooses the documents, and `EvictingStore`
 removes them. Several workers may do so at once: a document is removed only if it is still the one that was chosen.
+A document's `kind` is its type, such as "article". The `Cutoff` of a kind is a watermark: ids below it may have been evicted.
 """
 
 import json
@@ -28,7 +29,7 @@ STOP, START, FULL = 0.8, 0.9, 0.98
 CHECK_SECONDS, IDLE_CHECK_SECONDS = 0.25, 3.0
 # How long readers assume that Valkey is full after a worker has reported it. The consumer resumes within this time.
 FULL_SECONDS = 10
-# A full Valkey refuses every transaction, even one that only deletes. It runs a script that has the flag allow-oom.
+# A full Valkey refuses every transaction, even one that only deletes, but it still runs a script with the flag allow-oom.
 _EVICT = """#!lua flags=allow-oom
 local ask, evicted = cjson.decode(ARGV[1]), 0
 if (redis.call('GET', ask.cutoff_key) or '') ~= ask.former_cutoff then return 0 end
@@ -45,7 +46,7 @@ return evicted
 _MARK_FULL = """#!lua flags=allow-oom
 redis.call('SET', KEYS[1], 1, 'EX', ARGV[1])
 """
-# Without allow-oom: if Valkey is full, the fresh documents may not have been stored either.
+# Unmarks stale ids. It lacks allow-oom on purpose: in a full Valkey, the refreshed documents may not have been stored either.
 _MARK_FRESH = """#!lua
 for id, score in pairs(cjson.decode(ARGV[1])) do
     if tonumber(redis.call('ZSCORE', KEYS[1], id)) == score then redis.call('ZREM', KEYS[1], id) end
@@ -64,7 +65,7 @@ class EvictingStore(ProjectionStore):
         return float((memory["used_memory"] - memory.get("mem_not_counted_for_evict", 0)) / limit) if limit else 0.0
 
     def generations(self) -> list[Self]:
-        """Return the live generation and the one that a rebuild would fill, or none if a newer release is in charge."""
+        """Return stores for the live copy of the projection and for a rebuild's copy, or none if a newer release built it."""
         live = self.live_generation()
         both = (live, Generation(self._shape, live.number + 1)) if live.shape <= self._shape else ()
         return [type(self)(self._client, self._name, self._shape, self._apart, generation=generation) for generation in both]
@@ -93,7 +94,7 @@ class EvictingStore(ProjectionStore):
     ) -> int:
         """Remove the documents for which `can_go` is true, and their index entries according to `change`. Return their number.
 
-        The stored cutoff is raised to `cutoff` in the same step. Without one, a later event simply starts a new document.
+        The stored cutoff is raised to `cutoff` atomically. If that is None, a later event for the id starts a new document.
         """
         with _guarded():
             generation = self._current()
@@ -128,7 +129,7 @@ class EvictingStore(ProjectionStore):
             self._client.eval(_MARK_FULL, 1, f"{self._name}:full", FULL_SECONDS)
 
     def stale(self, kind: str, count: int) -> dict[str, float]:
-        """Return ids below the cutoff that may have missed an event, each with the time of that, the earliest first."""
+        """Return the ids whose events were skipped because they were evicted, each with the time of the skip, oldest first."""
         with _guarded():
             found: Any = self._client.zrange(f"{self._prefix()}:stale:{kind}", 0, count - 1, withscores=True)
         return dict(found)
@@ -146,7 +147,7 @@ class Policy(Protocol):
         """Remove some documents."""
 
     def refresh(self, store: EvictingStore) -> bool:
-        """Deal with some events that evicted documents have missed. Raises Unavailable if an owning service is down."""
+        """Deal with some stale ids (`EvictingStore.stale`). Raises Unavailable if a service that owns the data is down."""
 
 
 class Evictor:

@@ -26,7 +26,7 @@ class Generation:
         return str(self.number) if self.shape == OLDEST_SHAPE else f"{self.shape}.{self.number}"
 
     def key(self, part: str, kind: str, aggregate_id: str) -> str:
-        """Return the key of a document, or of data that belongs to it, without the generation's prefix."""
+        """Return an unprefixed key. `part` is "document" or data stored beside it, and `kind` is a type such as "article"."""
         # The oldest shape had documents of articles only, and their keys did not say so.
         if self.shape == OLDEST_SHAPE and (part, kind) == ("document", "article"):
             return f"document:{aggregate_id}"

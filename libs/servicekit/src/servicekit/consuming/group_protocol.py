@@ -1,4 +1,4 @@
-"""Chooses a consumer's group protocol: that of KIP-848 if the project and the cluster allow it, and otherwise the classic one.
+"""Chooses a consumer's rebalance protocol: "consumer" (KIP-848) if the project and the cluster allow it, or else "classic".
 
 An operator's `group.protocol`, or a setting that only the classic protocol has, wins. If no broker responds, the consumer starts
 as a classic one, and asks again once it has joined. Offsets belong to the group, so a change of protocol loses none (ADR 0069).
@@ -25,10 +25,10 @@ CLASSIC_SETTINGS: dict[str, str | int] = {
     "session.timeout.ms": CLASSIC_SESSION_TIMEOUT_MS,
     "heartbeat.interval.ms": CLASSIC_SESSION_TIMEOUT_MS // 3,
 }
-# The timeout of a request to the cluster. It is short, because it delays a worker that is stopping.
+# The timeout of a request to the cluster. It is short, because a pending request delays the worker's shutdown.
 ASK_SECONDS = 2.0
 ASK_AGAIN_SECONDS = 60.0
-# After this many refusals the consumer stays with the classic protocol, because each attempt costs the group a rebalance.
+# After this many refused KIP-848 joins the consumer stays classic, because each attempt costs the group a rebalance.
 REFUSALS_MAX = 2
 # How long to wait for a topic that the broker creates automatically after a Metadata request.
 CREATE_SECONDS = 1.0
@@ -43,8 +43,7 @@ class GroupProtocol:
         self._given: Mapping[str, Any] = {}
         self._has_joined = self._was_refused = self._knows_topics = False
         self._refusals = 0
-        # When to query the cluster again, or None if the choice is final.
-        self._check_at: float | None = None
+        self._check_at: float | None = None  # When to query the cluster again, or None if the choice is final.
 
     def choose(self, given: Mapping[str, Any]) -> dict[str, str | int]:
         """Return the protocol's settings for a new client, whose other settings are `given`."""
@@ -78,7 +77,7 @@ class GroupProtocol:
     def check_fatal(self, messages: Iterable[Message]) -> None:
         """Raise KafkaException for a fatal error among the messages, which librdkafka reports only once.
 
-        After a failed first join with KIP-848, which brokers may have off or refuse for this group, the next client is classic.
+        Brokers may have KIP-848 off, or refuse it for this group. So if the first join with it fails, the next client is classic.
         """
         for message in messages:
             if (error := message.error()) is not None and error.code() == KafkaError._FATAL:
@@ -95,7 +94,7 @@ class GroupProtocol:
                     raise KafkaException(KafkaError(KafkaError.UNKNOWN_TOPIC_OR_PART, f"Subscribed topic not available: {topic}"))
 
     def is_outdated(self) -> bool:
-        """Return whether the consumer should rejoin, because a cluster that did not respond or refused before offers KIP-848."""
+        """Return whether a consumer that fell back to the classic protocol should rejoin, as the cluster now offers KIP-848."""
         is_due = self._has_joined and self._check_at is not None and time.monotonic() >= self._check_at
         return is_due and self._cluster_offers_kip848(ASK_AGAIN_SECONDS)
 

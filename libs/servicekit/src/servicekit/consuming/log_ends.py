@@ -1,4 +1,4 @@
-"""Reads Kafka's topics and their end offsets without joining a consumer group, for example to rebuild a projection."""
+"""Reads Kafka's topics and their end offsets without joining a group, to rebuild a projection (read model) or check its lag."""
 
 from collections.abc import Sequence
 

@@ -1,8 +1,8 @@
-"""Marks are control records in a topic that tell whether a projection can be rebuilt from it.
+"""Marks are special events in a topic that tell whether the topic has everything needed to rebuild a projection (read model).
 
-A republish writes BEGAN and ENDED into every partition, and between them it publishes the whole state of its source (a service)
-again. So that source's records before BEGAN are no longer needed. INCOMPLETE says that the log lacks part of a source's state.
-Marks are CloudEvents, and consumers skip them like every type that they do not handle.
+In a republish, a source (a publishing service) writes BEGAN into every partition, then its database's whole state, then ENDED. So
+that source's records before BEGAN are no longer needed. INCOMPLETE says that the log lacks part of a source's state. Marks are
+CloudEvents, and consumers skip them like every type that they do not handle.
 """
 
 import uuid
@@ -43,9 +43,9 @@ def write(producer: Producer, partitions: Iterable[Partition], mark: Envelope) -
 
 
 def make(mark_type: str, source: str, time: datetime, **data: str) -> Envelope:
-    """Create a mark. The data of BEGAN and ENDED has the `run` and, in a repair, the `fault`.
+    """Create a mark. The data of BEGAN and ENDED has `run`, the republish's id, and the `fault` that it repairs, if any.
 
-    INCOMPLETE has a `reason`, and its time is when the fault was noticed.
+    A fault is a disagreement between log and database. INCOMPLETE has a `reason`, and its time is when the fault was noticed.
     """
     return Envelope(str(uuid.uuid4()), source, mark_type, 1, time, source, None, None, require_id(), dict(data))
 
@@ -62,8 +62,8 @@ class Coverage:
     def __init__(self, partition: Partition, start: int) -> None:
         """`start` is the partition's log start offset."""
         self._name, self._start = f"{partition[0]}-{partition[1]}", start
-        self._sources = SOURCES.get(partition[0], ())
-        self._begun: dict[tuple[str, str], _MarkAtOffset] = {}
+        self._sources = SOURCES.get(partition[0], ())  # The services that publish on this topic.
+        self._begun: dict[tuple[str, str], _MarkAtOffset] = {}  # By source and run, until the ENDED is seen.
         # For each source: the BEGAN of its newest republish that has ended, and its newest INCOMPLETE.
         self._complete_republishes: dict[str, _MarkAtOffset] = {}
         self._incomplete_marks: dict[str, _MarkAtOffset] = {}

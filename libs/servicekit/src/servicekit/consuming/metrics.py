@@ -21,7 +21,7 @@ TIMEOUT_SECONDS = 2.0
 
 
 class ConsumerLag:
-    """A source of metrics for these groups and their topics. It connects at the first scrape."""
+    """A callable that yields each partition's lag. `subscriptions` are (group, topics) pairs. It connects at the first scrape."""
 
     def __init__(self, subscriptions: Sequence[tuple[str, Sequence[str]]]) -> None:
         self._subscriptions = subscriptions

@@ -37,7 +37,7 @@ class MissingTopics:
         """Find the missing topics before a new consumer subscribes. The broker creates them if it and the client allow that."""
         missing = self._missing_among([name for name in self._wanted if not _is_pattern(name)]) or []
         for name in missing:
-            # A Metadata request for one topic carries the consumer's allow.auto.create.topics. Subscribing does not reliably.
+            # Trigger auto-creation: this request carries the consumer's allow.auto.create.topics, but subscribing may not.
             with suppress(KafkaException):
                 consumer.list_topics(name, timeout=0 if stop.is_set() else TIMEOUT_SECONDS)
         if missing and self._missing_among(missing) and not stop.wait(CREATE_SECONDS):

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple, Protocol, runtime_checkable
 
-Partition = tuple[str, int]
+Partition = tuple[str, int]  # The topic and the partition's number.
 
 
 @dataclass(frozen=True, slots=True)
@@ -16,7 +16,8 @@ class Step:
     """A compare-and-set of one partition's position, from `expected` to `next`.
 
     `is_repeated` marks the replay of a dead letter. The consumer has already passed that record, so the position is neither
-    checked nor changed. `is_restated` marks a republished record, of which subscribers are told only if it changes something.
+    checked nor changed. `is_restated` marks a record that only repeats the publisher's current state. The store announces such a
+    record to live pages only if it changes something.
     """
 
     topic: str
@@ -28,7 +29,7 @@ class Step:
 
 
 class Positions(Protocol):
-    """The positions of a projection. They must be in the same store as its effects, so that both change in one transaction.
+    """The positions of a projection (read model). They share a store with its data, so that both change in one transaction.
 
     Every method raises DependencyDown if the store is not available.
     """
@@ -50,7 +51,7 @@ class Positions(Protocol):
 
 
 class Progress(NamedTuple):
-    """A consumer's progress in a partition, which ended at `end` in the last fetch. `is_at_end`: it has just caught up."""
+    """A consumer's position, the partition's end offset as of the last fetch, and whether the consumer has just caught up."""
 
     position: int
     end: int

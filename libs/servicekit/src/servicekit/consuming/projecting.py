@@ -1,4 +1,4 @@
-"""Describes a projection in Valkey declaratively: for each event type, a function that updates the subject's document.
+"""Declares a projection (a read model in Valkey): a JSON document per subject, such as an article, and a handler per event type.
 
 This module does not import the Kafka client, so that processes that only read a projection need not load it.
 """
@@ -26,8 +26,8 @@ class DocumentProjection:
     - `handlers` maps each event type to a function that takes the subject's document and the event, and returns the new document.
       It must not modify its argument, and may be called more than once for an event. The types must be described in
       `servicekit.envelope.KINDS`, which also determines the topics to read.
-    - `change` gives a document its places in the indexes.
-    - `apart` and `tell` are passed on to `ProjectionStore`.
+    - `change` wraps a document in a `Change`, which adds its score in each sorted index that lists it.
+    - `apart` names large fields that are stored under keys of their own. `tell` builds the update that live pages are sent.
     """
 
     shape: int
@@ -67,7 +67,7 @@ class Projecting:
             after = handler(document or {}, envelope)
             return None if after == document else replace_document(self._projection.change, document, after)
 
-        if envelope.republished is not None:
+        if envelope.republished is not None:  # The event only repeats the publisher's current state.
             step = replace(step, is_restated=True)
         self.store.apply(step, KINDS[envelope.type].subject, envelope.subject, decide, int(envelope.time.timestamp() * 1000))
 
@@ -82,7 +82,7 @@ def live_projection() -> Projecting:
 
 
 def live_store() -> ProjectionStore:
-    """Return a store for the live generation of this service's projection. Each call creates a new Valkey client."""
+    """Return a store for the copy of this service's projection that readers use. Each call creates a new Valkey client."""
     projection = configured_projection()
     return ProjectionStore(
         connect(settings.VALKEY_URL), settings.SERVICE, projection.shape, projection.apart, tell=projection.tell

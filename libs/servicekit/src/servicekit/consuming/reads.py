@@ -128,7 +128,7 @@ SEPARATOR = "\x1e"
 DIGEST = hashlib.sha1(SCRIPT.encode(), usedforsecurity=False).hexdigest()
 # While nothing changes, many requests get the same reply from Valkey. This many parsed replies are cached.
 CACHE_SIZE = 64
-# Longer replies are not cached, because a page of whole texts can have megabytes.
+# Longer replies are not cached, because a page of articles with their full texts can have megabytes.
 CACHED_LENGTH_MAX = 1 << 18
 BESIDE_MAX = 20
 # Stored in place of the time at which a partition's end was reached, until that happens for the first time.
@@ -162,7 +162,7 @@ class Reference:
 
 @dataclass(frozen=True)
 class Cutoff:
-    """How far eviction has gone. Every evicted document had an id below `id`, and at most `score` in the order of eviction."""
+    """The watermark of eviction: each document removed to save memory had an id below `id`, and a score of at most `score`."""
 
     id: int
     score: int
@@ -299,7 +299,7 @@ def take_apart(answer: str, shape: int, parts: tuple[str, ...], *, refers: bool)
         Found(aggregate_id, complete(document, parts, rest), other, _event(event), int(float(score)))
         for aggregate_id, document, other, event, score, *rest in rows
     ]
-    ends_ms = {_partition(name): int(moment) for name, moment in zip(ends[::2], ends[1::2], strict=True)}
+    ends_ms = {_partition(name): int(moment) for name, moment in zip(ends[::2], ends[1::2], strict=True)}  # Flat pairs.
     # The first `wanted` items are the page. The rest come from the index `Ranking.beside`.
     return ReadResult(
         found[:wanted],

@@ -1,8 +1,9 @@
-"""Rebuilds a projection from the whole log into a new generation, and switches to it unless the log is incomplete.
+"""Rebuilds a projection (read model) from the whole log into a new copy, or generation, and swaps it in if the log is complete.
 
 The live generation keeps being read and updated meanwhile. After the switch, the consumer finds the positions of the new
 generation and continues from them. Unreadable records and events whose effect fails are left out, without retries. A worker
 starts a rebuild by itself if the stored documents have an older shape (format version) than its release writes.
+A republish is a service publishing its whole state again. Special events (`marks`) tell whether a partition is complete.
 """
 
 import logging
@@ -78,9 +79,9 @@ def rebuild(
 ) -> Rebuilt:
     """Fill a new generation from the log, make it the live one, and delete the others. `stop` aborts it.
 
-    `is_republished` says that the live positions prove nothing about the log, so they are not checked, and a running rebuild is
-    waited for. `progress` gets the number of records read and their total. Raises RebuildFailed if another rebuild is running or
-    the log is incomplete or unusable, DependencyDown if Valkey fails, and KafkaException if Kafka does.
+    `is_republished` says that the log was just refilled, so the live offsets are not checked, and a running rebuild is waited
+    for. `progress` gets the number of records read and their total. Raises RebuildFailed if another rebuild is running or the log
+    is incomplete or unusable, DependencyDown if Valkey fails, and KafkaException if Kafka does.
     """
     with live.rebuild_lock(LOCK_SECONDS, WAIT_SECONDS if is_republished else 0) as lock:
         if lock is None:
@@ -114,7 +115,7 @@ def require_complete(
     in `replaced` topics belong to the former topic, and are ignored.
     """
     topics = sorted({topic for topic, _ in coverages})
-    # Partition 0 tells whether a replaced topic was republished. One that was added since has no marks, and needs none.
+    # Only partition 0 must show that a replaced topic was republished, because a partition that was added since has no marks.
     found = (coverage.lack(is_replaced=topic in replaced and number == 0) for (topic, number), coverage in coverages.items())
     lacks = [lack for lack in found if lack]
     # Read the positions before the ends. In a log that has lost nothing, no end can then be below its position.
@@ -172,16 +173,16 @@ class Filling:
                 elif time.monotonic() - received_at > TIMEOUT_SECONDS:
                     raise RebuildFailed(f"nothing came for {TIMEOUT_SECONDS} s; still missing: {sorted(left)}")
                 self._keep_lock()
-                for message in messages[self._take_batch(messages, positions) :]:
+                for message in messages[self._apply_leading(messages, positions) :]:
                     error, topic, number, offset = message.error(), message.topic(), message.partition(), message.offset()
                     if error is not None and not is_end(message):
                         raise KafkaException(error)
                     assert topic is not None and number is not None and offset is not None
                     partition = (topic, number)
-                    # The offset of an end is already the next position. It may lie beyond transaction markers.
+                    # An end-of-partition message has the next position as its offset, which may lie beyond transaction markers.
                     step = Step(topic, number, positions[partition], offset if is_end(message) else offset + 1)
                     if not is_end(message):
-                        self._take(message, step)
+                        self._apply_record(message, step)
                     elif step.next != step.expected:
                         self._projection.store.skip(step)
                     positions[partition] = step.next
@@ -192,7 +193,7 @@ class Filling:
         finally:
             consumer.close()
 
-    def _take_batch(self, messages: Sequence[Message], positions: dict[Partition, int]) -> int:
+    def _apply_leading(self, messages: Sequence[Message], positions: dict[Partition, int]) -> int:
         """Apply the leading records in one transaction if the projection can, and return how many those were."""
         batch = apply_batch(self._projection, messages, positions)
         positions |= batch.positions
@@ -203,7 +204,7 @@ class Filling:
             self._failed_in_a_row = 0
         return len(batch)
 
-    def _take(self, message: Message, step: Step) -> None:
+    def _apply_record(self, message: Message, step: Step) -> None:
         """Apply one record, or leave it out if it is unreadable or its effect fails. A record of another type may be a mark."""
         self._found.records += 1
         try:

@@ -1,4 +1,4 @@
-"""Decodes a Kafka record into an `Envelope`, in the same way for the live consumer, a rebuild and a replay.
+"""Decodes a Kafka record into an `Envelope` (our event class), alike for the live consumer, a rebuild and a dead letter's replay.
 
 It accepts both modes of CloudEvents: structured (the value is the event) and binary (the attributes are in `ce_` headers).
 """
@@ -26,7 +26,7 @@ def open_record(message: Message, types: Container[str]) -> Envelope:
     key = message.key()
     defaults = {"subject": (key or b"").decode(errors="replace"), "time": _time(message)}
     envelope = from_fields(_fields(message, types), types, defaults)
-    if envelope.type in KINDS and key != envelope.subject.encode():
+    if envelope.type in KINDS and key != envelope.subject.encode():  # Types with a registered schema are keyed by subject.
         raise BadEvent("subject", f"it is {envelope.subject!r}, the record's key is {key!r}")
     return replace(envelope, topic=message.topic())
 
@@ -40,8 +40,9 @@ def headers_of(message: Message) -> Headers:
 
 
 def _fields(message: Message, types: Container[str]) -> dict[str, Any]:
+    """Return the event's attributes and data: from the value in structured mode, or also from the headers in binary mode."""
     headers = {name: value.decode(errors="replace") for name, value in headers_of(message) if isinstance(value, bytes)}
-    # The header names the span that has sent the record, which is a closer parent than the one in the event.
+    # For tracing, prefer the header: it names the span that sent the record, a closer parent than the span in the event.
     context = {"traceparent": headers["traceparent"]} if "traceparent" in headers else {}
     if f"{_PREFIX}specversion" not in headers or headers.get("content-type", "").startswith("application/cloudevents"):
         return parse_object(message.value()) | context
@@ -49,7 +50,7 @@ def _fields(message: Message, types: Container[str]) -> dict[str, Any]:
     # The data of other types need not be JSON.
     if "type" in fields and fields["type"] not in types:
         raise UnknownType(fields["type"])
-    for name in fields.keys() & NUMBERS:
+    for name in fields.keys() & NUMBERS:  # The integer attributes, which headers carry as text.
         if _NUMBER.fullmatch(fields[name]):
             fields[name] = int(fields[name])
     return fields | context | {"data": parse_object(message.value()) if message.value() else None}

@@ -31,13 +31,13 @@ class RedundantRecords:
         self._topics: Topics | None = None
 
     def step_over(self, partition: Partition, position: int, messages: Sequence[Message]) -> Step | None:
-        """Return the step past these records of one partition and with the same header, or None if they must be applied."""
+        """Return the move of the stored offset that skips `messages`, or None to apply them. They share partition and header."""
         end = position + len(messages)
         if [message.offset() for message in messages] != list(range(position, end)):
             return None
         self._topics = self._topics or Topics(self._bootstrap_servers, self._group)
         try:
-            # The answer must be newer than the records. An older one could date from before a cut and a reset of the store.
+            # Never cache this: since the last call, the log may have been trimmed and the consumer's store emptied.
             start = self._topics.start(*partition)
         except KafkaException as error:
             log.warning("redundant records are applied, because the start of %s-%d is unknown: %s", *partition, error)

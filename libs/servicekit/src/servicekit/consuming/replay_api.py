@@ -1,4 +1,4 @@
-"""`POST /v1/replays` lets staff have the service's consumer group handle one record of the log again."""
+"""`POST /v1/replays` lets staff apply one Kafka record to the service's read model again, after it has become a dead letter."""
 
 from typing import Any
 
@@ -37,7 +37,7 @@ class ReplayOutput(serializers.Serializer[Any]):
 class ReplaysView(APIView):
     """Records that are handled again."""
 
-    # The dotted name of a function that makes the group's `servicekit.consuming.runner.Projection`, with its `topics`.
+    # The dotted name of a function that returns the projection: the object that applies events, and lists its `topics`.
     make_projection = "servicekit.consuming.projecting.live_projection"
 
     @extend_schema(request=ReplayInput, responses={200: ReplayOutput})

@@ -1,7 +1,7 @@
 """Handles one record again, after it has become a dead letter and the cause has been fixed.
 
-The group's position stays as it is, and no other group reads the record. The versions in the documents ensure that an event
-changes nothing if it has taken effect before, or is outdated (ADR 0034).
+The record goes straight to the group's projection (read model), so its stored offset stays, and no other group is affected. The
+projection keeps each object's version, so an event that was applied before, or is outdated, changes nothing (ADR 0034).
 """
 
 import logging

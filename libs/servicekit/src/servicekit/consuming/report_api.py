@@ -1,4 +1,4 @@
-"""`GET /v1/comparison` returns the report of the last comparison of the projection with its owning services."""
+"""`GET /v1/comparison` reports the last run of the job that checks and repairs a read model against its source services."""
 
 from typing import Any
 
@@ -18,11 +18,11 @@ from servicekit.rest.problems import NotFound, Unavailable
 class ReportOutput(serializers.Serializer[Any]):
     """See `servicekit.consuming.comparing.Report`."""
 
-    began = serializers.CharField()
+    began = serializers.CharField()  # When the run began.
     compared = serializers.IntegerField()
     repaired = serializers.IntegerField()
-    left_to_events = serializers.IntegerField()
-    complete = serializers.BooleanField()
+    left_to_events = serializers.IntegerField()  # Differences that unread events will resolve.
+    complete = serializers.BooleanField()  # False if the next run has to continue this one.
     problem = serializers.CharField(allow_null=True)
 
 
@@ -33,7 +33,7 @@ class ComparisonView(APIView):
     def get(self, request: Request) -> Response:
         with connect(settings.VALKEY_URL) as client:
             try:
-                noted = ProjectionStore(client, settings.SERVICE).noted(NOTE)
+                noted = ProjectionStore(client, settings.SERVICE).noted(NOTE)  # The job stores its report under this key.
             except DependencyDown as error:
                 raise Unavailable(str(error)) from error
         if noted is None:

@@ -1,4 +1,4 @@
-"""Schedules the retries of an event whose effect has failed, and decides when it becomes a dead letter instead.
+"""Schedules the retries of an event whose handler has failed, and decides when it goes to the dead letter topic instead.
 
 The record waits in memory while its partition is paused. That keeps the order of its key, and lets other partitions continue.
 Tries are counted in memory too, so a restarted worker counts from zero (ADR 0074).
@@ -80,7 +80,7 @@ class Retries:
 
     def __init__(self, policy: RetryPolicy) -> None:
         self._policy = policy
-        # These outlive a rebalance and a lost connection. Otherwise frequent ones would keep an event from its dead letter.
+        # The counts survive rebalances and reconnects. If those reset them, an event might never run out of tries.
         self._tries: dict[Partition, _Tries] = {}
         self.waiting: dict[Partition, Waiting] = {}
 

@@ -1,8 +1,8 @@
-"""The consumer loop of one group: it polls Kafka, applies each event to a projection, and then commits the offset.
+"""The consumer loop of one group: it polls Kafka, applies each event to a projection (read model), and then commits the offset.
 
-The position in the projection's store decides where reading continues. Kafka's committed offset only follows it, so that tools
-can show the lag. It also follows backwards, if the store was emptied, rebuilt or restored. A record is done when its effect, or
-its dead letter, is stored.
+The position (next offset) in the projection's store decides where reading continues. Kafka's committed offset only follows it, so
+that tools can show the lag. It also follows backwards, if the store was emptied, rebuilt or restored. A record is done when its
+effect, or its dead letter, is stored. `crash_points.reach` does nothing, except in tests that kill the process there.
 
 Failures are handled by kind:
 
@@ -62,8 +62,7 @@ CHECK_SECONDS = 1.0
 QUIET_SECONDS = 5.0
 # librdkafka counts whole milliseconds, so a wait may end a little before its time.
 EARLY_SECONDS = 0.01
-# How soon new partitions of a topic are found.
-METADATA_REFRESH_MS = failover.METADATA_REFRESH_MS
+METADATA_REFRESH_MS = failover.METADATA_REFRESH_MS  # How soon new partitions of a topic are found.
 DEAD_IN_A_ROW_MAX = 20
 DEFAULT_RETRIES = RetryPolicy()
 TRIES_MAX = len(DEFAULT_RETRIES.delays) + 1
@@ -133,6 +132,7 @@ class GroupConsumer:
         self._bootstrap_servers, self._group, self._topics = bootstrap_servers, group, list(topics)
         self._overrides = dict(overrides or {})
         self._projection = projection
+        # Helpers: `_protocol` picks the rebalance protocol, and `_continuity` detects recreated or truncated topics.
         self._protocol = GroupProtocol(group)
         self._dead_letters = DeadLetters(bootstrap_servers, group)
         store = projection.store
@@ -149,18 +149,15 @@ class GroupConsumer:
         self._failures = 0
         self._problem: str | None = _NOT_STARTED
         self.skipped_unknown = 0
-        # The expected offset of the next record in each assigned partition.
-        self._next: dict[Partition, int] = {}
-        # Partitions whose position is not committed yet.
-        self._uncommitted: set[Partition] = set()
+        self._next: dict[Partition, int] = {}  # The expected offset of the next record in each assigned partition.
+        self._uncommitted: set[Partition] = set()  # Partitions whose position is not committed yet.
         # Whether an asynchronous commit is in flight. While the coordinator moves, librdkafka queues commits and sends them half
         # a second apart. So the next commit waits for the response, and then has the latest positions.
         self._committing = False
-        # The offset that was last read instead of the expected one, for `_check_gap`.
-        self._gaps: dict[Partition, int] = {}
+        self._gaps: dict[Partition, int] = {}  # The offset that was last read instead of the expected one, for `_check_gap`.
         self._lost_the_store = False
         self._checked_at = 0.0
-        self._linger = Linger(BATCH // 2)
+        self._linger = Linger(BATCH // 2)  # Pauses briefly under steady traffic, so that batches get larger.
         self._read_at = time.monotonic()
         # The partitions that were read to their end, and whether a broker error has made that uncertain.
         self._at_end: set[Partition] = set()
@@ -202,12 +199,10 @@ class GroupConsumer:
         self._failures += 1
         return BACK_OFF_SECONDS[min(self._failures, len(BACK_OFF_SECONDS)) - 1]
 
-    # Membership.
-
     def _consume(self, stop: threading.Event) -> None:
         """Join the group with a new client, and poll until the worker stops or the group protocol should change."""
         # Check the store before joining. Without it, this member would only hold partitions that another one could read.
-        self._projection.store.adopt()
+        self._projection.store.adopt()  # Raises if the store is down, or was built by a newer release.
         options = {"bootstrap.servers": self._bootstrap_servers, **kafka_options()}
         overrides = {**self._overrides, **kafka_config.for_consumer()}
         config = {
@@ -306,8 +301,6 @@ class GroupConsumer:
             log.warning("the offsets were not committed: %s", next(iter(failed.values())))
             self._uncommitted |= failed.keys() & self._next.keys()
 
-    # Records.
-
     def _poll_once(self, consumer: Consumer, stop: threading.Event) -> None:
         is_quiet = time.monotonic() - self._read_at > QUIET_SECONDS and not self._uncommitted
         timeout_seconds = max(POLL_SECONDS, self._checked_at + CHECK_SECONDS - time.monotonic() if is_quiet else 0)
@@ -343,7 +336,7 @@ class GroupConsumer:
             stop.wait(pause)
 
     def _process_or_skip(self, consumer: Consumer, messages: Sequence[Message], stop: threading.Event) -> None:
-        """Skip each run of redundant records with one write to the store, and process all other messages."""
+        """Skip each run of redundant records (republished copies of applied ones) in one write, and process the rest."""
         if self._redundant is None or not any(map(header_of, messages)):
             self._process_all(consumer, messages, stop)
             return
@@ -451,6 +444,7 @@ class GroupConsumer:
             self._advance(partition, end)
 
     def _process_batch(self, messages: Sequence[Message]) -> int:
+        """Apply the leading records in one transaction if the projection supports that, and return how many they were."""
         ready = {partition: at for partition, at in self._next.items() if partition not in self._retries.waiting}
         start_ns = time.time_ns()
         batch = apply_batch(self._projection, messages, ready)
@@ -545,8 +539,6 @@ class GroupConsumer:
         crash_points.reach("consumer.after-dead-letter-before-commit")
         self._projection.store.skip(step)
         self._dead_in_a_row += 1
-
-    # Recovery.
 
     def _reposition(self, consumer: Consumer) -> None:
         """Seek to the projection's position in every partition. Raises DependencyDown if the store is not available."""

@@ -21,7 +21,7 @@ class _Unfinished(NamedTuple):
 class StallWatch:
     """A consumer is stalled if one record stays unfinished for `limit_seconds`, or if it finishes none for that long.
 
-    Time in which it is observed without lag does not count for the latter. Lag of a single partition is not enough: while the
+    Time without lag does not count for the second rule. That rule covers all partitions together, because while the
     client catches up, it delivers the partitions one after another.
     """
 
@@ -41,9 +41,10 @@ class StallWatch:
         self._healthy_at = self._now()
 
     def observe(self, positions: Mapping[Partition, int], *, has_lag: bool) -> None:
-        """Note the positions of all assigned partitions. A consumer calls this regularly while it is a member of its group."""
+        """Note the next offsets of all assigned partitions. A consumer calls this regularly while it is a member of its group."""
         now = self._now()
-        # A consumer that rejoins its group after each failure gets its partitions back, so those are tracked for a while.
+        # Forget a record once the position has moved. Keep that of an unassigned partition for a while, since a consumer that
+        # rejoins its group after each failure gets the partition back.
         self._unfinished = {
             partition: record
             for partition, record in self._unfinished.items()

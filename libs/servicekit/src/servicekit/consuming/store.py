@@ -1,11 +1,13 @@
-"""Stores a projection in Valkey: one JSON document for each aggregate, sorted indexes, and the consumer's positions.
+"""Stores a projection (read model) in Valkey: a JSON document for each aggregate, sorted indexes, and the consumer's positions.
 
-An event changes a document, its places in the indexes and the position in one optimistic transaction (WATCH and MULTI), and only
-if the stored position is the expected one. So two consumers cannot both apply a record, and an emptied or restored Valkey takes
-its positions back along with its documents.
+An aggregate is an object of some `kind`, such as an article, and a position is a partition's next offset. An event changes a
+document, its places (scores) in the indexes and the position in one optimistic transaction (WATCH and MULTI), and only if the
+stored position is the expected one. So two consumers cannot both apply a record, and an emptied or restored Valkey takes its
+positions back along with its documents.
 
-These keys belong to a generation, and the key `NAME:live` points to the live one. A rebuild fills a new generation, and then
-switches to it with a single write of that pointer. A generation's shape is the version of its document format.
+These keys belong to a generation (one copy of the projection), and the key `NAME:live` points to the live one. A rebuild fills a
+new generation, and then switches to it with a single write of that pointer. A generation's shape is the version of its document
+format.
 
 An event cannot be applied to a document that was evicted (see `eviction`). Its id is noted as stale instead.
 """
@@ -130,8 +132,6 @@ class ProjectionStore:
         # The live generation as of the last write. The next write assumes it, and is retried if the pointer has changed.
         self._known = Generation(shape, 1)
 
-    # Names.
-
     @property
     def _pointer(self) -> str:
         return f"{self._name}:live"
@@ -182,8 +182,6 @@ class ProjectionStore:
     def _position_key(prefix: str, partition: Partition) -> str:
         return f"{prefix}:position:{partition[0]}:{partition[1]}"
 
-    # Writing.
-
     @_waits_for_eviction
     def begin(self, partitions: Iterable[Partition]) -> dict[Partition, int]:
         """Return the positions of these partitions, after storing 0 for those that have none."""
@@ -203,9 +201,9 @@ class ProjectionStore:
         return {partition: int(position) for partition, position in zip(keys, replies[1::2], strict=True)}
 
     def _mark_unread(self, ends_key: str, begun: Sequence[str]) -> None:
-        """Tell readers, who do not know how many partitions a topic has, that these have not been read to their ends.
+        """Mark the partitions in `begun` as not yet read to their ends, since readers do not know how many a topic has.
 
-        A partition that is added to a topic that has been read starts empty, so it leaves the projection complete.
+        If partition 0 was read to its end, these were added to the topic later. They start empty, and so need no mark.
         """
         for name in begun:
             if int(cast("str | None", self._client.hget(ends_key, f"{name.rpartition(':')[0]}:0")) or 0) == reads.UNREAD:
@@ -262,7 +260,7 @@ class ProjectionStore:
         """Watch and read the keys, check them, and write. Raises WatchError if the attempt has to be repeated."""
         generation = self._generation or self._known
         prefix = f"{self._name}:{generation}"
-        moves = step is not None and not step.is_repeated
+        moves = step is not None and not step.is_repeated  # A replayed dead letter leaves the position alone.
         # The consumer changes the position with each record, so a replay or a merge must not watch it. They name the pointer in
         # its place, which is watched anyway.
         position_key = self._position_key(prefix, (step.topic, step.partition)) if step is not None and moves else self._pointer
@@ -338,8 +336,6 @@ class ProjectionStore:
             with _guarded():
                 self._client.hset(f"{self._prefix()}:ends", mapping=marks)
 
-    # Reading.
-
     def read(
         self, kind: str, wanted: Sequence[str] | Ranking, *, reference: Reference | None = None, whole: bool = False
     ) -> ReadResult:
@@ -388,10 +384,8 @@ class ProjectionStore:
         with _guarded():
             return int(self._client.zlexcount(f"{self._prefix()}:index:{index}", f"[{_member(str(lowest_id))}", "+"))
 
-    # Comparing and pruning.
-
     def drop_parts(self, part: str, kind: str, index: str, keep: int) -> int:
-        """Delete a separately stored part of all documents with a lower id than the index's `keep`-th. Return how many had it."""
+        """Delete the separately stored `part` of all documents older (by id) than the index's top `keep`. Return the count."""
         with _guarded():
             prefix = self._prefix()
             last = cast("list[str]", self._client.zrevrange(f"{prefix}:index:{index}", keep - 1, keep - 1))
@@ -440,11 +434,10 @@ class ProjectionStore:
             self._client.set(f"{self._name}:{name}", json.dumps(value, ensure_ascii=False))
 
     def noted(self, name: str) -> Document | None:
+        """Return what `note` has stored under this name, or None."""
         with _guarded():
             text = self._client.get(f"{self._name}:{name}")
         return json.loads(text) if text is not None else None
-
-    # Generations.
 
     @contextmanager
     def rebuild_lock(self, seconds: float, wait_seconds: float = 0) -> Iterator[Lock | None]:

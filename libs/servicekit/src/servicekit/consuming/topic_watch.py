@@ -1,7 +1,7 @@
-"""Checks the topics of a projection in Valkey periodically, and reports one that is missing or has too few partitions.
+"""Checks the topics of a projection (a read model in Valkey) periodically: reports a missing one, or one with too few partitions.
 
-A topic that was deleted and created again is read from its beginning. That repeats no effect, because documents have versions. So
-this check can run beside the consumer, which never has to wait for it.
+A recreated topic has a new id, and is read from offset 0. That repeats no effect, since the projection's documents have versions.
+So this check can run beside the consumer, which never has to wait for it.
 """
 
 import logging
@@ -20,6 +20,7 @@ from servicekit.runtime.periodic import Periodic
 
 log = logging.getLogger(__name__)
 INTERVAL_SECONDS = 5.0
+# The keys of two notes (metadata in the store): each topic's last known id, and the topics that were ever recreated.
 NOTE, REPLACED = "topic-ids", "replaced-topics"
 
 
@@ -47,7 +48,7 @@ class TopicWatch(Periodic):
         """Check the topics' partitions and ids. Raises KafkaException if the cluster does not respond, or the store's errors."""
         needed = Counter(topic for topic, _ in self._partitions)
         found = self._topics.describe(needed)
-        problem = "; ".join(text for name, count in needed.items() if (text := _fault(name, count, found.get(name)))) or None
+        problem = "; ".join(text for name, count in needed.items() if (text := _problem_of(name, count, found.get(name)))) or None
         if problem is not None and problem != self._problem:
             log.error("%s", problem)
         self._problem = problem
@@ -67,7 +68,7 @@ class TopicWatch(Periodic):
         """Set the topic's positions to 0. The consumer notices that they have moved, and continues from there."""
         for partition, position in self._store.positions([(name, number) for number in range(partitions)]).items():
             if position:
-                self._store.skip(Step(*partition, position, 0))
+                self._store.skip(Step(*partition, position, 0))  # A compare-and-set from `position` to 0.
 
 
 def replaced_topics(found: Mapping[str, Topic], store: ProjectionStore) -> set[str]:
@@ -76,7 +77,7 @@ def replaced_topics(found: Mapping[str, Topic], store: ProjectionStore) -> set[s
     return {name for name, topic in found.items() if name in noticed or known.get(name, topic.id) != topic.id}
 
 
-def _fault(name: str, partitions: int, topic: Topic | None) -> str | None:
+def _problem_of(name: str, partitions: int, topic: Topic | None) -> str | None:
     if topic is None:
         return (
             f"the topic {name} does not exist: create it with {partitions} partitions and retention.ms=-1, or restart the board"

@@ -63,7 +63,7 @@ class Topics:
         )
 
     def reconnect(self) -> None:
-        """Forget the known brokers, so that the next request is not sent to one that the cluster has given up."""
+        """Replace the client to forget the known brokers, so that no request goes to a broker that has left the cluster."""
         self._admin.renew()
 
     def describe(self, names: Iterable[str]) -> dict[str, Topic]:

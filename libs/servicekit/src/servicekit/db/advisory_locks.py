@@ -7,7 +7,7 @@ from django.db import connection
 
 
 def lock(names: Iterable[str], *, shared: bool = False) -> None:
-    """Wait for the locks with these names. All callers take them in the same order, so two calls cannot deadlock."""
+    """Wait for the locks with these names. They are hashed to 64-bit keys and sorted, so two calls cannot deadlock."""
     if connection.vendor != "postgresql":
         return
     keys = sorted({int.from_bytes(hashlib.blake2b(name.encode(), digest_size=8).digest(), signed=True) for name in names})

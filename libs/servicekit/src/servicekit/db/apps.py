@@ -1,4 +1,4 @@
-"""The Django app whose `migrate` takes a lock. It is a separate app, so that other projects keep their own command."""
+"""The Django app that overrides `migrate` with one that takes a lock. A project that omits this app keeps Django's command."""
 
 from django.apps import AppConfig
 

@@ -7,5 +7,5 @@ from django.db.migrations.executor import MigrationExecutor
 
 
 def is_first_migration(using: str, plan: Sized | None) -> bool:
-    """Return whether `plan` has applied all migrations to an empty database. A restore does not send that signal."""
+    """Return whether the signal's `plan` has all migrations, so the database was empty. A restore sends no `post_migrate`."""
     return plan is not None and len(plan) == len(MigrationExecutor(connections[using]).loader.graph.nodes)

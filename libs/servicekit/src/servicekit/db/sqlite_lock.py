@@ -23,8 +23,8 @@ class _Queue:
     """This process's writers of one database. `flock` has no timeout, so a helper thread calls it for one writer at a time."""
 
     def __init__(self) -> None:
-        self._head = threading.Lock()
-        self._head_since = math.inf
+        self._head = threading.Lock()  # Held for the writer at the head of the queue, while its helper thread waits.
+        self._head_since = math.inf  # Since when that writer has waited; infinite while none does.
 
     def lock(self, descriptor: int) -> bool:
         """Return whether the file was locked in time. Closing the file releases the lock, even if it was granted too late."""
@@ -71,7 +71,7 @@ def write_lock(using: str | None = None) -> Iterator[None]:
         yield
         return
     with ExitStack() as until_done:
-        # If the directory is missing or full, let SQLite report that.
+        # The queue is a `flock` on the file DATABASE-turn. If its directory is missing or full, let SQLite report that.
         with suppress(OSError):
             file = until_done.enter_context(database.with_name(f"{database.name}-turn").open("a"))
             # The lock is released when the file is closed, and therefore also when the process dies.

@@ -1,4 +1,4 @@
-"""The Django app of the worker number leases."""
+"""The Django app with the table in which each process leases a worker number, the part that keeps its snowflake ids unique."""
 
 from django.apps import AppConfig
 

@@ -36,7 +36,7 @@ def wall_ms() -> int:
 
 
 class Generator:
-    """Generates snowflake ids. `take` and `renew` are the functions of `leases`, and `clock` gives Unix time in milliseconds."""
+    """Generates snowflake ids. `take` leases a free worker number, `renew` extends a lease, `clock` gives Unix milliseconds."""
 
     def __init__(
         self,
@@ -78,7 +78,7 @@ class Generator:
             raise ClockWentBack(f"the clock went back by {self._last_ms - now} ms; no ids until it has caught up")
 
     def _ensure_lease(self, now: int) -> None:
-        """Ensure a lease that does not expire soon."""
+        """Renew the lease once it is RENEW_AFTER_MS old, or lease another worker number if it was lost."""
         if self._number is not None and now < self._expires_ms - leases.LEASE_MS + RENEW_AFTER_MS:
             return
         try:

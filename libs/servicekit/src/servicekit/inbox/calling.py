@@ -1,4 +1,4 @@
-"""Calls a handler so that it has either done its work inside the inbox's transaction, or raised an exception."""
+"""Calls an event handler inside the inbox's (the consumer's) transaction, and turns each silent failure into an exception."""
 
 import asyncio
 import inspect
@@ -44,7 +44,7 @@ def call(handler: Handler, envelope: Envelope) -> None:
             # Django's async ORM runs its queries in the thread that waits here, and so in this thread's transaction.
             result = async_to_sync(_resolve)(result)
     except (SystemExit, asyncio.CancelledError) as error:
-        # These are no `Exception`, and would end the worker at the same event after every restart.
+        # These do not derive from `Exception`, and would end the worker at the same event after every restart.
         raise HandlerFailed(f"the handler {_name(handler)} ended with {error!r}") from error
     except Error as error:
         # A query on a connection that the handler has closed looks like an outage, which would be waited out forever.

@@ -1,4 +1,4 @@
-"""Records which events have taken effect, so that one that arrives again is recognized. Call it in the inbox's transaction."""
+"""Records the ids of handled events in `ConsumedEvent`, to recognize duplicates. Call it in the handlers' transaction."""
 
 import hashlib
 from collections.abc import Iterable, Sequence
@@ -20,15 +20,15 @@ def _digest(envelope: Envelope, *topic: str) -> str:
 def note(envelope: Envelope) -> str | None:
     """Record the event. Returns the key of its new row, or None if the event is known.
 
-    The key is the event's id, or a digest if the id is too long or is taken by another source.
+    Ids are unique only per source (publisher). The key is the id, or a hash of source and id if the id is too long or taken.
     """
     digest, source = _digest(envelope), {"source": envelope.source}
     if len(envelope.id) <= EVENT_ID_MAX and not exists(digest):
         row, is_new = _events().get_or_create(event_id=envelope.id, defaults=source)
-        # An empty source stands for any. If the id belongs to another source's event, fall back to the digest.
+        # Rows of earlier releases have an empty source, which matches any. If another source has this id, use the digest.
         if row.source in ("", envelope.source):
             return envelope.id if is_new else None
-    return digest if _events().get_or_create(event_id=digest, defaults=source)[1] else None
+    return digest if _events().get_or_create(event_id=digest, defaults=source)[1] else None  # [1]: whether it is new.
 
 
 def note_all(envelopes: Sequence[Envelope]) -> list[str | None]:
@@ -41,11 +41,12 @@ def note_all(envelopes: Sequence[Envelope]) -> list[str | None]:
 
 
 def note_topic(envelope: Envelope, topic: str) -> str:
-    """Record that the handlers of this topic have had the event. Returns the key of the new row."""
+    """Record that this topic's handlers have had an event that may arrive on several topics. Returns the new row's key."""
     return _events().create(event_id=_digest(envelope, topic), source=envelope.source).event_id
 
 
 def noted_topics(envelope: Envelope, topics: Iterable[str]) -> set[str]:
+    """Return those of `topics` for which `note_topic` has recorded this event."""
     keys = {_digest(envelope, topic): topic for topic in topics}
     return {keys[key] for key in _events().filter(event_id__in=keys).values_list("event_id", flat=True)}
 

@@ -1,7 +1,8 @@
-"""Registers the inbox's handlers, and calls them for each event.
+"""The inbox (idempotent consumer): registers event handlers, and calls them once for each Kafka event.
 
-A handler's writes to the inbox's database, the event's id and the position after its record are committed in one transaction. So
-those writes happen once, wherever a process dies, and also if the event arrives again within `positions.KEEP`.
+A handler's writes to the inbox's database, the event's id and the position (the next offset to read) are committed in one
+transaction. So those writes happen once, wherever a process dies, and also if the event arrives again within 30 days
+(`positions.KEEP`). A `Step` is a compare-and-set of one partition's position.
 """
 
 import logging
@@ -77,7 +78,7 @@ def handles(event_type: str, *, topic: str | None = None) -> Callable[[H], H]:
 
 
 def _matches(named: str | None, topic: str) -> bool:
-    """librdkafka subscribes to a name that begins with ^ as a regular expression."""
+    """Return whether a handler's topic `named` covers `topic`. As in librdkafka, a leading ^ makes a regular expression."""
     return named is None or named == topic or (named.startswith("^") and re.search(named, topic) is not None)
 
 
@@ -120,7 +121,7 @@ class Inbox:
         # A callback tells whether the commit has happened. It is left out inside a test's transaction, which never commits, and
         # where the test may count its handlers' callbacks.
         commits = not connections[database()].in_atomic_block
-        with guarded(is_in_handler=lambda: is_in_handler), lock:
+        with guarded(is_in_handler=lambda: is_in_handler), lock:  # Turns a database outage into DependencyDown.
             try:
                 with transaction.atomic(using=database()):
                     if commits:
@@ -144,13 +145,14 @@ class Inbox:
 
     def _claim(self, envelopes: Sequence[Envelope]) -> tuple[list[tuple[Envelope, Handler]], list[str]]:
         """Record the events as handled. Return the calls that are to be made, and the keys of the new rows."""
-        # An event that nobody takes from this topic is not recorded, since it may still arrive on the right one.
+        # An event without a handler for this topic is not recorded, since it may still arrive on a topic that has one.
         wanted = [envelope for envelope in envelopes if self.subscriptions(envelope.type, envelope.topic)]
         new_keys = deduplication.note_all(wanted) if len(wanted) > 1 else list(map(deduplication.note, wanted))
         work, keys = list[tuple[Envelope, Handler]](), [key for key in new_keys if key is not None]
         for envelope, key in zip(wanted, new_keys, strict=True):
+            # `of_type` has all subscriptions to the event's type, and `of_topic` only those for the topic that it came from.
             of_type, of_topic = self.subscriptions(envelope.type), self.subscriptions(envelope.type, envelope.topic)
-            due = of_topic if key is not None else []
+            due = of_topic if key is not None else []  # A key of None means that the event is a duplicate.
             if len(of_topic) < len(of_type):
                 # The same event may arrive on several topics, and each of their handlers gets it once.
                 done = deduplication.noted_topics(envelope, {sub.topic for sub in of_type if sub.topic})

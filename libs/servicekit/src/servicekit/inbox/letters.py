@@ -1,7 +1,8 @@
-"""The dead letters of the inbox: reading those that are open, replaying them, and dropping them.
+"""Lists, replays and drops the inbox's dead letters: copies of events whose handlers kept failing, in a topic of their own.
 
-A replay handles the copy of the event that is in the letter, so it works after retention has deleted the original. The group's
-position stays as it is, and no other group gets the event again.
+A letter is open until it is replayed or dropped, which adds a `ClosedLetter` row. A replay handles the copy of the event that is
+in the letter, so it works after retention has deleted the original. The group's position stays as it is, and no other group gets
+the event again.
 """
 
 import hashlib
@@ -35,7 +36,7 @@ class Letter:
     offset: int
     time: str
     reason: str
-    has_value: bool
+    has_value: bool  # False if the event was too large to be copied into the letter.
 
     @property
     def id(self) -> str:
@@ -43,7 +44,7 @@ class Letter:
 
     @property
     def digest(self) -> str:
-        """Identifies the letter itself. The timestamp tells it from one at the same offset of a recreated topic."""
+        """Identifies the letter itself. The timestamp distinguishes it from a letter at the same offset of a recreated topic."""
         place = (self.message.topic(), self.message.partition(), self.message.offset(), self.message.timestamp()[1])
         return hashlib.sha256(repr(place).encode()).hexdigest()
 

@@ -1,4 +1,4 @@
-"""The inbox's tables: its positions in the topics, the events that have taken effect, and the closed dead letters."""
+"""The tables of the inbox (an idempotent Kafka consumer): its offsets, the handled events, and the closed dead letters."""
 
 from django.db import models, router
 
@@ -16,7 +16,7 @@ class ConsumedPosition(models.Model):
     topic = models.CharField(max_length=249)
     partition = models.PositiveIntegerField()
     next = models.PositiveBigIntegerField()
-    # Empty until the consumer has asked the cluster.
+    # Kafka's id of the topic, which reveals a recreated one. Empty until the consumer has asked the cluster.
     topic_id = models.TextField(default="", db_default="")
 
     class Meta:
@@ -27,7 +27,7 @@ class ConsumedPosition(models.Model):
 
 
 class ConsumedEvent(models.Model):
-    """An event that has taken effect. It may arrive again at another offset, because the relay repeats uncertain sends."""
+    """An event that has taken effect. It may arrive again at another offset, because publishers repeat uncertain sends."""
 
     event_id = models.CharField(max_length=EVENT_ID_MAX, primary_key=True)
     # An id is unique only within its source. Empty in rows of earlier releases, which stand for any source.
@@ -41,8 +41,7 @@ class ConsumedEvent(models.Model):
 class ClosedLetter(models.Model):
     """A dead letter that was replayed or dropped. The letter itself stays in its topic, where nothing can be changed."""
 
-    # See `servicekit.inbox.letters.Letter.digest`.
-    digest = models.CharField(max_length=64, primary_key=True)
+    digest = models.CharField(max_length=64, primary_key=True)  # A hash of the letter's place in Kafka (`Letter.digest`).
     closed_at = models.DateTimeField(auto_now_add=True)
 
     class Meta:

@@ -55,7 +55,7 @@ def close_broken_connections() -> None:
 
 @contextmanager
 def guarded(is_in_handler: Callable[[], bool] = lambda: False) -> Iterator[None]:
-    """Turn an unavailable or locked database into DependencyDown. Use it around a transaction, never inside one."""
+    """Turn a database outage into DependencyDown, which pauses the consumer. Use it around a transaction, never inside one."""
     try:
         yield
     except Error as error:

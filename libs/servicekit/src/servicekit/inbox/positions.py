@@ -1,4 +1,4 @@
-"""Stores the inbox's positions in the service's database, so that they change in one transaction with the handlers' rows."""
+"""Stores the inbox consumer's positions (next offsets) in the database, to change in one transaction with the handlers' rows."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import timedelta
@@ -18,13 +18,13 @@ progressed = Signal()
 
 
 class TablePositions:
-    """The table `consumed_position` as a consumer's store. It implements `Positions`, `PositionsWithIds` and `KeepsProgress`."""
+    """Implements `Positions`, `PositionsWithIds` and `KeepsProgress` on a table. `guarded` raises DependencyDown in an outage."""
 
     def __init__(self) -> None:
         self._pruning = Pruning(KEEP, {ConsumedEvent: "consumed_at"}, database())
 
     def adopt(self) -> None:
-        """Do nothing, because migrations take care of the tables' layout."""
+        """The consumer calls this to prepare its store. Nothing is needed here, because migrations create the tables."""
 
     def begin(self, partitions: Iterable[Partition]) -> dict[Partition, int]:
         with guarded():
@@ -39,7 +39,7 @@ class TablePositions:
         return {partition: found[partition][0] if partition in found else None for partition in partitions}
 
     def with_ids(self, partitions: Sequence[Partition]) -> dict[Partition, tuple[int, str]]:
-        # An idle worker asks every second, and plain SQL costs a fraction of the ORM's query.
+        # Each position comes with its topic's id. An idle worker asks every second, and plain SQL is much cheaper than the ORM.
         with guarded(), connections[database()].cursor() as cursor:
             cursor.execute("SELECT p.topic, p.partition, p.next, p.topic_id FROM consumed_position p")
             rows = cursor.fetchall()
@@ -47,7 +47,7 @@ class TablePositions:
         return {partition: found[partition] for partition in partitions if partition in found}
 
     def take(self, step: Step, **changes: str) -> None:
-        """Advance the position with a compare-and-set. Raises PositionMoved if another one than `step.expected` is stored.
+        """Move the position from `step.expected` to `step.next`, and set `changes`. Raises PositionMoved if another is stored.
 
         Call it first in the step's transaction: SQLite waits for its write lock only in a transaction that has not read yet.
         """
@@ -56,7 +56,7 @@ class TablePositions:
             raise PositionMoved(f"{step.topic}-{step.partition}: {step.expected} was expected, but another is stored")
 
     def take_all(self, steps: Sequence[Step]) -> None:
-        """Call `take` for each step. A replay has no steps, but its transaction must begin with a write as well."""
+        """Call `take` for each step. A dead letter's replay has no steps, but its transaction must also begin with a write."""
         for step in steps:
             self.take(step)
         if not steps and connections[database()].vendor == "sqlite":

@@ -31,6 +31,7 @@ def is_real(app: Celery) -> bool:
 
 @cache
 def _in_packages(settings_module: str) -> Celery | None:
+    """Search the packages that contain the settings module for a Celery app, from the innermost outwards."""
     package = settings_module
     while package := package.rpartition(".")[0]:
         with suppress(AttributeError):

@@ -1,6 +1,6 @@
-"""Cache invalidation that is faster than events: a short-lived key in Valkey says that a subject has just changed.
+"""Invalidates caches faster than events can: a short-lived Valkey key says that a subject (an object, by id) has just changed.
 
-With the setting OUTBOX_NOTES_CHANGES, `publish` sets the key after the commit, and so before the writer gets its response. A
+With OUTBOX_NOTES_CHANGES, the outbox's `publish` sets the key after the commit, and so before the writer gets its response. A
 cache of a service's responses checks the key before it serves an entry. The key expires after NOTED_SECONDS, so such a cache must
 not keep an entry for longer. That also limits staleness when the key is not set, because Valkey or the writer has failed.
 """
@@ -25,7 +25,7 @@ class Changes:
     """Sets and checks the keys. After an error, a circuit breaker stops calls to Valkey for QUIET_SECONDS."""
 
     def __init__(self) -> None:
-        self._breaker = CircuitBreaker(1, QUIET_SECONDS, half_open=False)
+        self._breaker = CircuitBreaker(1, QUIET_SECONDS, half_open=False)  # It opens at the first failure.
 
     def note(self, subject: str) -> None:
         self._send("SET", f"{KEY_PREFIX}:{subject}", "", "EX", NOTED_SECONDS)

@@ -1,7 +1,8 @@
 """Decides which of a project's databases have an outbox, and which of them a caller's transaction is on (ADR 0075).
 
-`publish` and the relay use the same list, so nothing is written where no relay reads. The list depends only on the settings. The
-outbox never asks the routers where to read, because a replica may not know yet which rows have been sent.
+`publish` writes events to the outbox table, and the relay sends them to Kafka. Both use the same list, so nothing is written
+where no relay reads. The list depends only on the settings. The outbox never asks the routers where to read, because a replica
+may not know yet which rows have been sent.
 """
 
 import asyncio
@@ -28,8 +29,8 @@ SETTING = "OUTBOX_DATABASES"
 def aliases() -> tuple[str, ...]:
     """Return the aliases of the databases with an outbox: OUTBOX_DATABASES, or else those that the routers write to.
 
-    With REPUBLISH it is only the default one. Raises ImproperlyConfigured if the setting is invalid or conflicts with REPUBLISH,
-    or if the routers allow no outbox.
+    With the setting REPUBLISH (checking Kafka against the database), only the default database has one. Raises
+    ImproperlyConfigured if the setting is invalid or conflicts with REPUBLISH, or if the routers allow no outbox.
     """
     named, republishes = getattr(settings, SETTING, None), getattr(settings, "REPUBLISH", None)
     if named is None:
@@ -48,7 +49,7 @@ def main() -> str:
 
 
 def is_presumed(alias: str) -> bool:
-    """Return whether only the routers suggest an outbox in this secondary database, which may be a legacy or non-SQL one."""
+    """Return whether this secondary database is listed only because routers write to it, so that it may have no outbox."""
     return alias != main() and getattr(settings, SETTING, None) is None
 
 

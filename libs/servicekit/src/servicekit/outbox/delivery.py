@@ -89,7 +89,7 @@ class Delivery:
                 **({} if partition is None else {"partition": partition}),
             )
         except HistoryMissing:
-            self.refused[row] = NO_HISTORY
+            self.refused[row] = NO_HISTORY  # The key's partition cannot be determined.
         except KafkaException as error:
             self._failed(rows, error.args[0], is_alone=True)
         except BufferError as error:
@@ -115,7 +115,7 @@ class Delivery:
             self._ready.append(rows)
 
     def _failed(self, rows: Rows, error: KafkaError, *, is_alone: bool) -> None:
-        """Classify an error. An error about a record is blamed on this row only if the row was sent alone."""
+        """Classify an error. A topic error (OF_TOPIC) refuses the row; a record error (OF_EVENT) only if it was sent alone."""
         name = error.name()
         if name in OF_TOPIC or (name in OF_EVENT and is_alone):
             self.refused[rows[0]] = name

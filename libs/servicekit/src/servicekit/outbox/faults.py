@@ -6,12 +6,12 @@ from enum import StrEnum
 class Fault(StrEnum):
     """A disagreement between log and database, from the mildest to the worst. A worse fault replaces a recorded one."""
 
-    CUT_LOG = "cut log"  # Records at the log's beginning were deleted before a republish had replaced them.
+    CUT_LOG = "cut log"  # The log's oldest records were deleted before the service had published their state again.
     OLDER_LOG = "older log"  # The log lacks records that it had acknowledged.
     OLDER_DATABASE = "older database"  # The log has events that the database does not know, as after restoring a backup.
     LOST_LOG = "lost log"  # A topic was recreated, or the cluster is another one.
     LOST_DATABASE = "lost database"  # The log has events that are older than the database itself.
 
 
-AGREES, NOT_EXAMINED = "agrees", "not examined"
+AGREES, NOT_EXAMINED = "agrees", "not examined"  # The states without a fault: checked, and not yet checked.
 STATES = (AGREES, NOT_EXAMINED, *(fault.value for fault in Fault))

@@ -1,6 +1,6 @@
 """Implements the header `Idempotency-Key`, so that a client can retry a POST without creating a second object.
 
-A key is committed together with its object. Each caller has its own keys, and the relay deletes them after a day.
+A key is committed together with its object. Each caller has its own keys, and the outbox's worker deletes them after a day.
 """
 
 import hashlib
@@ -16,7 +16,7 @@ from servicekit.outbox.models import IdempotencyKey
 from servicekit.rest.problems import IDEMPOTENCY_HEADER, BadInput, FieldConflict
 
 T = TypeVar("T")
-_SHAPE = re.compile(r"[\x21-\x7e]{1,255}")
+_SHAPE = re.compile(r"[\x21-\x7e]{1,255}")  # Visible ASCII characters.
 PARAMETER = OpenApiParameter(
     IDEMPOTENCY_HEADER,
     str,
@@ -46,7 +46,7 @@ def claim(
     """Reserve the key for the object `new_id`, or return the object that an earlier request with this key has created.
 
     If it returns None, the caller must create the object with the id `new_id`. `given` is the request's data, and `find` loads an
-    object by its id. `using` is as for `publish`. Call it inside the transaction: a concurrent request with the same key then
+    object by its id. `using` is the database's alias. Call it inside the transaction: a concurrent request with the same key then
     waits here until the first one has ended.
 
     Raises FieldConflict if the key was used before with other data than `given`.
@@ -66,6 +66,6 @@ def claim(
         # The object was deleted since; the key now refers to the new one.
         known.digest, known.created_id = digest, new_id
         known.save(using=keys.db)
-    elif known.digest not in (digest, ""):  # A purge empties the digest.
+    elif known.digest not in (digest, ""):  # Erasing deleted data empties the digest, which then matches all.
         raise FieldConflict(IDEMPOTENCY_HEADER, "this key was sent with another request; use a new one", "reused")
     return before

@@ -1,6 +1,6 @@
-"""Converts between an event's subject, the outbox's column `key`, and the key of the Kafka record, which is always the subject.
+"""Converts between an event's subject (the id of what it is about), the outbox's column `key`, and the Kafka record's key.
 
-A subject that is too long for the column is stored there as a hash, and is read from the event itself when the row is sent.
+The record's key is always the subject. A subject that does not fit the column is hashed there, and is read back from the event.
 """
 
 import hashlib
@@ -24,5 +24,5 @@ def for_record(row: OutboxEvent) -> bytes:
 
 
 def for_order(row: OutboxEvent) -> str:
-    """Return a value that is equal for all rows of one subject. On SQLite, earlier releases stored long subjects unhashed."""
+    """Return the key that groups a subject's rows to keep their order. Earlier releases left long subjects unhashed on SQLite."""
     return for_column(row.key) if len(row.key) > KEY_LENGTH_MAX else row.key

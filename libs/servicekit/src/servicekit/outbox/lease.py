@@ -1,4 +1,4 @@
-"""Leader election for relays: a lease in the outbox's database lets only one relay send at a time.
+"""Leader election for relays, which send the outbox table to Kafka: a lease in the database lets only one send at a time.
 
 The holder renews the lease while it runs, and releases it when it stops. A holder that stalls may still send after its lease has
 expired, which causes duplicates but no loss.

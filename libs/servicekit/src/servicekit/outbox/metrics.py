@@ -1,4 +1,4 @@
-"""The outbox's metrics. Servers report them too, because the backlog matters most when the relay's worker is down."""
+"""Prometheus metrics of the outbox's unsent events. Web servers report them too, as they matter most when the sender is down."""
 
 from collections.abc import Iterator
 
@@ -11,8 +11,9 @@ from servicekit.telemetry.metrics import Sample
 
 
 def samples() -> Iterator[Sample]:
-    for alias in databases.migrated():
+    for alias in databases.migrated():  # Each database that has an outbox table.
         unsent, labels = OutboxEvent.objects.using(alias).filter(sent_at__isnull=True), {"database": alias}
+        # Only rows that the broker has refused have a `retry_at`, and Count skips nulls.
         found = unsent.aggregate(unsent=Count("id"), refused=Count("retry_at"), oldest=Min("created_at"))
         age = (timezone.now() - found["oldest"]).total_seconds() if found["oldest"] is not None else 0
         yield Sample("board_outbox_unsent", labels, found["unsent"])

@@ -1,4 +1,4 @@
-"""The outbox's tables: events and tasks, the relay's lease, idempotency keys, and the position table."""
+"""The outbox's tables: events and tasks to send, the lease of the relay (the sender), idempotency keys, and offsets in Kafka."""
 
 from typing import ClassVar, Self, TypeVar
 
@@ -28,7 +28,7 @@ class OutboxEvent(models.Model):
 
     id = models.BigAutoField(primary_key=True)
     topic = models.CharField(max_length=249)
-    # The event's subject, or a hash of it (`servicekit.outbox.keys`).
+    # The record's key: the id of the object that the event is about (its subject), or a hash of it (`servicekit.outbox.keys`).
     key = models.CharField(max_length=KEY_LENGTH_MAX)
     value = models.BinaryField()
     created_at = models.DateTimeField(auto_now_add=True)
@@ -82,19 +82,17 @@ class IdempotencyKey(models.Model):
 
 
 class LogStanding(models.Model):
-    """The single row that identifies this database in record headers, and records whether it agrees with the log."""
+    """The single row that identifies this database in record headers, and says whether Kafka's log agrees with it."""
 
-    only = models.PositiveSmallIntegerField(primary_key=True, default=1)
+    only = models.PositiveSmallIntegerField(primary_key=True, default=1)  # Always 1, so that there is only one row.
     database = models.UUIDField()
     # Null if the database had already published events before this table was added.
     created_at = models.DateTimeField(null=True)
     # The highest id of a sent event. That event's row may have been pruned since.
     highest_sent = models.BigIntegerField(default=0)
-    # Whether the log has ever been examined to its end.
-    is_examined = models.BooleanField(default=False)
-    # Empty while log and database agree.
-    fault = models.CharField(max_length=20, default="")
-    evidence = models.TextField(default="")
+    is_examined = models.BooleanField(default=False)  # Whether the log has ever been compared with this database up to its end.
+    fault = models.CharField(max_length=20, default="")  # A `faults.Fault`, or empty while log and database agree.
+    evidence = models.TextField(default="")  # What revealed the fault, for the operator.
     noticed_at = models.DateTimeField(null=True)
     # Incremented by each fault and each repair. A finding that was made under an earlier revision is discarded.
     revision = models.BigIntegerField(default=0)
@@ -106,7 +104,7 @@ class LogStanding(models.Model):
 
 
 class LogPosition(models.Model):
-    """One partition's row of the position table (`servicekit.outbox.position_table`)."""
+    """How far this database's events reach in one partition, by which a lost log is detected (see `position_table`)."""
 
     topic = models.CharField(max_length=249)
     partition = models.IntegerField()
@@ -116,7 +114,7 @@ class LogPosition(models.Model):
     digest = models.CharField(max_length=32, default="")
     # Before this offset every event of the service is known to come from this database.
     examined = models.BigIntegerField(default=0)
-    # The offset at which the last complete republish began. Records before it may be deleted without loss.
+    # From this offset on the service has published its whole state again, so earlier records may be deleted without loss.
     covered = models.BigIntegerField(default=0)
 
     objects: ClassVar[PrimaryManager[Self]] = PrimaryManager()

@@ -1,9 +1,10 @@
 """Chooses partitions so that a key stays in its partition when its topic gets more of them (ADR 0094).
 
 Kafka's clients hash a key modulo the present number of partitions, so adding partitions moves most keys. Here a key is a
-snowflake id, and is hashed modulo the number that was in force when the id was made. The topic HISTORY_TOPIC lists those numbers.
-A new one takes effect a minute after it was written, and by then every relay has read it. A new number is announced
-before the partitions are added, so a topic with more partitions than the history accounts for shows that records are missing.
+snowflake id, which contains its creation time, and is hashed modulo the number that was in force when the id was made. The topic
+HISTORY_TOPIC lists those numbers. A new one takes effect a minute after it was written, and by then every relay (the outbox's
+producer) has read it. A new number is announced before the partitions are added, so a topic with more partitions than the history
+accounts for shows that records are missing.
 """
 
 import json
@@ -34,9 +35,9 @@ class Period(NamedTuple):
 
 @dataclass
 class History:
-    """What the records of HISTORY_TOPIC say. It `has_beginning` if they start at offset 0, or a period applies to all ids."""
+    """The contents of HISTORY_TOPIC: its periods, oldest first, and the latest announced number of partitions."""
 
-    has_beginning: bool = True
+    has_beginning: bool = True  # No early period is lost: the records start at offset 0, or a period applies to all ids.
     periods: list[Period] = field(default_factory=list)
     announced: int = DEFAULT_PARTITIONS
 
@@ -53,6 +54,7 @@ class History:
 
 def partition_of(key: bytes, history: Sequence[Period], initial: int) -> int:
     """Return the key's partition. `initial` is the number of partitions before the first period."""
+    # A key that is no plausible id counts as made at time 0. The newest period that had begun by then applies.
     made = made_at(int(key)).timestamp() if key.isdigit() and len(key) <= _ID_DIGITS_MAX else 0
     made_ms = round(made * 1000) if made < time.time() + FUTURE_SECONDS else 0
     return partition_for_key(key, next((period.partitions for period in reversed(history) if period.from_ms <= made_ms), initial))

@@ -1,4 +1,8 @@
-"""The relay's partitioner. It reads and caches the history that `partition_history` describes."""
+"""Chooses the partition of each outbox event so that a key stays in its partition when the topic gets more of them.
+
+A key is an id that contains its creation time, and is hashed modulo the partition count of that time. The history is the list of
+those counts (periods) in HISTORY_TOPIC. This module reads and caches it, and `partition_history` has the arithmetic.
+"""
 
 import math
 import time
@@ -17,7 +21,7 @@ from servicekit.runtime.project import bootstrap_servers, outbox_creates_topics,
 # How long the history is cached. A period is announced a minute ahead, and the rest allows for slow writes and clock skew.
 CACHE_SECONDS = 20.0
 TIMEOUT_SECONDS = 3.0
-# No topic has this partition. The client reports why the topic is missing, and sends nothing if it appears meanwhile.
+# Used for a missing topic. No topic has this partition, so the send fails with the reason, even if the topic appears meanwhile.
 _NO_PARTITION = 2**31 - 2
 
 
@@ -48,7 +52,7 @@ def _read() -> History:
 
 
 class Partitioner:
-    """Chooses the partitions in the topics of `servicekit.envelope.KINDS`. Call `refresh` after reading a batch of rows.
+    """Chooses partitions in the topics of the registered event types (KINDS). Call `refresh` after reading a batch of rows.
 
     With the setting OUTBOX_NEEDS_PARTITION_HISTORY it refuses topics that have more partitions than the history accounts for.
     Other projects create their topics as they like, and have no history.
@@ -56,7 +60,7 @@ class Partitioner:
 
     def __init__(self) -> None:
         self._history: list[Period] = []
-        self._initial: dict[str, int] = {}
+        self._initial: dict[str, int] = {}  # The number of partitions of each topic before the first period.
         # The number of partitions of each topic that exists.
         self._counts: dict[str, int] = {}
         self._read_at = -math.inf
@@ -76,15 +80,15 @@ class Partitioner:
         found = producer.list_topics(timeout=TIMEOUT_SECONDS).topics
         self._counts = {name: len(found[name].partitions) for name in self._initial if name in found and found[name].partitions}
         self._read_at, self._is_history_missing = -math.inf, True
-        self._take(_read() if HISTORY_TOPIC in found else History())
+        self._update_history(_read() if HISTORY_TOPIC in found else History())
         self._read_at, self._is_history_missing = now, False
 
-    def _take(self, history: History) -> None:
-        """Use this history, or keep the cached one if that alone fits the topics. Raises HistoryMissing if neither does."""
+    def _update_history(self, history: History) -> None:
+        """Cache this history, unless only the cached one explains the partition counts. Raises HistoryMissing if neither does."""
         if not history.has_beginning:
             history = History()
         unexplained = {count for name, count in self._counts.items() if count > max(history.announced, self._initial[name])}
-        # Topics that need no history belong to a new log, to which the cached history does not apply.
+        # An empty history also replaces the cached one if no topic has grown, because the cluster is then a new one.
         if history.periods or (self._counts and not unexplained):
             self._history = history.periods
         if self._needs_history and unexplained - {period.partitions for period in self._history[-1:]}:

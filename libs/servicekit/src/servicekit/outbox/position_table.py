@@ -1,8 +1,8 @@
-"""The outbox's position table: where in the log the relay has put its events, and whether log and database still agree.
+"""Records the Kafka offsets at which the relay (the outbox's sender) has put its events, and whether log and database agree.
 
 Each record has a header that names the database and the row that it comes from, and the database stores the offset after the last
 record in each partition. By comparing the two, `servicekit.upkeep.republishing` can tell which of them was lost or replaced by an
-older copy. Such a fault stays recorded until a republish has ended.
+older copy. Such a fault stays in the single `LogStanding` row until a republish (publishing the whole state again) has ended.
 
 `LogStanding.revision` is an optimistic lock. Functions that take `seen`, the row as the caller has read it, use it to discard a
 finding that a later fault or repair has made obsolete. Only services with the setting REPUBLISH maintain these tables.
@@ -26,7 +26,7 @@ from servicekit.outbox.models import LogPosition, LogStanding, OutboxEvent
 from servicekit.runtime.project import service_name
 
 HEADER = "outbox"
-_HEADER_VALUE = re.compile(r"(.+)/([0-9a-f]{32})/([0-9]{1,18})")
+_HEADER_VALUE = re.compile(r"(.+)/([0-9a-f]{32})/([0-9]{1,18})")  # SERVICE/DATABASE-UUID/ROW-ID
 Partition = tuple[str, int]
 
 
@@ -118,6 +118,7 @@ class Sending:
         """
         highest = max(row_ids, default=0)
         LogStanding.objects.filter(highest_sent__lt=highest).update(highest_sent=highest)
+        # In a dict the last entry wins: `first` gets each partition's first offset, and the loop gets its last row.
         first = {(row.topic, number): offset for row, number, offset in reversed(placed)}
         for partition, (row, offset) in {(row.topic, number): (row, offset) for row, number, offset in placed}.items():
             before = self._before.get(partition)

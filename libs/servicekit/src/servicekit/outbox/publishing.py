@@ -65,7 +65,7 @@ def now() -> datetime:
 
 @contextmanager
 def unit_of_work(using: str | None = None) -> Iterator[None]:
-    """Open a transaction that writes, like `transaction.atomic(using)`, with the crash tests' points around its commit.
+    """Open a transaction that writes, like `transaction.atomic(using)`. Crash tests can kill the process around its commit.
 
     On SQLite it first queues for the write lock, so that no writer starves, and raises OperationalError if that takes too long.
     """
@@ -95,7 +95,7 @@ def publish(event: NewEvent | str, *after_topic: NewEvent, time: datetime | None
         event = replace(after_topic[0], topic=event)
     alias = databases.of_transaction(using, "an event is published", function="publish")
     outbox_row(event, time or now()).save(using=alias)
-    if getattr(settings, "OUTBOX_NOTES_CHANGES", False):
+    if getattr(settings, "OUTBOX_NOTES_CHANGES", False):  # Tell caches through Valkey that the subject has changed.
         transaction.on_commit(partial(changes.note, str(event.subject)), using=alias)
     # The wake-up only shortens the delay. If it is lost, the relay finds the row at its next poll.
     transaction.on_commit(wake_relay, using=alias, robust=True)

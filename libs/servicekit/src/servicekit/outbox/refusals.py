@@ -21,10 +21,10 @@ EVENT_RETRY_SECONDS = 60.0
 SUMMARY_MAX = 20
 _MISSING = "the topic does not exist; create it"
 _TOO_LARGE = "the event is too large; raise the topic's max.message.bytes, or message.max.bytes in KAFKA_OPTIONS"
-TASK_NOT_SENT = "TASK_NOT_SENT"
+TASK_NOT_SENT = "TASK_NOT_SENT"  # The row holds a Celery task, which Celery's broker did not take.
 # The cluster responds, but the row's topic has been failing for a while with errors that are usually temporary.
 NOT_ACKNOWLEDGED = "NOT_ACKNOWLEDGED"
-# The relay itself holds the row back, because it cannot tell the partition of its key (`partitioning`).
+# The relay (the outbox's sender) holds the row back itself, because it cannot tell the partition of its key (`partitioning`).
 NO_HISTORY = "NO_PARTITION_HISTORY"
 # The prefix of a refusal that quotes a Python exception.
 _RAISED = "! "
@@ -113,7 +113,7 @@ def sendable(limit: int, using: str | None = None, *, tasks: bool | None = None)
     # A row is held back if it is refused itself, or if an older row of its topic and key is.
     is_held = Exists(refused(using).filter(topic=OuterRef("topic"), key=OuterRef("key"), id__lte=OuterRef("id")))
     now = timezone.now()
-    # No pause is that long, so such a time was stored before the clock was set back.
+    # No retry delay is this long, so a `retry_at` beyond it was stored before the clock was set back, and counts as due.
     too_late = now + timedelta(seconds=2 * EVENT_RETRY_SECONDS)
     due = unsent.filter(Q(retry_at__lte=now) | Q(retry_at__gt=too_late)).order_by("retry_at")
     return sorted([*unsent.filter(~is_held)[:limit], *due[:limit]], key=lambda row: row.id)

@@ -133,7 +133,7 @@ class Relay:
     def run(self, stop: threading.Event) -> None:
         """Send batches until `stop` is set, and then release the lease."""
         self._stop = stop
-        listener, linger = WakeupListener(), Linger(BATCH_ROWS)
+        listener, linger = WakeupListener(), Linger(BATCH_ROWS)  # Writers' wake-ups end a wait; short pauses enlarge batches.
         threading.Thread(target=_wake_at, args=(stop,), name="relay stop", daemon=True).start()
         while not stop.is_set():
             if count := self._run_once(stop):
@@ -176,7 +176,7 @@ class Relay:
         return count
 
     def _finds_table(self) -> bool:
-        """Return whether the outbox table exists. Any error of a database that only the routers suggest is just a warning."""
+        """Return whether the outbox table exists. Errors only warn if the database is merely presumed to have an outbox."""
         try:
             self._prepare_connection()
             self._has_table = self._has_table or databases.has_table(self._alias)
@@ -192,7 +192,7 @@ class Relay:
         return self._has_table
 
     def _warn_if_unmigrated(self) -> None:
-        """Warn about missing tables, except in a database that only the routers suggest, which may well have no outbox."""
+        """Warn about missing tables, unless the database is listed only because Django's routers write to it."""
         warning = None
         if not self._has_table and not databases.is_presumed(self._alias):
             warning = f"the outbox's tables are missing: run `manage.py migrate --database {self._alias}`"
@@ -232,6 +232,7 @@ class Relay:
             self._refused = refusals.summary(self._alias)
             return 0
         crash_points.reach("outbox.before-send")
+        # `sending` tags the records and stores their offsets, by which a lost Kafka log or database is detected later.
         sending = position_table.Sending() if position_table.is_enabled() else None
         if enqueued:
             self._sender.start(enqueued)
@@ -276,7 +277,7 @@ class Relay:
             if sending is None:
                 delivery = Delivery(self._producer, rows)
             else:
-                # Without the history, `choose` refuses each row that needs it, and the outbox shows why they wait.
+                # If the history of partition counts is missing, `choose` refuses each row that needs it, with that reason.
                 with suppress(HistoryMissing):
                     self._partitioner.refresh(self._producer, {row.topic for row in rows})
                 delivery = Delivery(self._producer, rows, sending.headers, self._partitioner.choose)
@@ -307,8 +308,8 @@ class Relay:
                 tasks_due_at = time.monotonic() + POLL_SECONDS
 
     def _send_tasks_meanwhile(self) -> None:
-        """Keep tasks moving while events wait, or a broker that hangs would cost a task their timeout and then its own."""
-        finished = Delivery(None, [])
+        """Mark finished tasks and start new ones while events are in flight, so that tasks do not wait for Kafka's timeout."""
+        finished = Delivery(None, [])  # An empty delivery, which only collects the outcomes of tasks.
         self._sender.collect(finished, 0)
         self._mark(finished, None)
         if not self._sender.is_busy and (enqueued := refusals.sendable(BATCH_ROWS, self._alias, tasks=True)):

@@ -1,4 +1,4 @@
-"""Runs a relay for each secondary database with an outbox, each in its own thread, so that an outage of one delays no other."""
+"""Runs a relay (a loop that sends an outbox to Kafka) for each secondary database, in threads, so an outage delays no other."""
 
 import threading
 from collections.abc import Callable, Mapping
@@ -8,7 +8,7 @@ from servicekit.outbox.relay import Relay
 
 
 class OtherRelays:
-    """The relays of all databases but the main one, by alias, as one component of the worker."""
+    """The relays of all databases but the main one, as one worker component. /readyz shows its `problem` and `warning`."""
 
     name = "other relays"
 

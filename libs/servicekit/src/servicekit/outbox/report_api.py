@@ -1,4 +1,4 @@
-"""`GET /v1/outbox` reports how many events wait, since when and why. With `?key=` it also has the times of that key's events."""
+"""`GET /v1/outbox` reports how many events wait to be sent to Kafka, since when and why. `?key=` adds that key's event times."""
 
 from collections.abc import Callable
 from typing import Any
@@ -41,14 +41,14 @@ class OutboxOutput(serializers.Serializer[Any]):
 class OutboxView(APIView):
     """The events that wait to be sent, without their contents."""
 
-    # An argument of `as_view`, for a service whose subjects are not all public. It gets the request and the key.
+    # Set through `as_view` by a service with private objects: returns whether this request may see the events of this key.
     may_read: Callable[[Request, int], bool] | None = None
 
     @extend_schema(parameters=[OutboxQuery], responses=OutboxOutput)
     def get(self, request: Request) -> Response:
         query, waiting = query_of(request, OutboxQuery), backlog.waiting()
-        # The check comes first, because its errors and headers would otherwise tell that a private key has events.
+        # Call `may_read` even for a key without events, or its errors and headers would reveal which private objects have some.
         is_shown = "key" in query and (self.may_read is None or self.may_read(request, int(query["key"])))
         events = backlog.events_of(str(query["key"])) if is_shown else []
         found = {"unsent": waiting.unsent, "oldest_at": waiting.oldest_at, "refused": refusals.summary(), "events": events}
-        return Response(OutboxOutput(found | {"log": position_table.state()}).data)
+        return Response(OutboxOutput(found | {"log": position_table.state()}).data)  # Whether Kafka matches the database.

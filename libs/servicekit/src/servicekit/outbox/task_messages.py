@@ -1,9 +1,10 @@
 """The format of a Celery task in an outbox row. `enqueue` builds and validates it, and the relay reads and sends it.
 
-A row is an object in kombu's JSON, with the task's name in `task` and any `options` for `apply_async`. A task for the queue of
-one of the board's services has `arguments` and any `keywords`. A task for a project's own app has `app` and `module`, from which
-the relay imports the app and the task, and `serialized`, the arguments as `kombu.serialization.dumps` returns them for the task's
-serializer. Celery itself is imported only where it is needed, which saves memory in a service's web process.
+A row is an object in kombu's JSON, with the task's name in `task` and any `options` for `apply_async`. A task of one of this
+message board's services (`is_service`), whose Celery app servicekit builds, has `arguments` and any `keywords`. A task for
+another Django project's own Celery app has `app` and `module`, from which the relay imports the app and the task, and
+`serialized`, the arguments as `kombu.serialization.dumps` returns them for the task's serializer. Celery itself is imported only
+where it is needed, which saves memory in a service's web process.
 """
 
 import uuid
@@ -43,14 +44,14 @@ def make(task: Any, arguments: Sequence[Any], keywords: dict[str, Any], *, is_se
     and ValueError for an invalid option or arguments that cannot be serialized.
     """
     options: dict[str, Any] = {}
-    app = registered = None
+    app = registered = None  # `registered` is the Task object, if this process knows it.
     name = task
     if not (is_service and isinstance(task, str)):
         from servicekit.outbox import celery_apps  # noqa: PLC0415 - it imports Celery
 
         # Load the app first, because a `shared_task` binds to whichever app is current when it is first used.
         app = celery_apps.of_project()
-        if isinstance(task, dict) and hasattr(task, "subtask_type"):
+        if isinstance(task, dict) and hasattr(task, "subtask_type"):  # A Celery signature.
             own = getattr(task, "_app", None)
             app = own if own is not None and celery_apps.is_real(own) else app
             task, arguments, keywords, options = _unpack(task, arguments, keywords)

@@ -43,12 +43,13 @@ class TaskRunner:
 
     def _work(self, stop: threading.Event) -> None:
         def ready(_: object) -> None:
-            self._warning = None if jobs.uses_share_groups(app) else jobs.NO_SHARE_GROUPS
+            self._warning = None if jobs.uses_share_groups(app) else jobs.NO_SHARE_GROUPS  # Kafka's queues (KIP-932).
 
         try:
             if (app := jobs.wait_for_cluster(stop)) is not None:
-                if app.conf.broker_url == jobs.IN_MEMORY:
-                    renew_lost()
+                if app.conf.broker_url == jobs.IN_MEMORY:  # This queue lost its tasks when the last process ended.
+                    renew_lost()  # Have the apps enqueue them again.
+                # ALONE turns off gossip, mingle and heartbeats, which Celery's workers exchange with each other.
                 app.WorkController(pool_cls="threads", concurrency=THREADS, ready_callback=ready, **jobs.ALONE).start()
         finally:
             self._has_failed = not stop.is_set()

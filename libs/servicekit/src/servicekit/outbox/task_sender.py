@@ -1,7 +1,8 @@
-"""Hands outbox rows to Celery in a background thread of the relay.
+"""Hands the outbox's Celery tasks to Celery, in a background thread of the relay (the loop that sends the outbox's rows).
 
 Celery's broker need not be Kafka, and a call to it may block without a timeout. In a separate thread such a call delays neither
 events nor the renewal of the relay's lease. Only the relay's own thread reads and marks rows.
+A `Delivery` here only collects outcomes: the rows that were `acknowledged`, and those `refused`, which are retried later.
 """
 
 import logging
@@ -90,7 +91,7 @@ class TaskSender:
     def close(self) -> None:
         self.cancel()
         if self._batches is not None:
-            self._batches.put(None)
+            self._batches.put(None)  # This ends the thread.
             self._batches = None
 
 

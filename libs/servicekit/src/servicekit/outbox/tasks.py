@@ -1,6 +1,6 @@
 """Celery tasks in the outbox: a task is enqueued if, and only if, its transaction commits (ADR 0068).
 
-The relay hands these rows to Celery, which is imported only when needed, so a project without tasks need not install it.
+The relay (the outbox's sender) hands these rows to Celery. Celery is imported lazily, so projects without tasks do not need it.
 """
 
 import logging
@@ -23,7 +23,7 @@ from servicekit.outbox.waking import wake_relay
 
 log = logging.getLogger(__name__)
 QUEUE = TASK_QUEUE
-# The size limit of a task for the queue of one of the board's services.
+# The size limit of a task of this message board's own services (see `_is_service`).
 MESSAGE_BYTES_MAX = 10_000
 # The size limit of a task for a project's own Celery app. In base64 it still fits into a Kafka record.
 APP_MESSAGE_BYTES_MAX = 500_000
@@ -36,7 +36,7 @@ def enqueue(task: Any, *arguments: Any, using: str | None = None, **keywords: An
     of `delay()`, except `using`, which names the transaction's database as for `publish`.
 
     A task may be sent more than once, so it must be idempotent. Pass ids rather than personal data: the arguments stay in topics,
-    dead letters and logs, where no purge erases them.
+    dead letters and logs, from which deleted personal data is not erased.
 
     Raises TransactionManagementError outside a transaction, and ImproperlyConfigured without Celery or a Celery app. Raises
     TypeError if `task` is not a single task or does not take these arguments, and ValueError if the task cannot be serialized or
@@ -69,7 +69,7 @@ def is_stuck(since: datetime) -> bool:
 
 
 def renew_lost() -> None:
-    """Call the functions that installed apps list in `after_lost_tasks`, because the queue may have lost its tasks."""
+    """Have the apps enqueue again what the queue may have lost, by calling the functions they list in `after_lost_tasks`."""
     for app in apps.get_app_configs():
         for path in getattr(app, "after_lost_tasks", ()):
             import_string(path)()

@@ -1,4 +1,4 @@
-"""Wakes the outbox relay after a commit through Valkey's pub/sub. If a wake-up is lost, its next poll finds the rows."""
+"""Wakes the relay (the loop that sends the outbox to Kafka) after a commit, by Valkey pub/sub. Polling covers lost wake-ups."""
 
 import logging
 import math
@@ -21,7 +21,7 @@ QUIET_SECONDS = 2.0
 
 def valkey_client(url: str, timeout: float) -> Redis:
     """Return a client with this timeout in seconds. A short one keeps a slow Valkey from delaying requests."""
-    # A project may have this setting for Valkey's own client, whose schemes redis-py does not know.
+    # The URL may begin with valkey:// or valkeys://, which redis-py does not know.
     url = re.sub("^valkey", "redis", url)
     return client_for(url, timeout)
 
@@ -66,7 +66,7 @@ class WakeupListener:
 
     @property
     def is_reliable(self) -> bool:
-        """Whether the subscription has lasted long enough for writers to have ended their pause after a failure of Valkey."""
+        """Whether the relay can count on wake-ups: the subscription has outlasted any open circuit breaker of the writers."""
         return time.monotonic() - self._subscribed_at > 2 * QUIET_SECONDS
 
     def wait(self, seconds: float) -> None:

@@ -22,7 +22,7 @@ from servicekit.rest.pagination import PAGE_SIZE_MAX
 ID_MAX = 9 * 10**18 - 1
 # A larger number may have been rounded by its sender, and would then name something else.
 ID_NUMBER_MAX = 2**53
-ID = "([1-9][0-9]{0,17}|[1-8][0-9]{18})"
+ID = "([1-9][0-9]{0,17}|[1-8][0-9]{18})"  # The decimal numbers from 1 to ID_MAX.
 IDS = f"{ID}(,{ID}){{0,{PAGE_SIZE_MAX - 1}}}"
 _ID, _IDS = re.compile(ID), re.compile(IDS)
 _ID_SCHEMA = {"type": "string", "pattern": f"^{ID}$"}
@@ -128,6 +128,7 @@ class TextField(StringField):
 
     def run_validation(self, data: Any = serializers.empty) -> Any:
         if isinstance(data, str):
+            # Do not normalize a text that would be too long even if NFC composed as many characters as it can.
             if self.max_length is not None and len(data) > COMPOSED_MAX * self.max_length:
                 self.fail("max_length", max_length=self.max_length)
             try:

@@ -30,6 +30,7 @@ def bounded(application: Application) -> Application:
         if "charset" in parameters:
             if media_type.strip() not in FORMS:
                 environ["CONTENT_TYPE"] = media_type
+            # Every occurrence of "charset" must be "charset=utf-8", with or without quotes.
             elif parameters.count("charset") != parameters.replace('"', "").count("charset=utf-8"):
                 title = "a form must have charset=utf-8, or none"
                 return _refuse(start_response, "415 Unsupported Media Type", "unsupported_media_type", title)

@@ -41,7 +41,7 @@ class Caller:
     id: int
     name: str
     is_staff: bool = False
-    # Whether the limits on posting apply: to members, and not to tokens that the operator made.
+    # Whether the rate limits on posting apply. They do to members, but not to tokens that the operator made.
     is_limited: bool = False
     # How often the account's tokens had been revoked when this one was signed.
     generation: int = 0

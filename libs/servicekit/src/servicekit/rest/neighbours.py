@@ -20,11 +20,11 @@ OK, NOT_FOUND = 200, 404
 class Neighbours:
     """A thread-safe HTTP client with a pool of `connections` for each service."""
 
-    # Proxies in the environment are for other programs; urllib3 does not read them.
+    # This only states, in the terms of `requests`, that proxy variables in the environment are ignored: urllib3 never reads them.
     trust_env = False
 
     def __init__(self, connections: int, timeout_seconds: float | None = None, *, as_service: bool = False) -> None:
-        """With `as_service`, a request without `authorization` has the service key."""
+        """With `as_service`, a request without a user's `authorization` carries the secret that the services share."""
         self._default_authorization = service_key.AS_SERVICE if as_service else None
         self._timeout_seconds = timeout_seconds
         self._http = urllib3.PoolManager(maxsize=connections, retries=False)

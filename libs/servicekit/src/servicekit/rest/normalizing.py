@@ -7,7 +7,7 @@ import unicodedata
 MARKS_MAX = 30
 # NFC composes at most this many characters into one.
 COMPOSED_MAX = 4
-# Marks are not `\w`, and none is below U+0300.
+# A quick filter for long runs of characters that could be combining marks: those are not `\w`, and none is below U+0300.
 _MAY_BE_MARKS = re.compile(rf"[^\w\x00-\u02ff]{{{MARKS_MAX + 1},}}")
 
 

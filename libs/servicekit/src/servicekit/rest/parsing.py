@@ -25,7 +25,7 @@ DIGITS_MAX = 4300
 def query_of(request: HttpRequest | Request, serializer: type[Serializer[Any]]) -> Mapping[str, Any]:
     """Return the query parameters as validated by the serializer. Raises ValidationError if one is invalid."""
     text = request.META.get("QUERY_STRING", "")
-    read = _read if len(text) <= CACHED_LENGTH_MAX else _read.__wrapped__
+    read = _read if len(text) <= CACHED_LENGTH_MAX else _read.__wrapped__  # `__wrapped__` bypasses the cache.
     return read(text, serializer)
 
 

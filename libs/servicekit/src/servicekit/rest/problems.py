@@ -35,7 +35,7 @@ class NotFound(Exception):
 
 
 class BadInput(Exception):
-    """A field of the request is invalid by the OpenAPI document."""
+    """A field of the request violates the OpenAPI document. `answer` is the response's status, code and title."""
 
     answer: tuple[int, str, str] = status.HTTP_400_BAD_REQUEST, "invalid", "the request is not valid"
 
@@ -59,14 +59,14 @@ class FieldForbidden(BadInput):
 
 
 class Conflict(Exception):
-    """The request was valid for a state that has changed since. `members` are added to the problem."""
+    """The request was valid for a state that has changed since. `members` become extra fields of the response."""
 
     def __init__(self, title: str, **members: Any) -> None:
         super().__init__(title)
         self.members = members
 
 
-# Exceptions whose text becomes the problem: status and code.
+# The status and code for each exception whose own message becomes the response's title.
 _REFUSALS: dict[type[Exception], tuple[int, str]] = {
     NotFound: (status.HTTP_404_NOT_FOUND, "not_found"),
     Http404: (status.HTTP_404_NOT_FOUND, "not_found"),

@@ -1,6 +1,7 @@
 """Bounds the PostgreSQL connections of a server or worker with Django's psycopg pool (ADR 0092).
 
-Commands have no pool. They keep one ordinary session, so they can use SET and advisory locks, and are safe to fork.
+Other management commands have no pool. They keep one ordinary session, so they can use SET and advisory locks, and are safe to
+fork.
 """
 
 import logging
@@ -8,7 +9,7 @@ import logging
 from django.conf import settings
 from django.db import OperationalError, connections
 
-# This is less than web's timeout for a service, so that an overloaded service can still answer with 503.
+# The wait for a free connection. It is below the front end's timeout, so that an overloaded service can still answer with 503.
 WAIT_SECONDS = 2.0
 # The pool closes one unused connection in each such period.
 IDLE_SECONDS = 20.0
@@ -27,7 +28,7 @@ def use_pools() -> None:
             continue
         connections[alias].close()
         del connections[alias]
-        database.update(ENGINE=__name__, CONN_MAX_AGE=0, CONN_HEALTH_CHECKS=False)
+        database.update(ENGINE=__name__, CONN_MAX_AGE=0, CONN_HEALTH_CHECKS=False)  # The backend in this package's `base`.
         database["OPTIONS"]["pool"] = {
             "name": alias,
             "min_size": 1,

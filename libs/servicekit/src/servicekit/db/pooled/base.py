@@ -53,7 +53,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
             self._is_connecting = False
 
     def get_new_connection(self, conn_params: Any) -> Any:
-        """Take a connection from the pool. Django's health check would add a round trip to every query."""
+        """Take a live connection from the pool. This polls its socket, since Django's health check costs a round trip."""
         connection = super().get_new_connection(conn_params)
         poll = select.poll()
         poll.register(connection.fileno(), select.POLLIN)
@@ -75,13 +75,13 @@ class DatabaseWrapper(base.DatabaseWrapper):
         return wrapper
 
     def get_autocommit(self) -> bool:
-        """Django would connect to answer, as for `on_commit` outside a transaction, and nothing would release that connection."""
+        """Answer without connecting. Django would connect, for example in `on_commit`, and never release that connection."""
         if self.connection is None and not self.in_atomic_block:
             return bool(self.settings_dict["AUTOCOMMIT"])
         return super().get_autocommit()
 
     def set_autocommit(self, autocommit: bool, force_begin_transaction_with_broken_autocommit: bool = False) -> None:
-        """`atomic` calls this last, when its transaction has ended."""
+        """Also release the connection, because this is the last call that `atomic` makes when its transaction has ended."""
         try:
             super().set_autocommit(autocommit, force_begin_transaction_with_broken_autocommit)
         finally:

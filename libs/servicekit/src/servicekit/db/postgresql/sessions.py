@@ -1,7 +1,7 @@
-"""Opens a session that has the settings of libpq's `options`, also where a pooler refuses or drops that startup parameter.
+"""Opens PostgreSQL connections with the timeouts in libpq's `options`, even if a pooler (PgBouncer) refuses or drops `options`.
 
-There the settings are made after connecting. That is safe only if the session is the client's own, so transaction and statement
-pooling are refused before anything is set. Migrations, backups and the purge need a session of their own as well.
+Behind such a pooler they are set after connecting. That is safe only if the session is the client's own, so transaction and
+statement pooling are refused first. Migrations, backups and the erasure of deleted data need a session of their own as well.
 """
 
 import re
@@ -12,7 +12,7 @@ from typing import Any, Self
 
 import psycopg
 
-# `environment.database` puts these into `options`.
+# `servicekit.runtime.environment.database`, which builds the setting DATABASES, puts these into `options`.
 _TIMEOUTS = ("lock_timeout", "statement_timeout", "idle_in_transaction_session_timeout")
 # PgBouncer's words for a startup parameter that it does not track.
 _REFUSAL = "unsupported startup parameter"
@@ -52,7 +52,7 @@ class SessionConnection(psycopg.Connection[Any]):
             parameters["options"] = ""
             connection = super().connect(conninfo, **parameters)
         try:
-            if not connection.execute(_HAS_OPTIONS).fetchone():
+            if not connection.execute(_HAS_OPTIONS).fetchone():  # The settings have not reached the server.
                 with closing(super().connect(conninfo, **parameters)) as other:
                     if _shares_sessions(connection, other):
                         raise psycopg.OperationalError(SHARED_SESSIONS)

@@ -1,4 +1,4 @@
-"""The table of worker number leases."""
+"""Creates the table in which each process (`holder`) leases a worker number until `expires_ms`, for unique snowflake ids."""
 
 from django.db import migrations, models
 

@@ -1,4 +1,4 @@
-"""The tables of the inbox."""
+"""Creates the inbox's tables: the ids of handled Kafka events, to detect duplicates, and the `next` offset of each partition."""
 
 from django.db import migrations, models
 

@@ -1,4 +1,4 @@
-"""Positions get the id of their topic, and events their source. Both are empty in existing rows."""
+"""Adds Kafka's topic id to stored offsets, to detect a recreated topic, and the publisher to handled events. Old rows get ""."""
 
 from django.db import migrations, models
 

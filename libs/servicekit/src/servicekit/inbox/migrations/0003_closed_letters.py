@@ -1,4 +1,4 @@
-"""The table of dead letters that were replayed or dropped."""
+"""Creates the table of dead letters (failed events) that were replayed or dropped. `digest` hashes a letter's place in Kafka."""
 
 from django.db import migrations, models
 

@@ -1,5 +1,6 @@
 """`manage.py dump_rows` writes one service's database for `./board backup`, which controls it through standard input.
-It first prints `ready`, or `empty` if the database was never migrated. Then it reads one command per line:
+The backup holds all services at once, so that their snapshots agree. This command first prints `ready`, or `empty` if the
+database was never migrated. Then it reads one command per line:
 
 hold       blocks all writers and takes a snapshot; prints `held`, or `busy` if it could not get the lock
 release    prints `released` if the writers were blocked until now, or `late` if that has timed out
@@ -30,7 +31,7 @@ class Command(BaseCommand):
             _answer("ready" if MigrationRecorder(connection).has_table() else "empty")
             while (order := sys.stdin.readline().strip()) == "hold":
                 in_time = _hold()
-                sys.stdin.readline()
+                sys.stdin.readline()  # The command `release`. `_hold` has already let the writers go.
                 _answer("released" if in_time else "late")
             if order != "dump":
                 raise CommandError(f"the order {order!r} is not allowed; hold, release and dump are")

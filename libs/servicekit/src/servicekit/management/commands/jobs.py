@@ -37,7 +37,7 @@ class Command(BaseCommand):
                 return
             worker = jobs.JobWorker()
             observe_tasks()
-            with observed("jobs", readiness=readiness(worker.problems)):
+            with observed("jobs", readiness=readiness(worker.problems)):  # Serves metrics and sets up tracing.
                 status = worker.run(options["health_host"], options["health_port"])
         except (CannotListen, ImproperlyConfigured, OperationalError) as error:
             raise CommandError(str(error)) from error

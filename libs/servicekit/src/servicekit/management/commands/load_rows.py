@@ -1,6 +1,7 @@
 """`manage.py load_rows` fills one service's database for `./board restore`, from a dump on standard input (`upkeep/dumps.py`).
 
-After reading the header line it prints `ready`, or fails if it cannot load this dump. It changes nothing before the second line.
+After reading the header line it prints `ready`, or fails if it cannot load this dump. It changes nothing until a second line
+comes, so the caller can check all services first.
 """
 
 import itertools
@@ -27,7 +28,7 @@ class Command(BaseCommand):
     def handle(self, *args: Any, **options: Any) -> None:
         try:
             header = dumps.Header.parse(sys.stdin.buffer.readline())
-            dumps.known(header.migrations)
+            dumps.known(header.migrations)  # Raises BadDump if the dump is from a newer release.
             if not options["replace"] and not _is_empty():
                 raise dumps.BadDump("the database is not empty")
             self.stdout.write("ready")

@@ -1,4 +1,4 @@
-"""`manage.py rebuild`: rebuild this service's projection from the whole log and swap it in."""
+"""`manage.py rebuild` builds this service's projection (read model) again from the whole Kafka log, and swaps it in."""
 
 import json
 from argparse import ArgumentParser
@@ -27,6 +27,7 @@ class Command(BaseCommand):
         parser.add_argument("--json", action="store_true", help="print the progress and then the result as lines of JSON")
 
     def handle(self, *args: Any, **options: Any) -> None:
+        # PROJECTION names a projection in Valkey. A service with another kind names its own rebuild function in REBUILD.
         if settings.PROJECTION is None and settings.REBUILD is None:
             raise CommandError(f"{settings.SERVICE} has no projection")
         rebuild: Rebuild = import_string(settings.REBUILD) if settings.REBUILD else rebuild_documents

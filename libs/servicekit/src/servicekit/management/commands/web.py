@@ -26,16 +26,16 @@ class Command(BaseCommand):
         parser.add_argument("--port", type=port_number, required=True)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        use_pools()
+        use_pools()  # Database connection pools.
         public_key()  # Fail at startup if the key that verifies tokens is missing.
         if (url := valkey_url()) and (faults := valkey_requirements.wrong_settings(url)):
             raise CommandError("\n".join(faults))
-        revocations.known.follow()
-        for name in getattr(settings, "SERVER_HOOKS", ()):
+        revocations.known.follow()  # Load the list of revoked tokens, and keep it current in a thread.
+        for name in getattr(settings, "SERVER_HOOKS", ()):  # Dotted names of functions to call at startup.
             import_string(name)()
         try:
             kafka_config.client_file()  # Fail at startup, and not at the first event, if this file is invalid.
-            with observed("server"):
+            with observed("server"):  # Serves metrics and sets up tracing.
                 serve_web(options["host"], options["port"])
         except (CannotListen, ImproperlyConfigured) as error:
             raise CommandError(str(error)) from error

@@ -27,12 +27,12 @@ class Command(BaseCommand):
         logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s: %(message)s")
         use_pools()
         try:
-            worker = make_worker()
+            worker = make_worker()  # It has a thread for each entry in the apps' `worker_components`.
             with observed("worker", readiness=readiness(worker.problems), lag=ConsumerLag(worker.subscriptions())):
                 status = worker.run(options["health_host"], options["health_port"])
         except (CannotListen, ImproperlyConfigured) as error:
             raise CommandError(str(error)) from error
-        if worker.has_abandoned():
+        if worker.has_abandoned():  # A component has not stopped in time.
             # An ordinary exit waits for all thread pools, and an async handler that hangs runs in one.
             logging.shutdown()
             sys.stdout.flush()

@@ -1,4 +1,4 @@
-"""The tables of the outbox."""
+"""Creates the outbox, whose events wait to be sent to Kafka, and the lease that lets only one relay (sender) work at a time."""
 
 from django.db import migrations, models
 

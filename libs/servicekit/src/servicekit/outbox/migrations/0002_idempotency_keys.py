@@ -1,4 +1,4 @@
-"""The table of requests that were carried out already."""
+"""Creates the table of `Idempotency-Key` headers, with which a repeated POST returns the object that the first one created."""
 
 from django.db import migrations, models
 
@@ -12,8 +12,8 @@ class Migration(migrations.Migration):
                 ("id", models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name="ID")),
                 ("caller_id", models.BigIntegerField()),
                 ("key", models.CharField(max_length=255)),
-                ("digest", models.CharField(max_length=64)),
-                ("created_id", models.BigIntegerField()),
+                ("digest", models.CharField(max_length=64)),  # A hash of the request's data.
+                ("created_id", models.BigIntegerField()),  # The id of the created object.
                 ("created_at", models.DateTimeField(auto_now_add=True)),
             ],
             options={

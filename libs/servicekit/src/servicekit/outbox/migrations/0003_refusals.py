@@ -1,4 +1,4 @@
-"""Events that Kafka refuses are marked."""
+"""Adds to the outbox, for an event that Kafka refuses, the name of the error (`refusal`) and the time of the next try."""
 
 from django.db import migrations, models
 

@@ -1,4 +1,4 @@
-"""`manage.py dead_letters` lists the events that the inbox has given up on. `--replay` retries them, `--drop` closes them."""
+"""`manage.py dead_letters` lists the events whose handlers kept failing. `--replay` retries them, `--drop` gives them up."""
 
 from collections.abc import Iterator
 from typing import Any

@@ -1,4 +1,4 @@
-"""`manage.py outbox` lists the events and tasks that cannot be sent. `--retry` sends them again now, `--drop ID` deletes one."""
+"""`manage.py outbox` lists the outbox rows that a broker refuses. `--retry` sends them again now, and `--drop ID` deletes one."""
 
 from typing import Any
 

@@ -1,4 +1,8 @@
-"""`manage.py republish`: publish the present state of this service's database again."""
+"""`manage.py republish` publishes the current state of this service's database as events again, so that Kafka's log matches it.
+
+By default it repairs a disagreement, such as a lost log or a restored database. `--routine` only makes older records dispensable.
+`--consumed` names a file with the offsets that the consumers have applied, so that they can skip unchanged state.
+"""
 
 import json
 from argparse import ArgumentParser
@@ -37,7 +41,7 @@ class Command(BaseCommand):
             raise CommandError("--consumed needs --routine: after a repair, the consumers must apply every event")
         if options["check"]:
             self._check()
-            # `board status` shows these where it cannot ask the workers.
+            # The errors that block a whole topic in the outbox. The CLI's `board status` shows them if it cannot ask the workers.
             refused = [str(group) for group in refusals.summary() if group.error in refusals.OF_TOPIC]
             self.stdout.write(json.dumps({"refused": refused}) if options["json"] else "the log and the database agree")
             return
@@ -53,7 +57,7 @@ class Command(BaseCommand):
         except RepublishFailed as error:
             raise CommandError(str(error)) from error
         if not options["routine"]:
-            # Waiting tasks may have been lost with the log, and a backup contains none.
+            # Have the apps enqueue their Celery tasks again: they may have been lost with the log, and a backup has none.
             tasks.renew_lost()
         text = f"republished {result.events} events; corrected {result.raised} rows, deleted {result.deleted}"
         self.stdout.write(_as_json(result) if options["json"] else text)
@@ -64,7 +68,7 @@ class Command(BaseCommand):
             raise CommandError(f"{service_name()} has no setting REPUBLISH")
         try:
             with closing(Examiner(publisher)) as examiner:
-                examiner.examine_with_retries()
+                examiner.examine_with_retries()  # Compares log and database, and records any fault in a table.
         except (KafkaException, TopicMissing) as error:
             raise CommandError(f"the log cannot be read: {error}") from error
         if fault := position_table.describe(position_table.standing()):
@@ -72,7 +76,7 @@ class Command(BaseCommand):
 
 
 def _as_json(result: Result) -> str:
-    begins: dict[str, dict[int, int]] = {}
+    begins: dict[str, dict[int, int]] = {}  # The offsets at which the republish began, by topic and partition.
     for (topic, number), offset in sorted(result.begins.items()):
         begins.setdefault(topic, {})[number] = offset
     return json.dumps(vars(result) | {"run": format_time(result.run), "begins": begins})
