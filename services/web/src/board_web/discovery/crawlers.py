@@ -17,8 +17,7 @@ from board_web.ui.origin import origin_of
 from board_web.ui.reversing import cached_reverse
 
 _NAMESPACE = "http://www.sitemaps.org/schemas/sitemap/0.9"
-# One sitemap file has this many pages of PAGE_SIZE_MAX posts.
-SITEMAP_PAGES = 10
+SITEMAP_PAGES = 10  # One sitemap file has this many pages of PAGE_SIZE_MAX posts.
 # Pages that need an account, that only redirect, or that have endless variants.
 NOT_FOR_CRAWLERS = (
     *("/login", "/signup", "/settings", "/saved", "/notifications", "/report/", "/mod"),
@@ -28,7 +27,7 @@ NOT_FOR_CRAWLERS = (
 
 @require_safe
 def robots(request: HttpRequest) -> HttpResponse:
-    if reader.require_scope().policy.site != EVERYBODY:
+    if reader.require_scope().policy.site != EVERYBODY:  # The site is for members only.
         return HttpResponse("User-agent: *\nDisallow: /\n", content_type="text/plain; charset=utf-8")
     lines = [
         "User-agent: *",
@@ -44,11 +43,11 @@ def sitemap(request: HttpRequest) -> HttpResponse:
     """Serve the sitemap of all posts if they fit into one file, and otherwise a sitemap index."""
     origin = origin_of(request)
     try:
-        cursors = board.article_cursors(SITEMAP_PAGES * PAGE_SIZE_MAX)
+        cursors = board.article_cursors(SITEMAP_PAGES * PAGE_SIZE_MAX)  # Where each sitemap file but the newest begins.
     except Unavailable:
         cursors = []
     if not cursors:
-        return _part(origin, None)
+        return _sitemap_file(origin, None)
     index = Element("sitemapindex", xmlns=_NAMESPACE)
     older = (cached_reverse("discovery:sitemap-before", cursor) for cursor in reversed(cursors))
     for path in (reverse("discovery:sitemap-newest"), *older):
@@ -58,10 +57,11 @@ def sitemap(request: HttpRequest) -> HttpResponse:
 
 @document("application/xml")
 def sitemap_part(request: HttpRequest, before: int | None = None) -> HttpResponse:
-    return _part(origin_of(request), None if before is None else str(before))
+    return _sitemap_file(origin_of(request), None if before is None else str(before))
 
 
-def _part(origin: str, cursor: str | None) -> HttpResponse:
+def _sitemap_file(origin: str, cursor: str | None) -> HttpResponse:
+    """Build the sitemap of the posts older than `cursor`. With None, it has the newest posts and the main list pages."""
     urls = Element("urlset", xmlns=_NAMESPACE)
     if cursor is None:
         boards = (cached_reverse("pages:board", listed["slug"]) for listed in board.boards.for_people())

@@ -19,7 +19,7 @@ from board_web.caching.guest_pages import View, cached_for_guests
 
 # What XML 1.0 cannot hold, not even as a reference (section 2.2).
 _NO_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
-DATED_MAX = 256
+DATED_MAX = 256  # The most documents whose Last-Modified time is remembered.
 # Maps path and language to the hash of the last response, and the time at which it first appeared.
 _dates = LRUCache[tuple[str, str | None], tuple[bytes, int]](DATED_MAX)
 _lock = threading.Lock()
@@ -48,7 +48,7 @@ def document(media_type: str) -> Callable[[View], View]:
         def show(request: HttpRequest, **path: Any) -> HttpResponse:
             response = cached(request, **path)
             response["Content-Type"] = f"{media_type}; charset=utf-8"
-            if (since := _since(request.path, response.content)) is not None:
+            if (since := _last_modified(request.path, response.content)) is not None:
                 response["Last-Modified"] = http_date(since)
             return response
 
@@ -57,7 +57,7 @@ def document(media_type: str) -> Callable[[View], View]:
     return decorate
 
 
-def _since(path: str, content: bytes) -> int | None:
+def _last_modified(path: str, content: bytes) -> int | None:
     """Return when this process first served this content. The newest post's time would not reflect a deleted post."""
     key, digest = (path, get_language()), hashlib.sha256(content).digest()
     with _lock:

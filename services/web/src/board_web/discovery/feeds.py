@@ -53,11 +53,11 @@ def popular(request: HttpRequest) -> HttpResponse:
 
 def _feed(request: HttpRequest, title: str, page: str, items: list[Article]) -> HttpResponse:
     """Build a feed. `page` is the path of the equivalent HTML list."""
-    people.add_names(items)
+    people.add_names(items)  # Sets each post's `writer` to its author's name.
     origin, site = origin_of(request), current.site
     feed = Element("feed", {"xmlns": "http://www.w3.org/2005/Atom", "xml:lang": get_language()})
     add(feed, "id", origin + request.path)
-    add(feed, "title", " · ".join(filter(None, (title, isolated(site.name)))))
+    add(feed, "title", " · ".join(filter(None, (title, isolated(site.name)))))  # `isolated` confines right-to-left text.
     if site.tagline:
         add(feed, "subtitle", one_line(site.tagline))
     add(feed, "updated", max((item["modified_at"] for item in items), default=NEVER))
@@ -65,11 +65,11 @@ def _feed(request: HttpRequest, title: str, page: str, items: list[Article]) -> 
     add(feed, "link", rel="self", type=MEDIA_TYPE, href=origin + request.path)
     add(feed, "link", rel="alternate", type="text/html", href=origin + page)
     for item in items:
-        _fill(add(feed, "entry"), item, origin)
+        _fill_entry(add(feed, "entry"), item, origin)
     return xml_response(feed)
 
 
-def _fill(entry: Element, item: Article, origin: str) -> None:
+def _fill_entry(entry: Element, item: Article, origin: str) -> None:
     address = origin + cached_reverse("pages:article", item["id"])
     add(entry, "id", address)
     add(entry, "title", one_line(item["title"]))

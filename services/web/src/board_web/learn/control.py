@@ -18,7 +18,7 @@ RUNNING, FAILED = "running", "failed"
 
 @dataclass(frozen=True)
 class Run:
-    """One run of a drill. `by` is empty if it was started from a shell, and `outcome` is None until it has ended."""
+    """One run of a drill. `by` names the user who started it (empty from a shell); `outcome` is None until it has ended."""
 
     id: str
     name: str
@@ -28,7 +28,7 @@ class Run:
     state: str
     steps: list[dict[str, Any]]
     outcome: dict[str, Any] | None
-    problem: str | None
+    problem: str | None  # Why the run failed.
 
     @property
     def is_running(self) -> bool:

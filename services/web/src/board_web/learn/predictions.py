@@ -11,15 +11,15 @@ from django.contrib.sessions.backends.base import SessionBase
 
 from board_web.learn.control import Run
 
-CHOICES, RESULTS, SINGLE_RESULTS = "choices", "results", "single-results"
+CHOICES, RESULTS, SINGLE_RESULTS = "choices", "results", "single-results"  # Session keys; "single" means one replica.
 
 
 @dataclass(frozen=True)
 class Result:
     """A prediction and its run. `outcome` is None until the run has ended, and stays None if it failed."""
 
-    run: str
-    predicted: int
+    run: str  # The run's id.
+    predicted: int  # The index of the chosen answer.
     replicas: int
     outcome: dict[str, Any] | None = None
     problem: str | None = None
@@ -36,24 +36,25 @@ class Predictions:
     def __init__(self, session: SessionBase) -> None:
         self._session = session
 
-    def _noted(self, kind: str) -> dict[str, Any]:
+    def _load(self, kind: str) -> dict[str, Any]:
         found: dict[str, Any] = self._session.get(kind, {})
         return found
 
     def choose(self, name: str, answer: int) -> None:
         """Remember the chosen answer until the drill starts, even if the visitor has to sign up first."""
-        self._session[CHOICES] = self._noted(CHOICES) | {name: answer}
+        self._session[CHOICES] = self._load(CHOICES) | {name: answer}
 
     def choice(self, name: str) -> int | None:
-        return self._noted(CHOICES).get(name)
+        return self._load(CHOICES).get(name)
 
     def began(self, run: Run, answer: int) -> None:
-        self._session[SINGLE_RESULTS] = {name: result for name, result in self._noted(SINGLE_RESULTS).items() if name != run.name}
-        self._note(run.name, Result(run.id, answer, run.replicas))
+        """Record the prediction for a run that has just started, and drop this drill's earlier result with one replica."""
+        self._session[SINGLE_RESULTS] = {name: result for name, result in self._load(SINGLE_RESULTS).items() if name != run.name}
+        self._store(run.name, Result(run.id, answer, run.replicas))
 
-    def _note(self, name: str, result: Result) -> None:
-        kind = _kind(result)
-        self._session[kind] = self._noted(kind) | {name: vars(result)}
+    def _store(self, name: str, result: Result) -> None:
+        kind = _session_key_of(result)
+        self._session[kind] = self._load(kind) | {name: vars(result)}
 
     def result(self, name: str) -> Result | None:
         """Return the result of the drill's last run with replication."""
@@ -64,18 +65,18 @@ class Predictions:
         return self._find(SINGLE_RESULTS, name) or self.result(name)
 
     def _find(self, kind: str, name: str) -> Result | None:
-        found = self._noted(kind).get(name)
+        found = self._load(kind).get(name)
         return None if found is None else Result(**found)
 
     def learn_from(self, run: Run | None) -> None:
         """Store the outcome if this is the visitor's own finished run, because the next run replaces the supervisor's report."""
         if run is None or run.is_running:
             return
-        known = self._find(_kind(run), run.name)
+        known = self._find(_session_key_of(run), run.name)
         if known is not None and known.run == run.id and known.outcome is None and known.problem is None:
             problem = run.problem if run.outcome is None else None
-            self._note(run.name, Result(known.run, known.predicted, known.replicas, run.outcome, problem))
+            self._store(run.name, Result(known.run, known.predicted, known.replicas, run.outcome, problem))
 
 
-def _kind(of: Run | Result) -> str:
+def _session_key_of(of: Run | Result) -> str:
     return SINGLE_RESULTS if of.replicas == 1 else RESULTS

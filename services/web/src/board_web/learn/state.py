@@ -22,13 +22,13 @@ class Gate(StrEnum):
     """The first obstacle to starting a drill, or OPEN if there is none.
 
     SHELL: the drill is not offered on pages, so the visitor gets commands to copy. SILENT: the supervisor does not respond. BUSY:
-    a drill is running. BROKEN: the cluster is not healthy. GUEST: the visitor has to sign up.
+    a drill is running. BROKEN: the cluster is not healthy. GUEST: the visitor has to sign up. FOR_STAFF: only staff may start it.
     """
 
     SHELL = "shell"
     SILENT = "silent"
     FOR_STAFF = "for-staff"
-    MEMBER = FOR_STAFF  # its released name
+    MEMBER = FOR_STAFF  # An alias, kept because an earlier release used this name.
     BUSY = "busy"
     BROKEN = "broken"
     GUEST = "guest"
@@ -41,7 +41,7 @@ class State:
 
     gate: Gate
     run: Run | None
-    snapshot: snapshots.Snapshot | None
+    snapshot: snapshots.Snapshot | None  # The cluster's last polled state, or None if it is unavailable.
     missing: tuple[str, ...] = ()
 
 
@@ -62,12 +62,12 @@ def find(request: HttpRequest, name: str) -> State:
         return State(Gate.FOR_STAFF, run, snapshot)
     if run is not None and run.is_running:
         return State(Gate.BUSY, run, snapshot)
-    if missing := _missing(snapshot.cluster if snapshot is not None and snapshot.is_current else Cluster()):
+    if missing := _cluster_problems(snapshot.cluster if snapshot is not None and snapshot.is_current else Cluster()):
         return State(Gate.BROKEN, run, snapshot, missing)
     return State(Gate.GUEST if user_of(request) is None else Gate.OPEN, run, snapshot)
 
 
-def _missing(cluster: Cluster) -> tuple[str, ...]:
+def _cluster_problems(cluster: Cluster) -> tuple[str, ...]:
     """Describe the cluster's current problems, which would be mistaken for effects of the drill."""
     if not cluster.brokers:
         return (_("No broker answers."),)

@@ -1,6 +1,8 @@
 """Pages of the Kafka lessons and drills. A drill is a failure experiment on the running cluster, and a lesson presents one.
 
-The visitor predicts the result and presses a button to start the drill. The result shown is always the measured one.
+The visitor predicts the result and presses a button to start the drill. The result shown is always the measured one. `control` is
+the client of the process supervisor, which runs the drills, and a `Gate` says what keeps a visitor from starting one. Without a
+supervisor, the page shows shell commands to copy.
 """
 
 import logging
@@ -29,9 +31,8 @@ from board_web.ui.responses import see_other
 from board_web.ui.signed_in import user_of
 
 log = logging.getLogger(__name__)
-REPLICAS = 3
-# The anchor of the section that shows the run.
-RUN = "#run"
+REPLICAS = 3  # The usual replication factor. A drill with `single` can also run with one replica, on the topic SINGLE.
+RUN = "#run"  # The anchor of the section that shows the run.
 
 
 @access.about_kafka
@@ -117,7 +118,7 @@ def _start(request: HttpRequest, shown: Drill, answer: int, name: str) -> str:
             return _("The drill could not be started. Please try again in a moment.")
     found = Predictions(request.session)
     known = found.latest(shown.name)
-    # Otherwise the run is somebody else's, or belongs to an earlier prediction.
+    # Record the prediction, unless the run is somebody else's (None here) or already has an earlier prediction.
     if run is not None and (known is None or known.run != run.id):
         log.info("account %s started the drill %s (%s)", request.user.pk, shown.name, run.id)
         found.began(run, answer)
@@ -140,7 +141,7 @@ def _topics(shown: Drill, run: Run | None) -> tuple[str, ...]:
     return (SINGLE,) if run is not None and run.name == shown.name and run.replicas == 1 else shown.topics
 
 
-def _place(found: state.State) -> tools.Place:
+def _broker_addresses(found: state.State) -> tools.Place:
     if settings.COMPOSE_BROKERS:
         return tools.in_compose(settings.COMPOSE_BROKERS)
     brokers = found.snapshot.cluster.brokers.values() if found.snapshot is not None else ()
@@ -160,20 +161,20 @@ def _show(request: HttpRequest, shown: Drill, context: dict[str, Any], problem: 
         "topics": topics,
         "exists": found.snapshot is not None and any(topic in topics for topic, _index in found.snapshot.cluster.partitions),
         "result": result,
-        "has_ordinary_result": ordinary is not None and ordinary.outcome is not None,
+        "has_ordinary_result": ordinary is not None and ordinary.outcome is not None,  # Of a run with replication.
         "measured": None if measured is None else shown.answers[measured],
-        "promised": None if shown.claim is None else shown.answers[shown.claim],
+        "promised": None if shown.claim is None else shown.answers[shown.claim],  # The answer that the drill expects.
         "is_own": run is not None and result is not None and run.id == result.run,
         "run": run if run is not None and (run.is_running or run.name == shown.name) else None,
         "run_drill": DRILLS.get(run.name) if run is not None else None,
         "source": source.function(shown),
-        "commands": tools.commands(shown, _place(found)),
+        "commands": tools.commands(shown, _broker_addresses(found)),
         "needed": tools.NEEDED,
         "has_supervisor": settings.CONTROL is not None,
         "why_second_board": tools.WITHOUT_TOOLS if settings.CONTROL is None else tools.NOT_OFFERED,
-        "second_board": tools.on_second_board(shown, get_language()),
+        "second_board": tools.on_second_board(shown, get_language()),  # Commands to run the drill on a separate board.
         "problem": problem,
-        "follows": found.gate in (Gate.BROKEN, Gate.SILENT) or (run is not None and run.is_running),
+        "follows": found.gate in (Gate.BROKEN, Gate.SILENT) or (run is not None and run.is_running),  # The page keeps refreshing.
     }
     status = HTTPStatus.UNPROCESSABLE_ENTITY if problem else HTTPStatus.OK
     return render(request, "learn/drill.html", context, status=status)

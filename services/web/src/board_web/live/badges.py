@@ -25,9 +25,9 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 # The hash of member id to count, and the channel whose messages are "MEMBER COUNT" (`notification.badges`).
 COUNTS = CHANNEL = "notification:unseen"
-# The same for a Bloom filter of the posts about which each member has unread notifications.
+# The hash and channel for each member's Bloom filter of posts with unread notifications: an integer, with bit `post id % 509`.
 THREADS, FILTER_BITS = "notification:threads", 509
-SESSION_SECONDS = LOAD_SECONDS = 3.0
+SESSION_SECONDS = LOAD_SECONDS = 3.0  # Timeouts for reading a session, and for loading from Valkey.
 _threads = ThreadPoolExecutor(1, thread_name_prefix="sessions of streams")
 
 
@@ -36,7 +36,7 @@ class NotKnown(Exception):
 
 
 class Badges:
-    """A number for each member. The feed writes it, and all threads read it. It keeps its values while Valkey is down."""
+    """Mirrors a Valkey hash of member id to integer. `live.feed` writes it and all threads read it, even while Valkey is down."""
 
     def __init__(self, key: str = COUNTS) -> None:
         self._key = key

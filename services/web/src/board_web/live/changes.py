@@ -11,14 +11,13 @@ class Changes:
     """Maps post ids to their latest fields (`facts`) and when those changed, oldest first. Times are monotonic seconds."""
 
     def __init__(self, now: float) -> None:
-        # The history is complete from this time on.
-        self._known_since = now
+        self._known_since = now  # The history is complete from this time on.
         self._articles: dict[str, tuple[float, Json]] = {}
 
     def take(self, article_id: str, facts: Json, now: float) -> bool:
-        """Merge an update, and return whether it changed anything."""
+        """Merge changed fields into the post's entry, which becomes the newest. Return False if they were all known."""
         _, known = self._articles.get(article_id, (now, {}))
-        if facts.items() <= known.items():
+        if facts.items() <= known.items():  # A subset test.
             return False
         self._articles.pop(article_id, None)
         self._articles[article_id] = now, known | facts

@@ -1,8 +1,8 @@
 """Subscribes to live updates in Valkey once per process, and broadcasts them to the open pages (viewers).
 
 Updates come from the read-view service, this service's worker and the notification service. Viewers get at most one message every
-INTERVAL_SECONDS. It is the same for all, except for a member's notification count. Updates missed while Valkey is down are not
-repeated, so all viewers are then disconnected, and they reconnect and reload their page.
+INTERVAL_SECONDS. It is the same for all, except for a member's notification count (badge). Updates missed while Valkey is down
+are not repeated, so all viewers are then disconnected, and they reconnect and reload their page.
 """
 
 import asyncio
@@ -29,13 +29,12 @@ log = logging.getLogger(__name__)
 SILENCE_SECONDS = 5.0
 # The worker's channel for the state of the Kafka cluster (`board_web.console.snapshot_store`).
 CLUSTER_CHANNEL = "board_web:cluster"
-CHANNELS = ("read_view:news", VIEWS_CHANNEL, CLUSTER_CHANNEL)
+CHANNELS = ("read_view:news", VIEWS_CHANNEL, CLUSTER_CHANNEL)  # Changes to posts, view counts, and the brokers' state.
 INTERVAL_SECONDS = 0.5
 RETRY_SECONDS = 1.0
 # The most posts in one message; the rest follow in the next. There are many while read-view catches up.
 ARTICLES_MAX = 200
-# A viewer with this many unsent messages is too slow, and is disconnected.
-MESSAGES_MAX = 20
+MESSAGES_MAX = 20  # A viewer with this many unsent messages is too slow, and is disconnected.
 # The worker publishes the brokers' state every few seconds. After this long without it, the state is unknown.
 BROKERS_SECONDS = 10.0
 Json = dict[str, Any]
@@ -85,9 +84,8 @@ class Feed:
         self.has_viewers = asyncio.Event()
         self._changes = Changes(time.monotonic())
         self._brokers: Json = {}
-        self._forgetting: asyncio.TimerHandle | None = None
-        # The ids of the posts that changed since the last message, as an ordered set.
-        self._unsent: dict[str, None] = {}
+        self._brokers_expiry: asyncio.TimerHandle | None = None
+        self._unsent: dict[str, None] = {}  # The ids of the posts that changed since the last message, as an ordered set.
         self._has_update_for_all = False
         self._unsent_badges: set[Viewer] = set()
         self._sent_at = 0.0
@@ -107,12 +105,12 @@ class Feed:
                             await check_subscription(subscription)
                             continue
                         if message["channel"] == CHANNELS[0].encode():
-                            updates.increment()
+                            updates.increment()  # Invalidates the cached lists of posts.
                         if message["type"] == "message" and message["channel"] == THREADS.encode():
-                            unread_threads.apply(message["data"])
+                            unread_threads.apply(message["data"])  # Which posts a member has unread notifications about.
                         elif message["type"] == "message":
                             (self._on_badge if message["channel"] == BADGE_CHANNEL.encode() else self._on_update)(message["data"])
-                        elif message["channel"] == CHANNELS[-1].encode():
+                        elif message["channel"] == CHANNELS[-1].encode():  # Valkey confirms the last subscription.
                             # Load the counts after subscribing, so that no change is missed in between.
                             await badges.load()
                             await unread_threads.load()
@@ -138,11 +136,11 @@ class Feed:
     def _on_update(self, data: bytes) -> None:
         update: Json = json.loads(data)
         if "brokers" in update:
-            if self._forgetting is not None:
-                self._forgetting.cancel()
-            self._forgetting = asyncio.get_running_loop().call_later(BROKERS_SECONDS, self._take_brokers, {})
-            self._take_brokers(update["brokers"])
-            if update.get("look"):
+            if self._brokers_expiry is not None:
+                self._brokers_expiry.cancel()
+            self._brokers_expiry = asyncio.get_running_loop().call_later(BROKERS_SECONDS, self._set_brokers, {})
+            self._set_brokers(update["brokers"])
+            if update.get("look"):  # "look" means that there is a new cluster snapshot.
                 self._on_snapshot()
         elif self._changes.take(article_id := update.pop("id"), update, time.monotonic()):
             self._unsent[article_id] = None
@@ -159,7 +157,7 @@ class Feed:
         self._unsent_badges.add(viewer)
         self._broadcast_soon(to_all=False)
 
-    def _take_brokers(self, brokers: Json) -> None:
+    def _set_brokers(self, brokers: Json) -> None:
         from board_web.site import mode  # noqa: PLC0415 - the benchmarks import this module without Django's settings
 
         # The stream is the same for everybody, so it has no broker state if only staff may see that.

@@ -21,12 +21,11 @@ from board_web.asgi import Scope
 from board_web.live.badges import NotKnown, user_of
 from board_web.live.feed import DATA, encode
 
-# How long a session is trusted before it is read again.
-SESSION_SECONDS = 5.0
+SESSION_SECONDS = 5.0  # How long a session is trusted before it is read again.
 # Filtered messages are cached for this long, in which all viewers of a broadcast get theirs.
 SHARED_SECONDS, SHARED_MAX = 0.25, 64
 TIMEOUT_SECONDS = 3.0
-# Refreshing the policy's lease may call the article service, which must not block the event loop.
+# Refreshing the cached policy (`lease`) may call the article service, which must not block the event loop.
 _threads = ThreadPoolExecutor(2, thread_name_prefix="rights of streams")
 
 
@@ -39,15 +38,15 @@ class Filtered(NamedTuple):
 
     message: bytes
     is_emptied: bool = False
-    brokers: object = None
+    brokers: object = None  # The state of the Kafka brokers, which every update carries beside its posts.
 
 
 def _filter(message: bytes, audience: str) -> Filtered | None:
     """Filter a message. Return None if the audience may not read the site. Raises Unavailable if the policy is unknown."""
-    scope = lease.scope(audience)
+    scope = lease.scope(audience)  # What this audience may read, by the cached reading policy. Not an ASGI scope.
     if not scope.may_enter:
         return None
-    if not message.startswith(DATA):
+    if not message.startswith(DATA):  # A keepalive.
         return Filtered(message)
     update = json.loads(message.removeprefix(DATA))
     articles = update["articles"] or {}
@@ -93,11 +92,11 @@ class StreamFilter:
         Raises NotAdmitted if the viewer may not read the site, and NotKnown if that cannot be determined.
         """
         found = await self._shared.apply(message, EVERYBODY)
-        if not isinstance(found, Filtered) or found.message != message:
+        if not isinstance(found, Filtered) or found.message != message:  # A guest would not get all of it.
             found = await self._shared.apply(message, await self._current_audience())
         if not isinstance(found, Filtered):
             raise NotAdmitted if found is None else NotKnown
-        if found.is_emptied and found.brokers == self._brokers:
+        if found.is_emptied and found.brokers == self._brokers:  # Nothing new is left for this viewer.
             return b""
         if found.brokers is not None:
             self._brokers = found.brokers

@@ -1,7 +1,8 @@
-"""Re-renders the open console pages after each cluster snapshot, and sends the changed parts to their viewers.
+"""Re-renders the open pages of the Kafka console after each poll of the cluster (a snapshot), and pushes the changed parts.
 
-Viewers with the same URL, language and permissions share one rendering. It is made with each viewer's request in turn, so a
-viewer who has lost access is eventually disconnected. A page needs nothing for this but the `live` template tag.
+A part is an HTML fragment inside the `live` template tag, which is all that a page needs for this. A viewer is one browser's
+event stream. Viewers with the same URL, language and permissions share one rendering. It is made with each viewer's request in
+turn, so a viewer who has lost access is eventually disconnected.
 """
 
 import asyncio
@@ -22,7 +23,7 @@ log = logging.getLogger(__name__)
 PAGES_MAX, PAGES_OF_A_CLIENT_MAX = 100, 25
 # After rendering has failed for this long, viewers are disconnected, and their page shows that it is out of date.
 TROUBLE_SECONDS = 3.0
-# Pages are also rendered without a new snapshot. That keeps the sampler active, and lets a page show that it has stopped.
+# Pages are also rendered this often without a snapshot. That keeps the cluster's poller active, and shows if it has stopped.
 RENEWAL_SECONDS = 5.0
 Render = Callable[[Environ], Awaitable[Response]]
 
@@ -44,7 +45,7 @@ class _Page:
     viewers: dict[Viewer, Environ] = field(default_factory=dict)
     html: dict[str, str] = field(default_factory=dict)
     order: int = 0
-    is_old: bool = False
+    is_old: bool = False  # The page has to be rendered again.
     failing_since: float | None = None
     renewing: asyncio.Task[None] | None = None
 
@@ -89,7 +90,7 @@ class Pages:
             # Viewers rotate, so that the rights of each are checked now and then.
             page.viewers[viewer] = page.viewers.pop(viewer)
             try:
-                order, parts = await self._parts(environ)
+                order, parts = await self._render_parts(environ)
             except NoPage as error:
                 if error.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
                     log.info("an open page could not be renewed: %d", error.status)
@@ -109,11 +110,11 @@ class Pages:
             page.is_old = True
             viewer.end()
 
-    async def _parts(self, environ: Environ) -> tuple[int, Parts]:
+    async def _render_parts(self, environ: Environ) -> tuple[int, Parts]:
         self._order += 1
-        order, asked = self._order, environ | {PARTS_ALONE: True}
+        order, asked = self._order, environ | {PARTS_ALONE: True}  # The flag asks the view for the live parts only.
         status, _, _ = await self._render(asked)
-        parts = parts_of(asked)
+        parts = parts_of(asked)  # Rendering has recorded them in the request's environment.
         if status != HTTPStatus.OK or parts is None:
             raise NoPage(HTTPStatus.NOT_FOUND if status == HTTPStatus.OK else status)
         return order, parts
@@ -128,7 +129,7 @@ class Pages:
             raise TooMany
         self._viewers += 1
         try:
-            order, parts = await self._parts(environ)
+            order, parts = await self._render_parts(environ)
             key = _key(environ, parts)
             page = self._pages.get(key) or self._new_page(key, environ["REMOTE_ADDR"])
             _send_changes(page, order, parts)

@@ -9,7 +9,7 @@ from typing import Any
 
 from django.http import HttpRequest
 
-KEY = "board_web.live"
+KEY = "board_web.live"  # The key of a request's `Parts` in its WSGI environment.
 # A request with this key in its environment needs only the live parts, not the rest of the page.
 PARTS_ALONE = "board_web.parts_alone"
 

@@ -43,7 +43,7 @@ class Streams:
         query = parse_qs(scope["query_string"].decode("latin-1"))
         try:
             if scope["path"] == UPDATES_PATH:
-                rights = StreamFilter(self._filter, scope)
+                rights = StreamFilter(self._filter, scope)  # Removes the posts that this viewer may not read.
                 # Reject a viewer who may not read the site before the response begins.
                 await rights.apply(KEEPALIVE)
                 await _stream(self._updates(scope, query), receive, send, rights)
@@ -66,7 +66,7 @@ class Streams:
         if not (age.isascii() and age.isdigit()):
             raise ValueError("age: milliseconds are needed, as in /live?age=0")
         member_id = await member_of(scope)
-        with self._feed.viewer(int(age[:15]) / 1000 + ALLOWANCE_SECONDS, member_id) as viewer:
+        with self._feed.viewer(int(age[:15]) / 1000 + ALLOWANCE_SECONDS, member_id) as viewer:  # The slice bounds the number.
             following = asyncio.create_task(self._follow_badge(scope, viewer))
             try:
                 yield viewer
@@ -97,14 +97,15 @@ class Streams:
 async def _stream(
     viewers: AbstractAsyncContextManager[Viewer], receive: Receive, send: Send, rights: StreamFilter | None = None
 ) -> None:
+    """Register a viewer (the message queue of one open page), and send its messages until either side ends the stream."""
     async with viewers as viewer:
 
-        async def leave() -> None:
+        async def end_on_disconnect() -> None:
             while (await receive())["type"] != "http.disconnect":
                 pass
             viewer.end()
 
-        leaving = asyncio.create_task(leave())
+        leaving = asyncio.create_task(end_on_disconnect())
         try:
             await send({"type": "http.response.start", "status": HTTPStatus.OK, "headers": HEADERS})
             while (message := await _next(viewer, rights)) is not None:

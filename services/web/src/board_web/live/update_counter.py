@@ -2,12 +2,11 @@
 
 
 class UpdateCounter:
-    """The feed writes it, and all threads read it."""
+    """`live.feed` counts each update that arrives from Valkey. Caches in any thread compare `mark` with its earlier value."""
 
     def __init__(self) -> None:
         self._total = 0
-        # The count, or None while there is no subscription and updates would be missed.
-        self.mark: int | None = None
+        self.mark: int | None = None  # The count, or None while there is no subscription and updates would be missed.
 
     def increment(self) -> None:
         self._total += 1

@@ -1,7 +1,8 @@
-"""Stricter block rules for markdown-it, so that everyday text such as "12. 25. 모임" is not mistaken for Markdown.
+"""Stricter block rules for markdown-it, so that everyday text such as "12. 25. 모임" (a date) is not mistaken for Markdown.
 
 Each rule for lists, quotations, headings and code runs only where its marker was probably meant as markup. Whatever no rule takes
-becomes a paragraph, so no text is dropped, however deeply nested or irregular it is.
+becomes a paragraph, so no text is dropped, however deeply nested or irregular it is. `spend` charges the work to a budget that
+bounds the parsing time.
 """
 
 import re
@@ -19,44 +20,43 @@ from board_web.markup.budget import spend
 # The deepest nesting; a list takes two levels. Deeper markers stay text, because the parser drops what exceeds its limit.
 DEPTH_MAX = 24
 PARSER_DEPTH_MAX = DEPTH_MAX + 3
-TITLE_MAX = 60
-SUM_LINES_MAX = 10
+TITLE_MAX = 60  # The longest heading that is marked by an underline.
+SUM_LINES_MAX = 10  # How many lines `_is_sum` examines in each direction.
 # Scanning this many characters with a regular expression costs one step of the budget.
 CHARACTERS_PER_STEP = 200
 
-_ITEM = re.compile(r"(?:[-*+]|(?:0|[1-9][0-9]{0,2})[.)])[ \t]+\S")
-# Dates, signatures and emoticons are not list items: 12. 25. 모임, - 홍길동 - and - _ - 졸려
+_ITEM = re.compile(r"(?:[-*+]|(?:0|[1-9][0-9]{0,2})[.)])[ \t]+\S")  # A bullet or a number up to 999, then text.
+# Not list items: a date (12. 25. 모임), a signature (- 홍길동 -) and an emoticon (- _ - 졸려).
 _NO_ITEM = re.compile(r"[0-9]+\.[ \t]+[0-9]{1,2}\.(?![0-9])|([-*+])[ \t](?:.*[ \t]\1$|[._ㄱ-ㅣ] \1 )")
-_OPERATION = re.compile(r"[-+*=][ \t]+[0-9]")
-# A date does not begin a list: 12. 25 모임, and 3. 1절
+_OPERATION = re.compile(r"[-+*=][ \t]+[0-9]")  # A line of a calculation, such as "- 300".
+# A date does not begin a list: "12. 25 모임" (a meeting on 25 December), or "3. 1절" (the holiday of 1 March).
 _NO_FIRST_ITEM = re.compile(r"(?!1[.)])[0-9]+[.)][ \t]+[0-9]")
-# Hashtags are not a heading: "# 맛집 # 서울".
-_TAGS = re.compile(r"# [^\s#]+(?: # [^\s#]+)+")
-_QUOTATION = re.compile(r""">+(?:[ \t]|[^\W_]|-[ ]|["'“‘*`\[])""")
-_SENTENCE_END = re.compile(r"[.!?~,…^;다요죠까ㄱ-ㅣ]$")
+_TAGS = re.compile(r"# [^\s#]+(?: # [^\s#]+)+")  # Hashtags are not a heading: "# 맛집 # 서울".
+_QUOTATION = re.compile(r""">+(?:[ \t]|[^\W_]|-[ ]|["'“‘*`\[])""")  # > before a space, a word or an opening mark; not >_<
+_SENTENCE_END = re.compile(r"[.!?~,…^;다요죠까ㄱ-ㅣ]$")  # Punctuation, Korean sentence endings, or lone letters as in ㅋㅋ.
 _STRING_OR_COMMENT = re.compile(r""""[^"]*"|'[^']*'|(?:#|//).*""")
 _HANGUL = re.compile("[가-힣ㄱ-ㅣ]")
-_CODE = re.compile(r" = |[{}]$|[\w)];$|\w\([^(]*\):?$|^\$ ")
-_DEFINITION = re.compile(r"\[[^\[\]]+\]:[ \t]*\S")
+_CODE = re.compile(r" = |[{}]$|[\w)];$|\w\([^(]*\):?$|^\$ ")  # An assignment, a brace, a statement, a call or a shell prompt.
+_DEFINITION = re.compile(r"\[[^\[\]]+\]:[ \t]*\S")  # [name]: address
 
 
 def install(parser: MarkdownIt) -> None:
     """Replace the parser's block rules. `alt` names the blocks that a rule can terminate."""
     ruler, all_blocks = parser.block.ruler, ["paragraph", "blockquote", "list"]
-    ruler.at("code", _only(_is_code, rules_block.code))
-    ruler.at("fence", _only(_is_fence, rules_block.fence), {"alt": all_blocks})
-    ruler.at("blockquote", _only(_is_quotation, rules_block.blockquote), {"alt": all_blocks})
-    ruler.at("list", _only(_is_list, rules_block.list_block), {"alt": ["paragraph", "blockquote"]})
-    ruler.at("heading", _only(_has_words, rules_block.heading), {"alt": ["paragraph", "blockquote"]})
-    ruler.at("lheading", _only(_is_underlined, rules_block.lheading))
+    ruler.at("code", _only_if(_is_code, rules_block.code))
+    ruler.at("fence", _only_if(_is_fence, rules_block.fence), {"alt": all_blocks})
+    ruler.at("blockquote", _only_if(_is_quotation, rules_block.blockquote), {"alt": all_blocks})
+    ruler.at("list", _only_if(_is_list, rules_block.list_block), {"alt": ["paragraph", "blockquote"]})
+    ruler.at("heading", _only_if(_has_words, rules_block.heading), {"alt": ["paragraph", "blockquote"]})
+    ruler.at("lheading", _only_if(_is_underlined, rules_block.lheading))
     ruler.at("reference", _definition)
     ruler.at("table", _table, {"alt": ["paragraph"]})
-    ruler.before("table", "count", _count, {"alt": all_blocks})
+    ruler.before("table", "count", _charge_line, {"alt": all_blocks})
     ruler.after("count", "end_of_list", _ends_list, {"alt": ["list"]})
     ruler.after("count", "end_of_quotation_or_table", _ends_quotation_or_table, {"alt": ["blockquote"]})
 
 
-def _only(is_meant: Callable[[StateBlock, int], bool], rule: RuleFuncBlockType) -> RuleFuncBlockType:
+def _only_if(is_meant: Callable[[StateBlock, int], bool], rule: RuleFuncBlockType) -> RuleFuncBlockType:
     return lambda state, line, end, silent: is_meant(state, line) and rule(state, line, end, silent)
 
 
@@ -67,7 +67,7 @@ def _text(state: StateBlock, line: int) -> str:
     return state.src[state.bMarks[line] + state.tShift[line] : state.eMarks[line]].rstrip(" \t")
 
 
-def _count(state: StateBlock, line: int, end: int, silent: bool) -> bool:
+def _charge_line(state: StateBlock, line: int, end: int, silent: bool) -> bool:
     spend(state.env, 1 + (state.eMarks[line] - state.bMarks[line]) // CHARACTERS_PER_STEP)
     return False
 
@@ -81,8 +81,7 @@ def _is_list(state: StateBlock, line: int) -> bool:
     if not _is_item(text):
         return False
     if state.sCount[line] < state.blkIndent:
-        # The next item of a list that has begun.
-        return True
+        return True  # The next item of a list that has begun.
     if text.startswith("+"):
         # A single + line means "and one more thing".
         following = _text(state, line + 1) or _text(state, line + 2)
@@ -104,7 +103,7 @@ def _is_sum(state: StateBlock, line: int) -> bool:
 
 
 def _ends_list(state: StateBlock, line: int, end: int, silent: bool) -> bool:
-    return silent and not _is_item(_text(state, line))
+    return silent and not _is_item(_text(state, line))  # With `silent`, the parser asks whether this line ends the open block.
 
 
 def _is_quotation(state: StateBlock, line: int) -> bool:
@@ -117,7 +116,7 @@ def _is_quotation(state: StateBlock, line: int) -> bool:
 
 
 def _ends_quotation_or_table(state: StateBlock, line: int, end: int, silent: bool) -> bool:
-    """A line without > ends a quotation. A table ends at a row that it would truncate, or pad without a bound."""
+    """End a quotation at a line without >. End a table at a row with too many cells, or fewer characters than columns."""
     if not silent or state.parentType != "table":
         return silent
     text, columns = _text(state, line), state.env["columns"]
@@ -128,7 +127,7 @@ def _ends_quotation_or_table(state: StateBlock, line: int, end: int, silent: boo
 def _table(state: StateBlock, line: int, end: int, silent: bool) -> bool:
     if not rules_block.table(state, line, end, True):
         return False
-    state.env["columns"] = _cells(_text(state, line))
+    state.env["columns"] = _cells(_text(state, line))  # For `_ends_quotation_or_table`.
     spend(state.env, state.env["columns"])
     return silent or rules_block.table(state, line, end, False)
 

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import Any
 
 # These limits are far above what prose, long lists and tables need.
-STEPS_FREE, STEPS_PER_CHARACTER = 2000, 1
+STEPS_FREE, STEPS_PER_CHARACTER = 2000, 1  # "Free" is the base allowance, whatever the text's length.
 HTML_FREE, HTML_PER_CHARACTER = 4000, 10
 
 

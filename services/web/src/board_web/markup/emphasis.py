@@ -1,6 +1,7 @@
-"""A markdown-it rule for emphasis: `*`, `_` and `~~` count around words, but not in `2*3*4`, `홍*동`, `-_-` or `안녕~~`.
+"""A markdown-it rule for emphasis: `*`, `_` and `~~` count as markers around words, but stay text in everyday writing.
 
-Unlike in CommonMark, a Korean particle may directly follow the closing marker: `**굵게(bold)**은`.
+They stay text in `2*3*4`, `홍*동` (a masked name), `-_-` and `안녕~~` (a drawn-out "hi"). Unlike in CommonMark, a Korean particle
+(a suffix such as 은) may directly follow the closing marker: `**굵게(bold)**은`. A "run" is a sequence of equal markers.
 """
 
 import unicodedata
@@ -11,10 +12,10 @@ from markdown_it.rules_inline import StateInline, emphasis, strikethrough
 from board_web.markup.budget import spend
 
 RUN_MAX = 3
-_BEFORE_WORDS = "([{\"'“‘「『《〈<:,*_~"
-_WORD_BEGINS = "([\"'`<#$@*"
-_FAMILY_NAMES = "김이박최정강조윤장임오서신권황송류홍"
-_WORD_ENDS = ")]\"'`>.,!?:%+#*~"
+_BEFORE_WORDS = "([{\"'“‘「『《〈<:,*_~"  # Punctuation that, like a space, may precede an opening marker.
+_WORD_BEGINS = "([\"'`<#$@*"  # Punctuation that may follow an opening marker.
+_FAMILY_NAMES = "김이박최정강조윤장임오서신권황송류홍"  # Common Korean surnames, which begin masked names: 김**
+_WORD_ENDS = ")]\"'`>.,!?:%+#*~"  # Punctuation that may precede a closing marker.
 
 
 def install(parser: MarkdownIt) -> None:
@@ -24,6 +25,7 @@ def install(parser: MarkdownIt) -> None:
 
 
 def _marks(state: StateInline, silent: bool) -> bool:
+    """Consume a run as text, or let the parser tokenize it and then overrule whether it can open and close an emphasis."""
     source, start = state.src, state.pos
     mark, end = source[start], start
     if silent or mark not in "*_~":
@@ -37,7 +39,7 @@ def _marks(state: StateInline, silent: bool) -> bool:
         state.append_pending(run)
         state.pos = end
         return True
-    spend(state.env, len(run) - 1)
+    spend(state.env, len(run) - 1)  # Charges the budget that bounds the parsing time.
     known = len(state.delimiters)
     (strikethrough if mark == "~" else emphasis).tokenize(state, False)
     for delimiter in state.delimiters[known:]:
@@ -55,7 +57,7 @@ def _opens(run: str, before: str, after: str) -> bool:
         return False
     if not before[-1].isalnum():
         return after.isalpha() or (begins_word and before[-1] not in ")]")
-    # Within a word: 이것은**중요**, but neither the masked name 김** nor the power x**2.
+    # Bold may open within a word (이것은**중요**), but not in x**2 or a masked name: 김**, or before the titles 님 and 씨.
     follows_word = before.isalpha() or (_is_cjk(before[-1]) and before[-1] not in _FAMILY_NAMES and after not in "님씨")
     return follows_word and (after.isalpha() or (begins_word and _is_cjk(before[-1])))
 

@@ -1,23 +1,24 @@
 """Finds and normalizes URLs and e-mail addresses in users' text.
 
-The hard part is where a URL ends, because Korean puts no space between a word and its grammatical particle.
+The hard part is where a URL ends, because Korean puts no space between a word and its grammatical particle: in
+`example.com/a에서`, the suffix 에서 ("at") belongs to the sentence. Hangul syllables are 가-힣, and lone letters are ㄱ-ㅣ.
 """
 
 import re
 from collections.abc import Callable, Iterator
 from urllib.parse import quote
 
-_LABELS = r"(?:[a-z0-9][a-z0-9-]{0,62}\.){1,8}"
-_ANY_LABELS = r"(?:[\w-]{1,63}\.){0,8}"
+_LABELS = r"(?:[a-z0-9][a-z0-9-]{0,62}\.){1,8}"  # The ASCII labels of a host name, before its top-level domain.
+_ANY_LABELS = r"(?:[\w-]{1,63}\.){0,8}"  # The same in any script. 한국 below is Korea's Hangul top-level domain.
 _END_OF_HOST = r"(?!\.?[A-Za-z0-9]|[-_@])"
 _PORT = "(?::[0-9]{1,5})?"
 _MAIL = rf"(?i:[a-z0-9][a-z0-9._%+-]{{0,63}}@{_LABELS}[a-z]{{2,24}}){_END_OF_HOST}(?!:[A-Za-z])"
 _HOST = rf"(?:[A-Za-z0-9._~%:-]{{1,200}}@)?(?:{_ANY_LABELS}(?:[A-Za-z0-9_-]{{1,63}}|(?<=\.)한국)|\[[0-9A-Fa-f:.]{{2,45}}\])"
-# `settings.py` is a file here, and no site in Paraguay; `java.io` is a package, unless a path follows.
+# Without a scheme or www, only a few top-level domains count, so `settings.py` is no site. These need a path: `java.io` is none.
 _TOP_BEFORE_PATH = "io|dev|me|co|ai|app|be|ly|gl|gle|tv|wiki|us|so|gg|do|site"
 _SITE = rf"(?:(?i:www\.{_LABELS}[a-z]{{2,24}})|{_LABELS}(?:com|net|org|edu|gov|kr|(?:{_TOP_BEFORE_PATH})(?=/)))"
 _PATH = r"(?P<path>[/?#](?:[^\Wㄱ-ㅣ]|[-.~:/?#\[\]@!$&'()*+,;=%]|[·–|^](?=[^\Wㄱ-ㅣ]))*)?"
-_BARE = re.compile(
+_BARE = re.compile(  # A URL with a scheme, a mail address, or a site without a scheme. Port and path follow unless it is mail.
     rf"(?:(?<![A-Za-z0-9])(?i:https?)://{_HOST}|(?<![A-Za-z0-9._%+@/\\-])(?:{_MAIL}(?P<mail>)|{_SITE}{_END_OF_HOST}))"
     rf"(?(mail)|{_PORT}{_PATH})"
 )
@@ -26,18 +27,18 @@ _FILE_ENDINGS = {
     *("md", "py", "js", "ts", "sh", "rs", "go", "java", "txt", "html", "json", "xml", "yml", "yaml", "toml", "csv", "log"),
     *("pdf", "hwp", "hwpx", "doc", "docx", "xls", "xlsx", "ppt", "pptx", "zip", "exe", "png", "jpg", "jpeg", "gif", "svg"),
 }
-_ALLOWED = re.compile(r"(?i:https?://[^/?#]|mailto:.)|/(?!/)|#.")
+_ALLOWED = re.compile(r"(?i:https?://[^/?#]|mailto:.)|/(?!/)|#.")  # See `is_allowed`.
 _LONE_PERCENT = re.compile("%(?![0-9A-Fa-f]{2})")
 
 _HANGUL = re.compile("[가-힣]+")
-_PARTICLES = re.compile(
+_PARTICLES = re.compile(  # Up to three Korean particles or forms of "to be".
     "(?:에서|에게|에|으로|로|부터|까지|처럼|보다|이랑|랑|이나|나|하고|이라고|라고|이라는|라는|은|는|이|가|을|를|의|와|과|도|만|요"
     "|입니다|입니까|이에요|이예요|예요|이고|이며|이다|이죠|인데|이야|임){1,3}"
 )
-# Almost no noun ends in these particles, whereas 마을, 고양이 and 제주도 end like other particles.
+# Almost no noun ends in these particles, so they can be cut off a word. Many nouns (마을, village) end like the other particles.
 _SURE_PARTICLE = re.compile("(?<=[가-힣]{2})(?:에서[는도]?|를|입니다)$")
-_GOES_ON = re.compile(r"[-_/=&%+#0-9]|\.[A-Za-z]")
-# Where Hangul follows Latin letters or digits within a name: /wiki/C언어, ?q=kafka설치, /2026년
+_GOES_ON = re.compile(r"[-_/=&%+#0-9]|\.[A-Za-z]")  # After a Hangul word, this shows that the URL continues.
+# URLs in which Hangul after Latin letters or digits is part of a name: /wiki/C언어, ?q=kafka설치, /2026년
 _WIKI = re.compile("/w(?:iki)?/")
 _MIXED_NAME = re.compile(r"(?:[?&](?:q|query|search|keyword)=[^&#]*|/[A-Z]|[_=-][0-9]{1,4}|/[0-9]{1,2}|/(?:19|20)[0-9]{2})$")
 _SECOND_ADDRESS = re.compile("[,;]https?://")
@@ -64,11 +65,11 @@ def find(text: str, on_read: Callable[[int], None]) -> Iterator[tuple[int, int]]
     position = 0
     while found := _BARE.search(text, position):
         on_read(len(found[0]))
-        position = found.start("path") + len(_own_part(found["path"])) if found["path"] else found.end()
+        position = found.start("path") + len(_without_sentence(found["path"])) if found["path"] else found.end()
         yield found.start(), position
 
 
-def _own_part(path: str) -> str:
+def _without_sentence(path: str) -> str:
     """Trim what belongs to the surrounding sentence from a URL's path: punctuation, brackets and particles."""
     path = _SECOND_ADDRESS.split(path, maxsplit=1)[0]
     path = _before_particle(_balanced(path))
@@ -90,6 +91,7 @@ def _balanced(path: str) -> str:
 
 
 def _before_particle(path: str) -> str:
+    """Cut the path where Hangul that belongs to the sentence begins. `is_name` means that Hangul is expected in this path."""
     is_name = is_wiki = bool(_WIKI.match(path))
     for word in _HANGUL.finditer(path):
         start = word.start()
@@ -97,11 +99,12 @@ def _before_particle(path: str) -> str:
         before = path[max(0, start - 100) : start]
         if not _GOES_ON.match(path, word.end()):
             is_particle = bool(_PARTICLES.fullmatch(word[0]))
-            if before[-1] == "/" and is_particle and not is_wiki:
+            if before[-1] == "/" and is_particle and not is_wiki:  # A whole segment is only a particle.
                 return path[:start]
+            # Hangul without a separator before it begins the sentence, unless it continues a name.
             if before[-1] not in "/=#_+&-" and (is_particle or not (is_name or _MIXED_NAME.search(before))):
                 return path[:start]
-            if before[-1] in "/=#" and (particle := _SURE_PARTICLE.search(word[0])):
+            if before[-1] in "/=#" and (particle := _SURE_PARTICLE.search(word[0])):  # A Hangul name, then a particle.
                 return path[: start + particle.start()]
         is_name = True
     return path

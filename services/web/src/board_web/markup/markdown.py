@@ -30,11 +30,10 @@ ATTRIBUTES = {
     "li": {"value"},
 }
 SCHEMES = {"http", "https", "mailto"}
-# Word processors end a line within a paragraph with a vertical tab.
-_LINE_END = re.compile("\r\n?|[\v\f\x85\u2028\u2029]")
-_OWN_PATH = re.compile("/(?!/)")
+_LINE_END = re.compile("\r\n?|[\v\f\x85\u2028\u2029]")  # Word processors end a line within a paragraph with a vertical tab.
+_OWN_PATH = re.compile("/(?!/)")  # A path on this site.
 _UNFORMATTED = '<p class="plain-text" dir="auto">'
-# An excerpt that release 0.12 or earlier has stored may end within the address of a picture.
+# Matches a truncated `![alt](/pictures/…` at the end of a text, as in excerpts that release 0.12 or earlier has stored.
 _CUT_PICTURE = re.compile(r"!\[((?:[^][\\]|\\.)*+)\]\(/p[\w/.-]*$")
 _parser = parser.make()
 _cleaner = nh3.Cleaner(tags=TAGS, attributes=ATTRIBUTES, url_schemes=SCHEMES, link_rel="nofollow noopener ugc")
@@ -53,6 +52,7 @@ def render(text: str, *, top_heading: int = 2) -> SafeString:
 def _formatted(text: str, top_heading: int) -> str:
     """Render and sanitize the text. Raises TooExpensive if it exceeds its budget."""
     budget = Budget(text)
+    # `mask` hides the punctuation of emoticons, paths and identifiers from the parser, whose rules restore it afterwards.
     html = _parser.render(masks.mask(text), {"budget": budget, "top_heading": top_heading})
     clean = _cleaner.clean(html)
     # Makes wide code blocks and tables scrollable by keyboard.

@@ -1,6 +1,7 @@
 """Configures the markdown-it parser with the board's rules.
 
-Rendering needs `budget` and `top_heading` in the environment, and a text that has passed through `masks.mask`.
+Rendering needs two values in the environment: `budget`, which `spend` charges to bound the parsing time, and `top_heading`, the
+level of the highest heading. The text must have passed `masks.mask`, which hides literal punctuation until `unmask` restores it.
 """
 
 from board_rules.masks import unmask
@@ -11,8 +12,7 @@ from markdown_it.rules_inline import StateInline
 from board_web.markup import blocks, emphasis, links, tokens
 from board_web.markup.budget import spend
 
-# How far the `]` of a link may be from its `[`.
-LABEL_MAX = 1000
+LABEL_MAX = 1000  # How far the `]` of a link may be from its `[`.
 
 
 class _CountedInline(ParserInline):

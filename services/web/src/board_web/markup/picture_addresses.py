@@ -14,9 +14,9 @@ PREFIX = "/pictures/"
 ID_LENGTH = 24
 ID = f"[0-9a-f]{{{ID_LENGTH}}}"
 MEDIA_TYPES = {"jpg": "image/jpeg", "png": "image/png", "webp": "image/webp"}
-_SIDE = "[1-9][0-9]{0,4}"
+_SIDE = "[1-9][0-9]{0,4}"  # A width or a height in pixels.
 _ADDRESS = re.compile(rf"{PREFIX}({ID})-({_SIDE})x({_SIDE})(?:\.page)?\.({'|'.join(MEDIA_TYPES)})")
-FILE_PREFIX, NO_SIZE = "/files/", (0, 0)
+FILE_PREFIX, NO_SIZE = "/files/", (0, 0)  # For attachments, which have no width or height.
 FILE_MEDIA_TYPES = {
     "pdf": "application/pdf",
     "hwp": "application/x-hwp",
@@ -39,7 +39,7 @@ _FILE_ADDRESS = re.compile(rf"{FILE_PREFIX}({ID})\.({'|'.join(FILE_MEDIA_TYPES)}
 # Characters in a label that Markdown or mentions would interpret, except _ within a word. pictures.js has a copy.
 _MARKS = re.compile(r"[][\\`*~<|@]|(?<![^\W_])_|_(?![^\W_])")
 _LINE_BREAKS = re.compile(r"\s*[\t-\r\x1c-\x1f\x85\u2028\u2029]\s*")
-_ESCAPE = re.compile(r"\\([!-/:-@\[-`{-~])")
+_ESCAPE = re.compile(r"\\([!-/:-@\[-`{-~])")  # A backslash before ASCII punctuation.
 
 
 @dataclass(frozen=True)

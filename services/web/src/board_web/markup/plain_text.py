@@ -17,7 +17,7 @@ from django.utils import translation
 from board_web.markup import direction
 
 _BLOCKS = {"p", "pre", "blockquote", "ul", "ol", "table", "hr", "h2", "h3", "h4", "h5", "h6"}
-_MARKS = {"s": "~~", "code": "`"}
+_MARKS = {"s": "~~", "code": "`"}  # The plain-text markers around these inline tags.
 _QUOTED, _FENCE = "> ", "```"
 
 
@@ -46,8 +46,8 @@ class _Writer(HTMLParser):
         # What each open quotation and list item puts before the next line.
         self._prefixes: list[str] = []
         self._lists: list[_List] = []
-        self._cells: list[str] | None = None
-        self._target, self._link_start = "", 0
+        self._cells: list[str] | None = None  # Of the open table row.
+        self._target, self._link_start = "", 0  # The open link's URL, and where its label begins in `_text`.
         self._is_code = False
 
     def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
@@ -65,7 +65,7 @@ class _Writer(HTMLParser):
 
     def _begin_block(self, tag: str, attributes: dict[str, str]) -> None:
         self._flush()
-        if not self._lists and self.lines and self.lines[-1].text.strip("> "):
+        if not self._lists and self.lines and self.lines[-1].text.strip("> "):  # An empty line separates blocks.
             self._write("")
         if tag == "blockquote":
             self._prefixes.append(_QUOTED)
@@ -102,7 +102,7 @@ class _Writer(HTMLParser):
             self._cells = None
         elif tag == "a":
             address = self._address_of(self._target)
-            if address and _bare(self._text[self._link_start :]) != _bare(address):
+            if address and _bare(self._text[self._link_start :]) != _bare(address):  # Unless the label is the URL.
                 self._text += f" ({address})"
         elif not self._is_code:
             self._text += _MARKS.get(tag, "")

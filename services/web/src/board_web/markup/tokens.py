@@ -1,4 +1,8 @@
-"""Post-processes markdown-it's tokens: it adds links, pictures and mentions, and keeps what HTML would drop or renumber."""
+"""Post-processes markdown-it's tokens: it adds links, pictures and mentions, and keeps what HTML would drop or renumber.
+
+`spend` charges the work to a budget that bounds the parsing time. `unmask` restores literal punctuation (as in emoticons) that
+was hidden from the parser. In `Token(type, tag, nesting)`, nesting is 1 for an opening tag and -1 for a closing one.
+"""
 
 import re
 from collections.abc import Iterator
@@ -17,11 +21,9 @@ from board_web.markup.budget import spend
 from board_web.markup.direction import RIGHT_TO_LEFT, direction_of
 
 HEADING_MAX = 6
-# In one text, at most this many `@` are examined.
-MARKED_MAX = 200
-# Scanning this many characters of a URL costs one step of the budget.
-CHARACTERS_PER_STEP = 4
-_LANGUAGE = re.compile(
+MARKED_MAX = 200  # In one text, at most this many `@` are examined.
+CHARACTERS_PER_STEP = 4  # Scanning this many characters of a URL costs one step of the budget.
+_LANGUAGE = re.compile(  # A short word that begins in lower case, or a well-known language in any case.
     "[a-z][A-Za-z0-9+#._-]{0,19}"
     "|(?i:python|java|javascript|typescript|js|ts|kotlin|go|rust|ruby|php|swift|r|c|c[+][+]|c#|json|yaml|toml|xml|sql|html|css"
     "|bash|shell|powershell|dockerfile|makefile)"
@@ -43,8 +45,7 @@ def _definitions(state: StateCore) -> None:
         if token.type != "definition":
             tokens.append(token)
         elif token.meta["id"] in used:
-            # A second definition of this name has no effect.
-            used.remove(token.meta["id"])
+            used.remove(token.meta["id"])  # A second definition of this name has no effect.
         else:
             line = Token("inline", "", 0, content=token.content, children=[Token("text", "", 0, content=token.content)])
             tokens += [Token("paragraph_open", "p", 1, block=True), line, Token("paragraph_close", "p", -1, block=True)]
@@ -57,7 +58,7 @@ def _inlines(state: StateCore) -> None:
         if block.children:
             block.children = list(_with_links(block.children, state.env))
             addresses += sum(len(str(value)) for token in block.children for value in token.attrs.values())
-            state.env["budget"].check_html(addresses)
+            state.env["budget"].check_html(addresses)  # A link definition's URL is copied at each use, so bound their total.
 
 
 def _with_links(tokens: list[Token], env: Any) -> Iterator[Token]:
@@ -66,8 +67,7 @@ def _with_links(tokens: list[Token], env: Any) -> Iterator[Token]:
     for index, token in enumerate(tokens):
         depth += token.nesting
         if token.nesting > 0:
-            # An HTML parser scans all open elements for each new one.
-            spend(env, depth - 1)
+            spend(env, depth - 1)  # An HTML parser scans all open elements for each new one.
         token.content = unmask(token.content)
         if "title" in token.attrs:
             token.attrs["title"] = unmask(str(token.attrs["title"]))
@@ -75,7 +75,7 @@ def _with_links(tokens: list[Token], env: Any) -> Iterator[Token]:
             link = token
         if token.type == "link_close" and link is not None:
             if tokens[index - 1] is link or (tokens[index - 2] is link and tokens[index - 1].content.isspace()):
-                yield _text(str(link.attrs["href"]))
+                yield _text(str(link.attrs["href"]))  # A link without a label shows its URL.
             link = None
         if token.type == "image" and (picture := pictures.parse(str(token.attrs["src"]))):
             yield from _picture(picture, token, is_in_link=link is not None)
@@ -111,7 +111,7 @@ def _bare_links(text: str, env: Any) -> Iterator[Token]:
 
 
 def _mentions(state: StateCore) -> None:
-    """Mark what the notification service takes for a mention. `mention_links` later looks up whether the member exists."""
+    """Wrap each @name that would notify a member in a span. `ui.mention_links` later links it, if the member exists."""
     names = {name for word in mentions.words_in(unmask(state.src)) for name in mentions.names_in(word)}
     quote_depth, counter = 0, count()
     for block in state.tokens if names else ():
@@ -158,6 +158,7 @@ def _fences(state: StateCore) -> None:
 
 def _numbers(state: StateCore) -> None:
     """Keep the typed numbers of list items. Only 1. 1. 1. is renumbered, as Markdown users expect; "1. 5" is a date."""
+    # For each open list: its first number (-1 once an item has another), and the number that HTML would give the next item.
     lists: list[tuple[int, int]] = []
     for index, token in enumerate(state.tokens):
         if token.type == "ordered_list_open":
@@ -167,11 +168,12 @@ def _numbers(state: StateCore) -> None:
         elif token.type == "ordered_list_close":
             lists.pop()
         elif token.type == "list_item_open" and token.info:
-            (first, counted), number = lists[-1], int(token.info)
+            (first, expected), number = lists[-1], int(token.info)
+            # The item's text is two tokens further on.
             is_date = any(following.content[:1].isdigit() for following in state.tokens[index + 2 : index + 3])
             if number == first <= 1 and not is_date:
-                number = counted
-            if number != counted:
+                number = expected
+            if number != expected:
                 token.attrs["value"] = number
             lists[-1] = (first if int(token.info) == first else -1), number + 1
 

@@ -10,14 +10,14 @@ from board_web.accounts.names import fold, plain
 from board_web.accounts.selectors import is_active
 
 SUGGESTIONS_MAX = 8
-# Unicode orders syllables by initial consonant, vowel and final consonant. These are the last vowel and the last final.
+# Unicode orders syllables by initial consonant, vowel and final consonant. These bound the vowels and the finals.
 _FIRST_VOWEL, _LAST_VOWEL, _LAST_FINAL = "\u1161", "\u1175", "\u11c2"
 # One more key turns ㅗ into a vowel up to ㅚ, ㅜ into one up to ㅟ, and ㅡ into ㅢ.
 _LAST_COMPOUND = {"\u1169": "\u116c", "\u116e": "\u1171", "\u1173": "\u1174"}
 
 
 def active() -> QuerySet[User]:
-    """Return the accounts that are neither waiting nor suspended."""
+    """Return the accounts that are neither waiting for approval nor suspended."""
     return User.objects.filter(is_active())
 
 
@@ -28,7 +28,7 @@ def name_contains(typed: str) -> Q:
 
 def suggestions(typed: str) -> list[str]:
     """Return names that contain what was typed behind an `@`. Those that begin with it come first."""
-    folded = fold(typed)
+    folded = fold(typed)  # Normalizes case and width, like the column `folded_name`.
     pattern = re.escape(folded[:-1]) + _completions(folded[-1:])
     found = active().filter(Q(folded_name__regex=pattern) | name_contains(typed))
     rank = Case(When(folded_name__regex=f"^{pattern}", then=0), default=1)
@@ -37,17 +37,17 @@ def suggestions(typed: str) -> list[str]:
 
 def _completions(character: str) -> str:
     """Return a pattern for what a half-typed character can become: while 지훈 is typed, the field shows ㅈ, 지, 짛 and 지후."""
-    if "\u1100" <= character <= "\u1112":
+    if "\u1100" <= character <= "\u1112":  # A lone initial consonant: match every syllable that begins with it.
         return _composed(f"[{character}{_FIRST_VOWEL}-{character}{_LAST_VOWEL}{_LAST_FINAL}]")
-    if not "가" <= character <= "힣":
+    if not "가" <= character <= "힣":  # Not a Hangul syllable.
         return re.escape(character)
     initial, vowel, *final = list(unicodedata.normalize("NFD", character))
-    if not final:
+    if not final:  # The syllable may still get a compound vowel or a final consonant.
         return _composed(f"[{character}-{initial}{_LAST_COMPOUND.get(vowel, vowel)}{_LAST_FINAL}]")
     # The final consonant, or the second half of a double one such as NIEUN-CIEUC, may begin the next syllable.
     *staying, moving = unicodedata.name(final[0]).split()[-1].split("-")
     shorter = initial + vowel + "".join(unicodedata.lookup(f"HANGUL JONGSEONG {name}") for name in staying)
-    following = _completions(unicodedata.lookup(f"HANGUL CHOSEONG {moving}"))
+    following = _completions(unicodedata.lookup(f"HANGUL CHOSEONG {moving}"))  # CHOSEONG: initial. JONGSEONG: final.
     return f"({character}|{_composed(shorter)}{following})"
 
 

@@ -78,8 +78,8 @@ def edit(request: HttpRequest, user: User) -> HttpResponse:
     form = ProfileForm(request.POST, request.FILES)
     if form.is_valid():
         try:
-            require_whole(request)
-            picture = b"" if form.cleaned_data["remove"] else None
+            require_whole(request)  # Raises NotTaken (upload rejected) if the middleware has cut the request short.
+            picture = b"" if form.cleaned_data["remove"] else None  # Empty bytes remove the picture, and None keeps it.
             if upload := form.cleaned_data["picture"]:
                 picture = thumbnails.square_of(user, upload.file)
             profiles.change(user, about=form.cleaned_data["about"].strip(), picture=picture)
@@ -87,7 +87,7 @@ def edit(request: HttpRequest, user: User) -> HttpResponse:
         except NotTaken as refusal:
             form.add_error("picture", refusal.problem)
         except NotFound:
-            return nobody(request)
+            return nobody(request)  # The 404 page for an unknown user.
     return form_page(request, "members/edit.html", form)
 
 
@@ -98,6 +98,6 @@ def approve(request: HttpRequest, user: User, user_id: int) -> HttpResponse:
         standing.approve(User.objects.get(id=user_id), by=user)
     except (User.DoesNotExist, NotFound):
         return nobody(request)
-    if "overview" in request.GET:
+    if "overview" in request.GET:  # The button was on the staff's overview page.
         return see_other(reverse("staff:overview"))
     return see_other(reverse("members:list", query={"show": "waiting"}))

@@ -1,7 +1,7 @@
 """Erases the saved copies of reported posts and comments, with their pictures, 30 days after the reports close (ADR 0079).
 
-The background worker blanks the rows hourly. A blanked row triggers the periodic purge, which deletes it and then scrubs the
-remains of the text from the database's files.
+The background worker blanks the rows hourly. A blanked row triggers the purge, a periodic job that erases deleted texts from
+disk: it deletes the row and then scrubs the remains of the text from the database's files.
 """
 
 import threading
@@ -26,7 +26,7 @@ def erase_expired() -> None:
             ReportedText.objects.filter(id=text_id).update(title="", content="", is_erased=True)
             pictures.delete()
         if released:
-            remove_released(released[0].owner_id, {picture.picture_id for picture in released})
+            remove_released(released[0].owner_id, {picture.picture_id for picture in released})  # Only if deleted meanwhile.
 
 
 def needs_purge() -> bool:
@@ -42,7 +42,7 @@ def purge_expired(began: datetime) -> None:
 
 
 class Sweeper(LeaderPeriodic):
-    """Erases the expired copies once an hour."""
+    """Erases the expired copies once an hour, in the one worker process that is the leader."""
 
     name = "reported texts"
 

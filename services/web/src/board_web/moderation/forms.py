@@ -47,8 +47,8 @@ class SuspendForm(ReasonForm):
     )
 
     def __init__(self, data: QueryDict | None) -> None:
-        super().__init__(data, is_required=True)
+        super().__init__(data, is_required=True)  # Makes the inherited `reason` field mandatory.
 
-    def until(self) -> datetime | None:
+    def until(self) -> datetime | None:  # The end of the suspension, or None if it is permanent.
         days = int(self.cleaned_data["days"])
         return timezone.now() + timedelta(days=days) if days else None

@@ -31,10 +31,9 @@ class Reason(models.TextChoices):
 class ReportedText(models.Model):
     """The copy of a post or a comment as it was reported. Open reports about the same wording share one."""
 
-    # Empty for a comment.
-    title = models.TextField(blank=True)
+    title = models.TextField(blank=True)  # Empty for a comment.
     content = models.TextField(blank=True)
-    # The text is gone from this row. The row stays until a purge has removed the text from the database's files too.
+    # The text was blanked. The row stays until the purge (the job that scrubs deleted texts from the database's files) has run.
     is_erased = models.BooleanField(default=False)
 
     class Meta:
@@ -58,7 +57,7 @@ class Report(models.Model):
 
     reporter = models.ForeignKey(User, on_delete=models.CASCADE, related_name="reports")
     kind = models.CharField(max_length=10, choices=Kind)
-    subject_id = models.BigIntegerField()
+    subject_id = models.BigIntegerField()  # The id of the reported post or comment.
     # Who wrote the subject, if that person has an account.
     writer = models.ForeignKey(User, on_delete=models.SET_NULL, null=True, related_name="+")
     reason = models.CharField(max_length=10, choices=Reason)
@@ -94,12 +93,9 @@ class Removal(models.Model):
     staff = models.ForeignKey(User, on_delete=models.SET_NULL, null=True, related_name="+")
     reason = models.CharField(max_length=REASON_MAX)
     started_at = models.DateTimeField()
-    # Until then a token of the user may still be accepted, so more may be written.
-    watch_until = models.DateTimeField()
-    # When the services last had nothing left to remove. Null while something is left.
-    clean_at = models.DateTimeField(null=True)
-    # Whether a service failed in the last attempt.
-    is_delayed = models.BooleanField(default=False)
+    watch_until = models.DateTimeField()  # Until then a token of the user may still be accepted, so more may be written.
+    clean_at = models.DateTimeField(null=True)  # When the services last had nothing left to remove. Null while something is left.
+    is_delayed = models.BooleanField(default=False)  # Whether a service failed in the last attempt.
     # Whether a service ever failed. The counts may then lack a batch whose response was lost.
     was_delayed = models.BooleanField(default=False, db_default=False)
     # How many items of each kind have been removed.

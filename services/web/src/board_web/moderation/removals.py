@@ -1,7 +1,9 @@
 """Removes all posts, comments and likes of a suspended user, in batches.
 
 The staff's request removes the first batches. A background worker component removes the rest, retries while a service is down,
-and checks again until the user's tokens are no longer accepted. Lifting the suspension cancels the job.
+and checks again until the user's tokens are no longer accepted. Lifting the suspension cancels the job. A round is one period of
+removing batches. The job's `Removal` row is finished when `clean_at`, the time at which nothing was left, has reached
+`watch_until`.
 """
 
 import logging
@@ -22,11 +24,10 @@ from board_web.moderation import reports
 from board_web.moderation.models import Removal
 
 log = logging.getLogger(__name__)
-# Services learn of revoked tokens within a few seconds.
-WATCH = timedelta(seconds=30)
+WATCH = timedelta(seconds=30)  # Services learn of revoked tokens within a few seconds.
 # A round starts no batch after this time: staff are waiting for their page, and the suspension may have been lifted.
 ROUND_SECONDS = 1.0
-# The worker leaves the first round to the request.
+# The worker ignores a job for this long, because the staff's request runs the first round.
 HEAD_START = timedelta(seconds=3)
 INTERVAL_SECONDS = 2.0
 _ANY_UNFINISHED = f"SELECT 1 FROM {Removal._meta.db_table} WHERE clean_at IS NULL OR clean_at < watch_until LIMIT 1"  # noqa: S608 - a model's table
@@ -37,7 +38,7 @@ def start(person: User, *, by: User, reason: str) -> bool:
     now = timezone.now()
     removal = Removal(user=person, staff=by, reason=reason, started_at=now, watch_until=now + WATCH)
     removal.save()
-    reports.close_about(person)
+    reports.close_about(person)  # Closes the reports about this user's texts.
     run_round(removal)
     return Removal.objects.filter(user=person, articles__gt=0).exists()
 
@@ -68,13 +69,13 @@ def resume_all() -> bool:
     unfinished = Removal.objects.filter(Q(clean_at=None) | Q(clean_at__lt=F("watch_until")))
     has_more = False
     now = timezone.now()
-    # A start in the future was stored before the clock was set back.
+    # Skip only the jobs that have just started. A start in the future was stored before the clock was set back.
     for removal in unfinished.exclude(started_at__range=(now - HEAD_START, now)).select_related("user", "staff"):
         if not removal.user.is_suspended:
             removal.delete()
             continue
         try:
-            revoking.announce()
+            revoking.announce()  # Copies the token revocations to Valkey, where the services read them.
         except RedisError:
             # Without Valkey the services do not learn that the user's tokens are revoked.
             Removal.objects.filter(user_id=removal.user_id).update(watch_until=timezone.now() + WATCH)
@@ -83,7 +84,7 @@ def resume_all() -> bool:
 
 
 class Remover(LeaderPeriodic):
-    """Finishes the removals that the requests of staff have begun."""
+    """Finishes the removals that the requests of staff have begun. It runs only in the leading worker process."""
 
     name = "removals"
 

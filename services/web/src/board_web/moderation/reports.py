@@ -22,14 +22,14 @@ from board_web.moderation.models import COPY_RETENTION, Kind, Reason, Report, Re
 from board_web.pictures.models import Picture
 
 WINDOW = timedelta(days=1)
-PER_WINDOW = 30
+PER_WINDOW = 30  # The rate limit: a member's reports within WINDOW.
 # A case shows this many of its reports, and this many versions of its text. Further reports are only counted.
 SHOWN_MAX = 10
 
 
 @dataclass
 class Case:
-    """All open reports about one post or comment. `texts` are its reported versions, oldest first."""
+    """All open reports about one post or comment (the subject). `texts` are its reported versions, oldest first."""
 
     kind: str
     subject_id: int
@@ -58,7 +58,7 @@ def has_reported(user: User, kind: Kind, subject_id: int, subject: Mapping[str, 
 
 
 def wording_of(subject: Mapping[str, Any]) -> tuple[str, str]:
-    """Return the `title` and `content` for the copy of a post or comment. The title joins all texts but the content."""
+    """Return a post's or comment's wording: the `title` and `content` of its copy. `title` joins all other text fields."""
     others = (subject.get(name) for name in dict.fromkeys(POST_TEXTS + COMMENT_TEXTS) if name != "content")
     return " / ".join(filter(None, others)), subject["content"]
 
@@ -97,7 +97,7 @@ def report(
 
 
 def _copy(kind: Kind, subject_id: int, subject: Mapping[str, Any]) -> ReportedText | None:
-    """Copy the text, and retain only its author's own pictures: linking another's must not reveal or preserve it."""
+    """Return a stored copy of the text. It keeps only the author's pictures, so a link cannot expose or preserve others'."""
     if same := _with_wording(_open().filter(kind=kind, subject_id=subject_id), subject).first():
         return same.text
     title, content = wording_of(subject)
@@ -123,10 +123,11 @@ def case_of(kind: Kind, subject_id: int) -> Case | None:
 
 
 def _cases(among: QuerySet[Report], part: slice) -> list[Case]:
+    """Group these reports into cases, oldest first, and load the slice `part` with the first SHOWN_MAX reports of each."""
     subjects = among.values_list("kind", "subject_id").annotate(count=Count("id"), first=Min("id"), last=Max("id"))
     found = {(kind, key): Case(kind, key, count, last) for kind, key, count, _, last in subjects.order_by("first")[part]}
     among = among.filter(subject_id__in=[subject_id for _, subject_id in found])
-    place = Window(RowNumber(), partition_by=(F("kind"), F("subject_id")), order_by="id")
+    place = Window(RowNumber(), partition_by=(F("kind"), F("subject_id")), order_by="id")  # A report's rank within its case.
     for row in among.annotate(place=place).filter(place__lte=SHOWN_MAX).select_related("reporter", "writer").order_by("id"):
         if case := found.get((row.kind, row.subject_id)):
             case.reports.append(row)
@@ -144,7 +145,7 @@ def _add_texts(found: dict[tuple[str, int], Case], among: QuerySet[Report]) -> N
         if len(shown[key]) < SHOWN_MAX:
             shown[key].append(text_id)
         else:
-            found[key].last_id = min(found[key].last_id, first - 1)
+            found[key].last_id = min(found[key].last_id, first - 1)  # Just before the first report about an unshown version.
     texts = ReportedText.objects.in_bulk([text_id for ids in shown.values() for text_id in ids])
     for key, ids in shown.items():
         found[key].texts = [texts[text_id] for text_id in ids]

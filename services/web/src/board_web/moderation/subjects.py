@@ -46,6 +46,6 @@ def decide(kind: Kind, subject_id: int, action: str, *, by: User, reason: str, b
         response = ask("DELETE", f"{url}/{subject_id}/{CLEARS[action]}", user=by, query=why)
     else:
         response = ask("PUT", f"{url}/{subject_id}/board", user=by, body=why | {"board_id": board_id})
-        lease.expire()
+        lease.expire()  # The move may change who can read the post, so drop the cached reading policy.
     found: Article | Comment = response.body
     return found

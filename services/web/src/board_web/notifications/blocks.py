@@ -23,7 +23,7 @@ log = logging.getLogger(__name__)
 RETRY_SECONDS = 2.0
 # Lists are sent one at a time, or an older one could arrive last.
 _sending = threading.Lock()
-_has_failed = threading.Event()
+_has_failed = threading.Event()  # Wakes up the retry thread.
 
 
 @contextmanager
@@ -32,7 +32,7 @@ def changing(user: User) -> Iterator[None]:
     with transaction.atomic():
         yield
         ChangedBlocks.objects.filter(user=user).delete()
-        ChangedBlocks.objects.create(user=user)
+        ChangedBlocks.objects.create(user=user)  # A new id, so that a `send` in progress does not clear this change.
     try:
         send(user)
     except (Refused, Unavailable):
@@ -44,7 +44,7 @@ def send(user: User) -> None:
     if not _sending.acquire(timeout=RETRY_SECONDS):
         raise Unavailable("the notification service is slow to take blocks")
     try:
-        noted = list(ChangedBlocks.objects.filter(user=user).values_list("id", flat=True))
+        noted = list(ChangedBlocks.objects.filter(user=user).values_list("id", flat=True))  # Later changes stay pending.
         service.blocks_set(user, sorted(ids_blocked_by(user)))
         ChangedBlocks.objects.filter(id__in=noted).delete()
     finally:
@@ -77,5 +77,5 @@ def follow() -> None:
             connection.close()
             time.sleep(RETRY_SECONDS)
 
-    _has_failed.set()
+    _has_failed.set()  # Makes the thread begin with a pass.
     threading.Thread(target=run, name="blocks", daemon=True).start()

@@ -10,7 +10,7 @@ from board_web.live.badges import may_have_unread
 from board_web.live.parts import PARTS_ALONE
 from board_web.notifications import service
 
-# The page waits this long for the new count. The request itself continues.
+# The page waits this long for the new count. The request runs in a thread (`part`), and continues after that.
 WAIT_SECONDS = 0.3
 
 
@@ -18,7 +18,7 @@ def clear_thread(request: HttpRequest, user: User | None, article_id: int, comme
     """Mark the notifications of the post and of these comments as read. Return the header's new count as template context."""
     if user is None or not may_have_unread(user.id, article_id):
         return {}
-    # Nobody is reading a prefetched page, or the live update of a forgotten tab.
+    # Skip prefetches and the re-rendering for a live update (PARTS_ALONE), because nobody may be looking at the page.
     if request.method != "GET" or "prefetch" in request.headers.get("Sec-Purpose", "") or request.META.get(PARTS_ALONE):
         return {}
     comment_ids = [comment["id"] for comment in comments["items"]] if comments is not None else []

@@ -17,12 +17,13 @@ from board_web.ui.responses import see_other
 
 
 @require_safe
-@needs_service
+@needs_service  # Requires a log-in, and shows a 503 page while the notification service is down.
 def show(request: HttpRequest, user: User) -> HttpResponse:
     return _list(request, user)
 
 
 def _list(request: HttpRequest, user: User, *, is_full: bool = False) -> HttpResponse:
+    """Render the followed posts and existing boards. `is_full` reports that the member has reached the limit of follows."""
     found = service.follows(user, page_size=ROWS, cursor=request.GET.get("before") or None)
     follows = [follow for follow in found["items"] if follow["following"]]
     items = [follow | {"board": follow["board_id"] and board.boards.by_id(follow["board_id"])} for follow in follows]
@@ -33,7 +34,7 @@ def _list(request: HttpRequest, user: User, *, is_full: bool = False) -> HttpRes
 @require_http_methods(["GET", "HEAD", "POST"])
 @needs_service
 def follow_post(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
-    choices = reverse("notifications:mute", args=[article_id])
+    choices = reverse("notifications:mute", args=[article_id])  # The page for following or muting this post.
     return _change(request, user, f"articles/{article_id}", choices) if request.method == "POST" else see_other(choices)
 
 
@@ -74,6 +75,6 @@ def announce(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
         service.announce(user, article_id)
     except Refused as refusal:
         if refusal.status != HTTPStatus.CONFLICT:
-            raise
+            raise  # A 409 means that the post is hidden, or has not reached the notification service yet.
         return render(request, "notifications/announce.html", context | {"is_refused": True}, status=HTTPStatus.CONFLICT)
     return see_other(request.path)

@@ -1,4 +1,4 @@
-"""Database model for changes of blocks that have not been sent to the notification service yet."""
+"""Database model for members whose list of blocked users has changed, and has not been sent to the notification service yet."""
 
 from django.db import models
 

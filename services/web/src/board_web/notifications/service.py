@@ -23,7 +23,7 @@ def entries(user: User, *, page_size: int, cursor: str | None) -> NotificationPa
 
 
 def mark(user: User, state: str, up_to: str | None) -> NotificationCounts:
-    """Mark the notifications up to an id as "seen" or "read", and return the new counts."""
+    """Mark the notifications up to an id as "seen" (listed) or "read" (opened), and return the new counts."""
     return cast("NotificationCounts", _ask(user, "POST", f"notifications/{state}", body={"up_to": up_to}))
 
 
@@ -36,7 +36,7 @@ def mutes(user: User, *, page_size: int, cursor: str | None) -> MutePage:
     return cast("MutePage", _ask(user, "GET", "mutes", query={"page_size": page_size, "cursor": cursor}))
 
 
-def mute(user: User, article_id: int) -> Mute:
+def mute(user: User, article_id: int) -> Mute:  # Only reads whether the post is muted.
     return cast("Mute", _ask(user, "GET", f"mutes/{article_id}"))
 
 
@@ -49,12 +49,12 @@ def blocks_set(user: User, blocked_ids: list[str]) -> None:
     _ask(user, "PUT", "blocks", body={"user_ids": blocked_ids})
 
 
-def read_thread(user: User, article_id: int, comment_ids: list[str]) -> NotificationCounts:
+def read_thread(user: User, article_id: int, comment_ids: list[str]) -> NotificationCounts:  # Marks them as read.
     return cast("NotificationCounts", _ask(user, "PUT", f"threads/{article_id}/read", body={"comment_ids": comment_ids}))
 
 
 def selection(user: User, causes: list[str]) -> NotificationPage:
-    """Return the notifications with these causes (event keys) that are unread and that the member may still read."""
+    """Return the unread, still readable notifications for these `causes` (keys of events), one item for each, not grouped."""
     return cast("NotificationPage", _ask(user, "POST", "notifications/selection", body={"causes": causes, "folded": False}))
 
 

@@ -1,6 +1,7 @@
 """Sends the notification service the list of staff, the open reports and the accounts that wait for approval.
 
-This background worker component sends the whole state whenever it changes, so an outage loses nothing and repeats are harmless.
+That service needs them to notify staff. This periodic job runs in the leading worker process. It sends the whole state whenever
+that changes, so an outage loses nothing and repeats are harmless.
 """
 
 import threading
@@ -19,8 +20,7 @@ from board_web.notifications import service
 INTERVAL_SECONDS = 3.0
 # The service may have lost its database, so an unchanged state is repeated this often.
 REPEAT_SECONDS = 60.0
-# The service has the same limits.
-STAFF_MAX, REPORTS_MAX = 1000, 100
+STAFF_MAX, REPORTS_MAX = 1000, 100  # The service has the same limits.
 
 
 class StaffSync(LeaderPeriodic):

@@ -41,7 +41,7 @@ def needs_service(view: Callable[..., HttpResponse]) -> Callable[..., HttpRespon
     return signed_in(guarded)
 
 
-def _is_ahead(request: HttpRequest) -> bool:
+def _is_prefetch(request: HttpRequest) -> bool:
     """Return whether this is a HEAD or prefetch request, whose response nobody has seen yet."""
     return request.method == "HEAD" or "prefetch" in request.headers.get("Sec-Purpose", "")
 
@@ -51,11 +51,11 @@ def _is_ahead(request: HttpRequest) -> bool:
 def show(request: HttpRequest, user: User) -> HttpResponse:
     cursor = request.GET.get("before") or None
     found = service.entries(user, page_size=ROWS, cursor=cursor)
-    if ids_blocked_by(user) & {item["actor_id"] for item in found["items"]}:
+    if ids_blocked_by(user) & {item["actor_id"] for item in found["items"]}:  # A notification from a blocked user.
         # The service lacks this member's blocks: it has just come back, or has lost its database.
         blocks.send(user)
         found = service.entries(user, page_size=ROWS, cursor=cursor)
-    if found["unseen"] and cursor is None and not _is_ahead(request):
+    if found["unseen"] and cursor is None and not _is_prefetch(request):
         with suppress(Unavailable):
             found["unseen"] = service.mark(user, "seen", found["up_to"])["unseen"]
     items: list[dict[str, Any]] = [
@@ -63,7 +63,7 @@ def show(request: HttpRequest, user: User) -> HttpResponse:
             **item,
             "what": headline(item),
             "address": address_of(item, item["comment_id"]),
-            "actor": {"writer_id": item["actor_id"]},
+            "actor": {"writer_id": item["actor_id"]},  # The user who caused it, in the form that `people.add_names` expects.
         }
         for item in found["items"]
     ]
@@ -77,8 +77,8 @@ def show(request: HttpRequest, user: User) -> HttpResponse:
 @needs_service
 def follow(request: HttpRequest, user: User, notification_id: int) -> HttpResponse:
     """Mark a notification as read, and redirect to the first of the comments that it groups."""
-    if _is_ahead(request):
-        # After a failed prefetch, the browser sends the request again when the link is clicked.
+    if _is_prefetch(request):
+        # A prefetch must not mark it as read. After this error, the browser sends the request again when the link is clicked.
         return HttpResponse(status=HTTPStatus.SERVICE_UNAVAILABLE)
     try:
         item = service.read(user, notification_id)

@@ -24,6 +24,7 @@ def headline(item: Notification) -> str:
     }
     if item["kind"] in by_kind:
         return by_kind[item["kind"]] % {"count": count}
+    # Any other notification is about a moderation decision, and gets the label that the moderation log uses.
     about = log.COMMENT if item["comment_id"] else log.ARTICLE if item["article_id"] else log.USER
     return _("Staff: %(decision)s") % {"decision": ACTIONS.get((about, item["action"]), item["action"] or item["kind"])}
 

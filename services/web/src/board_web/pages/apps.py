@@ -6,5 +6,5 @@ from django.apps import AppConfig
 class PagesConfig(AppConfig):
     name = "board_web.pages"
     label = "pages"
-    after_purge = ("board_web.pages.erasing.forget_writes",)
-    beside_pages = ("board_web.pages.unread.follow",)
+    after_purge = ("board_web.pages.erasing.forget_writes",)  # Called by the purge, which erases deleted texts from disk.
+    beside_pages = ("board_web.pages.unread.follow",)  # Starts the thread that caches the newest posts, for unread counts.

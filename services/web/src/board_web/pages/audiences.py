@@ -1,7 +1,8 @@
 """Warns an author about linked files that a text's readers cannot open, and about mentioned members who cannot read it.
 
 The author is one of the readers, so a warning reveals nothing private. A private, deleted or nonexistent file gets the same
-warning, under the label that the text gives it. Warnings are only advice, so there are none while a service is down.
+warning, under the label that the text gives it. Warnings are only advice, so there are none while a service is down. An audience
+is who may read something: everybody, members or staff. `reader.scope()` is what the current visitor may read.
 """
 
 import hashlib
@@ -28,8 +29,9 @@ from board_web.markup.direction import isolated
 from board_web.pictures.uses import Visibility
 from board_web.ui.origin import origin_of
 
-# Bounds the query for one text, and the length of a warning.
+# The most files checked in one text, the most labels in a warning, and the most characters in a label.
 FILES_MAX, LISTED_MAX, LABEL_MAX = 200, 10, 60
+# Captures the URL, the alt text and the link text of an <a> or <img> in rendered HTML.
 _LINK_OR_PICTURE = re.compile(r'<(?:a|img) [^>]*?(?:href|src)="([^"#?]+)(?:[^>]*? alt="([^"]*)")?[^>]*>(?:([^<]*)</a>)?')
 
 
@@ -45,7 +47,7 @@ def of_post(article_id: int | str) -> str | None:
         return EVERYBODY
     with suppress(Unavailable):
         audience = scope.look_up({int(article_id)}).get(int(article_id))
-        if audience is not None and admits(audience, scope.audience):
+        if audience is not None and admits(audience, scope.audience):  # The visitor is in the post's audience.
             return audience
     return None
 
@@ -70,7 +72,7 @@ class Readers:
 
     def warnings(self, content: str, title: str = "") -> Warnings:
         sentences = []
-        if labels := self._closed_files(content):
+        if labels := self._unreadable_file_labels(content):
             text = _("Readers cannot open: %(files)s. Upload each file again yourself, and remove the old link.")
             sentences.append(text % {"files": _listed(labels)})
         if names := self._excluded_members(f"{title}\n\n{content}"):
@@ -78,7 +80,7 @@ class Readers:
             sentences.append(text % {"names": _listed(names)})
         return Warnings(sentences)
 
-    def _closed_files(self, content: str) -> list[str]:
+    def _unreadable_file_labels(self, content: str) -> list[str]:
         if not any(picture_addresses.find(content)):
             return []
         labels: dict[picture_addresses.Address, str] = {}

@@ -1,4 +1,7 @@
-"""Shared by the forms for posts and comments: the preview, and warnings that the author must confirm once (ADR 0116)."""
+"""Shared by the forms for posts and comments: the preview, and warnings that the author must confirm once (ADR 0116).
+
+A warning says that the text's readers cannot open a linked file, or that a mentioned member cannot read the text.
+"""
 
 from http import HTTPStatus
 from typing import Any
@@ -11,12 +14,10 @@ from board_web.pages.audiences import Readers, Warnings
 from board_web.ui.forms import Form
 from board_web.ui.responses import form_page
 
-# The name of the preview button.
-PREVIEW = "preview"
+PREVIEW = "preview"  # The name of the preview button.
 # With this value of PREVIEW, the editor's script requests only the warnings. An older release treats it as a preview.
 WARNINGS_ONLY = "warnings"
-# The hidden field with the digest of the warnings that the writer has been shown.
-WARNED = "warned"
+WARNED = "warned"  # The hidden field with the digest of the warnings that the writer has been shown.
 
 
 def preview_of(request: HttpRequest, form: Form) -> str | None:
@@ -34,9 +35,9 @@ class Composer:
             texts = form.cleaned_data
             self._warnings = Readers(request, user, audience).warnings(texts.get("content", ""), texts.get("title", ""))
         is_sent = is_valid and PREVIEW not in request.POST
-        has_news = bool(self._warnings.sentences) and self._warnings.digest not in request.POST.getlist(WARNED)
-        self._is_held = is_sent and has_news
-        self.may_publish = is_sent and not has_news
+        has_unseen_warnings = bool(self._warnings.sentences) and self._warnings.digest not in request.POST.getlist(WARNED)
+        self._is_held = is_sent and has_unseen_warnings  # The text is valid, but waits for the author's confirmation.
+        self.may_publish = is_sent and not has_unseen_warnings
 
     def page(self, template: str, form: Form, **context: Any) -> HttpResponse:
         """Render the form with its errors, its warnings and its preview."""

@@ -1,4 +1,7 @@
-"""Purge hook: it removes visitors' recent writes from their stored sessions, which are compressed but not encrypted."""
+"""A hook of the purge, the job that erases deleted texts from disk: it removes such texts from the stored sessions.
+
+A session keeps a visitor's recent writes (`own_writes`) to show them at once, and is compressed but not encrypted.
+"""
 
 from datetime import datetime
 from typing import Any
@@ -15,7 +18,7 @@ from board_web.ui import own_writes
 
 def forget_writes(began: datetime) -> None:
     """Rewrite each session without the writes made before the purge began. Nobody is logged out."""
-    sweep()
+    sweep()  # Deletes the expired sessions, among other expired rows.
     store = SessionStore()
     for batch in batches(Session.objects.all()):
         for key, stored in batch.values_list("session_key", "session_data"):
@@ -31,8 +34,7 @@ def forget_writes(began: datetime) -> None:
 def _without_writes_before(session: dict[str, Any], time: float) -> dict[str, Any]:
     """Drop earlier writes, which hold titles, and the last comment's hash, from which a short text could be guessed."""
     kept, now = dict(session), timezone.now().timestamp()
-    # A time in the future was written before the clock was set back.
-    if own_writes.KEY in kept:
+    if own_writes.KEY in kept:  # A time in the future was written before the clock was set back.
         kept[own_writes.KEY] = {key: write for key, write in kept[own_writes.KEY].items() if time <= write["at"] <= now}
     if own_writes.COMMENT in kept and not time <= kept[own_writes.COMMENT]["at"] <= now:
         del kept[own_writes.COMMENT]

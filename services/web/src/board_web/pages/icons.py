@@ -12,7 +12,7 @@ from zipfile import ZipFile
 
 LICENCE = "LICENSE-lucide.txt"
 FILLED = "-filled"
-# `--icon-size` and `--icon-colour` are properties of components.css.
+# Matches `icon-NAME` and `--icon-NAME`, but not `--icon-size` and `--icon-colour`, which are properties of components.css.
 _NAME = re.compile(r"(?:(?<=--)|(?<![\w-]))icon-(?!size\b|colour\b)([a-z0-9]+(?:-[a-z0-9]+)*)")
 _SHAPES = re.compile(r"<svg[^>]*>(.*)</svg>", re.DOTALL)
 _SVG = (

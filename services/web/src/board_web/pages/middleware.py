@@ -18,8 +18,8 @@ from board_web.clients.http import Refused
 from board_web.markup.picture_addresses import FILE_PREFIX
 from board_web.ui import errors
 
-FAST_GZIP_BYTES, FAST_GZIP_LEVEL = 64 << 10, 3
-# The icons are data URLs in the stylesheet.
+FAST_GZIP_BYTES, FAST_GZIP_LEVEL = 64 << 10, 3  # Responses above this size get this compression level.
+# The Content-Security-Policy. It allows `data:` images, because the icons are data URLs in the stylesheet.
 POLICY = (
     "default-src 'self'; img-src 'self' data:; base-uri 'none'; form-action 'self'; frame-ancestors 'none'; object-src 'none'"
 )

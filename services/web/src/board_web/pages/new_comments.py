@@ -1,4 +1,8 @@
-"""Finds the comments that others have written since a member last opened a post. A post never opened has no new ones."""
+"""Finds the comments that others have written since a member last opened a post. A post never opened has no new ones.
+
+A `Seen` records the last visit: the thread's `comment_count` then, and `until`, the time of its newest comment. Times are ISO
+8601 strings in one format, so they compare as text.
+"""
 
 import re
 from collections import Counter
@@ -27,7 +31,7 @@ def count(article: Article, seen: Seen) -> int:
 
 
 def leave_out(blocked: frozenset[str], articles: list[Article], reader: User | None) -> None:
-    """Recount `new_comments` without blocked users. If that request fails or is truncated, the estimates stay."""
+    """Recount each post's `new_comments` without blocked users. If the request fails or is truncated, the estimates stay."""
     marked = [article for article in articles if article.get("new_comments")]
     if reader is None or not blocked or not marked:
         return
@@ -43,7 +47,7 @@ def leave_out(blocked: frozenset[str], articles: list[Article], reader: User | N
             article["new_comments"] = counts[article["id"]]
 
 
-def since_of(request: HttpRequest) -> str | None:
+def since_of(request: HttpRequest) -> str | None:  # The `?since=` parameter, if it is a valid time.
     found = request.GET.get(SINCE, "")
     try:
         datetime.fromisoformat(found)
@@ -53,9 +57,9 @@ def since_of(request: HttpRequest) -> str | None:
 
 
 def visit(request: HttpRequest, user: User, article: Article, comments: ThreadPage) -> Json:
-    """Set `is_new` on a page's comments and record the visit. The post must have passed `read_counts.add_views`.
+    """Set `is_new` on a page's comments and record the visit. Call `read_counts.add_views` first, which sets `seen`.
 
-    Return `since` (the previous visit), `here` (the new comments) and `more` (whether later pages may have some), or nothing.
+    Return template context: `since` (the previous visit), `here` (the new comments) and `more` (later pages may have some).
     """
     seen: Seen | None = article.get("seen")
     since, reader_id = since_of(request) or (seen.until if seen is not None else None), str(user.id)

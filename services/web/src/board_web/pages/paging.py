@@ -18,7 +18,7 @@ NUMBERED_PAGES = 10
 
 @dataclass(frozen=True)
 class Place:
-    """A page's position: `skip` whole pages after the cursor, or after the top. Older pages have no `number`."""
+    """A page's position: `skip` whole pages after the cursor, or after the top. Beyond NUMBERED_PAGES, `number` is None."""
 
     number: int | None
     cursor: str | None
@@ -34,15 +34,15 @@ class Place:
 
     @property
     def counted(self) -> int:
-        """The page number relative to the cursor, as the read-view service expects it."""
+        """The page number relative to the cursor, from 1, as the service that lists posts (read-view) expects it."""
         return self.skip + 1
 
     def address_of(self, number: int, sort: str, next_cursor: str | None = None) -> str:
         """Return the query string of another numbered page. `next_cursor` is the end of this page."""
         if self.number is not None:
-            if number > self.number and next_cursor is not None:
+            if number > self.number and next_cursor is not None:  # A later page counts from the end of this one.
                 return _address(sort, page=number, before=next_cursor, skip=number - self.number - 1)
-            if self.cursor is not None and number >= self.number - self.skip:
+            if self.cursor is not None and number >= self.number - self.skip:  # This page's cursor still precedes it.
                 return _address(sort, page=number, before=self.cursor, skip=self.skip + number - self.number)
         return _address(sort, page=number)
 

@@ -17,11 +17,11 @@ from django.http import HttpRequest, HttpResponse
 log = logging.getLogger(__name__)
 PROTO = "X-Forwarded-Proto"
 PROXY_HEADERS = ("X-Forwarded-For", "X-Forwarded-Host", "X-Real-IP", "Forwarded", "Via")
-# A proxy may leave no trace in a request. A cookie then counts the redirects that a browser gets within a few seconds.
+# A proxy may leave no trace in a request. A cookie then counts, by its length, a browser's redirects within a few seconds.
 COUNTER, COUNTER_SECONDS, REDIRECTS_MAX = "https_redirects", 5, 5
 # Each kind of warning is logged at most once in this time, because anybody can cause it.
 LOG_SECONDS = 60.0
-# The messages are in both languages: the visitor's is chosen by later middleware.
+# The messages are in Korean and English, because the visitor's language is only chosen by later middleware.
 UNKNOWN_PROXY = (
     "알 수 없는 프록시({address})입니다. 직접 운영하는 프록시라면 BOARD_PROXY={address} 설정이 필요합니다.",
     "This request came through an unknown proxy at {address}. If it is yours, set BOARD_PROXY={address}.",
@@ -54,7 +54,7 @@ class ProxyProblemsMiddleware:
         if not is_redirect or request.is_secure():
             return response
         address, redirects = request.META["REMOTE_ADDR"], len(request.COOKIES.get(COUNTER, ""))
-        if request.headers.get(PROTO) == "https":
+        if request.headers.get(PROTO) == "https":  # The header was sent, but Django did not trust its sender.
             return self._refuse(UNKNOWN_PROXY, address)
         if redirects >= REDIRECTS_MAX or (PROTO not in request.headers and _is_proxied(request)):
             return self._refuse(NO_HTTPS, address)

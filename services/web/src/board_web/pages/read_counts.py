@@ -10,12 +10,12 @@ from board_web.visits.recording import Seen, visits
 
 
 def add_views(articles: list[Article], reader: User | None = None) -> None:
-    """Set `view_count` on each post. Those the reader has opened get `seen` and `new_comments`, the others `is_unread`."""
+    """Set `view_count` on each post. Opened ones get `seen` (the last visit) and `new_comments`, the others `is_unread`."""
     if not articles:
         return
     ids = {int(article["id"]) for article in articles}
     views, seen = (selectors.views_of(ids), {}) if reader is None else _with_visits(ids, reader.id)
-    since = unread.since(reader) if reader is not None else ""
+    since = unread.since(reader) if reader is not None else ""  # Older posts never count as unread.
     for article in articles:
         article["view_count"] = views.get(int(article["id"]), 0)
         if (visit := seen.get(int(article["id"]))) is not None:
@@ -25,7 +25,8 @@ def add_views(articles: list[Article], reader: User | None = None) -> None:
 
 
 def _with_visits(ids: set[int], user_id: int) -> tuple[dict[int, int], dict[int, Seen]]:
-    waiting, among = visits.waiting(user_id, ids), f"article_id IN ({places(ids)})"
+    """Return the view counts and the member's last visits by post id. In the query, a NULL `until` marks a view count."""
+    waiting, among = visits.waiting(user_id, ids), f"article_id IN ({places(ids)})"  # `waiting`: visits not yet stored.
     found = rows(
         f"SELECT article_id, view_count, NULL FROM article_views WHERE {among} UNION ALL "  # noqa: S608 - only %s placeholders
         f"SELECT article_id, comment_count, until FROM visit WHERE user_id = %s AND {among}",

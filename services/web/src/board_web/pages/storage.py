@@ -11,7 +11,7 @@ from servestatic.storage import CompressedManifestStaticFilesStorage
 from board_web.pages import icons
 
 SCRIPT, STYLESHEET = "board.js", "board.css"
-PARTS, STYLES = "scripts/", "styles/"
+PARTS, STYLES = "scripts/", "styles/"  # The directories of the source files for SCRIPT and STYLESHEET.
 PACKAGE = Path(__file__).resolve().parents[1]
 # The files that produce HTML, and so can name icons.
 NAMING_ICONS = ("*/templates/**/*.html", "*/templatetags/*.py", "pictures/presenting.py")
@@ -24,10 +24,10 @@ class PagesStorage(CompressedManifestStaticFilesStorage):  # type: ignore[misc] 
     """Joins the files in PARTS to SCRIPT, and those in STYLES to STYLESHEET with the icons, in the order of their names."""
 
     def post_process(self, paths: dict[str, Any], dry_run: bool = False, **options: Any) -> Iterator[Any]:
-        styles = _CSS_COMMENT_OR_INDENT.sub("", _take(paths, STYLES))
+        styles = _CSS_COMMENT_OR_INDENT.sub("", _pop_directory(paths, STYLES))
         sources = (path.read_text("utf-8") for pattern in NAMING_ICONS for path in PACKAGE.glob(pattern))
         made = {
-            SCRIPT: _COMMENT_LINE.sub("", _take(paths, PARTS)),
+            SCRIPT: _COMMENT_LINE.sub("", _pop_directory(paths, PARTS)),
             STYLESHEET: styles + icons.stylesheet(icons.names_in([styles, *sources])),
             icons.LICENCE: icons.licence(),
         }
@@ -37,7 +37,7 @@ class PagesStorage(CompressedManifestStaticFilesStorage):  # type: ignore[misc] 
         yield from super().post_process(paths | {name: (self, name) for name in made}, dry_run, **options)
 
 
-def _take(paths: dict[str, Any], directory: str) -> str:
+def _pop_directory(paths: dict[str, Any], directory: str) -> str:
     """Remove the files of this directory from `paths`, and return their joined contents."""
     contents = []
     for name in sorted(collected for collected in paths if collected.startswith(directory)):

@@ -13,12 +13,9 @@ class Entry:
 
     comment: dict[str, Any]
     depth: int
-    # The parent comment, if the nesting does not show it on a phone.
-    answers: dict[str, Any] | None
-    # The id of the parent comment, if that is on an earlier page.
-    earlier: str | None
-    # The number of its descendants on this page.
-    replies: int = 0
+    answers: dict[str, Any] | None  # The parent comment, if the nesting does not show it on a phone.
+    earlier: str | None  # The id of the parent comment, if that is on an earlier page.
+    replies: int = 0  # The number of its descendants on this page.
     # One element for each nested list that closes after this comment, for a template to loop over.
     ends: range = range(0)
 
@@ -33,7 +30,7 @@ def build(comments: list[dict[str, Any]]) -> list[Entry]:
         earlier = comment["parent_id"] if parent is None else None
         answers = parent.comment if parent is not None and depth > PHONE_DEPTH else None
         if previous is not None:
-            previous.ends = range(previous.depth - depth)
+            previous.ends = range(previous.depth - depth)  # Empty if this comment is not less deep.
         while parent is not None:
             parent.replies += 1
             parent = entries.get(parent.comment["parent_id"] or "")

@@ -54,7 +54,7 @@ class NewestPosts:
         loaded_mark, due = None, 0.0
         while True:
             time.sleep(CHECK_SECONDS)
-            mark = updates.mark
+            mark = updates.mark  # A count of the live updates about posts, or None without a subscription.
             if mark != loaded_mark or (mark is None and time.monotonic() >= due):
                 due = time.monotonic() + RELOAD_SECONDS
                 try:
@@ -86,7 +86,8 @@ def counts_by_board(reader: User) -> Counter[str]:
     if not posts:
         return Counter()
     ids = {post.id for post in posts}
-    opened = set(visits.waiting(reader.id, ids))
+    opened = set(visits.waiting(reader.id, ids))  # Visits that are still buffered in memory.
+    # One query for two lists: the posts that the reader has opened, and the users whom they have blocked.
     sql = """SELECT article_id, NULL FROM visit WHERE user_id = %s AND article_id >= %s
              UNION ALL SELECT NULL, blocked_id FROM block WHERE user_id = %s"""
     found = rows(sql, reader.id, min(ids), reader.id)

@@ -1,8 +1,8 @@
 """A background worker component that removes the pictures, comments, likes and posts of deleted accounts.
 
-A round is idempotent and can be interrupted anywhere, because it removes whatever the services still have. Rounds repeat at
-doubling intervals until the user's last token has expired. That catches writes that were in flight when the account was deleted,
-or that a service accepted before it learned of the revocation.
+A round (one pass over a user's data) removes whatever the services still have, so it can be interrupted and repeated. Rounds
+repeat at doubling intervals until the user's last token has expired. That catches writes that were in flight when the account was
+deleted, or that a service accepted before it learned of the revocation.
 """
 
 import logging
@@ -60,7 +60,7 @@ class AccountEraser(LeaderPeriodic):
             departure.left_at = min(departure.left_at, now())
             age = now() - departure.left_at
             try:
-                if any(stop.is_set() for _ in _round(departure)):
+                if any(stop.is_set() for _ in _round(departure)):  # Runs the round, and checks for a shutdown after each step.
                     return
             except (Refused, Unavailable, OSError) as error:
                 text = f"what user {departure.user_id} wrote may not all be removed yet, will retry: {error}"
@@ -70,12 +70,12 @@ class AccountEraser(LeaderPeriodic):
                 departure.due_at = now() + PAUSE
             else:
                 self._failing.pop(departure.user_id, None)
-                departure.is_done = True
+                departure.is_done = True  # At least one round has succeeded. `due_at` is None once no more are needed.
                 departure.due_at = now() + max(age, PAUSE) if age <= revoking.LIFETIME_MAX else None
             departure.save()
 
     def warning(self) -> str | None:
-        if self.has_handed_over:
+        if self.has_handed_over:  # Another worker process is the leader now.
             return None
         return next(filter(None, list(self._failing.values())), None)
 
@@ -83,7 +83,8 @@ class AccountEraser(LeaderPeriodic):
 def _round(departure: Departure) -> Iterator[None]:
     """Remove the user's data, yielding after each step. Raises Refused, Unavailable or OSError if a step fails."""
     remove_files_of(departure.user_id)
-    export_files.remove_strays()
+    export_files.remove_strays()  # Deletes the user's data export, whose row is gone.
+    # The account's row is gone, so an unsaved stand-in signs the requests, with a token generation that is not revoked.
     user = User(id=departure.user_id, name="-", token_generation=revoking.generation_of(departure.user_id))
     # Comments go first, so that any comments left on the user's posts are those of other members.
     for step in writings.remove_in_batches(("comments", "likes"), user.id, by=user):
@@ -94,7 +95,7 @@ def _round(departure: Departure) -> Iterator[None]:
     for page in writings.articles(user):
         commented = _commented(user, page) if page else set()
         for article in page:
-            _remove_article(user, article["id"], keeps_shell=article["id"] in commented)
+            _remove_article(user, article["id"], keeps_comments=article["id"] in commented)
             yield
     if not departure.is_done:
         _delete_sessions(user)
@@ -104,27 +105,26 @@ def _commented(user: User, articles: list[Article]) -> set[str]:
     """Return the ids of the posts that have comments. Hidden ones count, because staff may restore them."""
 
     def items(path: str, **query: str | int) -> list[Json]:
-        # Without the service key, a post that its author may no longer read is `withheld` even if it has no comments.
+        # Without the service key, the count is `withheld` for a post that its author may no longer read, even if it is zero.
         response = ask("GET", f"{settings.COMMENT_URL}/v1/{path}", user=user, query=query, headers=service_key.headers())
         return list(response.body["items"])
 
     def has_comments(thread: Json) -> bool:
         if thread["comment_count"] or thread.get("withheld"):
             return True
-        # The count leaves out hidden comments, and the list does not.
+        # The count leaves out hidden comments, so list them if the thread has ever changed (its version is not 0).
         return bool(thread["comment_version"] and items("comments", article_id=thread["article_id"], page_size=1))
 
     threads = items("comment-counts", ids=",".join(article["id"] for article in articles))
     return {thread["article_id"] for thread in threads if has_comments(thread)}
 
 
-def _remove_article(user: User, article_id: str, *, keeps_shell: bool) -> None:
+def _remove_article(user: User, article_id: str, *, keeps_comments: bool) -> None:
     url = f"{settings.ARTICLE_URL}/v1/articles/{article_id}"
     try:
-        ask("DELETE", f"{url}/text" if keeps_shell else url, user=user)
+        ask("DELETE", f"{url}/text" if keeps_comments else url, user=user)  # /text deletes only the title and the text.
     except Refused as refusal:
-        # Staff have deleted it meanwhile.
-        if refusal.status != HTTPStatus.NOT_FOUND:
+        if refusal.status != HTTPStatus.NOT_FOUND:  # Staff have deleted it meanwhile.
             raise
 
 

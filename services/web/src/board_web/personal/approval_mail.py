@@ -1,4 +1,4 @@
-"""Mails an applicant that staff have approved their account. The address is unconfirmed, as they cannot log in before."""
+"""Mails an applicant that staff have approved their account. The address is unconfirmed: confirming it needs a log-in."""
 
 from datetime import timedelta
 
@@ -18,13 +18,13 @@ RETRY_TIMEOUT = timedelta(days=3)
 
 def note_language(user: User, **_: object) -> None:
     """Signal handler: remember the language in which the applicant signed up, for their mail."""
-    if user.email:
+    if user.email:  # The language is stored in a subscription to notification mail, here one that sends nothing.
         subscriptions.choose(user, frequency=Frequency.NEVER, language=translation.get_language() or settings.LANGUAGE_CODE)
 
 
 def begin(user: User, **_: object) -> None:
     """Signal handler: enqueue the mail, in the transaction that approves the account."""
-    if user.email and smtp.load() is not None:
+    if user.email and smtp.load() is not None:  # A mail server is configured.
         APPROVALS.begin(ApprovalMail(user=user))
 
 
@@ -47,4 +47,5 @@ def _send(request: ApprovalMail) -> None:
         request.delete()
 
 
+# A durable Celery task: `begin` saves its row and enqueues it, and `_send` is retried until it deletes the row or time is up.
 APPROVALS = task_rows.Kind("board_web.tasks.send_approval_mail", ApprovalMail, _send, RETRY_TIMEOUT)

@@ -52,12 +52,12 @@ def download(user: User) -> FileResponse:
     with ExitStack() as until_complete:
         file = until_complete.enter_context(tempfile.TemporaryFile())
         write(user, file)
-        until_complete.pop_all()
+        until_complete.pop_all()  # On success the file stays open, for the response.
     return response_with(user, file)
 
 
 def write(user: User, file: IO[bytes], bytes_max: float = math.inf) -> None:
-    """Write everything but the uploads, and rewind the file. Raises Unavailable or TooLarge."""
+    """Write the JSON without the uploads and its closing brace, and rewind the file. Raises Unavailable or TooLarge."""
     try:
         for piece in _pieces(user):
             file.write(piece)
@@ -74,7 +74,7 @@ def response_with(user: User, file: IO[bytes]) -> FileResponse:
     name = f"{user.name}-{timezone.localdate()}.json"
     response = FileResponse(file, as_attachment=True, filename=name, headers={"Cache-Control": "no-store"})
     response.block_size = PIECE_BYTES
-    response.streaming_content = _with_pictures(response.streaming_content, pictures)
+    response.streaming_content = _with_uploads(response.streaming_content, pictures)
     del response["Content-Length"]
     return response
 
@@ -101,15 +101,15 @@ def _pieces(user: User) -> Iterator[bytes]:
         yield b"\n  ]" if comma else b"]"
 
 
-def _with_pictures(beginning: Any, pictures: list[Picture]) -> Iterator[bytes]:
+def _with_uploads(beginning: Any, pictures: list[Picture]) -> Iterator[bytes]:
     yield from beginning
     yield from _uploads("pictures", [upload for upload in pictures if not upload.name])
-    yield from _uploads("files", [upload for upload in pictures if upload.name])
+    yield from _uploads("files", [upload for upload in pictures if upload.name])  # Only attachments have a name.
     yield b"\n}\n"
 
 
 def _uploads(key: str, pictures: list[Picture]) -> Iterator[bytes]:
-    """Yield the uploads as a JSON list. Each has its content in Base64 (null if lost), as its URL ends with the account."""
+    """Yield the uploads as a JSON list, with their content in Base64 (null if lost), since their URLs die with the account."""
     yield f',\n  "{key}": ['.encode()
     comma = ""
     for picture in pictures:
@@ -120,7 +120,7 @@ def _uploads(key: str, pictures: list[Picture]) -> Iterator[bytes]:
             "created_at": format_time(picture.created_at),
             "base64": None,
         }
-        before, _, after = _json(fields, depth=2).rpartition("null")
+        before, _, after = _json(fields, depth=2).rpartition("null")  # The content is streamed in place of this last null.
         yield f"{comma}\n    {before}".encode()
         yield from _base64(picture.file_name(picture.address.path))
         yield after.encode()
@@ -183,7 +183,7 @@ def _blocks(user: User) -> Iterator[Json]:
 
 def _visits(user: User) -> Iterator[Json]:
     """Yield the threads that the user has opened, with the time of the newest comment that they saw."""
-    visits.write()
+    visits.write()  # Stores the visits that are still buffered in memory.
     for visit in Visit.objects.filter(user=user).order_by("article_id").iterator():
         yield {"article_id": str(visit.article_id), "comment_count": visit.comment_count, "seen_until": visit.until}
 
@@ -203,7 +203,7 @@ def _of_notifications(user: User) -> dict[str, Iterable[Json]]:
     ):
         pages = pages_of(user, f"{settings.NOTIFICATION_URL}/v1/{path}", {"page_size": writings.PAGE})
         try:
-            lists[name] = _fields(chain([next(pages)], pages), fields)
+            lists[name] = _fields(chain([next(pages)], pages), fields)  # Fetch the first page now, to detect an outage.
         except Unavailable:
             return {
                 "missing": [

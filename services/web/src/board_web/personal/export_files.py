@@ -1,7 +1,8 @@
 """Writes a user's data export in a Celery task, and keeps the file for a day. `export` produces its contents.
 
 Invariants: a user has at most one export. A file's name begins with the id of its task, and a file without such a row is removed.
-Backups leave the files out.
+Backups leave the files out. An `Export` row has a `due_at` while its task is unfinished, and a `file_name` once the file is
+complete.
 """
 
 import logging
@@ -27,12 +28,11 @@ from board_web.visits.recording import visits
 log = logging.getLogger(__name__)
 # A directory in the upload storage, which the web process and the worker share. No web server may publish it.
 DIRECTORY = "exports"
-# Pages and the docs mention this duration.
-RETENTION = timedelta(days=1)
+RETENTION = timedelta(days=1)  # Pages and the docs mention this duration.
 RETRY_TIMEOUT = timedelta(hours=6)
 # This limit excludes pictures and attachments, which are added while the file is sent.
 BYTES_MAX = 256 << 20
-ID_LENGTH = 32
+ID_LENGTH = 32  # Of a task's id in hexadecimal.
 
 
 def request(user: User) -> None:
@@ -45,7 +45,7 @@ def request(user: User) -> None:
         if is_there and not _unexpired().filter(user=user, due_at__isnull=False).exists():
             limits.count_download(user)
             Export.objects.filter(user=user).delete()
-            EXPORTS.begin(Export(user=user))
+            EXPORTS.begin(Export(user=user))  # Saves the row and enqueues its task.
 
 
 def latest(user: User) -> Export | None:
@@ -82,7 +82,7 @@ def prepare(wanted: Export) -> None:
         raise task_rows.TryAgain(f"{failed}: {error}") from None
     with unit_of_work():
         is_wanted = Export.objects.filter(task_id=wanted.task_id, due_at__isnull=False).update(file_name=name, due_at=None)
-    if not is_wanted:
+    if not is_wanted:  # The export was replaced or deleted meanwhile.
         default_storage.delete(name)
 
 
@@ -103,18 +103,18 @@ def remove_strays() -> None:
     if not (files := listed(default_storage, DIRECTORY)[1]):
         return
     rows = Export.objects.values_list("task_id", "file_name", "due_at")
-    kept = {task_id.hex if due_at else name for task_id, name, due_at in rows}
+    kept = {task_id.hex if due_at else name for task_id, name, due_at in rows}  # An unfinished task keeps all its files.
     for file in files:
         if not kept & {file[:ID_LENGTH], f"{DIRECTORY}/{file}"}:
             default_storage.delete(f"{DIRECTORY}/{file}")
 
 
 def erase(began: datetime) -> None:
-    """Purge hook: delete earlier exports, which may hold what was deleted since, and restart those in progress."""
+    """When deleted texts are purged from disk, delete earlier exports, which may hold them, and restart unfinished ones."""
     EXPORTS.renew(created_at__lt=began)
-    EXPORTS.renew(created_at__gt=now())
+    EXPORTS.renew(created_at__gt=now())  # Created before the clock was set back.
     with unit_of_work():
         Export.objects.filter(written_before("created_at", began), due_at__isnull=True).delete()
     remove_strays()
-    for name in hidden(default_storage, DIRECTORY):
+    for name in hidden(default_storage, DIRECTORY):  # Deleted files that a versioned bucket still keeps.
         default_storage.delete(name)

@@ -36,7 +36,7 @@ class ConfirmForm(Form):
         widget=forms.PasswordInput({"autocomplete": "current-password"}),
     )
 
-    def is_confirmed_by(self, user: User, address: str) -> bool:
+    def is_confirmed_by(self, user: User, address: str) -> bool:  # `address` is the client's IP, for the rate limit.
         """Return whether the form is valid and has this user's password. If not, the form has the error."""
         if not self.is_valid():
             return False
@@ -62,7 +62,7 @@ class SubscriptionForm(Form):
     language = forms.ChoiceField(label=_("Language"), choices=settings.LANGUAGES)
 
 
-class DeleteForForm(ConfirmForm):
+class DeleteForForm(ConfirmForm):  # For staff who delete somebody else's account.
     reason = forms.CharField(
         label=_("Reason"),
         max_length=REASON_MAX,

@@ -18,7 +18,8 @@ def account_delete(user: User, *, by: User | None, reason: str = "") -> None:
     this, and NotFound if the account does not exist.
     """
     user_id, is_own = user.id, by == user
-    decision = standing.draft("delete_account", user, by, reason)
+    decision = standing.draft("delete_account", user, by, reason)  # An unsaved entry for the moderation log.
+    # This transaction locks the staff's rows, and checks that the second argument is staff. None skips that check.
     with standing.deciding(user, None if is_own and not user.is_staff else by) as is_last_staff:
         if is_last_staff:
             raise standing.LastStaff(user)
@@ -30,11 +31,11 @@ def account_delete(user: User, *, by: User | None, reason: str = "") -> None:
         if not is_own:
             decision.save(force_insert=True)
         standing.revoke_tokens(user)
-        limits.forget(user.name)
+        limits.forget(user.name)  # Deletes the counters of failed log-ins.
         Departure.objects.create(user_id=user_id, left_at=now(), due_at=now())
         publish(events.deleted(user_id, user.version + 1))
         # The other reports about the person stay open, with their copies, until staff have seen them.
         reports.close_without_copy(user)
         # This cascades to the rows that refer to the user.
         User.objects.filter(id=user_id).delete()
-    selectors.forget_names()
+    selectors.forget_names()  # Clears the cache of names.

@@ -25,7 +25,7 @@ from board_web.personal.mail_html import Link
 from board_web.personal.models import ResetMail
 
 log = logging.getLogger(__name__)
-WAITING_MAX = 1000
+WAITING_MAX = 1000  # The most unsent requests; further ones are dropped.
 # A family may share an address. Each account gets a mail of its own.
 ACCOUNTS_MAX = 5
 RETRY_TIMEOUT = timedelta(days=1)
@@ -45,9 +45,9 @@ class Waiting:
 
     def join(self) -> None:
         """Block until each mail has been attempted once, by the worker, or by this process if no worker is running."""
-        untried = ResetMail.objects.filter(due_at=F("created_at")).order_by("id")
+        untried = ResetMail.objects.filter(due_at=F("created_at")).order_by("id")  # An attempt moves `due_at`.
         while (request := untried.first()) is not None:
-            if lease.is_held():
+            if lease.is_held():  # A worker is running.
                 time.sleep(JOIN_PAUSE_SECONDS)
             else:
                 RESET_MAILS.attempt(request.task_id)
@@ -63,7 +63,7 @@ class Sender:
         request = ResetMail(user_ids=_recipients(wish.name_or_email), language=wish.language)
         with unit_of_work():
             if ResetMail.objects.filter(due_at__isnull=False).count() < WAITING_MAX:
-                RESET_MAILS.begin(request)
+                RESET_MAILS.begin(request)  # Saves the row and enqueues its task.
             else:
                 log.warning("a request for a reset link was dropped: %d are waiting for the mail server", WAITING_MAX)
 
@@ -75,7 +75,7 @@ def _recipients(name_or_email: str) -> list[int]:
     """Return the ids of the matching accounts. It makes the same query whether or not any exist."""
     if "@" in name_or_email:
         found = User.objects.filter(email__iexact=name_or_email)
-    elif SHAPE.fullmatch(name := fold(name_or_email)):
+    elif SHAPE.fullmatch(name := fold(name_or_email)):  # It has the form of a user name.
         found = User.objects.filter(folded_name=name)
     else:
         return []
@@ -86,7 +86,7 @@ def deliver(request: ResetMail) -> None:
     """The task's work: mail a link to each account's current address. Raises task_rows.TryAgain if a retry may succeed."""
     row, failure = ResetMail.objects.filter(task_id=request.task_id), None
     users = list(User.objects.filter(id__in=request.user_ids).exclude(email="").order_by("id"))
-    if not request.is_counted:
+    if not request.is_counted:  # Only the first attempt counts towards each account's rate limit.
         with unit_of_work():
             users = [user for user in users if _is_within_limit(user)]
             row.update(user_ids=[user.id for user in users], is_counted=True)
@@ -100,7 +100,7 @@ def deliver(request: ResetMail) -> None:
         else:
             left.remove(user.id)
             with unit_of_work():
-                row.update(user_ids=left)
+                row.update(user_ids=left)  # A retry mails only the remaining accounts.
     if failure is not None:
         raise failure
     with unit_of_work():

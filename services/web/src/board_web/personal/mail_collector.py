@@ -23,13 +23,13 @@ INTERVAL_SECONDS = 2.0
 
 
 class MailCollector(LeaderPeriodic):
-    """Polls the notification service. It is idle on a board without a mail server."""
+    """Polls the notification service from the leading worker process. It is idle on a board without a mail server."""
 
     name = "mail"
 
     def __init__(self) -> None:
         super().__init__(INTERVAL_SECONDS, initial_delay_seconds=INTERVAL_SECONDS, errors=(Refused, Unavailable))
-        # An item is kept for longer than its notification could be collected again.
+        # Old items are deleted only after AGE_MAX, when their notifications are too old to be mailed again.
         self._pruning = Pruning(AGE_MAX + timedelta(days=1), {MailItem: "at"})
         self._problem: str | None = None
 
@@ -37,7 +37,7 @@ class MailCollector(LeaderPeriodic):
         return smtp.load() is None or super().is_standby()
 
     def warning(self) -> str | None:
-        return None if self.has_handed_over else self._problem
+        return None if self.has_handed_over else self._problem  # After a handover, another process is the leader.
 
     def run_once(self, stop: threading.Event) -> bool:
         self._problem = mail_status.problem()
@@ -45,10 +45,10 @@ class MailCollector(LeaderPeriodic):
         if found["items"]:
             _store(found["items"])
             service.ask_as_service("POST", "mail", {"ids": [notification["id"] for notification in found["items"]]})
-        begin_batch(is_bulk=False)
+        begin_batch(is_bulk=False)  # Enqueues a task for the items that are due. Bulk mail, such as digests, has its own.
         begin_batch(is_bulk=True)
         self._pruning.prune_if_due()
-        return bool(found["has_more"])
+        return bool(found["has_more"])  # True runs the next round at once.
 
 
 def _store(notifications: list[Json]) -> None:

@@ -43,7 +43,7 @@ class Entry(NamedTuple):
     writer_id: int
     writer: str
     text: str
-    reason: str
+    reason: str  # Staff's reason, if it is about a moderation decision.
     url: str
 
     @property
@@ -73,6 +73,7 @@ def render(site: Site, reader: str, heading: str, paragraphs: list[str], **parts
 
     `parts` may have `button` (a Link), `sections` and `footer` (Links). The button replaces the paragraph that is its address.
     """
+    # Isolate the member's name, so that a right-to-left name does not reorder the sentence around it.
     heading, *paragraphs = (text.replace(reader, direction.isolated(reader)) for text in (heading, *paragraphs))
     branding = {
         "name": direction.one_line(site.name),

@@ -24,14 +24,14 @@ from board_web.personal import mailer
 from board_web.personal.mail_html import Entry, Link, Section
 from board_web.personal.models import Frequency, MailItem, Subscription
 
-# Every comment fits, with the marks of its lists. A longer post is cut.
+# The most characters of a text in a mail. Every comment fits, with the list markers that are added. A longer post is cut.
 TEXT_MAX = COMMENT_MAX + 1000
 # Users' text is indented, so that it cannot pass for another entry or for the board's own words.
 INDENT = "  "
 
 
 class Mail(NamedTuple):
-    """A message, the causes that it settles when it is sent, and the keys of the posts whose whole text it contains."""
+    """A message, the causes that count as mailed once it is sent, and the `_post_key` of each post that it contains in full."""
 
     message: EmailMessage
     causes: set[str]
@@ -50,7 +50,7 @@ def mails_for(subscription: Subscription, found: NotificationPage, causes: set[s
         post_keys = frozenset(keys[item["cause"]] for item in group if item["cause"] in keys)
         return Mail(message_for(subscription, found | {"items": group, "unread": unread}), done, post_keys)
 
-    if subscription.frequency == Frequency.DAILY:
+    if subscription.frequency == Frequency.DAILY:  # The digest's total leaves out the items that were dropped above.
         return [mail_of(items, found["unread"] - len(found["items"]) + len(items), set(causes))] if items else []
     return [mail_of(group, len(group), {item["cause"] for item in group}) for group in _grouped(items, "article_id")]
 
@@ -65,7 +65,7 @@ def _post_key(article: Article) -> str:
 
 
 def _without_repeats(subscription: Subscription, items: list[Notification], keys: dict[str, str]) -> list[Notification]:
-    """A post may reach a member both as a follower or by a mention, and as a notice. Mail it once, if possible as the notice."""
+    """Drop repeats of a post, which can arrive by a follow or mention and as a staff notice. The notice is preferred."""
     if not keys:
         return items
     mailed = set(MailItem.objects.filter(subscription=subscription, cause__in=keys.values()).values_list("cause", flat=True))
@@ -80,8 +80,9 @@ def _with_current_texts(reader: User, items: list[Notification], articles: dict[
     current = []
     for item in items:
         article, comment = articles.get(item["article_id"] or ""), comments.get(item["comment_id"] or "")
-        # The service gives no title if the reader has blocked the post's writer, or if that writer has left.
+        # The service gives no title if the reader has blocked the post's author, or if that account is deleted.
         title = article["title"] if article is not None and item["title"] else ""
+        # Moderation decisions and entries without a post are always kept.
         if item["kind"] == "decision" or item["article_id"] is None:
             text = comment["content"] if article is not None and comment is not None and not comment["hidden_reason"] else ""
         elif article is None or (item["comment_id"] and (comment is None or comment["hidden_reason"])):

@@ -28,10 +28,8 @@ from board_web.smtp import URL_VARIABLE
 
 __all__ = ["LINE_MAX", "PERMANENT", "Deferred", "Mailer", "compose", "message_id"]
 log = logging.getLogger(__name__)
-# RFC 5322, 2.1.1.
-LINE_MAX = 998
-# How long staff wait for a test message at most.
-TEST_SECONDS = 20.0
+LINE_MAX = 998  # The longest line of a mail (RFC 5322, 2.1.1).
+TEST_SECONDS = 20.0  # How long staff wait for a test message at most.
 
 
 class Deferred(task_rows.TryAgain):
@@ -47,8 +45,7 @@ def _host_name() -> str:
         address = ip_address(host)
     except ValueError:
         return punycode(host)
-    # An address literal (RFC 5321, 4.1.3).
-    return f"[IPv6:{address}]" if ":" in host else f"[{address}]"
+    return f"[IPv6:{address}]" if ":" in host else f"[{address}]"  # An address literal (RFC 5321, 4.1.3).
 
 
 def message_id(name: str) -> str:
@@ -57,9 +54,9 @@ def message_id(name: str) -> str:
 
 
 class _Backend(EmailBackend):
-    """Django's backend greets with the machine's name, often `localhost`, which spam filters count against a mail."""
+    """An SMTP backend that greets with the public host name. Django's often says `localhost`, which spam filters penalize."""
 
-    _newest: smtplib.SMTP | None = None
+    _newest: smtplib.SMTP | None = None  # The latest connection, for `abort`.
 
     @property
     def connection_class(self) -> Any:
@@ -137,7 +134,7 @@ class Mailer:
     """A context manager for one SMTP connection, which the first mail opens."""
 
     def __init__(self) -> None:
-        server = smtp.load()
+        server = smtp.load()  # From the environment (`settings.SMTP`) or stored by staff; None if mail is off.
         self._backend = _Backend(**(settings.SMTP or server.arguments())) if server is not None else None
         self._sender = server.sender if server is not None else ""
 
@@ -179,7 +176,7 @@ class Mailer:
             self._close()
             cause, concerns_recipient = smtp_replies.describe(error, *credentials), smtp_replies.concerns_recipient(error)
             if not (concerns_recipient and smtp_replies.is_permanent(error)):
-                # The operator can do nothing about a member's full mailbox.
+                # The second argument is shown to the operator, who can do nothing about a recipient's full mailbox.
                 raise Deferred(f"{failed}: {cause}", None if concerns_recipient else cause) from None
             log.error("%s, and is dropped: %s", failed, cause)
         except (ValueError, MessageError):

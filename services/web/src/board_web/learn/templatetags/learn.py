@@ -1,4 +1,4 @@
-"""Template filters that show the bilingual texts of the lessons and drills in the reader's language."""
+"""Template filters that show the Korean or English texts of the Kafka lessons and of their drills (failure experiments)."""
 
 from typing import Any
 

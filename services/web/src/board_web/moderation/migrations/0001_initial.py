@@ -1,4 +1,4 @@
-"""Creates the tables of reports, blocks and bulk removals."""
+"""Creates the moderation tables: members' reports, their blocks of other users, and jobs that remove all that a user wrote."""
 
 import django.db.models.deletion
 from django.conf import settings
@@ -29,14 +29,14 @@ class Migration(migrations.Migration):
                 ),
                 ("reason", models.CharField(max_length=200)),
                 ("started_at", models.DateTimeField()),
-                ("watch_until", models.DateTimeField()),
-                ("clean_at", models.DateTimeField(null=True)),
-                ("is_delayed", models.BooleanField(default=False)),
-                ("articles", models.PositiveIntegerField(default=0)),
+                ("watch_until", models.DateTimeField()),  # Until then the suspended user's tokens may still be accepted.
+                ("clean_at", models.DateTimeField(null=True)),  # When nothing was last left to remove; null while something is.
+                ("is_delayed", models.BooleanField(default=False)),  # A service failed in the last attempt.
+                ("articles", models.PositiveIntegerField(default=0)),  # This and the next two count the removed items.
                 ("comments", models.PositiveIntegerField(default=0)),
                 ("likes", models.PositiveIntegerField(default=0)),
                 (
-                    "staff",
+                    "staff",  # Who ordered the removal.
                     models.ForeignKey(
                         null=True, on_delete=django.db.models.deletion.SET_NULL, related_name="+", to=settings.AUTH_USER_MODEL
                     ),
@@ -72,7 +72,7 @@ class Migration(migrations.Migration):
             fields=[
                 ("id", models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name="ID")),
                 ("kind", models.CharField(choices=[("article", "Article"), ("comment", "Comment")], max_length=10)),
-                ("subject_id", models.BigIntegerField()),
+                ("subject_id", models.BigIntegerField()),  # The id of the reported post or comment.
                 (
                     "reason",
                     models.CharField(
@@ -95,7 +95,7 @@ class Migration(migrations.Migration):
                     ),
                 ),
                 (
-                    "writer",
+                    "writer",  # The author of the reported text.
                     models.ForeignKey(
                         null=True, on_delete=django.db.models.deletion.SET_NULL, related_name="+", to=settings.AUTH_USER_MODEL
                     ),

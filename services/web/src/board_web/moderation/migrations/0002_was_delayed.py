@@ -1,4 +1,4 @@
-"""Adds the column that records whether a service ever failed during a bulk removal."""
+"""Adds `Removal.was_delayed`: whether a service ever failed during this job, which removes all that a suspended user wrote."""
 
 from django.db import migrations, models
 

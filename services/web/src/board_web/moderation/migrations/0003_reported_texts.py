@@ -1,4 +1,4 @@
-"""Creates the tables for copies of reported texts and their pictures."""
+"""Creates the tables for copies of reported texts and their pictures, which staff review even if the original changes."""
 
 import django.db.models.deletion
 from django.conf import settings
@@ -16,7 +16,7 @@ class Migration(migrations.Migration):
             name="ReportedPicture",
             fields=[
                 ("id", models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name="ID")),
-                ("picture_id", models.CharField(db_index=True, max_length=24)),
+                ("picture_id", models.CharField(db_index=True, max_length=24)),  # No foreign keys: the row outlives both.
                 ("owner_id", models.BigIntegerField(db_index=True)),
             ],
             options={
@@ -29,13 +29,13 @@ class Migration(migrations.Migration):
                 ("id", models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name="ID")),
                 ("title", models.TextField(blank=True)),
                 ("content", models.TextField(blank=True)),
-                ("is_erased", models.BooleanField(default=False)),
+                ("is_erased", models.BooleanField(default=False)),  # The copy has expired and was blanked.
             ],
             options={
                 "db_table": "reported_text",
             },
         ),
-        migrations.RemoveConstraint(
+        migrations.RemoveConstraint(  # A member may now report a text again, for example after an edit.
             model_name="report",
             name="report_once",
         ),

@@ -33,7 +33,7 @@ register.simple_tag(reports.count_cases)
 def staff_place(request: HttpRequest) -> str:
     """Return the sidebar entry to highlight. On the settings page, the query string names the section."""
     view = request.resolver_match.view_name if request.resolver_match else ""
-    if view == "staff:settings":
+    if view == "staff:settings":  # `at` or `saved` names the section; "look" is the first, about the site's appearance.
         return request.GET.get("at") or request.GET.get("saved") or "look"
     return PLACES.get(view, "")
 

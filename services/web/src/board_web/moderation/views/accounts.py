@@ -45,10 +45,10 @@ def find(request: HttpRequest, user: User) -> HttpResponse:
 @require_http_methods(["GET", "HEAD", "POST"])
 @for_staff
 def show(request: HttpRequest, user: User, name: str) -> HttpResponse:
-    """Show an account with two forms: one suspends it, and the other has the buttons for all other changes."""
+    """Show `person`'s account to the staff member `user`, with one form to suspend it and one for all other changes."""
     person = user_by_name(name)
     if person is None:
-        return nobody(request)
+        return nobody(request)  # The 404 page for an unknown user.
     is_suspension = request.POST.get("action") == "suspend"
     suspension = SuspendForm(request.POST if is_suspension else None)
     change = ReasonForm(request.POST if request.method == "POST" and not is_suspension else None, auto_id="change_%s")
@@ -62,7 +62,7 @@ def show(request: HttpRequest, user: User, name: str) -> HttpResponse:
         form.add_error(None, _("This is the last member of staff. Make somebody else staff first."))
     except NotFound:
         return nobody(request)
-    if form.is_valid():
+    if form.is_valid():  # `_suspend` and `_change` may have added errors.
         # A user who has just given up their staff rights may no longer see this page.
         page = "pages:person" if person == user and not person.is_staff else "moderation:account"
         return see_other(reverse(page, args=[person.name]))
@@ -76,7 +76,7 @@ def _suspend(request: HttpRequest, user: User, person: User, form: SuspendForm) 
         return
     standing.suspend(person, by=user, reason=form.cleaned_data["reason"], until=form.until())
     if form.cleaned_data["remove"] and removals.start(person, by=user, reason=form.cleaned_data["reason"]):
-        OwnWrites(request.session).removed_all_of(person.id)
+        OwnWrites(request.session).removed_all_of(person.id)  # Hides the posts from this staff user at once; the lists lag.
 
 
 def _change(action: str | None, user: User, person: User, form: ReasonForm) -> None:

@@ -1,4 +1,4 @@
-"""Staff pages for creating, editing and reordering boards, which the article service stores."""
+"""Staff pages for creating, editing and reordering boards. The article service stores them, and `board` is its client."""
 
 from typing import Any
 
@@ -68,14 +68,14 @@ class NewBoardForm(BoardForm):
 
     def clean_slug(self) -> str:
         slug: str = self.cleaned_data["slug"].lower()
-        taken = {*board.MACHINES, *(existing["slug"] for existing in board.boards.all())}
+        taken = {*board.MACHINES, *(existing["slug"] for existing in board.boards.all())}  # MACHINES: slugs for test traffic.
         if slug in taken:
             raise forms.ValidationError(gettext("This address is taken. Please choose another one."))
         name = self.cleaned_data.get("name_en") or self.cleaned_data.get("name_ko", "")
         # A form that is sent twice would otherwise make two boards, and boards are never removed.
         if not slug and any(name in (existing["name_en"], existing["name_ko"]) for existing in board.boards.all()):
             raise forms.ValidationError(gettext("A board has this name already. To make another, give it an address."))
-        from_name: str = slugify(name.replace("_", " "))[:SLUG_MAX].strip("-")
+        from_name: str = slugify(name.replace("_", " "))[:SLUG_MAX].strip("-")  # The fallbacks for an empty slug.
         numbered = (f"board-{number}" for number in range(1, len(taken) + 2))
         return next(candidate for candidate in (slug, from_name, *numbered) if candidate and candidate not in taken)
 
@@ -95,7 +95,7 @@ def show_all(request: HttpRequest, user: User) -> HttpResponse:
         except (Refused, Unavailable) as error:
             form.add_refusal(error)
         else:
-            current.mark_saved(Step.BOARDS)
+            current.mark_saved(Step.BOARDS)  # Ticks this step of the site's set-up checklist.
             return see_other(SAVED)
     return form_page(request, "moderation/boards.html", form, **list_context())
 
@@ -106,7 +106,7 @@ def list_context() -> dict[str, Any]:
 
 
 def _rows() -> list[tuple[Board, int | None, int | None]]:
-    """Return each board with the positions of its visible neighbours, skipping the boards of drills and load tests."""
+    """Return each board with the positions for moving it up and down (None at the ends). Boards for test traffic are skipped."""
     shown = [(at, listed) for at, listed in enumerate(board.boards.all(), 1) if listed["slug"] not in board.MACHINES]
     positions = [None, *(at for at, _board in shown), None]
     return [(listed, positions[index], positions[index + 2]) for index, (_at, listed) in enumerate(shown)]

@@ -29,7 +29,7 @@ def show_closed(request: HttpRequest, user: User) -> HttpResponse:
         if (person := user_by_name(name)) is None:
             raise Http404
         closed = closed.filter(writer=person)
-    found = list(closed[(number - 1) * CASES : number * CASES + 1])
+    found = list(closed[(number - 1) * CASES : number * CASES + 1])  # CASES is the page size; one more shows if a page follows.
     # One query fills the cache for all avatars.
     people_of(report.writer_id for report in found if report.writer_id)
     entries = [{"report": report, "address": subjects.address_of(report.kind, report.subject_id)} for report in found[:CASES]]

@@ -29,7 +29,7 @@ BLOCKS = reverse_lazy("moderation:blocks")
 def report(request: HttpRequest, user: User, kind: Kind, subject_id: int) -> HttpResponse:
     """Show and process the report form, or confirm that this member has already sent it."""
     signed, back = request.POST.get(shown.FIELD, ""), subjects.address_of(kind, subject_id)
-    if subject := shown.read(signed, user, kind, subject_id):
+    if subject := shown.read(signed, user, kind, subject_id):  # The text as the member saw it, from a signed hidden field.
         # Take only the name and avatar from the result: for a deleted account, `add_names` also blanks the text.
         people.add_names([named := dict(subject)])
         subject |= {key: named[key] for key in ("writer", "has_page", "picture_hash")}
@@ -39,7 +39,7 @@ def report(request: HttpRequest, user: User, kind: Kind, subject_id: int) -> Htt
         except Refused:
             if request.method == "POST" or not reports.has_reported(user, kind, subject_id):
                 raise
-            return render(request, "moderation/reported.html")
+            return render(request, "moderation/reported.html")  # The text is gone, but this member's report is still open.
         signed = shown.sign(subject, user, kind, subject_id)
     context = {"subject": subject, "back": back, "shown": signed}
     form = ReportForm(request.POST if request.method == "POST" else None)
@@ -67,9 +67,9 @@ def block(request: HttpRequest, user: User, name: str) -> HttpResponse:
     """Block a user, or unblock them with `blocked=0`. A GET, as after logging in, redirects to the page with the button."""
     person = user_by_name(name)
     if person is None:
-        return nobody(request)
+        return nobody(request)  # The 404 page for an unknown user.
     if request.method == "POST" and request.POST.get("blocked") == "0":
-        with changing(user):
+        with changing(user):  # A transaction, after which the new list is sent to the notification service.
             blocks.unblock(user, person)
     elif request.method == "POST" and person != user:
         try:

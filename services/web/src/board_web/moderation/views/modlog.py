@@ -57,9 +57,10 @@ def show(request: HttpRequest) -> HttpResponse:
     before = parse_id(request.GET.get("before"))
     if before is None and request.GET.get("before"):
         raise Http404
+    # `part` starts a request in a thread. `part_or_none` waits for it, and returns None if that service is down.
     asked = [part(partial(_newest_of, url, before)) for url in (settings.ARTICLE_URL, settings.COMMENT_URL)]
     readable = log.readable_page(reader.scope(), before_id=before, size=ROWS + 1)[0]
-    own = [cast("Decision", DecisionOutput(decision).data) for decision in readable]
+    own = [cast("Decision", DecisionOutput(decision).data) for decision in readable]  # This service's own log.
     logs = [own, *map(part_or_none, asked)]
     merged = sorted((decision for found in logs for decision in found or []), key=lambda decision: -int(decision["id"]))
     entries = [_entry(decision) for decision in merged[:ROWS]]

@@ -47,23 +47,23 @@ class AccessForm(ReadingForm):
 
     def __init__(self, sent: dict[str, Any] | None = None) -> None:
         try:
-            policy = board.site_reading()
+            policy = board.site_reading()  # `site` is EVERYBODY or MEMBERS.
         except Unavailable:
-            policy = {"site": None, "site_is_fixed": False}
+            policy = {"site": None, "site_is_fixed": False}  # The article service is down, so who may read is unknown.
         stored = {"reading": policy["site"], "mode": admission.mode(), "approval": admission.needs_approval()}
         super().__init__(None if sent is None else stored | sent, initial=stored)
         self.fields["reading"].required = policy["site"] is not None
         self.variable = f"BOARD_SIGN_UP={settings.SIGN_UP}" if settings.SIGN_UP else ""
         # Maps each field that cannot be changed to the environment variable that fixes it.
         self.fixed = {"reading": f"BOARD_READING={MEMBERS}"} if policy["site_is_fixed"] else {}
-        # An upgraded board relies on staff being able to overrule BOARD_SIGN_UP, and `manage.py signup` always can.
+        # BOARD_SIGN_UP locks the mode, unless `manage.py signup` has overruled it or the board is older than the settings page.
         if stored["mode"] == settings.SIGN_UP and not current.site.is_upgraded:
             self.fixed["mode"] = self.variable
 
     def clean(self) -> None:
         for name in self.fixed.keys() & self.changed_data:
             self.add_error(name, _("This cannot be changed here."))
-            self.data = {**self.data, name: self.initial[name]}
+            self.data = {**self.data, name: self.initial[name]}  # Show the stored value again.
 
 
 @require_http_methods(["GET", "HEAD", "POST"])
@@ -80,6 +80,6 @@ def edit(request: HttpRequest, user: User) -> HttpResponse:
             with unit_of_work():
                 admission.set_approval(form.cleaned_data["approval"])
                 admission.set_mode(form.cleaned_data["mode"])
-            current.mark_saved(Step.ACCESS)
+            current.mark_saved(Step.ACCESS)  # Ticks this step of the site's set-up checklist.
             return see_other(reverse("staff:settings", query={"saved": "access"}, fragment="access"))
     return form_page(request, "moderation/reading.html", form)

@@ -35,7 +35,7 @@ COLUMNS = {"site_name": "name", "tagline": "tagline", "accent": "accent", "conte
 
 
 class SiteForm(Form):
-    """The field for the rules is called `content`, because error pages give a field of that name back to its author."""
+    """The site's settings. The rules are in `content`, because error pages show a field of that name so that it is not lost."""
 
     site_name = WholeField(label=_("Site name"), max_length=NAME_MAX, help_text=_("At most 40 characters."))
     tagline = WholeField(label=_("Tagline"), max_length=TAGLINE_MAX, required=False, help_text=_("One line on the home page."))
@@ -48,7 +48,7 @@ class SiteForm(Form):
 
 def site_form(request: HttpRequest | None = None) -> SiteForm:
     """Build the form. Two page sections submit it, so a field that a POST leaves out keeps its stored value."""
-    site = current.load()
+    site = current.load()  # The site's settings row.
     stored = {field: getattr(site, column) for field, column in COLUMNS.items()}
     if request is None or request.method != "POST":
         return SiteForm(initial=stored)
@@ -67,7 +67,7 @@ def edit(request: HttpRequest, user: User) -> HttpResponse:
     if form.is_valid():
         given = form.cleaned_data
         try:
-            require_whole(request)
+            require_whole(request)  # Raises NotTaken (upload rejected) if the middleware has cut the request short.
             logo = _logo_columns(user, given)
         except NotTaken as refusal:
             form.add_error("logo", refusal.problem)
@@ -75,7 +75,7 @@ def edit(request: HttpRequest, user: User) -> HttpResponse:
             current.change(**{column: given[field].rstrip() for field, column in COLUMNS.items() if field in request.POST} | logo)
             section = "look" if "site_name" in request.POST else "rules"
             if section == "look":
-                current.mark_saved(Step.LOOK)
+                current.mark_saved(Step.LOOK)  # Ticks this step of the site's set-up checklist.
             return see_other(reverse("staff:settings", query={"saved": section}, fragment=section))
     return form_page(request, "moderation/site.html", form)
 

@@ -1,4 +1,8 @@
-"""Staff pages for posts and comments: the queue of reports, and the form for hiding, locking, pinning or moving one."""
+"""Staff pages for posts and comments: the queue of reports, and the form for hiding, locking, pinning or moving one.
+
+A case is all open reports about one post or comment, which is its subject. `part` starts a service request in a thread, and
+`part_or_none` waits for it and returns None if the service is down.
+"""
 
 import re
 from collections.abc import Sequence
@@ -27,7 +31,7 @@ from board_web.ui.own_writes import OwnWrites
 from board_web.ui.responses import form_page, see_other
 from board_web.ui.signed_in import for_staff
 
-CASES = 20
+CASES = 20  # The page size.
 QUEUE = reverse_lazy("moderation:queue")
 # This query parameter sends staff back to the queue after a decision, or with the value `overview` to the overview.
 FROM_QUEUE = "queue"
@@ -83,7 +87,7 @@ def _change_since(case: reports.Case, subject: Article | Comment | None) -> str:
 
 
 def _last_seen(request: HttpRequest) -> int | None:
-    """Return the id of the newest report that the submitted page included, or 0 if it had none."""
+    """Return the id of the newest report that staff saw on the page, or 0 if it had none. Later reports stay open."""
     seen = request.POST.get("up_to", "")
     return 0 if seen == "0" else parse_id(seen)
 
@@ -157,6 +161,6 @@ def _carry_out(request: HttpRequest, user: User, kind: Kind, subject_id: int, fo
         form.add_error(None, _("A service is not responding. Please try again in a moment."))
         return False
     if kind == Kind.ARTICLE:
-        OwnWrites(request.session).decided(cast("Article", subject))
+        OwnWrites(request.session).decided(cast("Article", subject))  # Lists lag, so the session remembers the change.
     reports.close(kind, subject_id, up_to=_last_seen(request))
     return True

@@ -1,4 +1,4 @@
-"""Creates the table of changed blocks, and marks all existing blocks for sending to the notification service."""
+"""Creates the table of members whose list of blocked users has yet to be sent to the notification service, and fills it."""
 
 from typing import Any
 
@@ -7,7 +7,7 @@ from django.conf import settings
 from django.db import migrations, models
 
 
-def note_all_blocks(apps: Any, schema_editor: Any) -> None:
+def mark_existing_blocks_as_unsent(apps: Any, schema_editor: Any) -> None:
     changed, blocks = apps.get_model("notifications", "ChangedBlocks"), apps.get_model("moderation", "Block").objects
     changed.objects.bulk_create(changed(user_id=user_id) for user_id in blocks.values_list("user_id", flat=True).distinct())
 
@@ -34,5 +34,5 @@ class Migration(migrations.Migration):
                 "db_table": "changed_blocks",
             },
         ),
-        migrations.RunPython(note_all_blocks, migrations.RunPython.noop),
+        migrations.RunPython(mark_existing_blocks_as_unsent, migrations.RunPython.noop),
     ]

@@ -1,6 +1,7 @@
 """Template tags and filters for times, numbers, users' texts, the rows of post lists, and comment threads.
 
-Fragments that look the same for everybody are cached, so a list of 40 rows costs little more than an empty one.
+Fragments that look the same for everybody are cached, so a list of 40 rows costs little more than an empty one. A cached function
+takes all that it shows as hashable arguments, so that they form the cache key. Times arrive as ISO 8601 strings.
 """
 
 from collections.abc import Iterator, Mapping
@@ -52,13 +53,13 @@ ROW = (
     "view_count",
     "writer",
     "writer_id",
-    "has_page",
+    "has_page",  # The author has a profile page.
     "picture_hash",
     "by_staff",
     "picture",
     "is_unread",
-    "on_its_way",
-    "is_on_top",
+    "on_its_way",  # The visitor's own new post, which the service for lists does not have yet.
+    "is_on_top",  # Shown as pinned.
     "new_comments",
 )
 COMMENT = (
@@ -79,11 +80,11 @@ COMMENT = (
 BOARD = ("id", "name_ko", "name_en", "reading")
 # The fields that determine how a comment looks in its thread.
 IN_THREAD = (*COMMENT, "parent_id", "created_at")
-Shown = tuple[tuple[str, Any], ...]
+Shown = tuple[tuple[str, Any], ...]  # A dict's items as a hashable tuple.
 
 
 class _Reader(NamedTuple):
-    """The reader as part of a thread's cache key. Only its commenters have an `id`, so all others share one rendering."""
+    """The reader in a thread's cache key. `id` is None unless they commented in it, so that other readers share a rendering."""
 
     id: int | None
     is_authenticated: bool
@@ -100,7 +101,7 @@ def as_called(text: str) -> str:
 def article_rows(items: list[Article], with_boards: bool) -> SafeString:
     """Render the rows of a list of posts. `with_boards` adds each post's board."""
     now, language, scope = _this_minute(), _language(), reader_scope()
-    # While anything is private, only staff read the console.
+    # Rows link to the Kafka console only if the reader may open it. While any board is private, only staff may.
     is_open = mode.opens_console() or (settings.CONSOLE_IS_PUBLIC and not mode.is_club())
     has_console = is_open and (scope.policy.is_public or scope.audience == STAFF)
     rows = [
@@ -135,11 +136,11 @@ def thread_items(comments: list[Comment], reader: Any, is_closed: bool, deleted:
         for comment in comments
     ]
     shown = tuple((_age(comment["created_at"], now), *map(comment.get, IN_THREAD)) for comment in items)
-    alike = _Reader(reader.id if own else None, reader.is_authenticated, reader.is_staff)
-    return _completed(_thread(shown, alike, is_closed, deleted, year=now.year, language=_language()))
+    reader_key = _Reader(reader.id if own else None, reader.is_authenticated, reader.is_staff)
+    return _with_links_and_cards(_thread(shown, reader_key, is_closed, deleted, year=now.year, language=_language()))
 
 
-def _completed(html: SafeString) -> SafeString:
+def _with_links_and_cards(html: SafeString) -> SafeString:
     """Add mention links, galleries and file cards. They depend on the database, so they are applied after the caches."""
     return mention_links.with_links(presenting.with_galleries_and_cards(html))
 
@@ -155,7 +156,7 @@ def _thread(
             time = _ago(entry.comment["created_at"], entry.comment["age"], year, language)
             yield thread_entry(entry, reader, is_closed, time)
             yield "<ol>" if entry.replies else "</details></li>"
-            yield "</ol></details></li>" * len(entry.ends) + "\n"
+            yield "</ol></details></li>" * len(entry.ends) + "\n"  # Closes the reply lists that end here.
         if deleted == "1":
             yield get_template("pages/_deleted.html").render()
 
@@ -166,7 +167,7 @@ def thread_entry(entry: Entry, reader: Any, is_closed: bool = False, time: SafeS
     """Render one comment for this reader, up to where its replies begin. `is_closed` means that they may not write here."""
     time, language = time or ago(entry.comment["created_at"]), _language()
     is_mine = str(reader.id) == entry.comment["writer_id"]
-    answers = people.link(entry.answers) if entry.answers else None
+    answers = people.link(entry.answers) if entry.answers else None  # The author of the parent comment.
     is_open = not is_closed and not entry.comment.get("hidden_reason")
     allowed = (
         ("may_reply", is_open),
@@ -335,12 +336,12 @@ def shortened(text: str, limit: int) -> str:
 @register.filter
 def markdown(text: str, top_heading: int = 2) -> SafeString:
     """Render a user's Markdown as safe HTML."""
-    return _completed(texts.render(text, top_heading=top_heading))
+    return _with_links_and_cards(texts.render(text, top_heading=top_heading))
 
 
 @register.filter
 def cacheable_markdown(text: str, top_heading: int) -> SafeString:
-    """Like `markdown`, for a cached template. The output must still pass through `_completed`."""
+    """Like `markdown`, for a cached template. The output must still pass through `_with_links_and_cards`."""
     return texts.render(text, top_heading=top_heading)
 
 

@@ -1,4 +1,4 @@
-"""A template filter that tests whether the boards' names fit into one header row. It remains for templates written for 0.14."""
+"""A template filter that tests whether the boards' names fit into one header row. Only templates for release 0.14 use it."""
 
 from collections.abc import Sequence
 from unicodedata import east_asian_width

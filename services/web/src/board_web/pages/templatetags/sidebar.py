@@ -14,7 +14,7 @@ from board_web.pages import unread
 
 register = template.Library()
 CACHE_BYTES = 2 << 20
-SHOWN = ("id", "slug", "name_ko", "name_en", "reading", "staff_only")
+SHOWN = ("id", "slug", "name_ko", "name_en", "reading", "staff_only")  # The fields of a board that the sidebar uses.
 
 
 @register.simple_tag(takes_context=True)
@@ -23,14 +23,14 @@ def sidebar(context: template.Context) -> SafeString:
     user, boards, current = context.get("user"), context.get("boards") or [], context.get("board") or {}
     is_member, is_staff = bool(user and user.is_authenticated), bool(user and user.is_staff)
     counts = unread.counts_by_board(user) if user and is_member and boards else Counter()
-    shows_kafka = "shows_kafka" in context and context["shows_kafka"]()
+    shows_kafka = "shows_kafka" in context and context["shows_kafka"]()  # Whether this visitor sees the Kafka pages.
     return _render(
-        tuple((counts[board["id"]], *map(board.get, SHOWN)) for board in boards),
+        tuple((counts[board["id"]], *map(board.get, SHOWN)) for board in boards),  # Hashable, for the cache key.
         current=current.get("slug"),
         section=context.get("section"),
         is_member=is_member,
         is_staff=is_staff,
-        waiting=is_staff and waiting_count(),
+        waiting=is_staff and waiting_count(),  # The number of accounts that wait for approval.
         shows_kafka=shows_kafka,
         offers_console=shows_kafka and context["offers_console"](),
         language=get_language(),

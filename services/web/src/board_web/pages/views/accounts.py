@@ -32,8 +32,7 @@ from board_web.ui.senders import Sender, sender_of
 from board_web.ui.signed_in import PREFIX, enter, signed_in, user_of
 
 log = logging.getLogger(__name__)
-# The `next` path of a guest who clicked the like button.
-LIKE = re.compile(r"/a/([0-9]{1,19})/like")
+LIKE = re.compile(r"/a/([0-9]{1,19})/like")  # The `next` path of a guest who clicked the like button.
 # Why a guest is asked to log in, by the pattern of the `next` path.
 REASONS = {
     LIKE: gettext_lazy("Log in to like posts."),
@@ -61,7 +60,7 @@ def _redirect_to_next(request: HttpRequest, user: User) -> HttpResponse:
     address = safe_next(request)
     if article := LIKE.fullmatch(address):
         with suppress(Refused, Unavailable):
-            OwnWrites(request.session).liked(board.like(user, int(article[1]), liked=True))
+            OwnWrites(request.session).liked(board.like(user, int(article[1]), liked=True))  # The session shows it at once.
     return see_other(address)
 
 
@@ -72,7 +71,7 @@ def sign_up(request: HttpRequest) -> HttpResponse:
         return see_other(safe_next(request))
     invitation = request.POST.get("invitation") or request.GET.get("invitation", "")
     try:
-        admission.admit(invitation)
+        admission.admit(invitation)  # Checks that sign-up is open, or that the invitation is valid.
         return _sign_up(request, SignUpForm(request.POST or None, initial={"invitation": invitation}))
     except admission.NotAdmitted as error:
         # A visitor who only followed the menu's link has tried nothing, so that is not a 403.
@@ -96,7 +95,7 @@ def _sign_up(request: HttpRequest, form: SignUpForm) -> HttpResponse:
         except limits.TooMany as error:
             form.add_too_many(error)
         else:
-            if user.is_waiting:
+            if user.is_waiting:  # Staff have to approve the account first.
                 return render(request, "pages/waiting.html", status=HTTPStatus.ACCEPTED)
             login(request, user, backend=settings.AUTHENTICATION_BACKENDS[0])
             return _redirect_to_next(request, user)
@@ -109,7 +108,7 @@ def log_in(request: HttpRequest) -> HttpResponse:
     if user_of(request) is not None:
         return see_other(safe_next(request))
     form = LogInForm(request.POST or None)
-    user = enter(request, form) if form.is_bound else None
+    user = enter(request, form) if form.is_bound else None  # `enter` logs in, or adds an error to the form.
     if user is not None:
         return _redirect_to_next(request, user)
     address = safe_next(request)
@@ -156,6 +155,7 @@ def csrf_failure(request: HttpRequest, reason: str = "") -> HttpResponse:
     if request.headers.get("Origin") == f"https://{request.get_host()}" and not request.is_secure():
         log.warning("a form came over HTTPS, but not to this process: name the proxy in between in BOARD_PROXY")
     view_name = request.resolver_match.view_name if request.resolver_match else ""
+    # Only this site's own forms are offered again, and only those with a password or a typed text (`content`).
     if sender_of(request) != Sender.THIS_BOARD or not (view_name in PASSWORD_FORMS or "content" in request.POST):
         return not_accepted(request)
     if view_name not in PASSWORD_FORMS:

@@ -1,4 +1,4 @@
-"""The staff page for creating and revoking invitations."""
+"""The staff page for creating and revoking invitations. `admission` stores them, and the mode that says who may sign up."""
 
 from typing import Any
 
@@ -66,7 +66,7 @@ def show(request: HttpRequest, user: User) -> HttpResponse:
     if request.POST.get("mode") in MODES:
         admission.set_approval("approval" in request.POST)
         admission.set_mode(request.POST["mode"])
-        current.mark_saved(Step.ACCESS)
+        current.mark_saved(Step.ACCESS)  # Ticks this step of the site's set-up checklist.
         return see_other(f"{PAGE}?saved=1")
     return _page(request, InvitationForm())
 

@@ -1,4 +1,9 @@
-"""Views for a single post (article): reading it with its comments, writing, editing, deleting and liking."""
+"""Views for a single post (article): reading it with its comments, writing, editing, deleting and liking.
+
+`board` is the client of the other services; `part` runs one of its requests in a thread, and `part_or_none` waits for it. Reads
+lag behind writes, so `OwnWrites` keeps the visitor's recent changes in the session and merges them in. `Composer` handles a
+form's preview and its warnings about the audience (who may read the text).
+"""
 
 import uuid
 from http import HTTPStatus
@@ -36,7 +41,7 @@ from board_web.ui.own_writes import OwnWrites
 from board_web.ui.responses import DELETED, form_page, see_other
 from board_web.ui.signed_in import signed_in, user_of
 
-COMMENTS = 100
+COMMENTS = 100  # The page size of a thread.
 PARTICIPANTS_MAX = 16
 # Before a post is deleted, this many pages of its thread are searched for a comment by another member.
 PAGES_SEARCHED_MAX = 10
@@ -47,10 +52,10 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
     user, cursor, own = user_of(request), request.GET.get("after"), OwnWrites(request.session)
     if own.has_deleted(article_id):
         raise Refused(HTTPStatus.GONE, {})
-    visit = hot_posts.PageView(article_id, cursor, is_staff=user is not None and user.is_staff)
-    article, comments = _read(visit, article_id, cursor, user, own)
+    cached = hot_posts.PageView(article_id, cursor, is_staff=user is not None and user.is_staff)  # Lasts one second.
+    article, comments = _read(cached, article_id, cursor, user, own)
     if not article.get("hidden_reason"):
-        readers.reads(request, article_id)
+        readers.reads(request, article_id)  # Counts the view.
     if cursor and comments is not None and not comments["items"]:
         # The comments of this page have been deleted.
         return see_other(reverse("pages:latest-comment", args=[article_id]))
@@ -76,15 +81,15 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
         "is_later_page": cursor is not None,
         "is_mine": user is not None and str(user.id) == article["writer_id"],
         "is_closed": bool(article.get("hidden_reason") or (article.get("locked") and not (user and user.is_staff))),
-        "is_late": article.get("event") is None and own.is_late(article_id),
+        "is_late": article.get("event") is None and own.is_late(article_id),  # The visitor's own post is slow to be processed.
         # These are lazy: the template calls them only if it needs them.
         "form": CommentForm,
         "key": uuid.uuid4,
     }
-    if settings.SESSION_COOKIE_NAME in request.COOKIES:
+    if settings.SESSION_COOKIE_NAME in request.COOKIES:  # `clear_thread` marks the notifications about this post as read.
         return render(request, "pages/article.html", context | clear_thread(request, user, article_id, comments))
     made_of = cache_key(request), article["view_count"], tuple((text.get("writer"), text.get("picture_hash")) for text in written)
-    return visit.page_for_guest(made_of, lambda: render(request, "pages/article.html", context))
+    return cached.page_for_guest(made_of, lambda: render(request, "pages/article.html", context))
 
 
 def _participants(written: list[Article | Comment]) -> list[Article | Comment]:
@@ -102,16 +107,16 @@ def _add_warnings(readers: audiences.Readers, own_texts: list[Article | Comment]
 
 
 def _read(
-    visit: hot_posts.PageView, article_id: int, cursor: str | None, user: User | None, own: OwnWrites
+    cached: hot_posts.PageView, article_id: int, cursor: str | None, user: User | None, own: OwnWrites
 ) -> tuple[Article, ThreadPage | None]:
     """Fetch the post and a page of its comments, which is None while their service is down. Raises Refused or Unavailable."""
-    comments = visit.comments()
+    comments = cached.comments()
     thread = part(lambda: board.comments(article_id, page_size=COMMENTS, cursor=cursor, user=user)) if comments is None else None
     version, moderation = own.version_of(article_id), own.version_of(article_id, "moderation_version")
-    article = None if version or moderation else visit.article(user)
+    article = None if version or moderation else cached.article(user)  # The cache may lack this visitor's own change.
     article = article or board.article(article_id, user=user, at_least=version, moderation_at_least=moderation)
     if thread is not None and (comments := part_or_none(thread)) is not None:
-        visit.share(article, comments, user)
+        cached.share(article, comments, user)
     return own.complete(article), comments
 
 
@@ -127,7 +132,7 @@ def write(request: HttpRequest, user: User, slug: str) -> HttpResponse:
     choices = [(listed["slug"], option_label(listed)) for listed in offered if board.may_write(user, listed)]
     audience_by_slug = {listed["slug"]: audiences.of_board(listed["id"]) for listed in offered}
     form = ArticleForm(request.POST or None, choices, slug, audience_by_slug)
-    attach(request, user, form)
+    attach(request, user, form)  # Stores the uploaded files, and appends their Markdown to the text.
     composer = Composer(request, user, form, audience_by_slug.get(request.POST.get("board", "")))
     if composer.may_publish:
         given = form.cleaned_data
@@ -139,7 +144,7 @@ def write(request: HttpRequest, user: User, slug: str) -> HttpResponse:
             form.add_refusal(error)
         else:
             OwnWrites(request.session).wrote(article)
-            note_posted(user, form)
+            note_posted(user, form)  # Marks the text's pictures as in use.
             return see_other(reverse("pages:article", args=[article["id"]]))
     return composer.page("pages/write.html", form, board=shown)
 
@@ -168,8 +173,7 @@ def edit(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
         except Refused as refusal:
             newer = refusal.problem.get("current")
             if newer is not None and post_texts(newer) == post_texts(form.cleaned_data):
-                # The same form was sent twice.
-                return see_other(reverse("pages:article", args=[article_id]))
+                return see_other(reverse("pages:article", args=[article_id]))  # The same form was sent twice.
             if newer is not None:
                 form = EditForm(form.cleaned_data | {"version": newer["version"]})
             form.add_refusal(refusal)
@@ -188,7 +192,7 @@ def delete(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
     form = ReasonForm(request.POST if request.method == "POST" else None)
     if form.is_valid():
         if is_mine and _may_have_comments_of_others(article_id, user):
-            board.article_empty(user, article_id)
+            board.article_empty(user, article_id)  # Deletes only the title and the text.
             OwnWrites(request.session).wrote(board.article_source(article_id, user))
             return see_other(reverse("pages:article", args=[article_id]))
         board.article_delete(user, article_id, form.cleaned_data["reason"])
@@ -204,7 +208,7 @@ def delete(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
 
 
 def _may_have_comments_of_others(article_id: int, user: User) -> bool:
-    """Hidden comments count. The answer is also True if the thread is too long to search, or the comment service is down."""
+    """Return whether others have comments here, even hidden ones. Also True if the thread is too long or its service is down."""
     cursor = None
     for _page_number in range(PAGES_SEARCHED_MAX):
         try:

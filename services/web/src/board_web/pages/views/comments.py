@@ -1,4 +1,8 @@
-"""Views for comments: redirecting to a comment's place in its thread, writing, replying, editing and deleting."""
+"""Views for comments: redirecting to a comment's place in its thread, writing, replying, editing and deleting.
+
+A thread is shown in pages of COMMENTS comments. A `place` is a post's id and the cursor of the page that holds a comment (None
+for the first page). `board` is the client of the other services, and `Composer` handles a form's preview and its warnings.
+"""
 
 from contextlib import suppress
 from http import HTTPStatus
@@ -35,9 +39,8 @@ from board_web.ui.signed_in import signed_in, user_of
 
 # This query parameter means that no page holds both the reply and its parent, which prevents a redirect loop.
 ALONE = "alone"
-# The value of `?deleted=` if the deleted comment was the last on its page.
-LAST = "1"
-QUOTE, QUOTED_MAX = "quote", 500
+LAST = "1"  # The value of `?deleted=` if the deleted comment was the last on its page.
+QUOTE, QUOTED_MAX = "quote", 500  # The query parameter that asks for a quotation, and its most characters.
 
 
 @require_safe
@@ -55,7 +58,7 @@ def show(request: HttpRequest, comment_id: int) -> HttpResponse:
 @require_safe
 def show_below(request: HttpRequest, comment_id: int, parent_id: int) -> HttpResponse:
     """Redirect to a reply on a page that begins with its parent, unless too many comments lie between them."""
-    place = board.comment_place(parent_id, page_size=1, user=user_of(request))
+    place = board.comment_place(parent_id, page_size=1, user=user_of(request))  # So the page begins at the parent.
     if any(comment["id"] == str(comment_id) for comment in _page(request, place)):
         return see_other(_address(place, f"c{comment_id}"))
     return see_other(reverse("pages:comment", args=[comment_id], query={ALONE: 1}))
@@ -127,10 +130,11 @@ def write(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
     if request.method != "POST":
         return see_other(_thread_address(article_id))
     form, parent_id = CommentForm(request.POST), request.POST.get("parent_id") or None
-    attach(request, user, form)
+    attach(request, user, form)  # Stores the uploaded files, and appends their Markdown to the text.
     composer = Composer(request, user, form, audiences.of_post(article_id))
     if composer.may_publish:
         content, key = form.cleaned_data["content"], form.cleaned_data["key"]
+        # A text that is sent again keeps its earlier idempotency key, so that it is posted once.
         key = OwnWrites(request.session).comment_key([article_id, parent_id, content], key)
         _require_article(article_id, user)
         try:
@@ -144,7 +148,7 @@ def write(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
             else:
                 form.add_refusal(error)
         else:
-            note_posted(user, form)
+            note_posted(user, form)  # Marks the text's pictures as in use.
             return see_other(reverse("pages:comment", args=[comment["id"]]))
     return composer.page("pages/reply.html", form, parent_id=parent_id, article_id=article_id)
 
@@ -158,7 +162,7 @@ def _require_article(article_id: int, user: User) -> None:
             raise Refused(HTTPStatus.FORBIDDEN, {"code": HIDDEN}) from refusal
         raise Refused(HTTPStatus.GONE, {}) from refusal
     except Unavailable:
-        return  # The comment service has another way to know.
+        return  # The article service is down, so leave the check to the comment service.
 
 
 @require_safe

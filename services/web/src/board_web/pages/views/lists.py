@@ -1,6 +1,8 @@
 """Views for lists: the home page, a board, a user's posts and comments, and the popular posts of a day.
 
 Lists come from the read-view service, which lags behind writes. `OwnWrites` adds the visitor's recent changes from the session.
+`board` is the client of the other services; `part` runs one of its requests in a thread, and `part_or_none` waits for it and
+returns None if the service is down.
 """
 
 from collections.abc import Callable, Sequence
@@ -40,13 +42,10 @@ HOME_NEWEST_MAX = 100
 ROWS = 40
 SORTS = {board.NEWEST: _("Newest"), "active": _("Recently commented"), "liked": _("Most liked")}
 PERSON_ROWS = 20
-# Authors are shown the hidden posts among this many of their newest.
-HIDDEN_AMONG = 50
+HIDDEN_AMONG = 50  # Authors are shown the hidden posts among this many of their newest.
 POPULAR_DAYS = 7
-# The weights that the popular service uses. A view is one point.
-LIKE_POINTS, COMMENT_POINTS = 3, 2
-# A shorter lag is normal, and is not worth a notice.
-NOTICED_MS = 2000
+LIKE_POINTS, COMMENT_POINTS = 3, 2  # The weights that the popular service uses. A view is one point.
+NOTICED_MS = 2000  # A shorter lag is normal, and is not worth a notice.
 
 
 @require_safe
@@ -66,9 +65,9 @@ def home(request: HttpRequest) -> HttpResponse:
         items, older = _page_of_home(newest, cursor, below, blocked)
         # The session also holds other users' posts that this member of staff has moderated.
         items = _without(blocked, _with_own(own, items, None)) if is_first else own.complete_items(items)
-    _complete([*(popular or []), *(items or [])], user_of(request))
+    _add_names_and_boards([*(popular or []), *(items or [])], user_of(request))
     add_views(items or [], user_of(request))
-    leave_out(blocked, items or [], user_of(request))
+    leave_out(blocked, items or [], user_of(request))  # Recounts the new comments without those of blocked users.
     context = {
         "is_first": is_first,
         "older": older,
@@ -76,7 +75,7 @@ def home(request: HttpRequest) -> HttpResponse:
         "blocked": blocked,
         "all_blocked": newest is not None and _are_all_by(blocked, newest["items"]),
         "items": items,
-        "is_late": own.any_late(items or []),
+        "is_late": own.any_late(items or []),  # A post of the visitor's is taking unusually long to be listed.
         "behind_seconds": _behind(newest) if newest is not None else 0,
     }
     return render(request, "pages/home.html", context)
@@ -100,15 +99,15 @@ def _page_of_home(
 
 def _with_own(own: OwnWrites, items: list[Article], board_id: str | None) -> list[Article]:
     """Add the visitor's own recent posts that the list does not have yet."""
-    return _confirmed(own, own.complete_list(items, board_id), items, board_id)
+    return _verified(own, own.complete_list(items, board_id), items, board_id)
 
 
-def _confirmed(own: OwnWrites, listed: list[Article], projected: list[Article], board_id: str | None) -> list[Article]:
+def _verified(own: OwnWrites, listed: list[Article], from_read_view: list[Article], board_id: str | None) -> list[Article]:
     """Verify with the article service the posts that only the session has, once they are a few seconds old.
 
     Somebody else may have hidden, moved, deleted, emptied or unpinned such a post since this visitor changed it.
     """
-    known = {item["id"] for item in projected}
+    known = {item["id"] for item in from_read_view}
     doubtful = [item["id"] for item in listed if item["id"] not in known and own.is_old(int(item["id"]))]
     found = part_or_none(part(lambda: board.article_states(doubtful))) if doubtful else None
     if found is None:
@@ -137,7 +136,7 @@ def show_board(request: HttpRequest, slug: str) -> HttpResponse:
     shown = board.boards.by_slug(slug)
     if shown is None:
         raise Http404
-    place = Place.of(request.GET)
+    place = Place.of(request.GET)  # The page number and cursor in the query string.
     number, cursor, sort = place.number, place.cursor, request.GET.get("sort", board.NEWEST)
     if sort not in SORTS:
         raise Http404
@@ -153,7 +152,7 @@ def show_board(request: HttpRequest, slug: str) -> HttpResponse:
     items = _with_own(own, found["items"], shown["id"]) if has_newest else own.complete_items(found["items"], shown["id"])
     if number == 1 and not cursor:
         pinned = own.complete_pinned(found.get("pinned", []) + found["items"], shown["id"])
-        pinned = _confirmed(own, pinned, found.get("pinned", []) + found["items"], shown["id"])
+        pinned = _verified(own, pinned, found.get("pinned", []) + found["items"], shown["id"])
         on_top = [item | {"is_on_top": True} for item in pinned if item.get("pinned")]
         items = on_top + [item for item in items if not item.get("pinned")]
     blocked = ids_blocked_by(user_of(request))
@@ -175,7 +174,7 @@ def show_board(request: HttpRequest, slug: str) -> HttpResponse:
         "number": number,
         "previous": number and number - 1,
         "next": number and number + 1,
-        "numbers": place.numbers(-(-found["total"] // ROWS), found["next_cursor"], sort),
+        "numbers": place.numbers(-(-found["total"] // ROWS), found["next_cursor"], sort),  # The division rounds up.
         "older": place.older(found["next_cursor"], sort),
     }
     return render(request, "pages/board.html", context)
@@ -208,7 +207,7 @@ def show_person(request: HttpRequest, person: User, cursor: str | None) -> HttpR
     hidden = {post["id"]: post for post in (asked and part_or_none(asked)) or []}
     # The session also holds other users' posts that this visitor moderated, and may lack what other staff have hidden.
     items = [item for item in items if item["writer_id"] == str(person.id) and item["id"] not in hidden]
-    _complete(items)
+    _add_names_and_boards(items)
     add_views(items, user_of(request))
     if any(item.get("new_comments") for item in items):
         leave_out(ids_blocked_by(user_of(request)), items, user_of(request))
@@ -242,7 +241,7 @@ def _with_posts(comments: list[Comment], own: OwnWrites) -> list[Comment]:
     return [comment | {"post": posts[comment["article_id"]]} for comment in comments if comment["article_id"] in posts]
 
 
-def _complete(items: Sequence[Article | PopularArticle], reader: User | None = None) -> None:
+def _add_names_and_boards(items: Sequence[Article | PopularArticle], reader: User | None = None) -> None:
     """Add the authors' names and the boards, of which the other services return only ids."""
     people.add_names(items, reader)
     for item in items:
@@ -261,8 +260,8 @@ def popular(request: HttpRequest, day: str | None = None) -> HttpResponse:
     if shown not in days:
         raise Http404
     items = _without(ids_blocked_by(user_of(request)), board.popular(shown))
-    _complete(items)
+    _add_names_and_boards(items)
     for item in items:
         points = LIKE_POINTS * item["like_count"], COMMENT_POINTS * item["comment_count"], item["view_count"]
-        item["sum"] = "+".join(map(str, points))
+        item["sum"] = "+".join(map(str, points))  # Shows how the score adds up.
     return render(request, "pages/popular.html", {"items": items, "days": days, "shown": shown, "today": today})

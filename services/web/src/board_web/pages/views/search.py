@@ -24,7 +24,7 @@ from board_web.ui import people
 from board_web.ui.signed_in import user_of
 
 ROWS = 20
-# The search service reads LENGTH_MAX characters. Before normalization, a Hangul syllable may take three.
+# The search service reads LENGTH_MAX characters. Before NFC normalization, one Hangul syllable may take three code points.
 LENGTH_MAX, UNCOMPOSED_MAX = 200, 600
 SORTS = {"relevance": gettext_lazy("Best match"), "newest": gettext_lazy("Newest")}
 PERIODS = {
@@ -33,7 +33,7 @@ PERIODS = {
     "month": (gettext_lazy("Past month"), timedelta(days=31)),
     "year": (gettext_lazy("Past year"), timedelta(days=366)),
 }
-FIELDS = ("q", "in", "by", "since", "sort")
+FIELDS = ("q", "in", "by", "since", "sort")  # Query parameters: the words, a board's slug, an author, a period, and the order.
 
 
 class BadFilter(Exception):
@@ -61,6 +61,7 @@ def show(request: HttpRequest) -> HttpResponse:
         context["is_down"] = True
     else:
         items = _for_visitor(found["items"], ids_blocked_by(user_of(request)))
+        # Correct the total for the dropped results only on the last page.
         count = found["count"] if found["has_more"] else found["count"] - len(found["items"]) + len(items)
         context |= {"found": found, "items": items, "count": count, "behind_seconds": (found["index"]["age_ms"] or 0) // 1000}
     return render(request, "pages/search.html", context)
@@ -107,11 +108,11 @@ def _since(typed: str) -> datetime:
 def _for_visitor(found: list[SearchHit], blocked: frozenset[str]) -> list[SearchHit]:
     """Drop results by blocked users and deleted accounts. Others' comments on their posts stay, without the title."""
     names = selectors.names_of(int(item[field]) for item in found for field in ("writer_id", "article_writer_id"))
-    left = {str(user_id) for user_id, name in names.items() if name == selectors.LEFT}
-    items = [item for item in found if item["writer_id"] not in blocked | left]
+    deleted_ids = {str(user_id) for user_id, name in names.items() if name == selectors.LEFT}
+    items = [item for item in found if item["writer_id"] not in blocked | deleted_ids]
     people.add_names(items)
     for item in items:
-        if item["article_writer_id"] in left:
+        if item["article_writer_id"] in deleted_ids:
             item["title"] = {"text": _("Post of a member who has left"), "marks": []}
         elif item["article_writer_id"] in blocked:
             item["title"] = {"text": _("Post of somebody you have blocked"), "marks": []}
@@ -125,6 +126,6 @@ def _for_visitor(found: list[SearchHit], blocked: frozenset[str]) -> list[Search
 
 def _pieces(text: str, marks: list[list[int]]) -> list[tuple[str, str]]:
     """Split a text into pairs of unmarked and highlighted text. The last pair has no highlight."""
-    cuts = [0, *(cut for mark in marks for cut in mark), len(text), len(text)]
+    cuts = [0, *(cut for mark in marks for cut in mark), len(text), len(text)]  # Each mark is [start, end] of a match.
     parts = [direction.one_line(text[start:stop]) for start, stop in pairwise(cuts)]
     return list(zip(parts[::2], parts[1::2], strict=True))
