@@ -23,11 +23,11 @@ from playground.values import Cluster
 
 # An example that waits longer than this in simulated time is considered stuck.
 TIMEOUT_MS = 120_000
-NAME = "<example>"
+NAME = "<example>"  # The file name under which an example is compiled, and by which its frames are found in a traceback.
 
 
 class Waits(Awaitable[Any]):
-    """Makes one of the simulation's generator-based scripts awaitable."""
+    """Makes a script of the simulation awaitable. A script is a generator that yields each `Step` that it waits for."""
 
     def __init__(self, script: Generator[Step, Any, Any]) -> None:
         self._script = script
@@ -37,7 +37,7 @@ class Waits(Awaitable[Any]):
 
 
 class Names:
-    """The functions that an example may call."""
+    """The functions that an example may call. `under_test` has the simulated brokers, and `_cluster` only reads their state."""
 
     def __init__(self, simulation: Simulation, under_test: ClusterUnderTest) -> None:
         self._simulation = simulation
@@ -47,8 +47,6 @@ class Names:
 
     def all(self) -> dict[str, Any]:
         return {name: getattr(self, name) for name in dir(self) if not name.startswith("_") and name != "all"}
-
-    # Functions to await.
 
     def create_topic(self, name: str, partitions: int = 3) -> Awaitable[UUID]:
         """Create a topic with three replicas of each partition."""
@@ -68,8 +66,6 @@ class Names:
             yield self._client.sleep(round(seconds * 1000))
 
         return Waits(script())
-
-    # Functions that return at once.
 
     def kill(self, broker: int) -> None:
         """Kill a broker, as `kill -9` does."""
@@ -95,7 +91,7 @@ def run(code: str, seed: int | str) -> str:
     under_test = ClusterUnderTest(simulation, "cluster")
     under_test.start()
     for host in under_test.hosts:
-        host.restart_after_ms = None
+        host.restart_after_ms = None  # A killed broker stays down until the example starts it.
     names = Names(simulation, under_test)
     output = io.StringIO()
     ended: list[bool] = []
@@ -105,7 +101,7 @@ def run(code: str, seed: int | str) -> str:
             coroutine = eval(compile(code, NAME, "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT), names.all())
             if coroutine is not None:
                 await coroutine
-        except InvariantBroken:
+        except InvariantBroken:  # The simulation has found a bug in the broker, which is no error of the example.
             raise
         except (Exception, SystemExit) as error:  # noqa: BLE001 - any error in the user's code is shown to them
             output.write(_format_error(error))

@@ -1,4 +1,8 @@
-"""Sends one record from the browser playground, and times its path: to the leader, the followers and every consumer group."""
+"""Sends one record from the browser playground, and times its path: to the leader, the followers and every consumer group.
+
+`CheckedClient` is a simulated Kafka client that reports to the `oracle`, which checks the brokers' guarantees. A `Script` is a
+generator that runs on the simulated clock: `yield self.asked(request)` sends a request and evaluates to its response.
+"""
 
 from typing import NamedTuple
 from uuid import UUID
@@ -46,8 +50,9 @@ class Journey(CheckedClient):
         self._began_ms = simulation.clock.now_ms
         self._partition = partition_for_key(self._key.encode(), partitions)
         self._offset: int | None = None
-        # By broker, the times at which its log grew. They are evaluated once the record's offset is known.
+        # By broker, (ms since the start, log end offset) for each growth of its log. Evaluated once the record's offset is known.
         self._ends: dict[int, list[tuple[int, int]]] = {node_id: [] for node_id in under_test.nodes}
+        # Maps (what, who) to ms since the start. What: sent, refused, has (a replica), acknowledged, read (a group), given-up.
         self._steps: dict[tuple[str, str], int] = {}
         self.spawn(self._write())
         self._poll()
@@ -88,7 +93,7 @@ class Journey(CheckedClient):
                 if found is not None and error_of(found.error_code) is ErrorCode.NONE:
                     break
                 self._note("refused", self._nodes[leader.host])
-                self.routes.doubt(self._topic_id, self._partition)
+                self.routes.doubt(self._topic_id, self._partition)  # Mark the cached leader as stale.
             yield self.sleep(*RETRY_MS)
         else:
             self._note("given-up", "")

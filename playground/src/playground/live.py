@@ -1,7 +1,9 @@
 """The simulated cluster that runs while the browser playground is open: three brokers, a producer and two consumer groups.
 
 `Live.do` applies the user's actions, such as killing a broker, and simulated time passes only in `Live.advance`. The simulation's
-invariants are checked all the time (`simulation.audit`, `simulation.cluster_oracle`).
+`oracle` records what clients were told, and checks the brokers' guarantees against that all the time. A `Script` is a generator
+that yields what it waits for on the simulated clock. `under_test` has the brokers, and `cluster` only reads their state.
+The checks are in `simulation.audit` and `simulation.cluster_oracle`.
 """
 
 import logging
@@ -27,7 +29,7 @@ from simulation import cluster
 SEED = "tab"
 TOPIC, PARTITIONS = "article-topic", 3
 GROUPS = ("popular", "read-view")
-PACE = Pace(records_max=3, pause_ms_max=2000, long_every=10, filler_max=40, filler_long=40)
+PACE = Pace(records_max=3, pause_ms_max=2000, long_every=10, filler_max=40, filler_long=40)  # Sizes and pauses of the writes.
 # The last five minutes are kept, so that a page may be open for hours.
 RETENTION = {"segment.ms": "60000", "retention.ms": "300000"}
 BROKERS = {
@@ -41,13 +43,13 @@ BROKERS = {
     "metadata.max.retention.ms": "300000",
     "offsets.load.buffer.size": "500000",
 }
-FORGET_EVERY_MS = 10_000
+FORGET_EVERY_MS = 10_000  # How often the oracle drops the records that retention has deleted.
 # The interval and the number of polls with which `restore` waits for all replicas to be in sync.
 BALANCE_MS, BALANCE_TRIES = 100, 300
-PREFERRED = 0
+PREFERRED = 0  # Kafka's election type that makes a partition's first replica its leader.
 # The names of the methods that the user may call through `do`.
 ACTIONS = frozenset({"kill", "start", "pause", "resume", "part", "mend", "fill", "free", "restore", "send"})
-ROOM_LEFT_BYTES = 100
+ROOM_LEFT_BYTES = 100  # What `fill` leaves free on a disk.
 LINES_MAX = 200
 
 
@@ -73,8 +75,7 @@ class Live:
         self.admin = Admin(self.simulation, self.under_test.oracle, "admin", self.under_test.brokers)
         self.topic_id: UUID | None = None
         self.consumers: list[Consumer] = []
-        # The message of a violated invariant. Once it is set, simulated time stops.
-        self.broken: str | None = None
+        self.broken: str | None = None  # The message of a violated invariant. Once it is set, simulated time stops.
         self._watch = Watch(self.simulation, self.cluster)
         self._journey: Journey | None = None
         self._sent = 0
@@ -82,10 +83,10 @@ class Live:
         logger = logging.getLogger("tinykraft")
         logger.handlers, logger.propagate = [self._log], False
         logger.setLevel(logging.INFO)
-        self.under_test.oracle.expires = True
+        self.under_test.oracle.expires = True  # Records that retention deletes do not count as lost.
         self.under_test.start()
         for host in self.under_test.hosts:
-            host.restart_after_ms = None
+            host.restart_after_ms = None  # A killed broker stays down until the user starts it.
         self.admin.spawn(self._set_up())
         self.simulation.later(FORGET_EVERY_MS, self._forget)
 
@@ -118,8 +119,6 @@ class Live:
     def _forget(self) -> None:
         self.under_test.oracle.forget_expired()
         self.simulation.later(FORGET_EVERY_MS, self._forget)
-
-    # Time.
 
     @property
     def is_ready(self) -> bool:
@@ -155,10 +154,8 @@ class Live:
             "broken": self.broken,
         }
 
-    # The user's actions.
-
     def do(self, what: str, *arguments: Any) -> None:
-        """Call one of the methods in ACTIONS."""
+        """Apply a user's action: call the method named `what`, which must be in ACTIONS."""
         assert what in ACTIONS, f"nobody can {what}"
         getattr(self, what)(*arguments)
 
@@ -180,7 +177,7 @@ class Live:
         self.host(node_id).resume()
 
     def part(self, node_id: int, other: int) -> None:
-        """Cut the network between two brokers. Their clients still reach both."""
+        """Cut the network between two brokers, until `mend` reconnects them. Their clients still reach both."""
         for source, target in ((node_id, other), (other, node_id)):
             self.simulation.wires.part(self.host(source).name, self.host(target).name)
 
@@ -189,7 +186,7 @@ class Live:
             self.simulation.wires.mend(self.host(source).name, self.host(target).name)
 
     def fill(self, node_id: int) -> None:
-        """Fill a broker's disk almost completely."""
+        """Fill a broker's disk almost completely, until `free` lifts the limit."""
         storage = self.host(node_id).storage
         storage.capacity_bytes = storage.used_bytes + ROOM_LEFT_BYTES
 
@@ -224,7 +221,7 @@ class Live:
         return all(partition["leader"] == partition["replicas"][0] for partition in partitions)
 
     def send(self, key: str, text: str) -> None:
-        """Write a record, and follow it."""
+        """Write the user's record, and time its path to the replicas and consumer groups (its "journey")."""
         assert self.topic_id is not None, "the topic is there when the page is"
         self._sent += 1
         self._journey = Journey(self.under_test, self.cluster, Topic(TOPIC, self.topic_id, PARTITIONS), self._sent, (key, text))

@@ -1,6 +1,8 @@
 """Replays a seed of the fault simulation for the browser playground, and records snapshots that the user can step through.
 
 The run is the same, line by line, as `./board simulate --kind KIND --seed SEED`. It ends early if an invariant is violated.
+KIND names a family of random fault scenarios (KINDS) or a fixed sequence of faults (SCRIPTS). A planted bug (BUGS) is a defect
+that is patched into the broker on purpose, to show that the simulation's checks catch it.
 """
 
 import json
@@ -16,19 +18,17 @@ from simulation.scripted import SCRIPTS
 
 from playground.values import Cluster, Values, Watch
 
-# For each planted bug, the kind or script and the seed of a run that shows it early. The first needs no fault.
+# For each planted bug, the KIND and the seed of a run that shows it early. The first bug shows without any fault.
 SHOWN_IN = {
     "acknowledged-at-the-log-end-offset": ("cluster", 1),
     "followers-cut-to-their-high-watermark": ("leader-dies-before-followers-know-the-high-watermark", 0),
     "elections-take-whoever-is-alive": ("leader-dies-while-a-follower-lags", 0),
 }
 PROGRESS_EVERY_MS = 1000
-# The longest interval between two snapshots.
-FRAME_MS = 50
-# Matches a record's value in a violation message, to remove its quotes and padding.
+FRAME_MS = 50  # The longest interval between two snapshots.
+# Matches a record's value in a violation message, b'text|padding', and captures the text.
 VALUE = re.compile(r"b'([^'|]*)[^']*'")
-# Marks the trace lines of the network, which are not shown.
-WIRES = " wires: "
+WIRES = " wires: "  # Marks the trace lines of the network, which are not shown.
 
 
 class UnknownRun(Exception):

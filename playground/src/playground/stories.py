@@ -2,7 +2,7 @@
 
 In a lesson the user predicts what a fault will do. The story then injects the fault into the live simulated cluster, measures the
 effect, repairs everything, and returns a `Verdict` with the answer that came true. Stories are generators that yield the steps
-they wait for. Their texts are in `web/texts.json`.
+they wait for on the simulated clock. An answer such as "moment" is the key of a choice whose text is in `web/texts.json`.
 """
 
 from collections.abc import Callable, Generator
@@ -22,20 +22,18 @@ from playground.live import GROUPS, PARTITIONS, TOPIC, Live
 POLL_MS = 5
 # A producer that writes almost continuously shows how long writes are interrupted.
 EAGER = Pace(records_max=1, pause_ms_max=60, long_every=2, filler_max=10, filler_long=10)
-# An interruption shorter than this counts as brief.
-MOMENT_MS = 1000
-AT_ONCE_MS = 100
-WATCHED_MS = 3000
-AWAY_MS = 6000
-# The longest wait for the cluster to recover.
-BACK_MS = 30_000
+MOMENT_MS = 1000  # An interruption shorter than this counts as brief.
+AT_ONCE_MS = 100  # A delay shorter than this counts as none.
+WATCHED_MS = 3000  # How long the producer goes on writing after the cluster has reacted to a fault.
+AWAY_MS = 6000  # How long killed brokers stay down.
+BACK_MS = 30_000  # The longest wait for the cluster to recover.
 
 
 @dataclass
 class Verdict:
     """The result of a story: the name of the correct answer, and the measured values that the page's texts quote.
 
-    No story returns the answer "lost". `tab.Tab.update` gives it when an invariant is violated.
+    No story returns the answer "lost". `tab.Tab.update` gives that answer when the simulation finds a broken guarantee.
     """
 
     answer: str
@@ -55,7 +53,7 @@ class Stage:
         self._counts = [0] * PARTITIONS
         self._last_ack_ms = [0] * PARTITIONS
         self.silences_ms = [0] * PARTITIONS
-        self._began = 0
+        self._began = 0  # The number of records that were acknowledged before the producer started.
 
     @property
     def now_ms(self) -> int:
@@ -71,11 +69,9 @@ class Stage:
             yield self.sleep(POLL_MS)
         return self.now_ms - began_ms
 
-    # Writing.
-
     def _acknowledged(self, index: int) -> int:
         assert self.live.topic_id is not None
-        partition = self.live.under_test.oracle.partition(self.live.topic_id, index)
+        partition = self.live.under_test.oracle.partition(self.live.topic_id, index)  # The oracle records all acknowledgements.
         return len(partition.acknowledged) + partition.expired
 
     def write(self) -> None:
@@ -114,9 +110,6 @@ class Stage:
         return took_ms
 
 
-# The stories.
-
-
 def leader_dies(stage: Stage) -> Story:
     """Kill the leader of partition 0 while a producer writes to it."""
     live = stage.live
@@ -137,7 +130,7 @@ def leader_dies(stage: Stage) -> Story:
 
 
 def follower_behind(stage: Stage) -> Story:
-    """Cut the network between a leader and a follower. Neither is the controller, which would fence the other."""
+    """Cut the network between a leader and a follower. Neither is the controller, or it would fence the other as dead."""
     live = stage.live
     stage.write()
     yield stage.sleep(500)
@@ -178,7 +171,7 @@ def no_majority(stage: Stage) -> Story:
     yield stage.sleep(WATCHED_MS)
     written = stage.written()
     yield from stage.put_back()
-    answer = "alone" if taken else "waits"
+    answer = "alone" if taken else "waits"  # "alone": the last broker acknowledged writes without the other two.
     figures = {"last": last, "second": second, "away_ms": AWAY_MS, "taken": taken, "resumed_ms": resumed_ms}
     return Verdict(answer, {**figures, **written})
 
@@ -190,7 +183,7 @@ def coordinator_dies(stage: Stage) -> Story:
     yield from stage.until(lambda: member.positions and live.cluster.coordinator(group))
     before = live.cluster.coordinator(group)
     assert before is not None, "everything was put back before"
-    known, again = dict(member.positions), 0
+    known, again = dict(member.positions), 0  # `again` counts the records that the consumer reads a second time.
     live.kill(before)
     died_ms = stage.now_ms
     moved_ms = yield from stage.until(lambda: live.cluster.coordinator(group) not in (None, before))
@@ -201,10 +194,11 @@ def coordinator_dies(stage: Stage) -> Story:
             known[key] = position
         yield stage.sleep(POLL_MS)
     commits = live.under_test.oracle.commits
+    # Commits are numbered from 0, and `settled` is the last acknowledged one. So: did a commit to the new coordinator succeed?
     committed = any(commits[group, TOPIC, index].settled >= count for index, count in sent.items())
     figures = {"group": group, "before": before, "after": live.cluster.coordinator(group), "moved_ms": moved_ms, "again": again}
     yield from stage.put_back()
-    return Verdict("stops" if not committed else "start" if again else "goes_on", figures)
+    return Verdict("stops" if not committed else "start" if again else "goes_on", figures)  # "start": it went back and reread.
 
 
 def acks(stage: Stage) -> Story:
@@ -216,7 +210,7 @@ def acks(stage: Stage) -> Story:
     hanging = next(node_id for node_id in live.under_test.nodes if node_id not in (leader, controller))
     live.pause(hanging)
     yield stage.sleep(AT_ONCE_MS)
-    began_ms, answered_ms = stage.now_ms, {0: 0}
+    began_ms, answered_ms = stage.now_ms, {0: 0}  # The latency by acks. acks=0 waits for nothing, and -1 means all.
     connections = [_write_with(stage, leader, number, answered_ms) for number in (0, 1, -1)]
     yield from stage.until(lambda: len(answered_ms) == len(connections))
     waited_ms = stage.now_ms - began_ms

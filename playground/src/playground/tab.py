@@ -13,7 +13,7 @@ from playground import examples
 from playground.live import Live
 from playground.stories import STORIES, Stage
 
-START_STEP_MS = 5
+START_STEP_MS = 5  # At startup, time advances in such steps until the first record is acknowledged.
 
 
 class Tab:
@@ -44,14 +44,14 @@ class Tab:
 
     def _run_story(self, name: str) -> Generator[Step, Any, None]:
         stage = Stage(self._live)
-        yield from stage.put_back()
+        yield from stage.put_back()  # First repair the faults that the user has caused.
         verdict = yield from STORIES[name](stage)
         self._verdict = {"story": name, "answer": verdict.answer, "figures": verdict.figures}
         self._running_story = None
 
     def update(self) -> str:
-        """Return `Live.update` as JSON, with the running story's name and, once, the verdict of a finished one."""
-        if self._running_story is not None and self._live.broken is not None:
+        """Return the cluster's state as JSON. `telling` names the running story; `told` has a finished story's verdict, once."""
+        if self._running_story is not None and self._live.broken is not None:  # A violated invariant ends the story.
             self._verdict, self._running_story = (
                 {"story": self._running_story, "answer": "lost", "figures": {"why": self._live.broken}},
                 None,

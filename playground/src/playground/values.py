@@ -15,14 +15,13 @@ from tinykraft.metadata.image import MetadataImage
 from tinykraft.metadata.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 
 Values = dict[str, Any]
-WATCH_MS = 10
-# At most this many snapshots wait for the page to fetch them; the oldest are dropped.
-CHANGES_MAX = 1000
-NOBODY = -1
+WATCH_MS = 10  # How often `Watch` checks for a change, in simulated time.
+CHANGES_MAX = 1000  # At most this many snapshots wait for the page to fetch them; the oldest are dropped.
+NOBODY = -1  # The leader id of a partition that has no leader.
 
 
 class Cluster:
-    """Reads the state of a simulation's hosts. `groups` names the consumer groups to include."""
+    """Reads the state of simulated brokers. `oracle` has recorded the clients' writes and commits; `groups` are those to show."""
 
     def __init__(self, simulation: Simulation, hosts: Sequence[Host], oracle: Oracle, groups: Sequence[str]) -> None:
         self._simulation = simulation
@@ -54,7 +53,7 @@ class Cluster:
 
     def signature(self) -> object:
         """Return a cheap value that changes whenever the brokers, the network or the metadata change."""
-        wires = self._simulation.wires
+        wires = self._simulation.wires  # The simulated network. It `is_whole` while no link is cut.
         hosts = [(host.broker is None, host.ready, host.paused, host.storage.capacity_bytes) for host in self._hosts.values()]
         image = self._image()
         return (hosts, wires.is_whole, self.controller(), image.offset if image is not None else None)
@@ -130,6 +129,7 @@ class Cluster:
         }
 
     def _group(self, group: str, image: MetadataImage | None) -> Values:
+        # `commits.sent` has the offset of each commit by its number. `settled` is the last acknowledged number, or -1 for none.
         offsets = {
             f"{topic}-{index}": commits.sent[commits.settled] if commits.settled >= 0 else 0
             for (name, topic, index), commits in self._oracle.commits.items()

@@ -6,7 +6,7 @@ try:
 except ImportError:  # under Node, where the page is built, and in tests
     to_js = _by_worker = None
 
-POLYNOMIAL = 0x82F63B78
+POLYNOMIAL = 0x82F63B78  # Castagnoli's polynomial, with its bits reversed.
 MASK = 0xFFFFFFFF
 # A call into JavaScript takes as long as computing this many bytes in Python.
 SHORT_BYTES = 50

@@ -1,7 +1,8 @@
 """The REST API for boards, articles and likes: DRF serializers and views.
 
 A view validates the request, calls `services` or `selectors`, and serializes the result. The business rules are in those modules.
-The docstrings of views and the `help_text` of fields are published in the OpenAPI document.
+The docstrings of views and the `help_text` of fields are published in the OpenAPI document. `scope_of(request)` says which
+boards the caller may read; the others are "closed" or "private". Hiding is different: staff hide a single article.
 """
 
 from typing import Any
@@ -243,7 +244,7 @@ class AccessView(APIView):
         found = selectors.articles_for_access(ids)
         readable = scope_of(request).readable(ids)
         items = [_access(request, article) for article in found if article.id in readable]
-        # A client that does not know `private` still refuses these, and does not take them for deleted.
+        # Private articles are also marked as hidden, so that an older client refuses them, and does not take them for deleted.
         closed = {"hidden": True, "locked": False, "readable": False, "private": True}
         items += [{"id": article_id, **closed} for article_id in sorted(set(ids) - readable)]
         return Response(AccessListOutput({"items": items}).data)

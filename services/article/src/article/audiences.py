@@ -1,7 +1,8 @@
 """Stores the reading policy: the audience (everybody, members or staff) of the site and of each board.
 
-`board_rules.reading` evaluates it. Other services cache the audiences of posts until the policy's revision changes. So every
-transaction that changes the audience of an existing post must call `revise`.
+`board_rules.reading` evaluates the policy. Other services cache the audience of each article until the policy's revision changes,
+so every transaction that changes an existing article's audience must call `revise`. To `announce` is to write to Valkey (a Redis
+fork) the revision and whether anything is private, which makes those services refresh their caches.
 """
 
 import secrets
@@ -22,19 +23,19 @@ from article.models import SITE_ID, Article, Site
 
 
 def is_site_fixed() -> bool:
-    return bool(settings.BOARD_READING == MEMBERS)
+    return bool(settings.BOARD_READING == MEMBERS)  # The environment then keeps the site for members, and staff cannot open it.
 
 
 def policy() -> Policy:
     """Read the policy in one statement, so that the revision belongs to the audiences."""
     found = rows("SELECT id, reading, NULL FROM board UNION ALL SELECT NULL, reading, revision FROM article_site")
-    site, revision = next((row[1:] for row in found if row[0] is None), (EVERYBODY, ""))
+    site, revision = next((row[1:] for row in found if row[0] is None), (EVERYBODY, ""))  # The site's row has no id.
     boards = {board_id: reading for board_id, reading, _ in found if board_id is not None}
     return Policy(MEMBERS if is_site_fixed() else site, boards, revision)
 
 
 def scope(audience: str) -> Scope:
-    return Scope(policy(), audience, of_articles)
+    return Scope(policy(), audience, of_articles)  # A Scope tells which boards and articles this audience may read.
 
 
 def of_article(article: Article) -> str:
@@ -75,13 +76,13 @@ def store_fixed_site() -> None:
 
 
 def prepare_for(reading: str, *, field: str = "reading") -> None:
-    """Call this before storing an audience. It refuses the first private one unless the other services are sure to obey it.
+    """Call this before storing an audience. On an all-public site, it refuses a private one that other services might miss.
 
-    They go on showing a public board while this service is down. So Valkey must know of the change before it is committed.
+    While this service is down, they keep showing a site that Valkey calls public. So Valkey must be told before the commit.
     """
     if reading == EVERYBODY or not mode.is_checking() or not policy().is_public:
         return
-    if not mode.is_strict():
+    if not mode.is_strict():  # Strict services refuse reads while they cannot fetch the policy; others assume that all is public.
         raise FieldConflict(field, "to make anything private, first restart all services with READING_CHECKS=strict", "unsafe")
     if not announce_closing():
         raise Unavailable("nothing was made private, because Valkey cannot tell the other services; try again when it is back")

@@ -1,4 +1,4 @@
-"""The REST API of the reading policy (who may read the site and each board). It has only ids, so it needs no credentials."""
+"""The REST API of the reading policy (who may read the site and each board). Responses hold no texts, so GET needs no login."""
 
 from typing import Any
 
@@ -41,9 +41,9 @@ class PolicyView(APIView):
 
     @extend_schema(responses=PolicyOutput)
     def get(self, request: Request) -> Response:
-        audiences.store_fixed_site()
+        audiences.store_fixed_site()  # If the environment has BOARD_READING=members, save that in the database too.
         policy = audiences.policy()
-        # This repairs the announcement after Valkey was emptied or down.
+        # Write the policy's revision to Valkey again, where other services watch it, in case Valkey was emptied or down.
         announcements.repeat(policy)
         return Response(PolicyOutput(vars(policy) | {"site_is_fixed": audiences.is_site_fixed()}).data)
 

@@ -1,4 +1,4 @@
-"""Changes to a board: its names, who may read and write, and its position in the menu. Boards have no events."""
+"""Changes to a board: its names, who may read and write, and its position in the menu. No Kafka event is published."""
 
 from typing import Any
 
@@ -25,7 +25,7 @@ def board_change(board_id: int, *, by: Caller, position: int | None = None, **ch
     if board is None:
         raise NotFound(f"board not found: {board_id}")
     if "reading" in changes:
-        audiences.prepare_for(changes["reading"])
+        audiences.prepare_for(changes["reading"])  # `reading` is who may read. Raises if other services could miss the change.
     for name, value in changes.items():
         setattr(board, name, value)
     board.save(update_fields=list(changes))
@@ -36,5 +36,5 @@ def board_change(board_id: int, *, by: Caller, position: int | None = None, **ch
             renumbered.position = place
         Board.objects.bulk_update(ordered, ["position"])
     if "reading" in changes:
-        audiences.revise()
+        audiences.revise()  # Make the other services drop their cached copies of who may read what.
     return board

@@ -1,4 +1,4 @@
-"""The REST API for the sitemap: cursors that divide the list of all articles into parts, so that web need not read the list."""
+"""The REST API that gives the web service a pagination cursor for each sitemap file, so that it need not list all articles."""
 
 from typing import Any
 

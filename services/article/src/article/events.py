@@ -1,7 +1,8 @@
 """Builds the events of this service from its model instances. Their schemas are in `board_events`.
 
 These functions only build an event; the caller passes it to `publish` inside its transaction. Ids are strings in events, because
-JavaScript's numbers cannot hold 64 bits. `aggregate` names the version counter by which consumers order the event.
+JavaScript's numbers cannot hold 64 bits. `aggregate` is the name and value of the version counter by which consumers order the
+event. `reading` is who may read the article's board. A `Decision` is an entry of the moderation log.
 """
 
 from board_events import article as types
@@ -67,7 +68,7 @@ def like_changed(article: Article, user_id: int, *, liked: bool) -> NewEvent:
     return NewEvent(event_type, article.id, data, source=types.SOURCE, aggregate=(types.LIKES, article.like_version))
 
 
-def likes_counted(article_id: int, count: int, version: int) -> NewEvent:
+def likes_counted(article_id: int, count: int, version: int) -> NewEvent:  # Only a republish sends this; it names no user.
     data = {"article_id": str(article_id), "like_count": count, "like_version": version}
     return NewEvent(types.LIKES_COUNTED, article_id, data, source=types.SOURCE, aggregate=(types.LIKES, version))
 

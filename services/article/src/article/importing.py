@@ -1,4 +1,4 @@
-"""Imports articles from another board, with the ids, times and likes that they had there.
+"""Imports articles from another site, with the ids, times and likes that they had there.
 
 The rows and events are the same as if the articles had been written here at those times. The REST API does not allow that; only
 `manage.py import_articles` calls this module.
@@ -46,8 +46,8 @@ def articles_import(records: Iterable[dict[str, Any]]) -> int:
     imported then.
     """
     articles, likes = [], []
-    with unit_of_work():
-        policy = audiences.policy()
+    with unit_of_work():  # A transaction, in which `publish` saves each event to the outbox table.
+        policy = audiences.policy()  # Who may read each board; the events carry that.
         for record in records:
             given = ArticleInput(data=record)
             given.is_valid(raise_exception=True)

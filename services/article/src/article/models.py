@@ -13,8 +13,7 @@ from django.db import models
 
 TITLE_MAX = text_limits.TITLE_MAX
 CONTENT_MAX = text_limits.CONTENT_MAX
-# How many articles one board may have pinned.
-PINNED_MAX = 5
+PINNED_MAX = 5  # How many articles one board may have pinned.
 SLUG_MAX = 50
 BOARD_NAME_MAX = 50
 # The position of a board that nobody has moved. Such boards follow the others, the oldest first.
@@ -23,11 +22,11 @@ SITE_ID = 1
 
 
 class Site(models.Model):
-    """Who may read the site, and the revision of the reading policy. The only row is created by the first change."""
+    """The single row that says who may read the site. It is created when the site's or a board's audience first changes."""
 
     id = models.BigIntegerField(primary_key=True)
     reading = models.CharField(max_length=16, default=EVERYBODY)
-    revision = models.CharField(max_length=16)
+    revision = models.CharField(max_length=16)  # A random token; a new one makes other services drop their cached audiences.
 
     class Meta:
         db_table = "article_site"
@@ -40,13 +39,10 @@ class Board(models.Model):
     slug = models.CharField(max_length=SLUG_MAX, unique=True)
     name_ko = models.CharField(max_length=BOARD_NAME_MAX)
     name_en = models.CharField(max_length=BOARD_NAME_MAX)
-    # Whether staff alone may write there; everybody may comment.
-    staff_only = models.BooleanField(default=False, db_default=False)
-    # Whether the menu links to it.
-    listed = models.BooleanField(default=True, db_default=True)
+    staff_only = models.BooleanField(default=False, db_default=False)  # Only staff may post there; all members may comment.
+    listed = models.BooleanField(default=True, db_default=True)  # Whether the menu links to it.
     position = models.IntegerField(default=LAST, db_default=LAST)
-    # Who may read it: everybody, members or staff.
-    reading = models.CharField(max_length=16, default=EVERYBODY, db_default=EVERYBODY)
+    reading = models.CharField(max_length=16, default=EVERYBODY, db_default=EVERYBODY)  # Everybody, members or staff.
 
     class Meta:
         db_table = "board"
@@ -60,15 +56,13 @@ class Article(models.Model):
     board = models.ForeignKey(Board, on_delete=models.PROTECT, related_name="articles", db_index=False)
     title = models.CharField(max_length=TITLE_MAX)
     content = models.TextField()
-    # Not a foreign key, because the accounts are in the database of the web service.
-    writer_id = models.BigIntegerField()
+    writer_id = models.BigIntegerField()  # Not a foreign key, because the accounts are in the database of the web service.
     created_at = models.DateTimeField()
     modified_at = models.DateTimeField()
     version = models.PositiveBigIntegerField(default=1)
     like_count = models.PositiveBigIntegerField(default=0)
     like_version = models.PositiveBigIntegerField(default=0)
-    # Why staff have hidden it; empty if it is public.
-    hidden_reason = models.CharField(max_length=REASON_MAX, default="", db_default="")
+    hidden_reason = models.CharField(max_length=REASON_MAX, default="", db_default="")  # Why staff hid it; empty if it is public.
     # Members can neither comment on a locked article nor edit it and its comments.
     locked = models.BooleanField(default=False, db_default=False)
     pinned = models.BooleanField(default=False, db_default=False)
@@ -100,7 +94,7 @@ class Like(models.Model):
 
 
 class Tombstone(models.Model):
-    """The record that an article was deleted, so that a republish can send its deletion again. It has no text and no writer."""
+    """The record that an article was deleted, so that its deletion can be sent to Kafka again. It has no text and no writer."""
 
     id = models.BigIntegerField(primary_key=True)
     board_id = models.BigIntegerField()

@@ -48,7 +48,7 @@ def article_move(*, article_id: int, by: Caller, board_id: int, reason: str) -> 
                 _require_room_for_pin(board_id, "board_id")
             article.board_id = board_id
             _save_version(article, "board", decision)
-            audiences.revise()
+            audiences.revise()  # The new board may have other readers, so other services must drop their cached audiences.
     return article
 
 

@@ -1,7 +1,7 @@
 """This service's part of a republish, which writes the current state of the database to Kafka again.
 
 That repairs a log that was lost, and lets the older part of the log be deleted. `servicekit.upkeep.republishing` reads the log
-first, and calls `fact` for each event. Then it calls `restate` for batches of ids, with what the log has about each.
+first, and calls `fact` for each event. Then it calls `restate` for batches of ids, with what the log has about each (`Logged`).
 
 "The log" means this service's events in Kafka. A tombstone is the row that records an article's deletion, and not a Kafka record
 without a value.
@@ -90,8 +90,8 @@ def _restate_article(article: Article, in_log: Logged, first_likes: Count | None
     if article.moderation_version:
         yield Restated(events.moderated(article))
     if article.like_version:
-        # The popular list ranks an article by the likes of the day of its creation, and goes by the events' times. So a recent
-        # article first gets its count at the end of the first day with a like, dated back to that day.
+        # The popular service ranks an article by the likes on its day of creation, going by the events' times. So for a recent
+        # article, first publish the count that it had at the end of its first day with a like, dated back to that day.
         if first := in_log.first(types.LIKES, first_likes):
             yield Restated(events.likes_counted(article.id, first.number, first.version), first.time)
         yield Restated(events.likes_counted(article.id, article.like_count, article.like_version))
@@ -100,7 +100,7 @@ def _restate_article(article: Article, in_log: Logged, first_likes: Count | None
 def _tombstone_from(article_id: int, in_log: Logged) -> Tombstone | None:
     """Create a tombstone for an article that is only in the log. Returns None if the log has only likes or flags of it.
 
-    The database has lost such an article, or a release without tombstones has deleted it.
+    Either the database has lost such an article, or it was deleted by an old release that kept no tombstones.
     """
     logged_part = in_log.parts.get(types.ARTICLE)
     if logged_part is None:

@@ -2,7 +2,7 @@
 
 Lists use keyset pagination: `before_id` is the id of the last article of the previous page, and None for the first page. Unlike
 an offset, it still marks the same place when articles are added or deleted. `scope` limits a query to the boards that its
-reader may read.
+reader may read. A "public" article is one that staff have not hidden.
 """
 
 from collections.abc import Sequence
@@ -109,7 +109,7 @@ def article_slice(
 ) -> list[Article]:
     """Return `limit` public articles after the first `skip`, in the same form as `article_list`.
 
-    `filters` are `board_id` and `writer_id`. With `by_likes` the most liked come first, and `like_count` is that of `before_id`.
+    `filters` are `board_id` and `writer_id`. `by_likes` sorts by likes; the cursor is then the pair (`like_count`, `before_id`).
     """
     stop, parts = skip + limit, []
     for found in _readable(scope, filters):
@@ -122,7 +122,7 @@ def article_slice(
             # Each of two queries reads one range of the index. A single one with OR would scan all earlier pages.
             parts.append(_newest(found.filter(like_count=like_count), before_id, stop))
             parts.append(most_liked.filter(like_count__lt=like_count)[:stop])
-    order = ("like_count", "id") if by_likes else ("id",)
+    order = ("like_count", "id") if by_likes else ("id",)  # Merge the queries' sort keys in Python, then load only the page.
     ids = [row[-1] for row in sorted((row for part in parts for row in part.values_list(*order)), reverse=True)[skip:stop]]
     articles = _listed(whole=whole).in_bulk(ids)
     return [articles[article_id] for article_id in ids if article_id in articles]
@@ -151,12 +151,13 @@ def pinned_list(*, board_id: int, whole: bool = False) -> list[Article]:
 
 
 def article_cursors(*, every: int, limit: int, scope: Scope = UNRESTRICTED) -> list[int]:
-    """Return the ids that divide all articles into parts of `every`. Counting starts at the oldest, so new articles move none."""
+    """Return every `every`-th article id, as the sitemap's cursors. Counting starts at the oldest, so new articles shift none."""
     # Cached cursors stay usable, because a deletion only shortens a part. So only the articles after the last one are counted.
     key = f"article-cursors:{every}:{scope.cache_key}"
     known: list[int] = cache.get(key, [])
     closed = [board_id for board_id in scope.policy.boards if not scope.may_read_board(board_id)]
     where = "id >= %s" + " AND board_id <> %s" * len(closed)
+    # `older` is the number of articles before this one. With integer division, the test means `older % every == 0`.
     sql = f"""SELECT id FROM (SELECT id, ROW_NUMBER() OVER (ORDER BY id) - 1 AS older FROM article WHERE {where}) numbered
         WHERE older > 0 AND older / %s * %s = older ORDER BY id LIMIT %s"""  # noqa: S608 - only %s placeholders
     found = known + [article_id for (article_id,) in rows(sql, max(known, default=0), *closed, every, every, limit)]
@@ -166,7 +167,9 @@ def article_cursors(*, every: int, limit: int, scope: Scope = UNRESTRICTED) -> l
 
 
 def _listed(*, whole: bool) -> QuerySet[Article]:
+    """Annotate `beginning`, the source of the excerpt: the first READ_MAX characters, or all if those have a NEEDS_REST mark."""
     found = (_shown() if whole else _shown().defer("content")).alias(head=Substr("content", 1, READ_MAX))
+    # An excerpt needs the reply to a quotation (">") and the end of a strike-through ("~~"), which may be anywhere in the text.
     needs_rest = Q.create([("head__contains", mark) for mark in NEEDS_REST], connector=Q.OR)
     return found.annotate(beginning=Case(When(needs_rest, then=F("content")), default=F("head"), output_field=TextField()))
 

@@ -54,11 +54,11 @@ def board_create(
         raise PermissionDenied("only staff may create boards")
     try:
         with transaction.atomic():
-            audiences.prepare_for(reading)
+            audiences.prepare_for(reading)  # `reading` is who may read. Raises if other services could miss a private board.
             board = Board.objects.create(
                 id=next_id(), slug=slug, name_ko=name_ko, name_en=name_en, staff_only=staff_only, listed=listed, reading=reading
             )
-            audiences.revise()
+            audiences.revise()  # Make the other services drop their cached copies of who may read what.
             return board
     except IntegrityError as error:
         raise FieldConflict("slug", f"board {slug} already exists", "unique") from error
@@ -80,7 +80,7 @@ def article_create(
     with unit_of_work():
         given = (board_id, *texts.values())
         before = claim(request_key, caller_id=by.id, new_id=article_id, given=given, find=article_find)
-        if before is not None:
+        if before is not None:  # An earlier request with this key has created the article.
             return before
         board = Board.objects.filter(id=board_id).first()
         scope = audiences.scope(audience_of(by))
@@ -88,7 +88,7 @@ def article_create(
             raise FieldConflict("board_id", f"board not found: {board_id}", "does_not_exist")
         if board.staff_only and not by.is_staff:
             raise PermissionDenied(f"only staff may write on the board {board.slug}")
-        limits.count(by, "posts")
+        limits.count(by, "posts")  # The rate limit.
         article = Article.objects.create(
             id=article_id, board_id=board_id, writer_id=by.id, created_at=time, modified_at=time, **texts
         )
@@ -168,7 +168,7 @@ def article_empty(*, article_id: int, by: Caller) -> None:
             audiences.require_readable(article, by)
             raise PermissionDenied("only its author may empty an article")
         emptied = dict.fromkeys(POST_TEXTS, "") | {"title": EMPTY_TITLE}
-        # The erasure of an account repeats this call, and must not undo a pin that staff have set in between.
+        # Already emptied. Deleting an account repeats this call, and must not undo a pin that staff have set in between.
         if all(getattr(article, name) == text for name, text in emptied.items()):
             return
         for name, text in emptied.items():

@@ -6,16 +6,17 @@ from servicekit.settings import *
 SERVICE = "article"
 INSTALLED_APPS = [*COMMON_APPS, "servicekit.ids", "servicekit.outbox", "board_rules.decisions", "board_rules.posting", "article"]
 DATABASES = {"default": environment.database()}
-# The board creates its topics itself. One that the broker created by default would have too few partitions, and expire events.
+# Topics are created at deployment. One that the broker created with its defaults would have too few partitions, and lose events.
 OUTBOX_CREATES_TOPICS = False
 # Note each change in Valkey. The web service caches a much-read post for a second, and bypasses that cache after a change.
 OUTBOX_NOTES_CHANGES = True
-REPUBLISH = "article.republishing.PUBLISHER"
-# The time zone in which a day begins, for the likes of an article's first day.
+REPUBLISH = "article.republishing.PUBLISHER"  # Writes the database's current state to Kafka again, to repair or shorten the log.
+# The time zone in which a day begins. A republish sends the likes of an article's first day, by which popular articles rank.
 BOARD_ZONE = environment.zone("BOARD_ZONE", "Asia/Seoul")
-# A purge gives up rewriting a PostgreSQL table when a request has waited this long, so that new posts are listed within 2 s.
+# A purge (erasing deleted texts from disk) stops rewriting a PostgreSQL table once a request has waited this long for the
+# table, so that new posts are still listed within 2 s.
 PURGE_BLOCKING_SECONDS = 1.3
 MIDDLEWARE = [*MIDDLEWARE, "board_rules.reading.routes.ReadingMiddleware"]
-READING_SCOPE = "article.audiences.scope"
-# With "members", guests read nothing, and staff cannot change that. Otherwise the choice of staff counts.
+READING_SCOPE = "article.audiences.scope"  # Tells ReadingMiddleware which boards a guest, a member or staff may read.
+# With "members", guests read nothing, and staff cannot change that. With the other two values, staff decide who may read.
 BOARD_READING = environment.choice("BOARD_READING", ("EVERYBODY", "PUBLIC", "MEMBERS"), "everybody").lower()

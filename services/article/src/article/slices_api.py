@@ -1,4 +1,4 @@
-"""The REST API for lists, totals and deletions that the read-view service uses after it has evicted old articles from Valkey."""
+"""The REST API through which the read-view service (a cache in Valkey) lists, counts and checks articles that it has evicted."""
 
 from typing import Any
 
@@ -16,7 +16,7 @@ from article import selectors
 from article.api import AccessQuery, ArticleItemOutput, ShortItemOutput
 
 SKIP_MAX = 10 * PAGE_SIZE_MAX
-LIKES_MAX = 10**15
+LIKES_MAX = 10**15  # Only keeps the parameter within a database integer.
 
 
 class FilterQuery(serializers.Serializer[Any]):
@@ -53,6 +53,7 @@ class GoneView(APIView):
     def get(self, request: Request) -> Response:
         """Return the ids, among the given ones, of the articles that are deleted or hidden."""
         gone = selectors.gone_ids(query_of(request, AccessQuery)["ids"])
+        # `scope_of` has the boards that the caller may read. Nothing is revealed about the articles of other boards.
         return Response(GoneOutput({"items": sorted(scope_of(request).readable(gone))}).data)
 
 

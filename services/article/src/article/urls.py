@@ -10,6 +10,7 @@ from article import api, audiences_api, boards_api, cursors_api, moderation_api,
 
 register_converter(IdConverter, "id")
 
+# Rules: OPEN is for everybody, POSTS shows only the boards that the caller may read, OWN needs a login, STAFF needs staff.
 urlpatterns = [
     path("v1/boards", declare(Rule.POSTS, api.BoardsView.as_view())),
     path("v1/boards/<id:board_id>", declare(Rule.STAFF, boards_api.BoardView.as_view())),

@@ -1,7 +1,8 @@
 """Lists and removes everything that one person wrote or liked: for the data export, account deletion and moderation.
 
 Every function raises PermissionDenied unless the caller is that person or staff. Removal works in batches, and the caller repeats
-the request until nothing remains. Batches that staff remove within `log.REPEATED_WITHIN` share one entry of the moderation log.
+the request until nothing remains. A removal by staff is a `decision` in the moderation `log`, and batches within
+`log.REPEATED_WITHIN` share one entry. `unit_of_work` is a transaction that also saves the Kafka events of its changes.
 """
 
 from board_rules.decisions import log

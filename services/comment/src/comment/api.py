@@ -1,6 +1,7 @@
 """The REST API for comments: DRF serializers and views. The business rules are in `services` and `selectors`.
 
 Comments are stored without their articles, so the views first check through `articles` that the caller may read the article.
+`scope_of(request)` says which boards the caller may read. Thread order, by `Comment.path`, puts replies after their parent.
 """
 
 import hashlib
@@ -29,7 +30,7 @@ from comment import selectors, services
 from comment.articles import Access, ArticleGone, ArticleHidden, articles
 from comment.models import CONTENT_MAX, DEPTH_MAX, PATH_PART, Comment, Thread
 
-PATH = f"([0-9a-f]{{{PATH_PART}}}){{1,{DEPTH_MAX}}}"
+PATH = f"([0-9a-f]{{{PATH_PART}}}){{1,{DEPTH_MAX}}}"  # A cursor is a comment's path: its ancestors' ids and its own, in hex.
 
 
 class CommentOutput(serializers.Serializer[Comment]):
@@ -294,6 +295,7 @@ class CountsView(APIView):
 
 
 def _count(thread: Thread, access: Access) -> Thread | dict[str, Any]:
+    """Return the thread's counts, or zeros marked `withheld`. An empty thread has nothing to withhold unless it is private."""
     if access.may_read or (access != Access.PRIVATE and not thread.comment_version):
         return thread
     return {"article_id": thread.article_id, "comment_count": 0, "comment_version": 0, "last_comment_at": None, "withheld": True}

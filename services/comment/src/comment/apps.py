@@ -1,8 +1,8 @@
-"""The Django app of the comment service. `before_purge` names what runs before a purge erases deleted texts from disk."""
+"""The Django app of the comment service. A purge is the job that erases deleted texts from disk."""
 
 from django.apps import AppConfig
 
 
 class CommentConfig(AppConfig):
     name = "comment"
-    before_purge = ("comment.erasing.delete_orphans",)
+    before_purge = ("comment.erasing.delete_orphans",)  # Run first: deletes the comments of deleted articles.

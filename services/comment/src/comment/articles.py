@@ -1,9 +1,10 @@
 """Decides whether a caller may read or write an article's comments, by asking other services about the article.
 
-Comments of deleted, hidden and private articles are closed, and only staff write below a locked one. The article service is asked
-on every request, so a change applies at once. read-view says whether an article that it lacks was deleted or never existed, and
-is the fallback while it is down. When neither responds, comments stay open, unless this process has cached the article as closed
-(ADR 0045). There is no such fallback for a reader to whom any board is private (ADR 0099).
+Comments of deleted, hidden (by staff) and private (board closed to the caller) articles are closed, and only staff write below a
+locked article. The article service is asked on every request, so a change applies at once. The read-view service, which keeps
+copies of articles, says whether an unknown article was deleted or never existed, and stands in while the article service is
+down. When neither responds, comments stay open, unless this process has cached the article as closed (ADR 0045). A reader whose
+`scope` (the boards that they may read) lacks any board gets no such fallback (ADR 0099).
 """
 
 import logging
@@ -25,8 +26,7 @@ from servicekit.runtime.circuit_breaker import CircuitBreaker
 log = logging.getLogger(__name__)
 # Two requests with this timeout still end before the web service's request to this service times out.
 TIMEOUT_SECONDS = 1.0
-# A circuit breaker: after a timeout, a service gets no requests for this long.
-CIRCUIT_OPEN_SECONDS = 5.0
+CIRCUIT_OPEN_SECONDS = 5.0  # A circuit breaker: after a timeout, a service gets no requests for this long.
 CACHE_ENTRIES_MAX = 10_000
 
 
@@ -66,7 +66,7 @@ class Articles:
     def __init__(self) -> None:
         self._neighbours = Neighbours(WEB_THREADS, TIMEOUT_SECONDS)
         self._breaker = CircuitBreaker(1, CIRCUIT_OPEN_SECONDS, half_open=False)
-        self._closed: dict[int, Access] = {}
+        self._closed: dict[int, Access] = {}  # The last known access to articles that are not OPEN, for use during outages.
 
     def require(
         self,
@@ -101,13 +101,13 @@ class Articles:
         if not scope.sees_all:
             if missing and response is None:
                 raise Unavailable("the article service does not say who may read these articles")
-            deleted = scope.readable(missing)
+            deleted = scope.readable(missing)  # The scope knows the boards of deleted articles too.
             return found | {key: Access.GONE if key in deleted else Access.PRIVATE for key in missing}
         # Without credentials, read-view shows all articles only if the whole site is public.
         reader = None if scope.policy.is_public else authorization
         view = self._fetch(f"{settings.READ_VIEW_URL}/v1/articles", missing, reader, view=SHORT)
         if view is not None:
-            # read-view reports hidden articles as deleted. One that only read-view still has was deleted just now.
+            # read-view reports hidden articles as deleted. An article that it has and the article service lacks is deleted too.
             gone = view["deleted"] + ([item["id"] for item in view["items"]] if response is not None else [])
             # read-view may lag or be empty, so only the article service can reopen an article that is cached as closed.
             from_view = {int(item["id"]): _open_or_locked(item) for item in view["items"]}

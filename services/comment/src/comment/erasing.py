@@ -1,4 +1,4 @@
-"""Deletes the comments of deleted articles before a purge erases deleted texts. Their writers can no longer reach them."""
+"""Deletes the comments of deleted articles, which nobody can reach, so that the purge of deleted texts erases them from disk."""
 
 from contextlib import suppress
 from datetime import datetime
@@ -18,8 +18,8 @@ TIMEOUT_SECONDS = 20.0
 
 
 def delete_orphans(began: datetime) -> None:
-    """Delete the comments of all deleted articles. Raises NotErased if a service does not respond."""
-    neighbours, last = Neighbours(1, TIMEOUT_SECONDS, as_service=True), -1
+    """The hook that a purge calls with its start time, which is not needed here. Raises NotErased if a service is down."""
+    neighbours, last = Neighbours(1, TIMEOUT_SECONDS, as_service=True), -1  # An HTTP client for the other services.
     threads = Thread.objects.order_by("article_id").values_list("article_id", flat=True)
     while ids := list(threads.filter(article_id__gt=last)[:PAGE_SIZE]):
         last = ids[-1]
@@ -32,7 +32,7 @@ def delete_orphans(began: datetime) -> None:
 
 
 def _deleted(neighbours: Neighbours, ids: list[int]) -> list[int]:
-    """Return the ids that are both missing and gone. A missing article may never have existed, and a hidden one is gone."""
+    """Return the deleted ids: missing in the article service (or never created), and also reported as gone (or hidden)."""
     url = f"{settings.ARTICLE_URL}/v1/articles/access"
     response = neighbours.get(url, ids=",".join(map(str, ids)))
     if response is None:
@@ -41,7 +41,7 @@ def _deleted(neighbours: Neighbours, ids: list[int]) -> list[int]:
     if not missing:
         return []
     asked = ",".join(map(str, sorted(missing)))
-    # Both services are asked, because a busy read-view omits evicted articles, and the article service lacks early deletions.
+    # Ask both: a busy read-view omits articles evicted from its cache, and the article service has no record of old deletions.
     view = neighbours.get(f"{settings.READ_VIEW_URL}/v1/articles", ids=asked, view=SHORT) or {"deleted": []}
     gone = neighbours.get(f"{settings.ARTICLE_URL}/v1/articles/gone", ids=asked) or {"items": []}
     return sorted(missing & set(map(int, [*view["deleted"], *gone["items"]])))
@@ -53,4 +53,4 @@ def _delete_thread(article_id: int) -> None:
     while comments := list(living[:PAGE_SIZE]):
         for comment_id, writer_id in comments:
             with suppress(NotFound):
-                comment_delete(comment_id=comment_id, by=Caller(writer_id, "", is_staff=False))
+                comment_delete(comment_id=comment_id, by=Caller(writer_id, name="", is_staff=False))

@@ -1,6 +1,7 @@
 """Builds the Kafka events of this service from its model instances. Their schemas are in `board_events`.
 
-The event of a hidden comment is always `comment.deleted`, which has no text.
+The event of a hidden comment is always `comment.deleted`, which has no text. `thread` has the article's comment count, and the
+version by which consumers order its events. A republish sends `counted`. A `Decision` is an entry of the moderation log.
 """
 
 from typing import Any

@@ -32,7 +32,7 @@ def comments_import(records: Iterable[dict[str, Any]]) -> int:
     """
     comments: dict[int, Comment] = {}
     threads: dict[int, Thread] = {}
-    with unit_of_work():
+    with unit_of_work():  # A transaction, in which `publish` saves each event to the outbox table.
         for record in records:
             serializer = CommentInput(data=record)
             serializer.is_valid(raise_exception=True)
@@ -40,9 +40,9 @@ def comments_import(records: Iterable[dict[str, Any]]) -> int:
             parent = comments.get(comment.parent_id) if comment.parent_id is not None else None
             if comment.parent_id is not None and (parent is None or parent.depth >= DEPTH_MAX):
                 raise serializers.ValidationError(f"comment {comment.id}: parent {comment.parent_id} is not there, or too deep")
-            comment.path = f"{parent.path if parent is not None else ''}{comment.id:0{PATH_PART}x}"
+            comment.path = f"{parent.path if parent is not None else ''}{comment.id:0{PATH_PART}x}"  # Sorts it below its parent.
             thread = threads.setdefault(comment.article_id, Thread(article_id=comment.article_id))
-            thread.grow(comment.created_at)
+            thread.grow(comment.created_at)  # Count the comment, and raise the thread's version.
             publish(events.created(comment, thread), time=comment.created_at)
             comments[comment.id] = comment
         Thread.objects.bulk_create(threads.values())

@@ -11,9 +11,8 @@ from board_rules.decisions.models import REASON_MAX
 from django.db import models
 
 CONTENT_MAX = text_limits.COMMENT_MAX
-# How deeply replies may be nested.
-DEPTH_MAX = 10
-PATH_PART = 16
+DEPTH_MAX = 10  # How deeply replies may be nested.
+PATH_PART = 16  # The hexadecimal digits of one id in a path.
 
 
 class Thread(models.Model):
@@ -22,8 +21,7 @@ class Thread(models.Model):
     article_id = models.BigIntegerField(primary_key=True)
     comment_count = models.PositiveBigIntegerField(default=0)
     comment_version = models.PositiveBigIntegerField(default=0)
-    # The time of the newest comment, even if it has been deleted.
-    last_comment_at = models.DateTimeField(null=True)
+    last_comment_at = models.DateTimeField(null=True)  # The time of the newest comment, even if it has been deleted.
 
     class Meta:
         db_table = "thread"
@@ -54,10 +52,8 @@ class Comment(models.Model):
     content = models.CharField(max_length=CONTENT_MAX)
     writer_id = models.BigIntegerField()
     created_at = models.DateTimeField()
-    # The time of its last edit; null if it was never edited.
-    modified_at = models.DateTimeField(null=True)
-    # Counts the changes of its text.
-    version = models.PositiveBigIntegerField(db_default=1, default=1)
+    modified_at = models.DateTimeField(null=True)  # The time of its last edit; null if it was never edited.
+    version = models.PositiveBigIntegerField(db_default=1, default=1)  # Counts the changes of its text.
     deleted = models.BooleanField(default=False)
     # Why staff have hidden it; empty if it is public. A hidden comment keeps its place in the thread, and is not counted.
     hidden_reason = models.CharField(max_length=REASON_MAX, default="", db_default="")

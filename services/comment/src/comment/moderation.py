@@ -27,14 +27,14 @@ def comment_hide(*, comment_id: int, by: Caller, hidden: bool, reason: str) -> C
     decision = log.draft("hide" if hidden else "restore", log.COMMENT, comment_id, staff_id=by.id, reason=reason)
     hidden_reason = reason if hidden else ""
     with unit_of_work():
-        thread, comment = comment_for_update(comment_id)
+        thread, comment = comment_for_update(comment_id)  # Locks `thread`, the row with the article's comment count.
         if comment.hidden_reason != hidden_reason:
             was_hidden, comment.hidden_reason = bool(comment.hidden_reason), hidden_reason
             comment.save(update_fields=["hidden_reason"])
             if not hidden:
-                thread.grow(comment.created_at)
+                thread.grow(comment.created_at)  # A restored comment counts again. Each branch raises the thread's version.
             elif was_hidden:
-                thread.change()
+                thread.change()  # Only the reason has changed, so the count stays.
             else:
                 thread.shrink()
             thread.save()
@@ -49,7 +49,7 @@ def comments_remove(*, writer_id: int, by: Caller, reason: str) -> tuple[int, in
 
     Returns how many were removed, and how many remain. Raises PermissionDenied for anybody else.
     """
-    require_all_of(writer_id, by)
+    require_all_of(writer_id, by)  # Only the writer and staff may access all of a writer's comments.
     decision = log.draft("remove_comments", log.USER, writer_id, staff_id=by.id, reason=reason)
     written = Comment.objects.filter(writer_id=writer_id, deleted=False)
     with unit_of_work():

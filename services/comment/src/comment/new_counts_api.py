@@ -18,7 +18,7 @@ from comment.api import token_of
 from comment.articles import articles
 
 ITEMS_MAX = 2000
-_VISIT = f"{ID}-[0-9]{{1,14}}"
+_VISIT = f"{ID}-[0-9]{{1,14}}"  # A reader's last visit to an article: "ARTICLE_ID-MILLISECONDS".
 
 
 class NewCountsQuery(serializers.Serializer[Any]):

@@ -1,7 +1,8 @@
 """This service's part of a republish, which writes the current state of the database to Kafka again.
 
 `servicekit.upkeep.republishing` first reads the topic ("the log"), and calls `fact` to reduce each event to comparable values.
-Then `restate` yields the events to publish for a batch of ids, with versions above the log's where the two differ.
+Then `restate` yields the events to publish for a batch of ids, given what the log has about each (`Logged`). Consumers ignore
+versions that they have seen, so where log and database differ, `version_for` picks a higher version and `set_versions` saves it.
 """
 
 from collections.abc import Collection, Iterator, Mapping
@@ -14,11 +15,11 @@ from servicekit.upkeep.republishing.tables import Fact, Logged, Publisher, Resta
 from comment import events
 from comment.models import Comment, Thread
 
-TEXT = "text"
+TEXT = "text"  # The name under which a comment's text is compared with the log.
 
 
 class Threads(Table):
-    """Republishes each article's comment count. A recent thread first gets the count of its first day, for the popular list."""
+    """Republishes each article's comment count. The popular list ranks by the first day's count, so a recent one is sent too."""
 
     models = (Thread,)
     types = frozenset({types.CREATED, types.UPDATED, types.DELETED, types.COUNTED})
@@ -33,7 +34,7 @@ class Threads(Table):
         for article_id, thread in threads.items():
             in_log = logged[article_id]
             set_versions(thread, comment_version=in_log.version_for(events.counted(thread)))
-            if not thread.comment_version:
+            if not thread.comment_version:  # The article has never had a comment.
                 continue
             if first := in_log.first(types.COMMENTS, firsts.get(article_id)):
                 first_day = Thread(article_id, first.number, first.version, thread.last_comment_at)
@@ -52,6 +53,7 @@ class Comments(Table):
         return Fact(int(data["comment_id"]), TEXT, texts, {"article_id": data["article_id"]})
 
     def restate(self, logged: Mapping[int, Logged]) -> Iterator[Restated]:
+        # Map each comment to its article. For a comment that only the log has, `fact` has saved the article's id in `keep`.
         articles = {key: int(in_log.parts[TEXT].keep["article_id"]) for key, in_log in logged.items() if in_log.parts}
         articles |= dict(Comment.objects.filter(id__in=logged).values_list("id", "article_id"))
         threads = _lock_threads(set(articles.values()))
@@ -61,6 +63,7 @@ class Comments(Table):
             in_log, thread = logged[comment_id], threads[article_id]
             comment = shown.get(comment_id) or Comment(id=comment_id, article_id=article_id)
             event = events.created if comment_id in shown else events.deleted
+            # `note_deletion` returns whether the log still shows this comment, which the database has deleted or hidden.
             if comment_id in shown or in_log.note_deletion(event(comment, thread)):
                 set_versions(thread, comment_version=in_log.version_for(event(comment, thread)))
                 yield Restated(event(comment, thread))

@@ -41,9 +41,9 @@ def comment_create(
     with unit_of_work():
         given = (article_id, parent_id, content)
         before = claim(request_key, caller_id=writer_id, new_id=comment_id, given=given, find=_find_undeleted)
-        if before is not None:
+        if before is not None:  # An earlier request with this key has created the comment.
             return before
-        thread = thread_for_update(article_id)
+        thread = thread_for_update(article_id)  # The row with the article's comment count, and the version of its events.
         # The time is taken under the lock, so that the times of a thread's events are in the order of its versions.
         time = now()
         parent = _parent(article_id, parent_id) if parent_id is not None else None
@@ -53,12 +53,12 @@ def comment_create(
             id=comment_id,
             article_id=article_id,
             parent=parent,
-            path=f"{parent.path if parent is not None else ''}{comment_id:0{PATH_PART}x}",
+            path=f"{parent.path if parent is not None else ''}{comment_id:0{PATH_PART}x}",  # Sorts it below its parent.
             content=content,
             writer_id=writer_id,
             created_at=time,
         )
-        thread.grow(time)
+        thread.grow(time)  # Count the comment, and raise the version.
         thread.save()
         publish(events.created(comment, thread), time=time)
     return comment
@@ -109,7 +109,7 @@ def decision_record(decision: Decision) -> None:
 def erase(comment: Comment, thread: Thread) -> None:
     """Delete a comment. Its row stays without text while it has replies. The caller holds the lock of `thread_for_update`."""
     if comment.hidden_reason:
-        thread.change()
+        thread.change()  # A hidden comment is not counted, so only the version is raised.
     else:
         thread.shrink()
     thread.save()

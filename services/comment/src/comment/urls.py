@@ -10,6 +10,7 @@ from comment import api, moderation_api, new_counts_api, writers_api
 
 register_converter(IdConverter, "id")
 
+# Rules: OPEN is for everybody, POSTS shows only the boards that the caller may read, and STAFF needs staff.
 urlpatterns = [
     path("v1/comments", declare(Rule.POSTS, api.CommentsView.as_view())),
     path("v1/comments/states", declare(Rule.POSTS, api.StatesView.as_view())),

@@ -17,7 +17,7 @@ from comment import moderation, selectors
 from comment.api import CommentListOutput, for_caller, token_of
 from comment.articles import articles
 
-READABLE, ALL = SCOPES = ("readable", "all")
+READABLE, ALL = SCOPES = ("readable", "all")  # The query parameter `scope`. It is unrelated to `scope_of`, the caller's boards.
 
 
 class WriterQuery(PageQuery):
@@ -37,7 +37,7 @@ class CommentsView(APIView):
         if query["scope"] == ALL:
             if reader is None:
                 raise NotAuthenticated
-            selectors.require_all_of(writer_id, reader)
+            selectors.require_all_of(writer_id, reader)  # Raises PermissionDenied unless the reader is that writer or staff.
             found = selectors.comments_by(writer_id=writer_id, before_id=before_id, limit=size + 1, containing=containing)
             items, next_cursor = page(found, size, lambda comment: str(comment.id))
         else:

@@ -2,6 +2,7 @@
 
 A notification's cause is the article, comment or decision behind it. It is seen once it was listed, and read once it was opened.
 An entry groups ("folds") the notifications of one kind about one article. The rules are in `services` and `selectors`.
+"The worker" is this service's Kafka consumer. A `Text` is its copy of an article (or post) or comment, with the title as excerpt.
 """
 
 from collections.abc import Sequence
@@ -24,7 +25,7 @@ from notification import badges, selectors, services
 from notification.models import ARTICLE, KEY_MAX, Kind, Notification, Text
 
 Json = dict[str, Any]
-SELECTED_MAX, MAIL_ENTRIES_MAX = 1000, 50
+SELECTED_MAX, MAIL_ENTRIES_MAX = 1000, 50  # The most ids or causes in one request, and the most entries in one mail.
 
 
 class ArticleOutput(serializers.Serializer[Any]):
@@ -133,6 +134,7 @@ class NoticeOutput(serializers.Serializer[Any]):
 
 
 def _readable(request: Request, among: Q = selectors.EVERYTHING) -> Q:
+    """Narrow the filter `among` to the caller's notifications about articles on boards that the caller may read."""
     return among & selectors.readable(scope_of(request), Notification.objects.filter(among, recipient_id=caller_of(request).id))
 
 
@@ -178,8 +180,8 @@ class OwnView(APIView):
     permission_classes = (IsAuthenticated,)
 
     def respond(self, output: type[serializers.Serializer[Any]], body: Json) -> Response:
-        """Build a response without private titles and excerpts. All are null while the worker lags and may miss a deletion."""
-        body["delayed"], items = badges.is_delayed(), body.get("items", [body])
+        """Serialize `body`, blanking the texts of private articles. While the worker lags, any may be deleted: all are null."""
+        body["delayed"], items = badges.is_delayed(), body.get("items", [body])  # A body without `items` is one item.
         readable = scope_of(self.request).readable(item["article_id"] for item in items if item["article_id"])
         for item in items:
             if item["article_id"] not in readable:

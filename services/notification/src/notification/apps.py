@@ -5,4 +5,5 @@ from django.apps import AppConfig
 
 class NotificationConfig(AppConfig):
     name = "notification"
+    # Two threads: one updates the members' unseen counts in Valkey, and one notifies the followers of threads and boards.
     worker_components = ("notification.badge_updater.make_badge_updater", "notification.fan_out.make_fan_out")

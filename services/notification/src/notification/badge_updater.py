@@ -27,7 +27,7 @@ from notification.models import RETENTION, Broadcast, Decision, Notification
 
 log = logging.getLogger(__name__)
 HEARTBEAT_SECONDS = 5.0
-ALIVE_SECONDS = 12
+ALIVE_SECONDS = 12  # A heartbeat expires in Valkey after this time.
 RETRY_SECONDS = 1.0
 # The consumer counts as behind if a partition's lag exceeds LAG_MAX records, or if it reports no progress for this long.
 LAG_MAX, PROGRESS_TIMEOUT_SECONDS = 200, 20.0
@@ -46,12 +46,12 @@ class BadgeUpdater:
         self._pruning = Pruning(RETENTION, {Notification: "at", Decision: "at", Broadcast: "at"})
         self._heartbeat_at = self._compared_at = -math.inf
         self._last_error: str | None = None
-        self._current_at, self._reported_state = -math.inf, b""
-        self._fetched: set[Partition] = set()
+        self._current_at, self._reported_state = -math.inf, b""  # When the consumer was last up to date; the last state sent.
+        self._fetched: set[Partition] = set()  # The assigned partitions whose end offset is known.
         self._assigned: set[Partition] = set()
         self._worker_id = uuid.uuid4().hex
-        self._to_compare: list[int] = []
-        self._policy_key = ""
+        self._to_compare: list[int] = []  # The members that the running full comparison has yet to check.
+        self._policy_key = ""  # Identifies the reading policy at the last full comparison.
 
     def record_consumer_progress(self, progress: Mapping[Partition, Progress], **_: object) -> None:
         """Record whether the consumer is up to date. The signal `progressed` calls this in the consumer's thread."""
@@ -69,7 +69,7 @@ class BadgeUpdater:
 
     def _state(self) -> bytes:
         if not self._assigned:
-            return b""
+            return b""  # The state of a worker without partitions.
         return badges.CURRENT if time.monotonic() - self._current_at < PROGRESS_TIMEOUT_SECONDS else badges.BEHIND
 
     def run(self, stop: threading.Event) -> None:
@@ -86,7 +86,7 @@ class BadgeUpdater:
                 stop.wait(RETRY_SECONDS if self._last_error else PAUSE_SECONDS)
             until_heartbeat = max(0.0, self._heartbeat_at + HEARTBEAT_SECONDS - time.monotonic())
             member_ids = badges.changed_members.take(0.0 if self._to_compare else until_heartbeat)
-        with suppress(RedisError):
+        with suppress(RedisError):  # On shutdown, withdraw this worker's heartbeat. The last worker also deletes the key ALIVE.
             badges.report_state(self._worker_id, b"", ALIVE_SECONDS)
             if not badges.valkey().exists(badges.WORKERS):
                 badges.valkey().delete(badges.ALIVE)
@@ -115,7 +115,7 @@ class BadgeUpdater:
             self._compared_at, self._policy_key = self._heartbeat_at, policy_key
         self._pruning.prune_if_due()
 
-    def problem(self) -> str | None:
+    def problem(self) -> str | None:  # The worker's health check calls this and `warning`.
         return None
 
     def warning(self) -> str | None:

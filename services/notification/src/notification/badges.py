@@ -22,21 +22,21 @@ from notification.models import OF_STAFF, Kind, Notification
 log = logging.getLogger(__name__)
 # A hash from member id to count, without zeros, and a pub/sub channel that gets the message "MEMBER COUNT" for each change.
 COUNTS = CHANNEL = "notification:unseen"
-# Likewise a hash and a channel, with a Bloom filter of the posts that have unread notifications: an integer in which the bit
+# Likewise a hash and a channel, with each member's Bloom filter of the posts with unread notifications: an integer whose bit
 # `article id % FILTER_BITS` is set for each. A post page asks this service only if its bit is set.
 THREADS, FILTER_BITS = "notification:threads", 509
 # The last sequence number that was taken, and a hash from member id to the sequence number of the stored count.
 SEQUENCE, MEMBER_SEQUENCES = "notification:drawn", "notification:numbers"
 # A sorted set of the workers that have partitions, as "STATE WORKER", by the second at which each report expires.
 WORKERS = "notification:workers"
-# This key exists while a worker runs. Its value is CURRENT, or BEHIND while any worker lags.
-ALIVE = "notification:alive"
+ALIVE = "notification:alive"  # This key exists while a worker runs. Its value is CURRENT, or BEHIND while any worker lags.
 CURRENT, BEHIND = b"current", b"behind"
 TIMEOUT_SECONDS = 1.0
 BATCH = 200
 # An update must stay cheap for a member who never reads. Beyond BACKLOG unread notifications, the count is capped at COUNT_MAX,
 # which pages show as "99+", and all bits of the filter are set.
 BACKLOG, COUNT_MAX = 500, 100
+# Lua. ARGV is a sequence number, then (member, count, filter) triples. A member is skipped if a higher number is already stored.
 _PUBLISH_COUNTS = """
 local function update(key, member, value)
   if (redis.call('HGET', key, member) or '0') ~= value then
@@ -53,6 +53,7 @@ for at = 2, #ARGV, 3 do
   end
 end
 """
+# Lua, for `report_state`. KEYS are ALIVE and WORKERS. ALIVE becomes "behind" if any worker lags or none has partitions.
 _REPORT = """
 local worker, state, seconds, now = ARGV[1], ARGV[2], ARGV[3], redis.call('TIME')[1]
 redis.call('ZREM', KEYS[2], 'current ' .. worker, 'behind ' .. worker)
@@ -128,6 +129,7 @@ def publish_counts(member_ids: Collection[int]) -> None:
 
 
 def _thread_filters(member_ids: list[int]) -> dict[int, int]:
+    """Return each member's Bloom filter (see THREADS). Moderation decisions and the kinds for staff set no bit."""
     filters = dict.fromkeys(member_ids, 0)
     unread = selectors.unread(member_ids).exclude(kind__in=(Kind.DECISION, *OF_STAFF))
     for member_id, bit in unread.values_list("recipient_id", F("text__article_id") % FILTER_BITS).distinct():
@@ -142,7 +144,7 @@ def members_with_badges() -> set[int]:
 
 
 def publish_all_counts() -> None:
-    """Correct every count that differs. It raises the same errors as `announce`."""
+    """Correct every count that differs. It raises the same errors as `publish_counts`."""
     publish_counts(members_with_badges())
 
 

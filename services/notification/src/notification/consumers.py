@@ -2,7 +2,8 @@
 
 The inbox (`servicekit.inbox`) calls each handler in the transaction that also stores the consumer's offset. A handler stores the
 event's data, unless a newer version is known, and `notifying` then creates the missing notifications. So the result depends
-neither on the order between partitions nor on duplicates. Event ids cannot ensure that, since a republish changes them.
+neither on the order between partitions nor on duplicates. Event ids cannot ensure that, because the services sometimes
+republish their whole state under new event ids. A `Text` is this service's copy of an article or a comment.
 """
 
 from collections.abc import Callable
@@ -41,7 +42,7 @@ from notification.notifying import Notifier
 ABOUT_ALL_TEXTS = ("remove_articles", "remove_comments")
 Effect = Callable[[Envelope, Notifier], None]
 HANDLERS: dict[str, Handler] = {}
-before_handlers.connect(locking.lock_for)
+before_handlers.connect(locking.lock_for)  # Each transaction first locks the articles that its events concern.
 
 
 def _on(*types: str) -> Callable[[Effect], Effect]:
@@ -60,6 +61,7 @@ def text_key(event: Envelope) -> str:
 
 @_on(article.CREATED, article.UPDATED, article.HIDDEN, article.DELETED, comment.CREATED, comment.UPDATED, comment.DELETED)
 def text_changed(event: Envelope, notifier: Notifier) -> None:
+    """Store the text, and create what notifications it causes. Edits and deletions may lack the writer, who is learned later."""
     data, key, version = event.data, text_key(event), event.aggregateversion or 0
     stored = next(iter(where(Text, '"key" = %s', key)), None)
     text = stored or Text(key=key, article_id=int(data["article_id"]))
@@ -74,7 +76,7 @@ def text_changed(event: Envelope, notifier: Notifier) -> None:
     if version >= text.version:
         text.version = version
         _update_content(text, event, notifier, is_new=stored is None)
-    # A purge republishes every text. Most are unchanged, and need no write.
+    # Most republished texts are unchanged, and need no write.
     if is_writer_new or before != (text.version, text.is_shown, text.excerpt, text.board_id):
         text.save(force_insert=stored is None)
     notifier.sync_notifications(text, is_new=stored is None)
@@ -83,6 +85,7 @@ def text_changed(event: Envelope, notifier: Notifier) -> None:
         notifier.notify_followers(text, data.get("board_id", ""))
     if is_moved:
         notifier.notify_of_move(text, event.time)
+    # Hiding or showing a text changes the unseen counts (badges) of its recipients. A new comment has no earlier recipients.
     if text.is_shown != was_shown and not (stored is None and text.is_comment):
         badges.mark_recipients_changed(Notification.objects.filter(Q(cause=key) if text.is_comment else Q(article=key)))
 
@@ -143,7 +146,7 @@ def decision_made(event: Envelope, notifier: Notifier) -> None:
         notifier.notify_of_decision(decision, int(data["subject_id"]), None)
     elif data["kind"] in (ARTICLE, COMMENT):
         text = Text.objects.filter(key=decision.subject).first()
-        if text is None or text.writer_id is None:
+        if text is None or text.writer_id is None:  # The writer is unknown yet, so keep the decision until the text arrives.
             decision.save()
         else:
             notifier.notify_of_decision(decision, text.writer_id, text)
@@ -159,8 +162,10 @@ def member_joined(event: Envelope, notifier: Notifier) -> None:
     notifier.save_member(member)
     if known is not None and (known.name, known.joined_at) == (name, joined_at):
         return
+    # Notifications of what happened before the account was created count as read.
     if Notification.objects.filter(recipient_id=member.id, at__lt=joined_at).update(is_seen=True, is_read=True):
         badges.mark_changed(member.id)
+    # Resolve the mentions of this name that were consumed before the account's event.
     for mention in _resolve_members(list(Mention.objects.filter(at__gte=joined_at, word__startswith=name))):
         if mention.member_id == member.id:
             mention.save()
@@ -171,7 +176,7 @@ def member_joined(event: Envelope, notifier: Notifier) -> None:
 def member_left(event: Envelope, notifier: Notifier) -> None:
     known = notifier.find_member(int(event.subject))
     if known is None or known.version <= event.data["version"]:
-        notifier.save_member(Member(int(event.subject), "", None, event.data["version"]))
+        notifier.save_member(Member(int(event.subject), name="", joined_at=None, version=event.data["version"]))
         if known is None or not known.has_left:
             erase_member(int(event.subject))
 
@@ -183,7 +188,7 @@ def erase_member(member_id: int) -> None:
     notifications.delete()
     Follow.objects.filter(member_id=member_id).delete()
     Broadcast.objects.filter(actor_id=member_id).exclude(kind=Kind.NOTICE).delete()
-    # A notice still has to reach everybody, and only once. No member has the id 0.
+    # A notice (a post that staff announce to all) must still reach everybody, so only its sender is erased. No member has id 0.
     Broadcast.objects.filter(actor_id=member_id).update(actor_id=0)
     Staff.objects.filter(id=member_id).delete()
     Mute.objects.filter(member_id=member_id).delete()

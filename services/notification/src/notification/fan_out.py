@@ -2,7 +2,8 @@
 
 The Kafka consumer only stores a `Broadcast` row. A background thread turns it into notifications in short transactions, and
 serves the broadcasts in turn, so that a large one delays neither events nor other broadcasts. Each transaction also advances the
-broadcast's cursor `after_id`, so a crash loses and repeats nothing.
+broadcast's cursor `after_id`, so a crash loses and repeats nothing. `after_id` is the last notified member's id, 0 at the start
+and None at the end. `lease` caches the reading policy (who may read which board); `is_for_staff` means only staff read the post.
 """
 
 import threading
@@ -43,7 +44,7 @@ def readable_by_members(article_ids: Collection[int]) -> set[int]:
     """Return the ids of the posts that all members may read now. Raises Unavailable if the reading policy is unknown."""
     readable = lease.scope(MEMBERS).readable(article_ids)
     if readable != set(article_ids):
-        # The cached policy (the lease) may predate a move of the post, and a skipped recipient is never retried. So refresh it.
+        # The cached policy may predate a move of the post to another board, and a skipped recipient is never retried. Refresh it.
         lease.expire()
         readable = lease.scope(MEMBERS).readable(article_ids)
     return readable
@@ -54,9 +55,9 @@ def has_unnotified_readers(notice: Broadcast, now: datetime) -> bool:
     if notice.after_id is not None:
         return False
     is_for_staff, repeated = not readable_by_members([notice.article_id]), copy(notice)
-    repeated.after_id = 0
+    repeated.after_id = 0  # Try an unsaved copy of the notice from the start, to see whether it would find a recipient.
     notified_members = Notification.objects.filter(cause=notice.cause).exclude(recipient_id__in=Staff.objects.values("id"))
-    # Members who joined after the notice count only while it has reached nobody but staff.
+    # Members who joined after the notice was sent are recipients only if it has so far reached nobody but staff.
     if not is_for_staff and not notified_members.exists():
         repeated.at = now
     return bool(_recipients(repeated, limit=1, is_for_staff=is_for_staff))
@@ -66,7 +67,7 @@ def _recipients(broadcast: Broadcast, *, limit: int, is_for_staff: bool) -> list
     """Return the next members who should have this notification and do not. This is SQL because it runs for every new text."""
     at = connection.ops.adapt_datetimefield_value(broadcast.at)
     subject, article_id = broadcast.subject, broadcast.article_id
-    conditions: dict[str, tuple[Any, ...]] = {
+    conditions: dict[str, tuple[Any, ...]] = {  # Each SQL condition with its parameters. A deleted account has an empty name.
         "id > %s AND id <> %s AND name <> '' AND joined_at <= %s": (broadcast.after_id, broadcast.actor_id, at),
         "NOT EXISTS (SELECT 1 FROM notification WHERE cause = %s AND recipient_id = member.id)": (broadcast.cause,),
     }
@@ -140,7 +141,7 @@ class FanOut(Periodic):
 
 
 def _update_badges(member_ids: set[int]) -> None:
-    """Update the badges in this thread, so that those of other notifications do not queue behind them."""
+    """Publish these members' unseen counts (badges) from this thread, so that other members' updates do not queue behind them."""
     try:
         badges.publish_counts(member_ids)
     except (RedisError, Unavailable):

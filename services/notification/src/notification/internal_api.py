@@ -20,7 +20,7 @@ BATCH = 500
 STAFF_MAX, REPORTS_MAX = 1000, 100
 
 
-class HasServiceKey(BasePermission):
+class HasServiceKey(BasePermission):  # Admits only requests with the secret that the site's services share.
     message = "this route is for the board's own services"
 
     def has_permission(self, request: Request, view: APIView) -> bool:
@@ -28,7 +28,7 @@ class HasServiceKey(BasePermission):
         return bool(key) and service_key.is_valid(key)
 
 
-class ReportInput(serializers.Serializer[Any]):
+class ReportInput(serializers.Serializer[Any]):  # An open abuse report, or an applicant: an account that awaits approval.
     id = IdInputField()
     created_at = serializers.DateTimeField()
 
@@ -85,6 +85,6 @@ class MailQueueView(APIView):
     def post(self, request: Request) -> Response:
         """Acknowledge these notifications."""
         ids = body_of(request, CollectedInput)["ids"]
-        with write_lock():
-            Notification.objects.filter(id__in=ids).update(mail_priority=None)
+        with write_lock():  # Serializes the writers on SQLite, and does nothing on PostgreSQL.
+            Notification.objects.filter(id__in=ids).update(mail_priority=None)  # None takes them out of the mail queue.
         return Response(status=204)

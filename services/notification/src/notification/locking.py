@@ -13,7 +13,7 @@ from servicekit.envelope import Envelope
 
 from notification.models import ARTICLE, COMMENT, key_of
 
-MEMBERS = "members"
+MEMBERS = "members"  # The name of the global lock. Account events take it exclusively, and all others take it shared.
 
 
 def lock_everything() -> None:
@@ -36,7 +36,7 @@ def lock_for(envelopes: Sequence[Envelope], **_: object) -> None:
 
 def _lock_names(event: Envelope) -> list[str]:
     data = event.data
-    if event.type in (article.DECIDED, comment.DECIDED):
+    if event.type in (article.DECIDED, comment.DECIDED):  # A moderation decision locks the article or comment it is about.
         return [key_of(data["kind"], data["subject_id"])]
     # A decision about a comment does not name the article, so the comment needs a lock of its own.
     own = [key_of(COMMENT, data["comment_id"])] if "comment_id" in data else []

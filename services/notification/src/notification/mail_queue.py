@@ -1,6 +1,7 @@
 """The queue of notifications that the web service has yet to collect and send by mail.
 
-The web service tries each only once. So if the recipient may not read the post, the mail is withheld until the post is moved.
+The web service tries each only once. So if the recipient may not read the post's board, the mail is set to WITHHELD, until a
+move of the post to another board releases it. `mail_priority` is None for a notification that has left the queue.
 """
 
 from django.db import transaction
@@ -20,13 +21,14 @@ def next_batch(size: int) -> tuple[list[Notification], bool]:
         queued.annotate(post=F("article__article_id"), version=F("article__version")).order_by("mail_priority", "id")[:size]
     )
     staff = set(Staff.objects.values_list("id", flat=True)) if found else set()
+    # Staff may read every board, and a moderation decision reveals nothing of the post, so those need no check.
     to_check = [row for row in found if row.post and row.kind != Kind.DECISION and row.recipient_id not in staff]
     readable = fan_out.readable_by_members({row.post for row in to_check}) if to_check else set()
     closed = [row for row in to_check if row.post not in readable]
     for post, version in {(row.post, row.version) for row in closed}:
         with write_lock(), transaction.atomic():
             locking.lock_article(key_of(ARTICLE, post))
-            # A move since the check has changed the version, and found nothing to release. The rows then stay for the next batch.
+            # If the post has moved since the check, nothing would release the mails. Its version then differs: they stay queued.
             unchanged = Notification.objects.filter(
                 id__in=[row.id for row in closed if row.post == post], article__version=version
             )

@@ -41,8 +41,7 @@ class Member(models.Model):
     """An account. The row of a deleted account stays, without its name."""
 
     id = models.BigIntegerField(primary_key=True)
-    # Normalized by `mentions.fold`; empty after the account was deleted.
-    name = models.CharField(max_length=NAME_MAX, db_index=True)
+    name = models.CharField(max_length=NAME_MAX, db_index=True)  # Normalized by `mentions.fold`; empty once it is deleted.
     joined_at = models.DateTimeField(null=True)
     version = models.PositiveBigIntegerField()
 
@@ -59,17 +58,13 @@ class Text(models.Model):
 
     key = models.CharField(max_length=KEY_MAX, primary_key=True)
     article_id = models.BigIntegerField(db_index=True)
-    # The version of the newest event that was applied.
-    version = models.PositiveBigIntegerField(default=0)
-    # Neither deleted nor hidden.
-    is_shown = models.BooleanField(default=False)
-    # An article's title, the beginning of a comment; empty unless it is shown.
-    excerpt = models.TextField(default="")
+    version = models.PositiveBigIntegerField(default=0)  # The version of the newest event that was applied.
+    is_shown = models.BooleanField(default=False)  # Neither deleted nor hidden.
+    excerpt = models.TextField(default="")  # An article's title or a comment's beginning; empty unless it is shown.
     # These two are null until an event arrives that has them. Deletions and the edits of comments do not.
     writer_id = models.BigIntegerField(null=True, db_index=True)
     created_at = models.DateTimeField(null=True)
-    # The key of the comment that it replies to.
-    parent = models.CharField(max_length=KEY_MAX, default="")
+    parent = models.CharField(max_length=KEY_MAX, default="")  # The key of the comment that it replies to.
     # The board on which an article was last shown. It is null for a comment, and in rows of release 0.12 or earlier.
     board_id = models.BigIntegerField(null=True)
 
@@ -91,8 +86,7 @@ class Mention(models.Model):
 
     text = models.ForeignKey(Text, models.DO_NOTHING, db_constraint=False, related_name="mentions")
     word = models.CharField(max_length=NAME_MAX)
-    # When the text was written, or when an edit added the word.
-    at = models.DateTimeField(db_index=True)
+    at = models.DateTimeField(db_index=True)  # When the text was written, or when an edit added the word.
     member_id = models.BigIntegerField(null=True)
 
     class Meta:
@@ -102,9 +96,8 @@ class Mention(models.Model):
 class Decision(models.Model):
     """A moderation decision that arrived before its text. It is stored until the writer of the text is known."""
 
-    # The type of its event, and its id.
-    key = models.CharField(max_length=KEY_MAX, primary_key=True)
-    subject = models.TextField(db_index=True)
+    key = models.CharField(max_length=KEY_MAX, primary_key=True)  # The event's type and the decision's id.
+    subject = models.TextField(db_index=True)  # The key of the text that it is about.
     action = models.TextField()
     reason = models.TextField()
     staff_id = models.BigIntegerField(null=True)
@@ -119,13 +112,11 @@ class Kind(models.TextChoices):
     REPLY = "reply"
     MENTION = "mention"
     DECISION = "decision"
-    # A comment in a followed thread, and a post on a followed board.
-    THREAD = "thread"
-    POST = "post"
-    NOTICE = "notice"
-    REPORT = "report"
-    # An account that waits for approval.
-    APPLICANT = "applicant"
+    THREAD = "thread"  # A comment in a followed thread.
+    POST = "post"  # A new post (article) on a followed board.
+    NOTICE = "notice"  # A post that staff announce to all members.
+    REPORT = "report"  # An abuse report.
+    APPLICANT = "applicant"  # An account that waits for approval.
 
 
 # The kinds that only staff receive. They concern no post.
@@ -145,12 +136,10 @@ class Notification(models.Model):
     """One member's notification of one cause. Whether it is visible also depends on other rows: see `selectors.shown`."""
 
     recipient_id = models.BigIntegerField()
-    # The key of a text or a decision.
-    cause = models.CharField(max_length=KEY_MAX)
+    cause = models.CharField(max_length=KEY_MAX)  # What it reports: the key of a text or a decision.
     kind = models.CharField(max_length=10, choices=Kind)
     at = models.DateTimeField(db_index=True)
-    # Who wrote the cause; null for a decision.
-    actor_id = models.BigIntegerField(null=True, db_index=True)
+    actor_id = models.BigIntegerField(null=True, db_index=True)  # Who wrote the cause; null for a decision.
     # The text that it is about, and that text's article. Both are null for a decision about all texts of the recipient.
     text = models.ForeignKey(Text, models.DO_NOTHING, db_constraint=False, null=True, db_index=False, related_name="+")
     article = models.ForeignKey(Text, models.DO_NOTHING, db_constraint=False, null=True, related_name="+")
@@ -158,13 +147,11 @@ class Notification(models.Model):
     reason = models.TextField(default="")
     # An edit has removed the mention. The row stays, so that adding the mention again does not notify twice.
     is_withdrawn = models.BooleanField(default=False)
-    # The cause was written while the recipient had muted the article.
-    is_muted = models.BooleanField(default=False)
+    is_muted = models.BooleanField(default=False)  # The cause was written while the recipient had muted the article.
     # Seen: it was in a list that the recipient opened. Read: the recipient opened it. A read one is also seen.
     is_seen = models.BooleanField(default=False)
     is_read = models.BooleanField(default=False)
-    # Set until services/web has collected it for mail.
-    mail_priority = models.SmallIntegerField(choices=Priority, null=True)
+    mail_priority = models.SmallIntegerField(choices=Priority, null=True)  # Null once the web service has collected it for mail.
 
     class Meta:
         db_table = "notification"
@@ -192,7 +179,7 @@ class Mute(models.Model):
 
 
 class Block(models.Model):
-    """A member has blocked another one. This is a copy of the web service's data, which that sends through the REST API."""
+    """A member has blocked another one. The web service owns this data, and sends a copy through the REST API."""
 
     member_id = models.BigIntegerField()
     blocked_id = models.BigIntegerField()
@@ -206,8 +193,7 @@ class Follow(models.Model):
     """A member's choice about a thread or a board. Without one, they follow the threads in which they have written."""
 
     member_id = models.BigIntegerField(db_index=True)
-    # The key of an article or a board.
-    subject = models.CharField(max_length=KEY_MAX)
+    subject = models.CharField(max_length=KEY_MAX)  # The key of an article or a board.
     is_following = models.BooleanField()
     since = models.DateTimeField()
 

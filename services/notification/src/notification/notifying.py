@@ -1,7 +1,8 @@
 """Decides who is notified of a text (an article or a comment), a mention or a moderation decision, and creates the rows.
 
 Invariant: a member has at most one notification for each cause, and a seen or read one never becomes unread again. So the methods
-are idempotent, and the event handlers call them again whenever a late event adds information.
+are idempotent, and the event handlers call them again whenever a late event adds information. A cause is the key of the text or
+decision, such as `comment:17`. A badge is a member's unseen count. `where` runs a raw SQL condition.
 """
 
 from datetime import datetime, timedelta
@@ -43,7 +44,7 @@ FOLLOWER_KINDS = (Kind.THREAD.value, Kind.POST.value)
 
 def make_notifier() -> "Notifier":
     """Return the notifier for one event. Call this in the event's transaction, which must hold the locks of `locking`."""
-    # A worker of release 0.10 or earlier locks only this row, exclusively. The shared lock excludes it during an upgrade.
+    # Workers of release 0.10 or earlier lock only this row, exclusively. FOR SHARE keeps them out during a rolling upgrade.
     (beginning,) = where(Beginning, "TRUE FOR SHARE" if connection.features.has_select_for_update else "TRUE")
     return Notifier(beginning.at)
 
@@ -79,7 +80,7 @@ class Notifier:
             # A member who was already notified as a follower keeps that row, which gets the more specific kind.
             stored += Notification.objects.filter(cause=text.key, recipient_id__in=added)
         for row in stored:
-            kind = wanted.pop(row.recipient_id, (None,))[0]
+            kind = wanted.pop(row.recipient_id, (None,))[0]  # None withdraws the row: an edit has removed the mention.
             if (kind or row.kind, kind is None) != (row.kind, row.is_withdrawn):
                 row.kind, row.is_withdrawn = kind or row.kind, kind is None
                 row.save(update_fields=["kind", "is_withdrawn"])
@@ -89,7 +90,7 @@ class Notifier:
             self._create(notification, text, is_imported=at == text.created_at and self._is_imported(text.subject_id, at))
 
     def _recipients(self, text: Text) -> dict[int, tuple[Kind, datetime]]:
-        """Map each recipient's id to a kind and a time. A reply takes precedence over a mention, and that over a comment."""
+        """Map each recipient's id to a kind and a time. For one recipient, REPLY beats MENTION, which beats COMMENT."""
         assert text.created_at is not None, "it comes with the writer"
         mentioned: dict[int, datetime] = {}
         for mention in where(Mention, "text_id = %s ORDER BY id", text.key):
@@ -119,7 +120,7 @@ class Notifier:
         )
 
     def notify_of_move(self, article: Text, at: datetime) -> None:
-        """After an article's move, notify the followers of its new board, and release the mails that were withheld."""
+        """After an article's move, notify the followers of its new board, and send the mails withheld while it was private."""
         assert article.created_at is not None and article.writer_id is not None and article.board_id is not None
         if at < max(self._began_at, self._now - RETENTION):
             return
@@ -151,6 +152,7 @@ class Notifier:
         if notification.at < self._now - RETENTION or self.has_left(notification.recipient_id):
             return
         member = self.find_member(notification.recipient_id)
+        # What was imported, or happened before this database or the recipient's account existed, is created as already read.
         is_history = is_imported or notification.at < max(self._began_at, (member and member.joined_at) or self._began_at)
         if text is not None:
             notification.text_id, notification.article_id = text.key, key_of(ARTICLE, text.article_id)

@@ -29,11 +29,13 @@ from notification.models import Member, Mention, Text
 log = logging.getLogger(__name__)
 # The number of events in one transaction. It is small, because the transaction blocks all workers.
 BATCH = 50
-Versions = dict[str | int, int]
+Versions = dict[str | int, int]  # By a text's key (an article or a comment, such as "comment:17") or a member's id.
 
 
 class _LogReader:
-    """Passes each event to a callback. It implements `servicekit.consuming.runner.Projection`, but stores no offsets."""
+    """Passes each event to a callback. `Filling` reads the log into it. It stores no offsets, so its other methods are stubs."""
+
+    # The methods are those of the protocol `servicekit.consuming.runner.Projection`.
 
     def __init__(self, handle: Callable[[Envelope], None]) -> None:
         self.store, self._handle = self, handle
@@ -56,13 +58,15 @@ class _LogReader:
 
 
 def rebuild(*, is_republished: bool, progress: Callable[[int, int], None]) -> Rebuilt:
-    """Run both passes. The setting REBUILD names this function; `servicekit.consuming.rebuild.Rebuild` has its contract."""
+    """Run both passes. `is_republished` means that the services have just written their whole state to the log again."""
+    # The setting REBUILD names this function; `servicekit.consuming.rebuild.Rebuild` has its contract.
     servers, logged, waiting = bootstrap_servers(), Versions(), list[Envelope]()
     # Read the versions before the log, so that the log has every event that the worker has applied by now.
     stored = stored_versions()
     try:
         survey = Filling(_LogReader(lambda event: record_version(logged, event)), lambda done, total: progress(done, 2 * total))
         survey.run(servers, TOPICS)
+        # Fail if the log lacks part of the state or, without a republish, ends before the offsets that the worker has stored.
         require_complete(servers, survey.coverages, None if is_republished else TablePositions())
         rewind(stored, logged, forgets_members=is_republished)
 
@@ -74,7 +78,7 @@ def rebuild(*, is_republished: bool, progress: Callable[[int, int], None]) -> Re
     except (TopicMissing, NewerVersion) as error:
         raise RebuildFailed(str(error)) from error
     try:
-        badges.publish_all_counts()
+        badges.publish_all_counts()  # A badge is a member's count of unseen notifications, kept in Valkey.
     except Unavailable as error:
         log.warning("the worker updates the badges when the article service is back: %s", error)
     except RedisError as error:
@@ -97,7 +101,7 @@ def record_version(logged: Versions, event: Envelope) -> None:
 
 
 def rewind(stored: Versions, logged: Versions, *, forgets_members: bool) -> None:
-    """Lower the versions that are ahead of the log, so that its last event applies. Rows that changed since are skipped.
+    """Lower the versions that are ahead of the log, so that its last event applies. Rows changed meanwhile are skipped.
 
     `forgets_members` also erases the members that the log lacks. That cannot be undone, so only a republish may set it.
     """
@@ -117,7 +121,7 @@ def _rewind_text(key: str, version: int, logged: int | None) -> None:
     row = Text.objects.filter(key=key, version=version)
     if logged is not None:
         row.update(version=logged)
-    # A hidden comment is not republished. Its writer stays known, for replies and decisions.
+    # The log lacks the text, as it does a hidden comment after a republish. Blank it, but keep its writer for later replies.
     elif row.update(version=0, is_shown=False, excerpt=""):
         Mention.objects.filter(text=key).delete()
 
@@ -137,7 +141,7 @@ def apply(events: list[Envelope]) -> None:
 
 @contextmanager
 def _transaction() -> Iterator[None]:
-    with guarded(), write_lock(), transaction.atomic():
+    with guarded(), write_lock(), transaction.atomic():  # `guarded` turns a database outage into DependencyDown.
         locking.lock_everything()
-        notifying.make_notifier()
+        notifying.make_notifier()  # Called only for its row lock, which keeps out workers of old releases.
         yield

@@ -14,8 +14,8 @@ from notification.models import OF_STAFF, RETENTION, Kind, Member, Notification,
 def synchronize(
     staff_ids: Collection[int], open_reports: Collection[tuple[int, datetime]], applicants: Collection[tuple[int, datetime]] = ()
 ) -> None:
-    """Give all staff a notification of each open report and each applicant (id and time), and mark all others as read."""
-    # The time is part of the cause, because a restored database uses ids again.
+    """Store the staff, notify them of each open report and applicant (id and time), and mark those no longer listed as read."""
+    # A cause is the unique key of what a notification reports. It includes the time, because a restored database reuses ids.
     causes = {
         key_of(kind, f"{key}-{at.timestamp():.0f}"): (at, kind)
         for kind, entries in ((Kind.REPORT, open_reports), (Kind.APPLICANT, applicants))
@@ -25,6 +25,7 @@ def synchronize(
     with write_lock(), transaction.atomic():
         locking.lock_everything()
         former = set(Staff.objects.values_list("id", flat=True))
+        # Leave out deleted accounts, which have an empty name.
         staff = set(staff_ids).difference(Member.objects.filter(id__in=staff_ids, name="").values_list("id", flat=True))
         Staff.objects.filter(id__in=former - staff).delete()
         Staff.objects.bulk_create(Staff(id=staff_id) for staff_id in staff - former)
@@ -38,4 +39,4 @@ def synchronize(
             if (staff_id, cause) not in known
         )
     for member_id in former | staff:
-        badges.try_to_publish_count(member_id)
+        badges.try_to_publish_count(member_id)  # Update the count of unseen notifications that the member's pages show.

@@ -18,7 +18,7 @@ from servicekit.rest.problems import NotFound
 
 from notification.models import ARTICLE, OF_STAFF, Block, Broadcast, Follow, Kind, Member, Mute, Notification, Staff, Text, key_of
 
-POSITION = "[01]-[0-9]{1,14}-[0-9]{1,18}"
+POSITION = "[01]-[0-9]{1,14}-[0-9]{1,18}"  # The cursor `Entry.position`: is read, time in ms, id of the newest notification.
 EVERYTHING = Q()
 # These kinds reveal nothing of a post's content, so they are shown even if the post is deleted or private.
 _INDEPENDENT_OF_POST = Q(kind__in=(Kind.DECISION, *OF_STAFF))
@@ -37,7 +37,7 @@ class Entry:
     is_seen: bool
 
     @classmethod
-    def alone(cls, notification: Notification) -> Self:
+    def alone(cls, notification: Notification) -> Self:  # An entry of a single notification.
         return cls(notification, notification, notification.at, 1, int(notification.actor_id is not None), notification.is_seen)
 
     @property
@@ -46,7 +46,7 @@ class Entry:
 
 
 def _existing() -> QuerySet[Notification]:
-    """Return the notifications whose text is still visible. Decisions always count, because they may report its deletion."""
+    """Return the notifications whose text is still visible, and all moderation decisions, which may report a text's deletion."""
     return Notification.objects.filter(_INDEPENDENT_OF_POST | Q(text__is_shown=True, article__is_shown=True), is_withdrawn=False)
 
 
@@ -61,14 +61,14 @@ def readable(scope: Scope, among: QuerySet[Notification]) -> Q:
     condition = EVERYTHING if scope.audience == STAFF else ~Q(kind__in=OF_STAFF)
     if scope.sees_all:
         return condition
-    # The condition lists what is allowed, so a notification that arrives in between is left out rather than shown unchecked.
+    # An allowlist, so that a notification that arrives after this query is left out rather than shown unchecked.
     article_ids = among.filter(article__is_shown=True).values_list("article__article_id", flat=True).distinct()
     keys = [key_of(ARTICLE, article_id) for article_id in scope.readable(article_ids)]
     return condition & (_INDEPENDENT_OF_POST | Q(article__in=keys))
 
 
 def unread(member_ids: Iterable[int] | None = None, only: Q = EVERYTHING) -> QuerySet[Notification]:
-    """Return the unread notifications that these members, or all members, may see."""
+    """Return the unread notifications that these members (None: all) may see. `lease` has the cached reading policy."""
     found = shown().filter(only, is_read=False)
     if member_ids is not None:
         found = found.filter(recipient_id__in=member_ids)
@@ -87,7 +87,7 @@ def with_backlog(member_ids: Iterable[int], size: int) -> set[int]:
 
 
 def unseen_count_up_to(member_id: int, limit: int) -> int:
-    """Return the member's count of unseen notifications, or `limit` if it is higher. Usually a sample proves that."""
+    """Return the member's count of unseen notifications, capped at `limit`. A small sample usually spares the full count."""
     sample = Notification.objects.filter(recipient_id=member_id, is_seen=False).values("id")[: limit + limit // 2]
     if unread(only=Q(id__in=sample)).count() >= limit:
         return limit
@@ -134,14 +134,14 @@ def entries(member_id: int, *, after: str | None, limit: int, only: Q = EVERYTHI
 
 def unfolded(member_id: int, *, limit: int, only: Q) -> list[Entry]:
     """Return an entry for each notification, oldest first. Beyond `limit`, the busiest posts lose their latest ones."""
-    place = Window(RowNumber(), partition_by=("article", "kind"), order_by=("at", "id"))
+    place = Window(RowNumber(), partition_by=("article", "kind"), order_by=("at", "id"))  # Its rank in its group.
     found = shown().filter(only, recipient_id=member_id).select_related("text", "article").annotate(place=place)
     chosen = found.order_by("place", "-at", "-id")[:limit]
     return [Entry.alone(notification) for notification in sorted(chosen, key=attrgetter("at", "id"))]
 
 
 def _folds(found: QuerySet[Notification]) -> QuerySet[Any, Any]:
-    apart = Case(When(kind=Kind.DECISION, then=F("cause")), default=Value(""))
+    apart = Case(When(kind=Kind.DECISION, then=F("cause")), default=Value(""))  # Gives each decision a group of its own.
     return found.values("is_read", "article", "kind", apart=apart).annotate(
         last_at=Max("at"),
         first_id=Min("id"),
@@ -166,7 +166,7 @@ def _entries(folds: Iterable[dict[str, Any]]) -> list[Entry]:
 
 def causes(member_id: int, *, before_id: int | None, limit: int, only: Q = EVERYTHING) -> list[Notification]:
     """Return a page of ungrouped notifications, newest first, including muted and blocked ones."""
-    # The staff's shared queues are not part of one member's history.
+    # Abuse reports and applicants (OF_STAFF) go to all staff, and are not part of one member's history.
     found = _existing().filter(only, recipient_id=member_id).exclude(kind__in=OF_STAFF).select_related("text", "article")
     return list((found if before_id is None else found.filter(id__lt=before_id)).order_by("-id")[:limit])
 
@@ -192,7 +192,7 @@ def is_following(member_id: int, kind: str, subject_id: int) -> bool:
 
 
 def follows(member_id: int, *, before_id: int | None, limit: int) -> list[Follow]:
-    """Return the member's own choices, the latest first."""
+    """Return a page of the member's explicit follows and unfollows, the latest first."""
     found = Follow.objects.filter(member_id=member_id)
     return list((found if before_id is None else found.filter(id__lt=before_id)).order_by("-id")[:limit])
 
@@ -202,7 +202,7 @@ def is_announced(article_id: int) -> bool:
     return Broadcast.objects.filter(cause=key_of(Kind.NOTICE, article_id)).exists()
 
 
-def blocked_by(member_id: int) -> set[int]:
+def blocked_by(member_id: int) -> set[int]:  # The ids of the users whom this member has blocked.
     return set(Block.objects.filter(member_id=member_id).values_list("blocked_id", flat=True))
 
 

@@ -16,23 +16,22 @@ from notification.models import ARTICLE, BOARD, COMMENT, Block, Broadcast, Follo
 
 MUTES_MAX = 1000
 FOLLOWS_MAX = 5000
-# The same limit as in the web service.
-BLOCKS_MAX = 200
+BLOCKS_MAX = 200  # The same limit as in the web service.
 
 
 @contextmanager
 def _changing(member_id: int) -> Iterator[None]:
-    """Run the block in a transaction, and then update the member's badge. Raises PermissionDenied for a deleted account."""
+    """Run the block in a transaction, then publish the member's unseen count. Raises PermissionDenied for a deleted account."""
     with write_lock(), transaction.atomic():
         # The token of a deleted account stays valid for a moment, and nothing would ever remove the rows that it creates.
-        if Member.objects.filter(id=member_id, name="").exists():
+        if Member.objects.filter(id=member_id, name="").exists():  # A deleted account has an empty name.
             raise PermissionDenied("this account was deleted")
         yield
     badges.try_to_publish_count(member_id)
 
 
 def mark(member_id: int, *, up_to: int | None, as_read: bool, only: Q = selectors.EVERYTHING) -> None:
-    """Mark visible notifications as seen, or as read. Those with an id above `up_to` arrived later, and stay new."""
+    """Mark visible notifications as seen (listed) or read (opened). Those with an id above `up_to` came later, and stay new."""
     with _changing(member_id):
         found = selectors.shown().filter(only, recipient_id=member_id, **{"is_read" if as_read else "is_seen": False})
         found = found if up_to is None else found.filter(id__lte=up_to)
@@ -40,7 +39,7 @@ def mark(member_id: int, *, up_to: int | None, as_read: bool, only: Q = selector
 
 
 def read(member_id: int, notification_id: int, only: Q = selectors.EVERYTHING) -> selectors.Entry:
-    """Mark a notification and its group as read, and return the group as it was before. Raises NotFound if it is gone."""
+    """Mark a notification and earlier ones of its kind and article as read. Returns that group as it was. May raise NotFound."""
     with _changing(member_id):
         notification = selectors.notification_get(member_id, notification_id, only)
         entry = selectors.entry_of(notification)
@@ -50,7 +49,7 @@ def read(member_id: int, notification_id: int, only: Q = selectors.EVERYTHING) -
 
 
 def read_thread(member_id: int, article_id: int, comment_ids: Collection[int] | None) -> None:
-    """Mark the notifications of a post and these comments (None for all) as read. Decisions stay: the page does not show them."""
+    """Mark the notifications of a post and these comments (None: all) as read, except staff decisions, which its page omits."""
     article = key_of(ARTICLE, article_id)
     found = Notification.objects.filter(recipient_id=member_id, article=article, is_read=False).exclude(kind=Kind.DECISION)
     if comment_ids is not None:
@@ -73,7 +72,7 @@ def follow_set(member_id: int, kind: str, subject_id: int, *, is_following: bool
         if is_following and kind == ARTICLE:
             Mute.objects.filter(member_id=member_id, article_id=subject_id).delete()
         mine.filter(subject=subject, is_following=not is_following).delete()
-        # Writing in a thread follows it automatically, so only then does unfollowing need a row.
+        # Members automatically follow the threads in which they have written. Only unfollowing such a thread needs a row.
         if not is_following and (kind == BOARD or not selectors.has_written_in(member_id, subject_id)):
             return
         if is_following and mine.filter(is_following=True).exclude(subject=subject).count() >= FOLLOWS_MAX:
@@ -102,6 +101,7 @@ def announce_notice(staff_id: int, article_id: int) -> None:
             message = "this post is hidden or deleted, or its event has not arrived yet; if it is new, try again in a moment"
             raise FieldConflict("article_id", message, "article_not_shown")
         fields = {"kind": Kind.NOTICE, "article_id": article_id, "actor_id": staff_id, "at": _now()}
+        # A background thread works off the Broadcast row. `after_id=0` restarts an earlier one, for members who were missed.
         if not is_done and not Broadcast.objects.filter(cause=cause).update(after_id=0, at=fields["at"]):
             Broadcast.objects.create(cause=cause, **fields)
 

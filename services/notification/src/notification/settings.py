@@ -6,15 +6,15 @@ from servicekit.settings import *
 SERVICE = "notification"
 INSTALLED_APPS = [*COMMON_APPS, "servicekit.inbox", "notification"]
 DATABASES = {"default": environment.database()}
-INBOX_GROUP = GROUP = "notification"
-INBOX_IN_BATCHES = True
+INBOX_GROUP = GROUP = "notification"  # The Kafka consumer group. The inbox is a consumer with its offsets in the database.
+INBOX_IN_BATCHES = True  # Handle all events of a poll in one transaction.
 # The handlers need only the database, so long retry delays would fix nothing and would hold up other notifications.
 INBOX_RETRY_DELAYS = (0.1, 0.2)
-# The board creates its topics itself. One that the broker created by default would have too few partitions, and expire events.
+# Topics are created at deployment. One that the broker created with its defaults would have too few partitions, and lose events.
 OUTBOX_CREATES_TOPICS = False
-REBUILD = "notification.rebuilding.rebuild"
-# A purge of deleted texts republishes all other data to Kafka. The worker has applied those events before, and skips the copies.
+REBUILD = "notification.rebuilding.rebuild"  # What `manage.py rebuild` calls to repair the rows from Kafka's log.
+# To erase deleted texts from Kafka, all other data is published again. The consumer has applied that data, and skips the copies.
 SKIPS_REDUNDANT_EVENTS = True
 ARTICLE_URL = environment.url("ARTICLE_URL", ("http", "https"), "http://127.0.0.1:8001")
-MIDDLEWARE = [*MIDDLEWARE, "board_rules.reading.routes.ReadingMiddleware"]
-SERVER_HOOKS = ["board_rules.reading.lease.follow"]
+MIDDLEWARE = [*MIDDLEWARE, "board_rules.reading.routes.ReadingMiddleware"]  # Enforces who may read which board.
+SERVER_HOOKS = ["board_rules.reading.lease.follow"]  # Run at startup: keeps the cached copy of those read permissions current.

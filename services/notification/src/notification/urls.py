@@ -1,4 +1,4 @@
-"""The URL patterns of the notification service. `declare` gives each route the rule for who may use it."""
+"""The URL patterns of the notification service. `declare` marks a route as for a member's OWN data, or as for STAFF."""
 
 from board_rules.reading.routes import Rule, declare
 from django.urls import path, register_converter

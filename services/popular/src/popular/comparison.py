@@ -2,6 +2,7 @@
 
 Those services return current counts, whereas a document has the counts of the article's day of creation. So a count is compared
 only if it has not changed since that day. Views are not compared, because they exist only in events.
+A document has the parts "content" (with a version) and "likes", "comments" and "views", each {day: [version, count]}.
 """
 
 from collections.abc import Callable
@@ -36,7 +37,7 @@ class Rules:
             expected = {**counts, "content": {**content, "deleted": True, "version": content["version"] + 1}}
         else:
             expected = known
-        # The count of a deleted or hidden article is withheld, so it stays as its events have left it.
+        # The comment service withholds the count of a deleted or hidden article, so the stored count stays.
         if not comments.get("withheld"):
             expected = self._with_count(expected, "comments", comments["comment_version"], comments["comment_count"])
         # An expired document is not repaired: it has been pruned, or soon will be.
@@ -54,7 +55,7 @@ class Rules:
     def version(self, part: Any) -> int:
         if part is None:
             return 0
-        return int(part["version"] if "version" in part else max(part.values(), default=NO_COUNT)[0])
+        return int(part["version"] if "version" in part else max(part.values(), default=NO_COUNT)[0])  # Of counts, the highest.
 
     def is_known(self, document: Document | None) -> bool:
         return document is not None and "content" in document
@@ -64,5 +65,5 @@ class Rules:
         expected = projection.take_content({}, item, self._zone, deleted=False)
         return projection.is_over(expected, projection.first_day(self._today()))
 
-    def change(self, document: Document) -> Change:
+    def change(self, document: Document) -> Change:  # The document together with its score in the day's ranking.
         return projection.change(document)

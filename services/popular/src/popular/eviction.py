@@ -1,6 +1,6 @@
 """Evicts the articles of past days when Valkey is nearly full, without waiting for the hourly job `tasks.prune`.
 
-A rebuild or an import brings in articles of days that are no longer shown, and those must not crowd out anything that is read.
+A rebuild or an import brings in articles of days that are no longer shown, and those must not crowd out the days that are.
 """
 
 import time
@@ -19,13 +19,13 @@ REST_SECONDS, REST_FACTOR = 2.0, 10
 
 
 class PastDays:
-    """The eviction policy (see `servicekit.consuming.eviction.Policy`). Each call of `evict` scans one batch of keys."""
+    """The eviction policy (see `servicekit.consuming.eviction.Policy`). `evict` scans a batch, and returns whether to go on."""
 
     def __init__(self) -> None:
         # The generations (complete copies of the data) that this pass has yet to scan, and its cursor in the last of them.
         self._unscanned: list[EvictingStore] = []
         self._cursor: str | None = None
-        self._next_pass_at = self._seconds = 0.0
+        self._next_pass_at = self._seconds = 0.0  # `_seconds` and `_evicted` are the totals of the current pass.
         self._evicted = 0
 
     def evict(self, store: EvictingStore) -> bool:
@@ -42,12 +42,12 @@ class PastDays:
         return True
 
     def refresh(self, store: EvictingStore) -> bool:
-        """Do nothing, because no event brings an article of a past day back into a list."""
+        """Do not reload evicted articles, because no event brings an article of a past day back into a list."""
         return False
 
 
 def _evict(store: EvictingStore, ids: list[str]) -> int:
-    first = projection.first_day(today())
+    first = projection.first_day(today())  # The oldest day that is kept. A document of an earlier day `is_over`.
     evicted = store.evict(projection.ARTICLE, ids, partial(projection.is_over, first=first), projection.change)
     # A new like or comment of an evicted article creates a document with only counts. Its age is known only from its id.
     old = [article_id for article_id in ids if made_at(int(article_id)).date() < first]

@@ -3,6 +3,7 @@
 The list of day D ranks the articles created on D by their likes, comments and views until the end of D. It uses the events' own
 times, so a later replay gives the same list. Counts are kept per day until the day of creation is known, and from then on later
 days are ignored. A deleted article leaves its list whenever it was deleted, so that no list has a dead link.
+A document is {"content": {"day": ..., "version": ..., ...}, "likes": {day: [version, count]}, "comments": ..., "views": ...}.
 """
 
 from datetime import date, datetime, timedelta
@@ -21,12 +22,10 @@ from servicekit.ids import made_at
 SHAPE = 5
 ARTICLE = "article"
 LIKE_POINTS, COMMENT_POINTS, VIEW_POINTS = 3, 2, 1
-NOTHING: dict[str, Any] = {"version": 0}
-# A count is stored as [version, count].
-NO_COUNT = [0, 0]
+NOTHING: dict[str, Any] = {"version": 0}  # Stands in for missing content.
+NO_COUNT = [0, 0]  # Stands in for a missing [version, count].
 COUNTED = ("likes", "comments", "views")
-# Seven days are shown, and one more is kept as a margin.
-DAYS_KEPT = 8
+DAYS_KEPT = 8  # Seven days are shown, and one more is kept as a margin.
 
 
 def handlers(zone: ZoneInfo) -> dict[str, Handler]:
@@ -48,7 +47,7 @@ def handlers(zone: ZoneInfo) -> dict[str, Handler]:
 
     def viewed(document: Document, envelope: Envelope) -> Document:
         day, data = _day(envelope.time, zone), envelope.data
-        # Views of an old article must not recreate its pruned document. An article that is only late has an id of the same day.
+        # Views of an old article must not recreate its pruned document. The time in its id tells it from one whose event is late.
         if "content" not in document and _day(made_at(int(envelope.subject)), zone) < day:
             return document
         return take_count(document, "views", day, data["view_version"], data["view_count"])

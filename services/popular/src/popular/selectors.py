@@ -20,7 +20,7 @@ from popular import projection
 SIZE = 10
 # If some of a day's best are private, further ones are read in batches, up to about this many.
 BATCH, CANDIDATES_MAX = 100, 1000
-DAYS = 7
+DAYS = 7  # How many days have a list, including today.
 DAY = re.compile("[0-9]{4}-[0-9]{2}-[0-9]{2}")
 
 
@@ -52,15 +52,15 @@ def parse_day(text: str | None) -> date:
 
 
 def popular_list(day: date, scope: Scope = UNRESTRICTED) -> list[dict[str, Any]]:
-    """Return the day's best articles that the scope may read, with their counts. Raises Unavailable if Valkey is down."""
+    """Return the day's best articles within `scope`, the boards that the caller may read. Raises Unavailable without Valkey."""
     shown: dict[str, Document] = {}
-    ranking = Ranking(f"day:{day.isoformat()}", SIZE if scope.sees_all else 2 * SIZE)
+    ranking = Ranking(f"day:{day.isoformat()}", SIZE if scope.sees_all else 2 * SIZE)  # A range of the day's sorted set.
     while len(shown) < SIZE and ranking.skip < CANDIDATES_MAX:
         try:
             found = _store().read(projection.ARTICLE, ranking).found
         except DependencyDown as error:
             raise Unavailable(str(error)) from error
-        # A corrupt document is skipped.
+        # A corrupt document is None, and is skipped. `scope.readable` is asked too, because the stored board may be outdated.
         known = {row.id: row.document for row in found if row.document is not None and projection.is_shown(row.document)}
         readable = scope.readable(key for key, document in known.items() if scope.may_read_board(document["content"]["board_id"]))
         shown |= {key: document for key, document in known.items() if key in readable}

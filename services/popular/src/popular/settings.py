@@ -5,17 +5,17 @@ from servicekit.settings import *
 
 SERVICE = "popular"
 INSTALLED_APPS = [*COMMON_APPS, "servicekit.consuming", "popular"]
-GROUP = "popular"
-JOBS = {
+GROUP = "popular"  # The Kafka consumer group.
+JOBS = {  # The periodic tasks, each with its interval in seconds.
     "popular.tasks.compare": environment.whole_number("BOARD_COMPARE_SECONDS", 600, smallest=1, largest=86_400),
     "popular.tasks.prune": 3600,
 }
-PROJECTION = "popular.projection.make_projection"
+PROJECTION = "popular.projection.make_projection"  # Defines how events become the rankings in Valkey.
 # The time zone whose midnight ends a day's ranking.
 BOARD_ZONE = environment.zone("BOARD_ZONE", "Asia/Seoul")
 ARTICLE_URL = environment.url("ARTICLE_URL", ("http", "https"), "http://127.0.0.1:8001")
 COMMENT_URL = environment.url("COMMENT_URL", ("http", "https"), "http://127.0.0.1:8002")
-# A purge of deleted texts republishes all other data to Kafka. The worker has applied those events before, and skips the copies.
+# To erase deleted texts from Kafka, all other data is published again. The consumer has applied that data, and skips the copies.
 SKIPS_REDUNDANT_EVENTS = True
-MIDDLEWARE = [*MIDDLEWARE, "board_rules.reading.routes.ReadingMiddleware"]
-SERVER_HOOKS = ["board_rules.reading.lease.follow"]
+MIDDLEWARE = [*MIDDLEWARE, "board_rules.reading.routes.ReadingMiddleware"]  # Enforces who may read which board.
+SERVER_HOOKS = ["board_rules.reading.lease.follow"]  # Run at startup: keeps the cached copy of those read permissions current.

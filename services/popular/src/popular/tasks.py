@@ -1,4 +1,4 @@
-"""The periodic Celery tasks that repair and prune the rankings in Valkey (the projection). JOBS sets their intervals."""
+"""The periodic Celery tasks that repair and prune the rankings in Valkey (the projection). settings.JOBS has the intervals."""
 
 import logging
 from functools import partial
@@ -23,11 +23,12 @@ PAGE_SIZE = 500
 @shared_task
 def compare() -> None:
     """Compare the projection with the article and comment services, and repair what differs (reconciliation)."""
-    owners = [
+    owners = [  # The services that own the data: a name, the URL of a list, and the id field of its items.
         OwnerEndpoint("article", f"{settings.ARTICLE_URL}/v1/articles/states", "id"),
         OwnerEndpoint("comments", f"{settings.COMMENT_URL}/v1/comment-counts", "article_id"),
     ]
     store = live_store()
+    # Tells whether the consumer has caught up with Kafka, so that mere lag is not taken for a difference.
     log_is_read = partial(is_read, settings.KAFKA_BOOTSTRAP_SERVERS, configured_projection().topics, store)
     Comparison(store, projection.ARTICLE, Rules(ZoneInfo(settings.BOARD_ZONE), today), owners, log_is_read).run()
 
@@ -40,15 +41,15 @@ def prune() -> None:
     def decide(document: Document | None) -> Change | None:
         if document is None or not projection.is_over(document, first):
             return None
-        return Change({}, dict.fromkeys(projection.change(document).places))
+        return Change({}, dict.fromkeys(projection.change(document).places))  # Delete it, and remove it from its ranking.
 
     store, cursor = live_store(), None
     try:
-        while store.is_current():
+        while store.is_current():  # Stop if the stored data has an older format, and awaits a rebuild.
             ids, cursor = store.scan(projection.ARTICLE, cursor, PAGE_SIZE)
             for article_id, document in zip(ids, store.documents(projection.ARTICLE, ids), strict=True):
                 if decide(document) is not None:
-                    store.merge(projection.ARTICLE, article_id, decide)
+                    store.merge(projection.ARTICLE, article_id, decide)  # Decides again atomically, on the current document.
             if cursor is None:
                 break
     except DependencyDown as error:

@@ -1,4 +1,7 @@
-"""The REST API of read-view. Views validate the query, call `selectors`, and add headers that say how current the result is.
+"""The REST API of read-view, which serves articles from a projection: a copy in Valkey that is built from Kafka events.
+
+Views validate the query, call `selectors`, and add headers that say how current the result is. `scope_of(request)` says which
+boards the caller may read. What the projection lacks is fetched from the article service, which `X-Source` calls `origin`.
 
 The output serializers only describe the responses in the OpenAPI document. For speed, the selectors' dicts are written as JSON
 directly, so a field that you add to a response must be added to its serializer by hand.
@@ -24,7 +27,7 @@ from servicekit.rest.problems import NotFound
 from read_view import selectors
 from read_view.projection import NEW, SORTS
 
-EVICTED = "X-Evicted-Below"
+EVICTED = "X-Evicted-Below"  # Articles with lower ids may have been evicted from Valkey.
 SOURCE, VERSION, AGE, LAG = "X-Source", "X-Version", "X-Projection-Age-Ms", "X-Projection-Lag-Ms"
 ANYTHING = "*/*"
 T = TypeVar("T", bound=HttpResponseBase)
@@ -64,7 +67,7 @@ class SummaryOutput(serializers.Serializer[Any]):
 
 
 class ArticleOutput(SummaryOutput):
-    excerpt = None  # type: ignore[assignment]
+    excerpt = None  # type: ignore[assignment]  # removes the inherited field
     content = serializers.CharField()
     liked = serializers.BooleanField(allow_null=True, help_text="Whether the caller likes it; null without a token.")
 
@@ -145,7 +148,7 @@ class ArticlesView(ReadingView):
             readable = scope_of(request).readable(query["ids"])
             ids = [str(article_id) for article_id in query["ids"] if article_id in readable]
             return _respond_list(request, selectors.articles_by_id(ids, whole=query["view"] == FULL))
-        board_id, page = str(query["board_id"]) if "board_id" in query else None, _page(request, query)
+        board_id, page = str(query["board_id"]) if "board_id" in query else None, _page(request, query)  # `behind` is its cursor.
         return _respond_list(request, selectors.article_list(board_id, page, page.behind.sort if page.behind else query["sort"]))
 
 

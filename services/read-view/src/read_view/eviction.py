@@ -1,6 +1,7 @@
 """Chooses the articles that leave Valkey when it is nearly full, and brings back those that become active again (ADR 0098).
 
-Articles leave from the end of the list by activity. The cutoff says how far that has gone: the projection has every article whose
+An article's activity (its `score`) is the time of its last comment, or else of its creation, and the least recent leave first.
+The cutoff says how far that has gone: the projection (this service's copy of the articles in Valkey) has every article whose
 id is at least `cutoff.id`, every article whose last activity is after `cutoff.score`, and every pinned one. Others are there only
 if somebody has read them lately.
 """
@@ -21,8 +22,7 @@ from read_view.projection import ACTIVE, ALL_BOARDS, ARTICLE
 
 BY_ACTIVITY = projection.index(ALL_BOARDS, ACTIVE)
 BATCH = 100
-# The most recently active articles always stay. They take little room, and serve most requests.
-KEPT_MIN = 100
+KEPT_MIN = 100  # The most recently active articles always stay. They take little room, and serve most requests.
 
 
 class LeastRecentlyActive:
@@ -36,10 +36,10 @@ class LeastRecentlyActive:
         return any(map(_evict_batch, sorted(store.generations(), key=_oldest_activity)))
 
     def refresh(self, store: EvictingStore) -> bool:
-        return max(map(self._refresh_batch, store.generations()), default=0) == PAGE_SIZE_MAX
+        return max(map(self._refresh_batch, store.generations()), default=0) == PAGE_SIZE_MAX  # A full batch: more may be left.
 
     def _refresh_batch(self, store: EvictingStore) -> int:
-        """Refetch the articles that have missed an event from the article and comment services, and return their number."""
+        """Reload evicted articles that have had an event since, from the article and comment services. Return their number."""
         stale = store.stale(ARTICLE, PAGE_SIZE_MAX)
         if not stale or (cutoff := store.cutoff(ARTICLE)) is None:
             return 0
@@ -63,7 +63,7 @@ class LeastRecentlyActive:
 
 
 def _oldest_activity(store: EvictingStore) -> int:
-    """Return the activity at the end of the first batch. The very first articles may be pinned ones, which never leave."""
+    """Return the activity of the BATCH-th least active article. The very least active may be pinned ones, which never leave."""
     return max((score for _, score in store.lowest(BY_ACTIVITY, 0, BATCH, KEPT_MIN)), default=0)
 
 
@@ -72,7 +72,7 @@ def _evict_batch(store: EvictingStore) -> bool:
     skip = highest_id = 0
     while batch := store.lowest(BY_ACTIVITY, skip, BATCH, KEPT_MIN):
         ids, score = [article_id for article_id, _ in batch], batch[-1][1]
-        # The cutoff lies above all articles up to this activity, also those that stay, because lists continue from it.
+        # Lists go to the article service below the cutoff, so its id must exceed all ids up to this activity, evicted or not.
         highest_id = max(highest_id, store.highest_id(BY_ACTIVITY, score), *map(int, ids))
         cutoff = Cutoff(highest_id + 1, score)
         if store.evict(ARTICLE, ids, partial(_is_evictable, cutoff), projection.change, cutoff):
@@ -95,7 +95,7 @@ def _refreshed(article: dict[str, Any], thread: dict[str, Any] | None, cutoff: C
 
 
 def _removed(before: Document, stored: Document | None) -> Change | None:
-    """Remove an article that its owner no longer shows, unless an event has changed it since the owner was asked."""
+    """Remove an article that the article service no longer shows, unless an event has changed it since the request."""
     if stored is None or stored.get("content") != before.get("content"):
         return None
     return replace_document(projection.change, stored, {})

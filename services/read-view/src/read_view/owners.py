@@ -1,13 +1,13 @@
-"""Fetches articles that the projection lacks from the services that own them, article and comment.
+"""Fetches articles that the projection (this service's copy in Valkey) lacks from their owners, the article and comment services.
 
 A new article is missing until its event arrives, and the text of an old one may have been pruned. If those services hang, the
 requests that the projection can serve alone must not suffer. Three patterns see to that:
 
-- Bulkhead: only WAITING_MAX request threads wait for articles at a time. A wait for a like has a short timeout instead.
+- Bulkhead: only WAITING_MAX request threads wait for articles at a time. Looking up a reader's like has a short timeout instead.
 - Circuit breaker: after a slow failure, no request of that kind is sent for CIRCUIT_OPEN_SECONDS.
 - Request coalescing (single flight): concurrent reads of the same articles share one request.
 
-What goes into the projection is read with the service key. Lists are read with the `authorization` of their reader.
+What goes into the projection is read with the service key, which may read every board. Lists use their reader's `authorization`.
 """
 
 import logging
@@ -72,8 +72,7 @@ class OwningServices:
         self._neighbours = Neighbours(CONNECTIONS)
         self._pool = ThreadPoolExecutor(CONNECTIONS, thread_name_prefix="owner")
         self._slots = threading.BoundedSemaphore(WAITING_MAX)
-        # It has three circuits: "articles", "comments" and "likes".
-        self._breaker = CircuitBreaker(1, CIRCUIT_OPEN_SECONDS, half_open=False)
+        self._breaker = CircuitBreaker(1, CIRCUIT_OPEN_SECONDS, half_open=False)  # Circuits: "articles", "comments", "likes".
         self._lock = threading.Lock()
         self._flights: dict[tuple[str, ...], Flight] = {}
         # Maps the id of an article that does not exist to the time when that cache entry expires.
@@ -114,7 +113,7 @@ class OwningServices:
         """Return the future of the request for these ids that is in flight, or start one."""
         with self._lock:
             flight = self._flights.get(article_ids)
-            # A future wakes its waiters before its callback removes it, and one of them may be back for a newer response.
+            # A finished future may still be listed, as its callback runs after its waiters wake. Its response may be too old.
             if flight is None or flight.done():
                 # Copying the context carries the correlation id into the pool's thread.
                 flight = self._pool.submit(copy_context().run, self._fetch, article_ids)
@@ -128,7 +127,7 @@ class OwningServices:
         )
         articles = {article["id"]: article for article in (response or {"items": []})["items"]}
         counts = self._comment_counts(list(articles))
-        crash_points.reach("projection.after-origin-before-write")
+        crash_points.reach("projection.after-origin-before-write")  # Crash tests kill the process here.
         self._cache_absent([article_id for article_id in article_ids if article_id not in articles])
         return [
             self._merge(articles[article_id], counts.get(article_id)) if article_id in articles else None
@@ -214,7 +213,7 @@ class OwningServices:
         if expires_at <= time.monotonic():
             if len(self._totals) >= TOTALS_MAX:
                 self._totals = {}
-            # Meanwhile, and for a while after a failure, other requests take the former number and do not wait.
+            # Extend the old entry first, so that other requests use the old number during this request and after a failure.
             self._totals[key] = time.monotonic() + 2 * TIMEOUT_SECONDS, total
             with suppress(Unavailable):
                 total = self.count(authorization=authorization, **query)

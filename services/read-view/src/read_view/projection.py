@@ -1,11 +1,11 @@
-"""How each event changes the document of an article or of a user. All functions here are pure: they do no I/O.
+"""Pure functions that apply each Kafka event to the document that read-view keeps in Valkey for an article or a user.
 
 A document is a dict of parts, and each part has a version of its own:
 
     {"content": {"version": 3, "title": ...}, "text": {"version": 3, ...}, "likes": {"version": 8, "count": 6}, ...}
 
 A part is replaced only by a higher version (`take`; `take_content` and `comments_counted` explain their exceptions). So an event
-may come twice, a comment may come before its article, and a response of an owning service may overtake an event. A deletion
+may come twice, a comment may come before its article, and a response of the article service may overtake an event. A deletion
 leaves a part with its version (a tombstone), so an older event cannot bring the article back. The handlers are idempotent.
 
 A user's name is in the user's own document, and is joined when an article is read.
@@ -40,12 +40,11 @@ MODERATION = "moderation"
 NEW, ACTIVE, LIKED = SORTS = ("new", "active", "liked")
 ALL_BOARDS = "all"
 CONTENT_FIELDS = ("board_id", *POST_HEADINGS, "writer_id", "created_at", "modified_at")
-# Stands in for a part that a document does not have.
-NOTHING: dict[str, Any] = {"version": 0}
+NOTHING: dict[str, Any] = {"version": 0}  # Stands in for a part that a document does not have.
 
 
 def written(document: Document, envelope: Envelope) -> Document:
-    # A republish repeats every article. Taking an unchanged one would bring back a text that was pruned to save memory.
+    # A republish sends every article again. Merging an unchanged one would bring back a text that was pruned to save memory.
     if envelope.republished is not None and envelope.data["version"] == version(document.get("content")):
         return document
     return take_content(document, envelope.data)
@@ -73,7 +72,7 @@ def commented(document: Document, envelope: Envelope) -> Document:
 
 
 def comments_counted(document: Document, envelope: Envelope) -> Document:
-    """Take the count of a republish. It may set the time of the last comment back, since a restored database can lack it."""
+    """Merge a republished count. It may move the last comment's time back, because a restored database can lack that comment."""
     data = envelope.data
     if data["comment_version"] < version(document.get("comments")):
         return document
@@ -229,7 +228,7 @@ def change(document: Document) -> Change:
     return Change(document, places)
 
 
-def index(listed: str, sort: str) -> str:
+def index(listed: str, sort: str) -> str:  # The name of the sorted set for a list, such as "board:3", in a sort order.
     return listed if sort == NEW else f"{listed}:{sort}"
 
 
@@ -264,7 +263,7 @@ def live_update(document: Document) -> Document | None:
 
 def make_projection() -> DocumentProjection:
     """Build the projection. The setting PROJECTION names this function."""
-    return DocumentProjection(SHAPE, HANDLERS, change, apart=(TEXT,), tell=live_update)
+    return DocumentProjection(SHAPE, HANDLERS, change, apart=(TEXT,), tell=live_update)  # `apart`: parts under their own keys.
 
 
 def counts(document: Document) -> dict[str, int]:

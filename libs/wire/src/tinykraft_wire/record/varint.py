@@ -1,6 +1,6 @@
 """The zig-zag variable-length integers of Kafka's record format. Reading raises IndexError at the end of the buffer."""
 
-_BYTES_MAX = 10
+_BYTES_MAX = 10  # Enough for 64 bits. A byte holds 7 bits, the lowest first, and its top bit says that another byte follows.
 
 
 def read_varint(data: bytes, position: int) -> tuple[int, int]:
@@ -8,7 +8,7 @@ def read_varint(data: bytes, position: int) -> tuple[int, int]:
     byte = data[position]
     position += 1
     if byte < 0x80:
-        return (byte >> 1) ^ -(byte & 1), position
+        return (byte >> 1) ^ -(byte & 1), position  # Undo the zig-zag encoding: 0, 1, 2, 3 stand for 0, -1, 1, -2.
     raw = byte & 0x7F
     shift = 7
     while True:

@@ -106,7 +106,7 @@ class CertificateAuthority:
             builder = builder.add_extension(x509.SubjectAlternativeName([_host(host) for host in hosts]), critical=False)
         certificate = builder.sign(self._key, hashes.SHA256()).public_bytes(_PEM)
         key_text = _key_text(key, password)
-        stem = re.sub(r"[^\w.-]", lambda found: f"%{ord(found[0]):02x}", name)
+        stem = re.sub(r"[^\w.-]", lambda found: f"%{ord(found[0]):02x}", name)  # Percent-encode what is unsafe in a file name.
         paths = [self.directory / f"{stem}.{ending}" for ending in ("pem", "cert.pem", "key.pem")]
         for path, content in zip(paths, (key_text + certificate, certificate, key_text), strict=True):
             write_private(path, content)
@@ -148,7 +148,7 @@ def _key_text(key: ec.EllipticCurvePrivateKey, password: str) -> bytes:
     builder = serialization.PrivateFormat.PKCS12.encryption_builder()
     encryption = builder.key_cert_algorithm(pkcs12.PBES.PBESv1SHA1And3KeyTripleDESCBC).build(password.encode())
     bag = pkcs12.serialize_key_and_certificates(None, key, None, None, encryption).partition(_KEY_BAG)[2]
-    # Skip the DER tag, and a length of 128 to 255 in two bytes.
+    # The key follows a DER header of three bytes: a tag, 0x81 ("one length byte follows"), and the key's length.
     encrypted = bag[3 : 3 + bag[2]]
     lines = textwrap.fill(base64.b64encode(encrypted).decode(), 64)
     return f"-----BEGIN ENCRYPTED PRIVATE KEY-----\n{lines}\n-----END ENCRYPTED PRIVATE KEY-----\n".encode()

@@ -1,7 +1,7 @@
 """Builds an `ssl.SSLContext` for a Kafka client or listener, from `ssl.*` settings with Java's names.
 
 As in Java, every certificate of a trust store is trusted, whether it is a root or not. TLS before 1.2 is never used. Python
-cannot choose among the cipher suites of TLS 1.3, so naming one allows all three. Source: ``DefaultSslEngineFactory``.
+cannot choose among the cipher suites of TLS 1.3, so naming one allows all three. Follows Kafka's DefaultSslEngineFactory.
 """
 
 import contextlib
@@ -86,7 +86,7 @@ def _choose_algorithms(context: ssl.SSLContext, settings: Mapping[str, str]) -> 
         try:
             context.set_ciphers(":".join(_openssl_name(suite) for suite in suites if suite not in TLS_1_3_SUITES))
         except ssl.SSLError:
-            versions.discard(ssl.TLSVersion.TLSv1_2)
+            versions.discard(ssl.TLSVersion.TLSv1_2)  # None of the listed suites works with TLS 1.2.
         if not versions:
             raise TlsConfigError(
                 f"{CIPHER_SUITES}={','.join(suites)} is not allowed: it has no suite for {' or '.join(names)}, "
@@ -97,7 +97,7 @@ def _choose_algorithms(context: ssl.SSLContext, settings: Mapping[str, str]) -> 
 
 def _openssl_name(suite: str) -> str:
     """Convert a cipher suite's IANA name to OpenSSL's, such as ECDHE-RSA-AES128-GCM-SHA256."""
-    name = re.sub(r"^TLS_(RSA_WITH_)?|WITH_|CBC_|(?<=POLY1305)_SHA256", "", suite)
+    name = re.sub(r"^TLS_(RSA_WITH_)?|WITH_|CBC_|(?<=POLY1305)_SHA256", "", suite)  # The parts that OpenSSL's names omit.
     return name.replace("AES_", "AES").replace("_", "-")
 
 

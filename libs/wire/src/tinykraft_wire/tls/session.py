@@ -12,7 +12,7 @@ from tinykraft_wire.protocol.types import Buffer
 
 # The largest plaintext of a TLS record, and that record's largest size on the wire.
 RECORD_BYTES = 16 * 1024
-SEALED_RECORD_BYTES = RECORD_BYTES + 2048 + 5
+SEALED_RECORD_BYTES = RECORD_BYTES + 2048 + 5  # Encryption adds up to 2048 bytes, and the record's header has 5.
 PIECE_BYTES = 4 * RECORD_BYTES
 # A handshake in memory needs three rounds at most.
 ROUNDS_MAX = 10
@@ -24,8 +24,7 @@ class TlsSession:
     def __init__(self, context: ssl.SSLContext, host: str | None = None) -> None:
         self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
         self._ssl = context.wrap_bio(self._incoming, self._outgoing, server_side=host is None, server_hostname=host)
-        # Whether the peer has sent close_notify.
-        self.ended = False
+        self.ended = False  # Whether the peer has sent close_notify.
 
     def receive(self, data: Buffer) -> None:
         """Buffer bytes from the peer for `shake_hands` or `decrypt`."""
@@ -56,7 +55,7 @@ class TlsSession:
     def decrypt(self, data: memoryview, target: memoryview) -> int:
         """Consume all of `data`, decrypt as much as fits into `target`, and return the number of bytes written."""
         incoming, read = self._incoming, self._ssl.read
-        taken = filled = 0
+        taken = filled = 0  # The bytes of `data` that OpenSSL has been given, and the bytes written to `target`.
         size, room = len(data), len(target)
         try:
             while filled < room:
@@ -78,7 +77,7 @@ class TlsSession:
             self.ended = True
             return filled
         if taken < size:
-            incoming.write(data[taken:])
+            incoming.write(data[taken:])  # OpenSSL keeps the rest for the next call.
         return filled
 
     def encrypt(self, parts: Iterable[Buffer]) -> Iterator[bytes]:

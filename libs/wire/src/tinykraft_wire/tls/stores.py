@@ -15,13 +15,12 @@ from tinykraft_wire.tls.failures import TlsConfigError
 KEY_STORE, TRUST_STORE = "ssl.keystore.location", "ssl.truststore.location"
 KEY, CHAIN, TRUSTED = "ssl.keystore.key", "ssl.keystore.certificate.chain", "ssl.truststore.certificates"
 KEY_PASSWORD, KEY_STORE_PASSWORD, TRUST_STORE_PASSWORD = "ssl.key.password", "ssl.keystore.password", "ssl.truststore.password"
-# A bundle of all public authorities has 220 kB.
-FILE_BYTES_MAX = 4 * 2**20
+FILE_BYTES_MAX = 4 * 2**20  # A bundle of all public certificate authorities has 220 kB.
 _BEGIN = "-----BEGIN"
-_BLOCK = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----([^-]*(?:-[^-]+)*)-----END \1-----")
+_BLOCK = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----([^-]*(?:-[^-]+)*)-----END \1-----")  # A PEM block: its label and its body.
 # How OpenSSL's older format marks an encrypted key.
 _ENCRYPTION = re.compile(r"Proc-Type:\s*4,ENCRYPTED\s*DEK-Info:\s*([\w-]+,[0-9A-Fa-f]{16,32})")
-_JAVA_STORES = {b"\xfe\xed\xfe\xed": "JKS", b"\xce\xce\xce\xce": "JCEKS"}
+_JAVA_STORES = {b"\xfe\xed\xfe\xed": "JKS", b"\xce\xce\xce\xce": "JCEKS"}  # By the magic number that starts the file.
 # A PKCS12 file is a DER sequence that begins with the version, 3.
 _PKCS12 = re.compile(rb"\x30.{1,5}?\x02\x01\x03", re.DOTALL)
 ReadFile = Callable[[str], bytes]
@@ -134,7 +133,7 @@ def _pkcs12_as_pem(data: bytes, source: str, password_name: str, password: str) 
 def _blocks(text: str, kind: str) -> list[str]:
     """Return the PEM blocks of a kind, restoring the line breaks that a properties file or a variable may have lost."""
     found = []
-    for label, written in _BLOCK.findall(re.sub(r"\\[nr]", "\n", text)):
+    for label, written in _BLOCK.findall(re.sub(r"\\[nr]", "\n", text)):  # A literal backslash-n becomes a line break.
         if label.endswith(kind):
             encryption = _ENCRYPTION.search(written)
             head = f"Proc-Type: 4,ENCRYPTED\nDEK-Info: {encryption[1]}\n\n" if encryption else ""

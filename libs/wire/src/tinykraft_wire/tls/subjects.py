@@ -19,14 +19,13 @@ _KEYWORDS = {
     "0.9.2342.19200300.100.1.1": "UID",
     "0.9.2342.19200300.100.1.25": "DC",
 }
-# UTF8String, PrintableString, T61String, IA5String, GeneralString, BMPString.
+# The codec for each DER string tag: UTF8String, PrintableString, T61String, IA5String, GeneralString, BMPString.
 _ENCODINGS = {0x0C: "utf-8", 0x13: "ascii", 0x14: "latin-1", 0x16: "ascii", 0x1B: "ascii", 0x1E: "utf-16-be"}
-_VERSION, _EXTENSIONS = 0xA0, 0xA3
-# The subject follows the serial number, algorithm, issuer and validity.
-_SUBJECT_AT = 4
-_ALTERNATIVE_NAMES = "2.5.29.17"
-_ESCAPED = re.compile(r"""[,=+<>#;"\\]""")
-_AT_THE_ENDS = re.compile(r"\A[ \r]+|[ \r]+\Z")
+_VERSION, _EXTENSIONS = 0xA0, 0xA3  # The DER tags of these two optional fields of a certificate.
+_SUBJECT_AT = 4  # The subject follows the serial number, algorithm, issuer and validity.
+_ALTERNATIVE_NAMES = "2.5.29.17"  # The object identifier (OID) of the extension subjectAltName.
+_ESCAPED = re.compile(r"""[,=+<>#;"\\]""")  # RFC 2253 puts a backslash before these characters.
+_AT_THE_ENDS = re.compile(r"\A[ \r]+|[ \r]+\Z")  # Leading and trailing blanks get a backslash too.
 
 
 class _Item(NamedTuple):
@@ -69,11 +68,12 @@ def _attribute(item: _Item) -> str:
 
 
 def _items(data: bytes) -> list[_Item]:
+    """Split DER data into its consecutive values, each of which is a tag, a length and the content."""
     found, position = [], 0
     while position < len(data):
         tag, length = data[position : position + 2]
         start = position + 2
-        if length >= 0x80:
+        if length >= 0x80:  # The long form: the low bits count the bytes of the length. 0x80 (indefinite) is not DER.
             start += length - 0x80
             length = int.from_bytes(data[position + 2 : start])
         if start + length > len(data) or data[position + 1] == 0x80:
@@ -84,7 +84,7 @@ def _items(data: bytes) -> list[_Item]:
 
 
 def _dotted(identifier: bytes) -> str:
-    """Decode an object identifier to dotted form. Its numbers have seven bits per byte, and the first encodes two."""
+    """Decode an object identifier to dotted form. Its numbers have seven bits per byte, and the first is 40 * X + Y for X.Y."""
     numbers, number = [], 0
     for byte in identifier:
         number = number << 7 | byte & 0x7F

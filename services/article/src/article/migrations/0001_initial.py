@@ -18,9 +18,9 @@ class Migration(migrations.Migration):
                 ("writer_id", models.BigIntegerField()),
                 ("created_at", models.DateTimeField()),
                 ("modified_at", models.DateTimeField()),
-                ("version", models.PositiveBigIntegerField(default=1)),
+                ("version", models.PositiveBigIntegerField(default=1)),  # Counts the edits; consumers order events by it.
                 ("like_count", models.PositiveBigIntegerField(default=0)),
-                ("like_version", models.PositiveBigIntegerField(default=0)),
+                ("like_version", models.PositiveBigIntegerField(default=0)),  # Counts the likes and unlikes.
             ],
             options={"db_table": "article", "indexes": [models.Index(fields=["board_id", "-id"], name="article_board")]},
         ),

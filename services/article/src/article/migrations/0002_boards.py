@@ -6,7 +6,7 @@ from django.db import migrations, models
 from django.db.backends.base.schema import BaseDatabaseSchemaEditor
 from servicekit.runtime import board_mode
 
-FIRST = [
+FIRST = [  # The default boards: slug, Korean name, English name.
     ("free", "자유", "Free talk"),
     ("questions", "질문", "Questions"),
     ("kafka", "카프카", "Kafka"),
@@ -14,7 +14,7 @@ FIRST = [
     ("show", "자랑", "Showcase"),
     ("notice", "공지", "Notices"),
 ]
-FOR_LEARNERS = ("kafka", "django")
+FOR_LEARNERS = ("kafka", "django")  # Left out with BOARD_MODE=club, where the site serves a community and not Kafka learners.
 
 
 def make_boards(apps: Apps, schema_editor: BaseDatabaseSchemaEditor) -> None:
@@ -43,7 +43,7 @@ class Migration(migrations.Migration):
         ),
         migrations.RunPython(make_boards, migrations.RunPython.noop),
         migrations.RemoveIndex("article", "article_board"),
-        migrations.RenameField("article", "board_id", "board"),
+        migrations.RenameField("article", "board_id", "board"),  # The plain integer becomes a foreign key, in the same column.
         migrations.AlterField(
             "article",
             "board",

@@ -1,8 +1,8 @@
-"""Adds `position` and `listed` to boards, so that staff can reorder the menu. Until they do, boards are sorted by id."""
+"""Adds each board's `position` in the menu, and whether it is `listed` there. Until staff move them, boards sort by id."""
 
 from django.db import migrations, models
 
-LAST = 2**31 - 1
+LAST = 2**31 - 1  # The largest integer, so that a board which nobody has moved sorts last.
 
 
 class Migration(migrations.Migration):

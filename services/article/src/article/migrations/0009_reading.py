@@ -12,7 +12,7 @@ class Migration(migrations.Migration):
             [
                 ("id", models.BigIntegerField(primary_key=True, serialize=False)),
                 ("reading", models.CharField(max_length=16, default="everybody")),
-                ("revision", models.CharField(max_length=16)),
+                ("revision", models.CharField(max_length=16)),  # A random token; a new one invalidates cached audiences.
             ],
             options={"db_table": "article_site"},
         ),

@@ -1,4 +1,4 @@
-"""The tables of threads and comments."""
+"""Creates the tables of comments and of threads. A thread is one row for each article, with the count of its comments."""
 
 import django.db.models.deletion
 from django.db import migrations, models
@@ -13,7 +13,7 @@ class Migration(migrations.Migration):
             fields=[
                 ("article_id", models.BigIntegerField(primary_key=True, serialize=False)),
                 ("comment_count", models.PositiveBigIntegerField(default=0)),
-                ("comment_version", models.PositiveBigIntegerField(default=0)),
+                ("comment_version", models.PositiveBigIntegerField(default=0)),  # Counts the changes; orders the events.
             ],
             options={"db_table": "thread"},
         ),
@@ -22,11 +22,11 @@ class Migration(migrations.Migration):
             fields=[
                 ("id", models.BigIntegerField(primary_key=True, serialize=False)),
                 ("article_id", models.BigIntegerField()),
-                ("path", models.CharField(max_length=160)),
+                ("path", models.CharField(max_length=160)),  # The ids of its ancestors and its own; sorts a thread.
                 ("content", models.CharField(max_length=4096)),
                 ("writer_id", models.BigIntegerField()),
                 ("created_at", models.DateTimeField()),
-                ("deleted", models.BooleanField(default=False)),
+                ("deleted", models.BooleanField(default=False)),  # A deleted comment's row stays while it has replies.
                 (
                     "parent",
                     models.ForeignKey(

@@ -1,4 +1,7 @@
-"""Creates the tables, and records the current time in `Beginning`: notifications of earlier events count as already read."""
+"""Creates the tables, and records the current time in `Beginning`: notifications of earlier events count as already read.
+
+Foreign keys have no database constraints, because the rows come from Kafka topics that are consumed in any order.
+"""
 
 from typing import Any
 
@@ -7,7 +10,7 @@ from django.db import migrations, models
 from django.utils import timezone
 
 
-def begin(apps: Any, schema_editor: Any) -> None:
+def record_beginning(apps: Any, schema_editor: Any) -> None:
     apps.get_model("notification", "Beginning").objects.create(at=timezone.now())
 
 
@@ -26,7 +29,7 @@ class Migration(migrations.Migration):
             options={"db_table": "beginning"},
         ),
         migrations.CreateModel(
-            name="Decision",
+            name="Decision",  # A moderation decision that arrived before the text that it is about.
             fields=[
                 ("key", models.CharField(max_length=40, primary_key=True, serialize=False)),
                 ("subject", models.TextField(db_index=True)),
@@ -38,7 +41,7 @@ class Migration(migrations.Migration):
             options={"db_table": "decision"},
         ),
         migrations.CreateModel(
-            name="Member",
+            name="Member",  # A copy of an account.
             fields=[
                 ("id", models.BigIntegerField(primary_key=True, serialize=False)),
                 ("name", models.CharField(db_index=True, max_length=64)),
@@ -48,7 +51,7 @@ class Migration(migrations.Migration):
             options={"db_table": "member"},
         ),
         migrations.CreateModel(
-            name="Block",
+            name="Block",  # A member has blocked another member.
             fields=[
                 ("id", models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name="ID")),
                 ("member_id", models.BigIntegerField()),
@@ -60,7 +63,7 @@ class Migration(migrations.Migration):
             },
         ),
         migrations.CreateModel(
-            name="Mute",
+            name="Mute",  # A member has turned off the notifications of an article.
             fields=[
                 ("id", models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name="ID")),
                 ("member_id", models.BigIntegerField()),
@@ -73,7 +76,7 @@ class Migration(migrations.Migration):
             },
         ),
         migrations.CreateModel(
-            name="Text",
+            name="Text",  # A copy of an article or a comment, with a key such as "comment:17".
             fields=[
                 ("key", models.CharField(max_length=40, primary_key=True, serialize=False)),
                 ("article_id", models.BigIntegerField(db_index=True)),
@@ -87,7 +90,7 @@ class Migration(migrations.Migration):
             options={"db_table": "text", "indexes": [models.Index(fields=["parent"], name="text_parent")]},
         ),
         migrations.CreateModel(
-            name="Mention",
+            name="Mention",  # A word after an `@` in a text, and the member whom it names, if any.
             fields=[
                 ("id", models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name="ID")),
                 ("word", models.CharField(max_length=64)),
@@ -110,7 +113,7 @@ class Migration(migrations.Migration):
             fields=[
                 ("id", models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name="ID")),
                 ("recipient_id", models.BigIntegerField()),
-                ("cause", models.CharField(max_length=40)),
+                ("cause", models.CharField(max_length=40)),  # The key of the text or decision that it reports.
                 (
                     "kind",
                     models.CharField(
@@ -119,12 +122,12 @@ class Migration(migrations.Migration):
                     ),
                 ),
                 ("at", models.DateTimeField(db_index=True)),
-                ("actor_id", models.BigIntegerField(db_index=True, null=True)),
+                ("actor_id", models.BigIntegerField(db_index=True, null=True)),  # Who wrote the text.
                 ("action", models.TextField(default="")),
                 ("reason", models.TextField(default="")),
-                ("is_withdrawn", models.BooleanField(default=False)),
+                ("is_withdrawn", models.BooleanField(default=False)),  # An edit has removed the mention.
                 ("is_muted", models.BooleanField(default=False)),
-                ("is_seen", models.BooleanField(default=False)),
+                ("is_seen", models.BooleanField(default=False)),  # Seen: shown in a list. Read: opened.
                 ("is_read", models.BooleanField(default=False)),
                 (
                     "article",
@@ -157,5 +160,5 @@ class Migration(migrations.Migration):
                 "constraints": [models.UniqueConstraint(fields=("cause", "recipient_id"), name="notification_once")],
             },
         ),
-        migrations.RunPython(begin, migrations.RunPython.noop),
+        migrations.RunPython(record_beginning, migrations.RunPython.noop),
     ]

@@ -8,9 +8,9 @@ class Migration(migrations.Migration):
 
     operations = [
         migrations.CreateModel(
-            name="Broadcast",
+            name="Broadcast",  # A pending fan-out: one text whose many recipients are notified in batches.
             fields=[
-                ("cause", models.CharField(max_length=40, primary_key=True, serialize=False)),
+                ("cause", models.CharField(max_length=40, primary_key=True, serialize=False)),  # A key such as "comment:17".
                 (
                     "kind",
                     models.CharField(
@@ -31,12 +31,12 @@ class Migration(migrations.Migration):
                 ("article_id", models.BigIntegerField()),
                 ("actor_id", models.BigIntegerField()),
                 ("at", models.DateTimeField()),
-                ("after_id", models.BigIntegerField(default=0, null=True)),
+                ("after_id", models.BigIntegerField(default=0, null=True)),  # The last notified member; null when all are done.
             ],
             options={"db_table": "broadcast"},
         ),
         migrations.CreateModel(
-            name="Follow",
+            name="Follow",  # A member's choice to follow, or not to follow, the article or board whose key is `subject`.
             fields=[
                 ("id", models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name="ID")),
                 ("member_id", models.BigIntegerField(db_index=True)),
@@ -53,7 +53,7 @@ class Migration(migrations.Migration):
         ),
         migrations.AddField(
             model_name="notification",
-            name="mail_priority",
+            name="mail_priority",  # The mail queue is the notifications in which this is not null.
             field=models.SmallIntegerField(choices=[(1, "Personal"), (2, "Bulk")], null=True),
         ),
         migrations.AlterField(

@@ -1,4 +1,4 @@
-"""Adds each article's board (to detect moves), the notification kind `applicant`, and the mail priority for withheld mail."""
+"""Adds each article's board (to detect moves), the kind `applicant` (an account awaits approval), and withheld mail."""
 
 from django.db import migrations, models
 
@@ -46,7 +46,7 @@ class Migration(migrations.Migration):
         ),
         migrations.AlterField(
             model_name="notification",
-            name="mail_priority",
+            name="mail_priority",  # Withheld: the recipient may not read the article until it moves to another board.
             field=models.SmallIntegerField(choices=[(0, "Withheld"), (1, "Personal"), (2, "Bulk")], null=True),
         ),
     ]

@@ -8,4 +8,4 @@ from article.importing import articles_import
 class Command(ImportCommand):
     help = "Import articles with the ids and times they had elsewhere; article/importing.py has their fields."
     noun = "articles"
-    take = articles_import
+    take = articles_import  # ImportCommand passes the parsed lines to this function, which returns how many it imported.

@@ -8,4 +8,4 @@ from comment.importing import comments_import
 class Command(ImportCommand):
     help = "Import comments with the ids and times they had elsewhere; comment/importing.py has their fields."
     noun = "comments"
-    take = comments_import
+    take = comments_import  # ImportCommand passes the parsed lines to this function, which returns how many it imported.
