@@ -1,4 +1,4 @@
-"""Temporary faults of one host's disk and file descriptors, which every kind of simulated cluster run injects.
+"""Injects temporary faults into the disk and the file descriptors of a simulated broker's machine (a `Host`).
 
 - `unreadable`: bad sectors in a segment, of a partition or of the metadata
 - `busy-disk`: the fsyncs of many partitions are queued before the next one
@@ -19,8 +19,8 @@ from tinykraft.storage.simulated_nodes import Directory, Inode
 from simulation.world import DATA, Host, Simulation
 
 NAMES = ("unreadable", "busy-disk", "cold-disk", "few-descriptors")
-LASTS_MS = (500, 6000)
-SPARE_DESCRIPTORS_MAX = 4
+LASTS_MS = (500, 6000)  # the shortest and the longest duration of a fault
+SPARE_DESCRIPTORS_MAX = 4  # `few-descriptors` leaves fewer free descriptors than this
 
 
 def strikes(simulation: Simulation, rng: random.Random) -> dict[str, Callable[[Host], None]]:
@@ -32,18 +32,18 @@ def strikes(simulation: Simulation, rng: random.Random) -> dict[str, Callable[[H
     def fail_reads(host: Host) -> None:
         logs = _logs(host)
         if logs:
-            # Mostly a log that is read soon: followers and consumers read from the leader.
+            # Three times in four, damage a log that this host leads, because followers and consumers read that log soon.
             led = [name for name in logs if name in _led(host)]
             segments = logs[rng.choice(led if led and rng.randrange(4) else list(logs))]
-            path, inode = rng.choice((segments[-1], segments[-1], rng.choice(segments)))
+            path, inode = rng.choice((segments[-1], segments[-1], rng.choice(segments)))  # mostly the newest segment
             start = rng.choice((0, rng.randrange(len(inode.content))))
-            host.storage.fail_reads(path, start, rng.choice((None, None, start + rng.randint(1, 500))))
+            host.storage.fail_reads(path, start, rng.choice((None, None, start + rng.randint(1, 500))))  # None: to the end
             for_a_while(host.storage.heal_reads)
 
     def delay_fsyncs(host: Host) -> None:
         host.storage.delay_fsyncs(rng.randint(*LASTS_MS))
 
-    def cool_down(host: Host) -> None:
+    def cool_down(host: Host) -> None:  # the fault `cold-disk`
         host.storage.drop_caches()
         host.storage.read_delay_ms = rng.choice((1, 20, 500))
         for_a_while(lambda: setattr(host.storage, "read_delay_ms", READ_DELAY_MS))
@@ -78,7 +78,7 @@ def _logs(host: Host) -> dict[str, list[tuple[str, Inode]]]:
     return found
 
 
-def mend(host: Host) -> None:
+def mend(host: Host) -> None:  # ends the host's read errors, slow reads and descriptor limit
     host.storage.heal_reads()
     host.storage.descriptors_max = None
     host.storage.read_delay_ms = READ_DELAY_MS

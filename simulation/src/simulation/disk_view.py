@@ -17,10 +17,10 @@ from tinykraft_wire.protocol.types import uuid_from_base64
 from tinykraft_wire.record.batch import BatchHeader, crc_is_right, iter_batches
 from tinykraft_wire.record.records import Record, iter_records
 
-PARTITION_DIRECTORY = re.compile(r".+-[0-9]+")
-IDENTITY = re.compile(r"version: 0\ntopic_id: ([A-Za-z0-9_-]{22})")
+PARTITION_DIRECTORY = re.compile(r".+-[0-9]+")  # <topic>-<partition index>
+IDENTITY = re.compile(r"version: 0\ntopic_id: ([A-Za-z0-9_-]{22})")  # the content of a `partition.metadata` file
 OFFSETS_TOPIC = "__consumer_offsets"
-Key = tuple[UUID, int]
+Key = tuple[UUID, int]  # identifies a partition: its topic id and index
 
 
 class Contents(NamedTuple):
@@ -33,7 +33,7 @@ class Contents(NamedTuple):
 
 
 def read_partitions(files: Mapping[str, bytes], data: str) -> dict[Key, Contents]:
-    """Read every partition that has a topic id, by topic id and index. Directories renamed for deletion are skipped."""
+    """Read every partition with a topic id in the log directory `data`. Directories renamed for deletion are skipped."""
     found: dict[Key, Contents] = {}
     directories: dict[str, dict[str, bytes]] = {}
     for path, content in files.items():
@@ -57,11 +57,11 @@ def _contents(topic: str, inside: Mapping[str, bytes]) -> Contents:
     segments = sorted((int(name[:-4]), content) for name, content in inside.items() if name.endswith(".log"))
     start = end = segments[0][0] if segments else 0
     records: dict[int, Record] = {}
-    with_gaps = topic == OFFSETS_TOPIC
+    with_gaps = topic == OFFSETS_TOPIC  # this topic is compacted
     for base, content in segments:
         if base != end and not with_gaps:
             break
-        whole = 0
+        whole = 0  # the number of bytes in the segment's valid batches
         # A torn write may leave any bytes, so the log ends at the first ones that are not a valid batch.
         with contextlib.suppress(KafkaError):
             for header, batch in iter_batches(content):
@@ -84,11 +84,11 @@ def committed_offsets(partitions: Mapping[Key, Contents]) -> dict[tuple[str, str
             continue
         for _, record in sorted(contents.records.items()):
             assert record.key is not None
-            if record.key[:2] != b"\x00\x01":
+            if record.key[:2] != b"\x00\x01":  # a key begins with its record type in two bytes; type 1 is an offset commit
                 continue
-            key = codec.decode(OffsetCommitKey, 0, record.key, 2)
+            key = codec.decode(OffsetCommitKey, 0, record.key, 2)  # version 0, starting at byte 2
             name = (key.group, key.topic, key.partition)
-            if record.value is None:
+            if record.value is None:  # a tombstone
                 found.pop(name, None)
             else:
                 version = int.from_bytes(record.value[:2], "big")
@@ -98,5 +98,5 @@ def committed_offsets(partitions: Mapping[Key, Contents]) -> dict[tuple[str, str
 
 def checkpoint(files: Mapping[str, bytes], path: str) -> dict[tuple[str, int], int]:
     """Return the offsets in one of Kafka's checkpoint files by topic and partition; empty if the file is missing."""
-    lines = files.get(path, b"").decode().splitlines()[2:]
+    lines = files.get(path, b"").decode().splitlines()[2:]  # the first two lines are the version and the entry count
     return {(topic, int(index)): int(offset) for topic, index, offset in (line.split() for line in lines)}

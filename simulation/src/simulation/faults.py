@@ -10,14 +10,14 @@ from collections.abc import Callable, Sequence
 
 from simulation.world import Host, Simulation
 
-PROCESS_DEATHS = ("kill", "cut-kill", "kill-within", "kill-within", "kill-within")
+PROCESS_DEATHS = ("kill", "cut-kill", "kill-within", "kill-within", "kill-within")  # a repeated name is drawn more often
 CLEAN_STOPS = ("stop",)
 MACHINE_DEATHS = ("tear", "stop-tear", "tear-within", "tear-within")
 NETWORK_FAULTS = ("cut", "part")
 DISK_FAULTS = ("slow-fsync", "disk-full")
-PAUSE_MS = (200, 4000)
-RESTART_MS = (50, 2000)
-OPERATIONS_MAX = 60
+PAUSE_MS = (200, 4000)  # the range of the interval between two faults
+RESTART_MS = (50, 2000)  # the range of a crashed broker's downtime
+OPERATIONS_MAX = 60  # a "within" fault crashes the host in one of this many next disk operations
 USUAL_FSYNC_MS = 2
 # An aimed fault waits at most AIM_MS for a critical step, and follows it within AIM_DELAYS network delays.
 AIM_MS, AIM_DELAYS, AIM_DELAY_MS_MAX = 700, 8, 200
@@ -35,7 +35,7 @@ class FaultPlan:
         self.struck: dict[str, int] = {}
         self.over = False
         self.pause_ms = PAUSE_MS
-        # The share of the faults that wait for `strike_if_aimed`.
+        # The fraction of the faults that are aimed, which means that they wait for `strike_if_aimed`.
         self.aimed = 0.0
         self._is_aimed = False
         if faults:
@@ -61,7 +61,7 @@ class FaultPlan:
             within_ms = min(AIM_DELAYS * self._simulation.wires.delay_ms_max, AIM_DELAY_MS_MAX)
             self._simulation.later(self._rng.randint(0, within_ms), self._strike)
 
-    def count(self, fault: str, where: str) -> None:
+    def count(self, fault: str, where: str) -> None:  # counts an injected fault and writes it to the run's trace
         self.struck[fault] = self.struck.get(fault, 0) + 1
         self._simulation.note("faults", f"{fault} at {where}")
 
@@ -71,7 +71,7 @@ class FaultPlan:
             return
         host = self._rng.choice(self._hosts)
         host.restart_after_ms = self._rng.randint(*RESTART_MS)
-        host.clock.wall_offset_ms = self._rng.randint(-500, 500)
+        host.clock.wall_offset_ms = self._rng.randint(-500, 500)  # clock skew
         fault = self._rng.choice(self._faults)
         self.count(fault, host.name)
         self._strikes()[fault](host)
@@ -103,7 +103,7 @@ class FaultPlan:
             self._simulation.wires.cut_connections(other, host.name)
         self._kill(host)
 
-    def _others(self, host: Host) -> list[str]:
+    def _others(self, host: Host) -> list[str]:  # the names of all other machines that have a connection
         ends = {transport.local[0] for transport in self._simulation.wires.transports.values()}
         return sorted(ends - {host.name})
 
@@ -112,7 +112,7 @@ class FaultPlan:
             if self._rng.randrange(2):
                 self._simulation.wires.cut_connections(other, host.name)
 
-    def _part(self, host: Host) -> None:
+    def _part(self, host: Host) -> None:  # blocks one direction of traffic with about a third of the other machines
         for other in self._others(host):
             if self._rng.randrange(3) == 0:
                 pair = (host.name, other)
@@ -137,4 +137,4 @@ class FaultPlan:
             host.restart_after_ms = 100
             host.storage.fsync_delay_ms = USUAL_FSYNC_MS
             host.storage.capacity_bytes = None
-            host.storage.live_on()
+            host.storage.live_on()  # cancels a pending `die_within`

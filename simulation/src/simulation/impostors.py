@@ -1,7 +1,7 @@
 """Simulated faults in which something impersonates a broker: its own delayed requests, or a second process on a copy of its disk.
 
-Two cases are never injected at random: a second process that reaches the quorum, where it counts as the voter, and the
-registration of an earlier incarnation, which counts as an unclean stop. Replication does not survive them in Apache Kafka either.
+Two cases are never injected at random, because replication does not survive them in Apache Kafka either: a second process that
+reaches the quorum, which takes it for the real voter; and a replayed registration from before a restart, seen as an unclean stop.
 """
 
 import asyncio
@@ -26,24 +26,24 @@ from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest,
 from tinykraft_wire.protocol.messages.write_txn_markers import WriteTxnMarkersRequest
 
 from simulation.audit import Audit
-from simulation.disk_view import Key
-from simulation.oracle import broken
+from simulation.disk_view import Key  # a partition: (topic id, index)
+from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
 from simulation.world import CLUSTER_ID, DATA, PORT, Host, Simulation
 
 FAULTS = ("late-requests", "fetch-in-its-name", "second-process")
-PORTS = (PORT, PORT + 1)
+PORTS = (PORT, PORT + 1)  # the broker's listener and the controller's
 # These requests are never replayed. An Envelope contains a client's request, and clients retry their own.
 NOT_REPEATED = frozenset({ApiKey.API_VERSIONS, ApiKey.ENVELOPE, ApiKey.BROKER_REGISTRATION})
 CONNECTIONS_RETAINED = 100
 REPEATED_MAX = 8
-WAIT_MS = 3000
-TOPIC_IDS_SINCE, BROKER_EPOCHS_SINCE = 13, 15
-COPY = "/copy"
+WAIT_MS = 3000  # how long a forged fetch may wait at the leader
+TOPIC_IDS_SINCE, BROKER_EPOCHS_SINCE = 13, 15  # the first Fetch versions with these fields
+COPY = "/copy"  # the log directory of a second process
 
 
 def _has_old_marker(parts: Sequence[Buffer]) -> bool:
-    """Return whether a request has a marker of the older protocol, which would end the next transaction (KIP-1228)."""
-    if int.from_bytes(parts[0][4:6]) != ApiKey.WRITE_TXN_MARKERS:
+    """Return whether a request has a transaction marker from before version 2, whose replay ends the next one (KIP-1228)."""
+    if int.from_bytes(parts[0][4:6]) != ApiKey.WRITE_TXN_MARKERS:  # a frame has its API key at bytes 4-5, the version at 6-7
         return False
     request = codec.decode(WriteTxnMarkersRequest, int.from_bytes(parts[0][6:8]), b"".join(parts[1:]))
     return any(marker.transaction_version < 2 for marker in request.markers)
@@ -78,7 +78,7 @@ class Impostors:
         self._stoppers: dict[str, Callable[[], None]] = {}
         self._must_stay_silent: set[str] = set()
         self._count = 0
-        simulation.wires.tap = self._record_request
+        simulation.wires.tap = self._record_request  # called for every write on the simulated network
 
     def strikes(self) -> dict[str, Callable[[Host], None]]:
         """Return the function that injects each fault into a host, by the fault's name."""
@@ -93,7 +93,7 @@ class Impostors:
         for name in list(self._stoppers):
             self._end(name)
 
-    def _machine(self, kind: str, lasts_ms: int) -> SimulatedNetwork:
+    def _machine(self, kind: str, lasts_ms: int) -> SimulatedNetwork:  # adds a machine that dies after `lasts_ms`
         self._count += 1
         network = SimulatedNetwork(self._simulation.wires, f"{kind}-{self._count}")
         self._stoppers[network.host] = network.crash
@@ -117,8 +117,6 @@ class Impostors:
             if len(self._sent) > CONNECTIONS_RETAINED:
                 del self._sent[next(iter(self._sent))]
 
-    # Late requests.
-
     def repeat_requests(self, host: Host) -> None:
         """Replay requests that other brokers have sent to this one, each on a new connection that closes later."""
         sent = [(remote, data) for (_, remote), both in self._sent.items() if remote[0] == host.name for data in both]
@@ -127,7 +125,7 @@ class Impostors:
             network.connect(*remote, lambda data=data: _Repeater(data), lambda error: None)  # type: ignore[misc]
 
     def _fetch_at_random(self, host: Host) -> None:
-        """Send fetches in the name of an in-sync follower. Their offsets are true, since a leader may believe such a fetch."""
+        """Send fetches in the name of an in-sync follower. The follower has these offsets, as a leader may trust them."""
         self._audit.scan()
         node_id = host.config.node_id
         for key, partition in self._audit.view.partitions.items():
@@ -151,13 +149,11 @@ class Impostors:
         connection = ClientConnection(network, self._simulation.clock, leader.name, PORT, network.host)
         connection.submit(request, 2 * WAIT_MS, lambda outcome: None, version_max=version)
 
-    # A second process.
-
     def start_copy(self, host: Host, *, alone: bool, disguised: bool = False, lasts_ms: int = 2 * WAIT_MS) -> None:
         """Start a broker on another machine, with a copy of the host's disk.
 
-        With `alone` it is a quorum of one, and otherwise has the cluster's voters. `disguised` omits the file that reveals a
-        copy.
+        With `alone` it is a quorum of one, and otherwise has the cluster's voters. `disguised` omits the file that records where
+        the disk last ran, by which a broker recognises a copy and stays away from the original's cluster.
         """
         clock, network = NodeClock(self._simulation.clock), self._machine("copy", lasts_ms)
         name, storage = network.host, SimulatedStorage(clock)

@@ -1,6 +1,6 @@
 """Replays the committed records of `__cluster_metadata` without the broker's state machine, for the simulation's checks.
 
-It keeps only leaders and epochs, replicas, ISRs, ELRs, fenced brokers and settings. `occurred` counts notable events.
+It keeps only leaders and epochs, replicas, ISRs, ELRs (eligible leader replicas, KIP-966), fenced brokers and settings.
 """
 
 from collections import Counter
@@ -24,9 +24,9 @@ from tinykraft_wire.protocol.messages.metadata_records import (
 
 from simulation.disk_view import OFFSETS_TOPIC, Key
 
-NOBODY = -1
-NO_LEADER_CHANGE = -2
-FENCED, UNFENCED = 1, -1
+NOBODY = -1  # the leader id of a partition without a leader
+NO_LEADER_CHANGE = -2  # the leader id in a PartitionChangeRecord that keeps the leader
+FENCED, UNFENCED = 1, -1  # the values of `fenced` in a BrokerRegistrationChangeRecord; 0 means no change
 
 
 @dataclass
@@ -39,7 +39,7 @@ class PartitionView:
     replicas: tuple[int, ...]
     isr: tuple[int, ...]
     elr: tuple[int, ...] = ()
-    # When this epoch began, by the clock of the simulation.
+    # When this leader epoch began, by the clock of the simulation.
     since_ms: int = 0
     # The replicas that a reassignment in progress adds and removes.
     adding: tuple[int, ...] = ()
@@ -56,35 +56,35 @@ class BrokerView:
 
     epoch: int
     fenced: bool = True
-    leaving: bool = False
+    leaving: bool = False  # in a controlled shutdown
     # The epoch of the quorum in which it was fenced last.
     fenced_in: int = 0
     times_fenced: int = 0
-    cordoned: bool = False
+    cordoned: bool = False  # closed to new replicas
 
 
 @dataclass
 class MetadataView:
-    """The committed metadata, replayed from its records without the broker's code. `offset`: after the last record."""
+    """The committed metadata, replayed from its records without the broker's code."""
 
     topics: dict[UUID, str] = field(default_factory=dict)
     partitions: dict[Key, PartitionView] = field(default_factory=dict)
     brokers: dict[int, BrokerView] = field(default_factory=dict)
-    occurred: Counter[str] = field(default_factory=Counter)
+    occurred: Counter[str] = field(default_factory=Counter)  # counts notable events for the run's statistics
     # Partitions whose ISR has gained a member since the last check.
     joined: set[Key] = field(default_factory=set)
     # Brokers fenced since the last check.
     fenced: list[int] = field(default_factory=list)
     # The latest epoch of the quorum that is known to have a leader, committed or not.
     quorum_epoch: int = 0
-    _changing_brokers: set[int] = field(default_factory=set)
+    _changing_brokers: set[int] = field(default_factory=set)  # brokers whose registration the current batch changes
     # Called with a partition's state before and after each of its records; a new one has no state before.
     on_partition: Callable[[Key, PartitionView | None, PartitionView], None] = lambda key, before, after: None
     # By the type and name of a resource, and the name of the setting.
     settings: dict[tuple[int, str, str], str] = field(default_factory=dict)
 
     def apply(self, values: Sequence[bytes], now_ms: int) -> None:
-        """Apply the record values of one batch. A broker that it fences leaves the ISRs in the same batch, before that record."""
+        """Apply one batch. Changed brokers are collected first, as a broker leaves the ISRs before the record that fences it."""
         records = [decode_record(value) for value in values]
         self._changing_brokers = {
             record.broker_id
@@ -146,7 +146,7 @@ class MetadataView:
             self._elected(partition, record.leader)
         elif record.leader == NO_LEADER_CHANGE and partition.leader in isr:
             lost = set(partition.isr) - set(isr) - self._changing_brokers
-            # The controller removes brokers that are fenced or stopping; a leader removes followers that lag.
+            # Count only a leader's removal of a lagging follower, not the controller's removal of a fenced or stopping broker.
             if any(
                 node_id in self.brokers and not self.brokers[node_id].fenced and not self.brokers[node_id].leaving
                 for node_id in lost
@@ -170,7 +170,7 @@ class MetadataView:
             partition.leader_epoch += 1
             partition.since_ms = now_ms
 
-    def _elected(self, partition: PartitionView, leader: int) -> None:
+    def _elected(self, partition: PartitionView, leader: int) -> None:  # counts an election by its type
         self.occurred["election"] += 1
         if leader in partition.isr:
             pass

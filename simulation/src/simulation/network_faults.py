@@ -1,7 +1,7 @@
 """Simulated network faults between nodes that stay alive and reachable: connection floods, and slow or failing DNS lookups.
 
-None of them justifies fencing a broker, which `calm` checks. They have an effect only when nodes connect, so existing connections
-are closed meanwhile.
+The controller must not fence (declare dead) a broker for any of them; the module `calm` checks that. These faults affect only new
+connections, so a node's existing connections are closed ("cut") while a fault lasts. `wires` is the simulated network.
 """
 
 import asyncio
@@ -14,11 +14,12 @@ from tinykraft.network.simulated import SimulatedNetwork
 from simulation.world import PORT, Host, Simulation
 
 FAULTS = ("clients-leak", "client-stops-reading", "backlog-full", "names-slow", "names-fail")
-PORTS = (PORT, PORT + 1)
+PORTS = (PORT, PORT + 1)  # the broker's listener and the controller's
 # An application opens connections at this interval, and never closes one.
 LEAK_EVERY_MS = 2
 CUT_EVERY_MS = 1000
-# Three disconnections within this time may end both of a peer's probes, so that the node counts as unreachable (ADR 0010).
+# A peer that loses a connection reconnects twice to probe the node (ADR 0010). Three cuts within this time could end both probes
+# and make a live node count as unreachable, so `_cut` allows only two.
 PROBES_MS = 400
 ERRORS = (
     socket.gaierror(socket.EAI_AGAIN, "Temporary failure in name resolution"),
@@ -96,7 +97,7 @@ class NetworkFaults:
     def _fill_backlog(self, host: Host) -> None:
         """Leave new connections unanswered, for less than the nodes' connection timeout."""
         address = host.name, self._rng.choice(PORTS)
-        self._simulation.wires.full.add(address)
+        self._simulation.wires.full.add(address)  # this listener's accept backlog is full
         self._simulation.later(self._rng.randint(100, 900), lambda: self._simulation.wires.full.discard(address))
         self._cut(host)
 
@@ -114,7 +115,7 @@ class NetworkFaults:
         self._cut_during(duration_ms, host)
 
     def _cut(self, host: Host) -> None:
-        """Close a host's connections with other nodes. Its clients stay connected, and take the freed slots."""
+        """Close a host's connections with other nodes. Clients stay connected, and may use up max.connections."""
         now = self._simulation.clock.now_ms
         if now - self._cuts_ms[0] < PROBES_MS:
             return

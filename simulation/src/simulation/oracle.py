@@ -2,8 +2,8 @@
 
 It uses only the responses that clients received, and the disk's contents when a broker has started (`disk_view`). Clients and
 hosts call its methods, which raise InvariantBroken unless these invariants hold:
-- an acknowledged or consumed record keeps its offset and its content: through any crash of the process; through a crash of the
-  machine when it was fsynced, was below the recovery point on disk, or was written before a clean stop. Only a suffix is lost
+- an acknowledged or consumed record keeps its offset and content through any crash of the process. It survives a power cut (a
+  machine "dies") if it was fsynced, below the recovery point on disk, or written before a clean stop. Only a log's end is lost
 - an idempotent producer's record has one offset
 - each producer's records are in the order in which they were sent (of repeated ones, the first counts)
 - the high watermark that consumers see never decreases, and no consumer reads a record at or above it
@@ -41,7 +41,7 @@ def broken(what: str) -> InvariantBroken:
 class Partition:
     """The known records of one partition."""
 
-    known: dict[int, bytes] = field(default_factory=dict)
+    known: dict[int, bytes] = field(default_factory=dict)  # the values that were acknowledged or consumed, by offset
     acknowledged: set[int] = field(default_factory=set)
     high_watermark: int = 0
     # Records below this offset survive any crash.
@@ -65,10 +65,10 @@ class Commits:
 
     sent: dict[int, int] = field(default_factory=dict)
     count: int = 0
-    settled: int = -1
+    settled: int = -1  # the number of the last acknowledged commit, or -1
     # How many were sent before the machine last died. Their responses may still be in flight, and guarantee nothing.
     sent_before_death: int = 0
-    # Commits without a response, with their generations.
+    # The numbers of the commits without a response, each with the group generation in which it was sent.
     doubted: dict[int, int] = field(default_factory=dict)
 
     def allowed(self, settled: int) -> set[int]:
@@ -105,9 +105,9 @@ class Oracle:
     # The offset below which records may have been deleted, by topic name and index.
     deletable: dict[tuple[str, int], int] = field(default_factory=dict)
     commits: dict[tuple[str, str, int], Commits] = field(default_factory=dict)
-    processed: dict[str, dict[Key, set[int]]] = field(default_factory=dict)
-    idempotent: set[str] = field(default_factory=set)
-    # Whether a broker may respond with outdated metadata, because other brokers decide.
+    processed: dict[str, dict[Key, set[int]]] = field(default_factory=dict)  # the offsets read, by group and partition
+    idempotent: set[str] = field(default_factory=set)  # the names of the idempotent producers
+    # Whether a broker may respond with outdated metadata, as in a cluster, where it learns of changes from the controller.
     responses_lag: bool = False
     # Whether a new leader may begin with a lower high watermark, since it waits for followers or for an fsync.
     new_leaders_catch_up: bool = False
@@ -119,11 +119,9 @@ class Oracle:
     def partition(self, topic_id: UUID, index: int) -> Partition:
         return self.partitions.setdefault((topic_id, index), Partition())
 
-    def where(self, topic_id: UUID, index: int) -> str:
+    def where(self, topic_id: UUID, index: int) -> str:  # a partition's name for messages
         topic = self.topics.get(topic_id)
         return f"{topic.name if topic is not None else topic_id}-{index}"
-
-    # Records.
 
     def claim(self, key: Key, offset: int, value: bytes) -> None:
         """Record that a response has placed a value at an offset, and check that no other value was there."""
@@ -132,7 +130,7 @@ class Oracle:
     def acknowledged(self, topic_id: UUID, index: int, base_offset: int, values: Iterable[bytes], acks: int = -1) -> None:
         """Record a produce response, which gives the offset of the first value. `acks` is that of the request.
 
-        A producer names its topic, which may by now be another one of that name, so topics to be deleted are not checked.
+        Topics that are being deleted are not checked, because a request by name may have reached a new topic of the same name.
         """
         if topic_id in self.doomed:
             return
@@ -176,7 +174,7 @@ class Oracle:
             done.add(record.offset)
 
     def place_of(self, topic_id: UUID, index: int, value: bytes) -> int | None:
-        """The offset of a record in the leader's log, whether acknowledged or not; None when logs are not read."""
+        """Return a record's offset in the leader's log, acknowledged or not. Only `ClusterOracle` reads logs and can tell."""
         return None
 
     def start_of(self, topic_id: UUID, index: int) -> int:
@@ -198,7 +196,7 @@ class Oracle:
     # Offsets of groups.
 
     def asks(self, host: str, group: str) -> int | None:
-        """Record that a client requests a group's offsets from a host. Pass the result to `committed` as `asked`."""
+        """A hook for `ClusterOracle`: a client requests a group's offsets. Pass the result to `committed` as `asked`."""
         return None
 
     def commit_sent(self, group: str, topic: str, index: int, offset: int) -> int:
@@ -233,8 +231,6 @@ class Oracle:
         if offset not in allowed:
             raise broken(f"group {group} stands at {offset} in {topic}-{index}, not at one of {sorted(allowed)[-5:]}")
 
-    # Topics.
-
     def topic_made(self, topic_id: UUID, topic: Topic) -> None:
         self.topics[topic_id] = topic
 
@@ -245,7 +241,7 @@ class Oracle:
         """Record that a broker named a partition's leader in an epoch. With a single broker there is nothing to compare."""
 
     def described(self, found: Mapping[UUID, tuple[str, int]], made: Mapping[UUID, int], deleted: set[UUID]) -> None:
-        """Check the topics in a Metadata response against the creations and deletions acknowledged before the request."""
+        """Check the topics `found` in a Metadata response against those `made` and `deleted` before the request was sent."""
         for topic_id, count in made.items():
             if topic_id in self.doomed:
                 continue
@@ -272,10 +268,11 @@ class Oracle:
         for key, partition in self.partitions.items():
             found = durable.get(key)
             topic = self.topics.get(key[0])
-            # When topics shared a name, it is unknown which one's log the checkpoint means.
+            # The checkpoint file lists topics by name, so its recovery point is ignored if several topics have had that name.
             claimed = points.get((topic.name, key[1]), 0) if topic is not None and names.count(topic.name) == 1 else 0
             partition.durable_end = max(found.end if found is not None else 0, claimed, partition.durable_end)
             partition.high_watermark = min(partition.high_watermark, partition.durable_end)
+        # From now on, only the commit that is durable on the disk counts as acknowledged.
         offsets = committed_offsets(durable)
         for name, commits in self.commits.items():
             stored = offsets.get(name, NO_OFFSET)
@@ -342,8 +339,6 @@ class Oracle:
             if int(number) < latest.get(producer, -1):
                 raise broken(f"{where}: {value[:32]!r} stands behind number {latest[producer]} of the same producer")
             latest[producer] = int(number)
-
-    # Final checks.
 
     def missed(self, group: str, topics: Iterable[UUID]) -> list[str]:
         """Acknowledged records that a group has not received."""

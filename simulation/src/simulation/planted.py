@@ -1,6 +1,6 @@
 """Deliberate bugs that are monkeypatched into the broker, to show that the simulation detects them.
 
-The broker itself has no switch for them. The browser playground demonstrates these three; the others are in the tests.
+No broker setting enables them. The simulation's demo page for the browser offers these three; the tests define further ones.
 """
 
 from collections.abc import Callable
@@ -50,16 +50,16 @@ def followers_cut_to_their_high_watermark(patch: Patch) -> None:
 def elections_take_whoever_is_alive(patch: Patch) -> None:
     """The controller elects the first live replica, whether it is in the ISR or not."""
 
-    def first_alive(self: PartitionChange) -> tuple[int, bool]:
+    def first_alive(self: PartitionChange) -> tuple[int, bool]:  # returns the new leader, and whether the election is unclean
         for replica in (self._before.leader, *self._before.replicas):
             if self._acceptable(replica):
                 return replica, replica not in self._isr
-        return -1, False
+        return -1, False  # no leader
 
     patch.setattr(PartitionChange, "_elect", first_alive)
 
 
-BUGS: dict[str, Callable[[Patch], None]] = {
+BUGS: dict[str, Callable[[Patch], None]] = {  # by function name, with hyphens
     bug.__name__.replace("_", "-"): bug
     for bug in (acknowledged_at_the_log_end_offset, followers_cut_to_their_high_watermark, elections_take_whoever_is_alive)
 }

@@ -22,13 +22,13 @@ from tinykraft_wire.protocol.messages.produce import (
 )
 from tinykraft_wire.record.builder import RecordBatchBuilder
 
-from simulation.oracle import Oracle, broken
+from simulation.oracle import Oracle, broken  # the checker of responses, and the error that fails the run
 from simulation.script import RETRY_MS, CheckedClient, Script, all_of
 from simulation.world import Simulation
 
-BRIEF = "brief"
-NO_PRODUCER = (-1, -1)
-BY_ID_SINCE = 13
+BRIEF = "brief"  # the name prefix of short-lived topics, which are deleted and recreated, and of their producers
+NO_PRODUCER = (-1, -1)  # the producer id and epoch of a producer that is not idempotent
+BY_ID_SINCE = 13  # from this version on, Produce identifies topics by id instead of name
 # The broker does not know the previous batch: it lost the producer's latest batches, or all of them.
 LOST_STATE = frozenset({ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode.UNKNOWN_PRODUCER_ID})
 
@@ -66,7 +66,7 @@ class Lane:
         self.name = f"{producer.name}.{index}"
         self.identity = NO_PRODUCER
         self.next_sequence = 0
-        self.waiting = 0
+        self.waiting = 0  # the number of unacknowledged batches
         self._number = 0
         self._key = 0
         if producer.idempotent:
@@ -78,7 +78,7 @@ class Lane:
             yield from self._get_producer_id()
         while not (producer.stopping or producer.is_abandoned()):
             # A leader without state of a producer accepts any first sequence number, so the first batch is sent alone.
-            depth = producer.depth if self.next_sequence or producer.is_alone else 1
+            depth = producer.depth if self.next_sequence or producer.is_alone else 1  # alone: there is a single broker
             window = [self._batch() for _ in range(producer.rng.randint(1, depth))]
             self.waiting = len(window)
             while window:
@@ -103,6 +103,7 @@ class Lane:
         rng, pace, records = self.producer.rng, self.producer.pace, []
         for _ in range(rng.randint(1, pace.records_max)):
             self._number += 1
+            # Find the next key that hashes to this lane's partition.
             while partition_for_key(key := f"{self.name}/{self._key}".encode(), self.producer.partitions) != self.index:
                 self._key += 1
             filler = "x" * (rng.randint(0, pace.filler_max) if rng.randrange(pace.long_every) else pace.filler_long)
@@ -125,7 +126,7 @@ class Lane:
             if code is ErrorCode.NONE:
                 continue
             if code in LOST_STATE and position == 0:
-                if not producer.oracle.machine_deaths:
+                if not producer.oracle.machine_deaths:  # only a power cut may make a broker forget batches
                     raise broken(f"{self.name}: {code.name}, though no batch before this one was lost")
                 producer.note(f"{self.name}: {code.name}, a new identity")
                 yield from self._restart_sequences(window)
@@ -164,7 +165,7 @@ class Lane:
         """Record a batch's response, and return its error code. Raises InvariantBroken for one that no correct broker returns."""
         producer = self.producer
         if not isinstance(outcome, ProduceResponse):
-            producer.routes.doubt(producer.topic_id, self.index)
+            producer.routes.doubt(producer.topic_id, self.index)  # marks the cached leader as stale
             return ErrorCode.NETWORK_EXCEPTION
         response = outcome.responses[0].partition_responses[0]
         code = error_of(response.error_code)
@@ -216,12 +217,14 @@ class Producer(CheckedClient):
         self.idempotent = idempotent
         self.depth = depth if idempotent else 1
         self.acks = -1 if idempotent else self.rng.choice((1, -1))
-        self.version_max = self.rng.choice((None, 9, 12))
+        self.version_max = self.rng.choice((None, 9, 12))  # the Produce version; None is the newest
         if not self.is_alone and name.startswith(BRIEF):
-            # A reused name means the topic that the broker last heard of; only ids are unambiguous.
+            # This topic's name is reused, and a broker with old metadata may take it for an earlier topic. So send the id.
             self.version_max = None
         drawn = (
-            Pace(4, self.rng.choice((100, 300, 1000)), 40) if self.is_alone else Pace(20, self.rng.choice((500, 1000, 2000)), 300)
+            Pace(records_max=4, pause_ms_max=self.rng.choice((100, 300, 1000)), long_every=40)
+            if self.is_alone
+            else Pace(records_max=20, pause_ms_max=self.rng.choice((500, 1000, 2000)), long_every=300)
         )
         self.pace = pace or drawn
         self.stopping = False

@@ -1,8 +1,8 @@
 """Reads the logs on a simulated cluster's disks incrementally, in Kafka's file format, for the checks in `audit`.
 
 A `LogView` is one replica of one partition; batches are read once, unless the log was truncated. `Disk.scan` reports new and
-removed batches. A partly written last batch is ignored; a disk is read only while a broker runs on it, which removed such batches
-when it started. Of a compacted log, the view has only the batches that compaction has left unchanged.
+removed batches. A partly written last batch is ignored. A disk is read only while its broker runs, and so after recovery has
+removed torn batches. Of a compacted log, the view has only the batches that compaction has left unchanged.
 """
 
 import contextlib
@@ -27,14 +27,14 @@ from simulation.world import DATA
 COMPACTED = "compacted"
 # The compacted topic that transactions write to.
 LATEST = "latest"
-WITH_GAPS = frozenset({CONSUMER_OFFSETS, TRANSACTION_STATE, LATEST})
+WITH_GAPS = frozenset({CONSUMER_OFFSETS, TRANSACTION_STATE, LATEST})  # compacted topics, whose offsets have gaps
 DECODED_MAX = 1024
 
 
 class Batch(NamedTuple):
     """One batch: `crc` covers all of it but the offset and the epoch; `values` are those of its records."""
 
-    base: int
+    base: int  # the first offset; `end` is the offset after the last record, and `epoch` the leader epoch
     end: int
     epoch: int
     crc: int
@@ -60,7 +60,7 @@ def batches_in(content: bytes) -> Iterator[Batch]:
     return (_decoded(header, bytes(data)) for header, data in iter_batches(content))
 
 
-def _is_as_written(header: BatchHeader) -> bool:
+def _is_as_written(header: BatchHeader) -> bool:  # whether compaction has left the batch unchanged
     return header.records_count == header.last_offset_delta + 1 and header.delete_horizon_ms is None
 
 
@@ -68,7 +68,7 @@ def _is_as_written(header: BatchHeader) -> bool:
 class _Segment:
     """The position up to which a segment file was read."""
 
-    file: Any
+    file: Any  # the simulated file; its `cuts` counts its truncations
     cuts: int
     position: int = 0
 
@@ -104,13 +104,13 @@ class LogView:
         return self.topic in WITH_GAPS
 
     def scan(self, inside: Mapping[str, Any]) -> tuple[list[Batch], int | None]:
-        """Read new data. Returns the batches appended since the last call, and the offset of the first truncated one or None."""
+        """Read the directory's entries (`inside`). Returns the new batches, and the offset of the first truncated one or None."""
         if self._is_read(inside):
             return [], None
         self._files = dict(inside)
         files = sorted((int(name[:-4]), file) for name, file in inside.items() if name.endswith(".log"))
-        before = self._forget(dict(files))
-        came: list[Batch] = []
+        before = self._forget(dict(files))  # the batches that are read again, to find out which of them have changed
+        came: list[Batch] = []  # all batches read in this call
         for base, file in files:
             segment = self._segments.get(base)
             if segment is None:
@@ -127,6 +127,7 @@ class LogView:
         self.begin_at(files[0][0] if files else self.end)
         gone = [base for base, batch in before.items() if self.batches.get(base) != batch]
         if self.has_gaps:
+            # A missing batch was truncated if another has its offset or the log ends before it. Otherwise compaction removed it.
             cut = [base for base in gone if base in self.batches or base >= self.end]
             self.compactions += gone != cut
             gone = cut
@@ -228,7 +229,7 @@ class Disk:
         self._storage = storage
         self.logs: dict[Key, LogView] = {}
         self._directories: dict[str, tuple[object, Key]] = {}
-        self._scanned_at = -1
+        self._scanned_at = -1  # the disk's change counter at the last complete scan
 
     def scan(self, on_change: Callable[[Change], None], only: str | None = None) -> None:
         """Read new data, and call `on_change` for every log that changed. `only` limits the scan to one topic."""
@@ -258,7 +259,7 @@ class Disk:
         for name in [name for name, (directory, _) in self._directories.items() if top.get(name) is not directory]:
             self.logs.pop(self._directories.pop(name)[1], None)
 
-    def _identify(self, name: str, directory: Any) -> tuple[object, Key] | None:
+    def _identify(self, name: str, directory: Any) -> tuple[object, Key] | None:  # the directory and its partition
         if not PARTITION_DIRECTORY.fullmatch(name) or name.startswith(f"{COMPACTED}-"):
             return None
         if (topic_id := topic_id_of(directory)) is None:

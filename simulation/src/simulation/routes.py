@@ -10,10 +10,10 @@ from uuid import UUID
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.metadata import MetadataResponse
 
-from simulation.disk_view import Key
+from simulation.disk_view import Key  # a partition: (topic id, index)
 
 NO_EPOCH = -1
-NOBODY = -1
+NOBODY = -1  # the node id of an unknown or missing leader
 
 
 class Leader(NamedTuple):
@@ -29,7 +29,7 @@ class Routes:
     def __init__(self, told_leader: Callable[[UUID, int, int, int], None] = lambda *arguments: None) -> None:
         self._told_leader = told_leader
         self._hosts: dict[int, str] = {}
-        self._leaders: dict[Key, tuple[int, int]] = {}
+        self._leaders: dict[Key, tuple[int, int]] = {}  # the leader's node id and epoch
         # Partitions whose known leader turned out to be wrong.
         self._stale: set[Key] = set()
 
@@ -58,7 +58,8 @@ class Routes:
     def hear(self, topic_id: UUID, index: int, node_id: int, epoch: int, *, by_id: bool = True) -> None:
         """Cache a leader that a broker has named, in a Metadata response or as a hint with an error (KIP-951).
 
-        `by_id` is False if the request named the topic, since the broker may then have meant another topic of that name.
+        `by_id` is False if the request gave the topic's name. The broker may then have meant another topic of that name, so the
+        leader is not reported to `told_leader`, through which the simulation checks that brokers agree.
         """
         key = (topic_id, index)
         if node_id != NOBODY and by_id:

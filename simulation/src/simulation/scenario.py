@@ -1,7 +1,8 @@
 """One complete simulation run: starts brokers and clients, injects faults from a seed, lets all recover, and runs the checks.
 
 The *kind* of a run selects its cluster, clients and faults. `run(seed, kind)` returns an `Outcome`, or raises InvariantBroken
-with the command that replays the run.
+with the command that replays the run. `under_test` is the cluster or single broker, `plan` injects the faults, and the `oracle`
+checks the clients' responses. The `observer` is a client that keeps requesting topics and group offsets for the oracle.
 """
 
 from collections.abc import Callable
@@ -21,7 +22,7 @@ from simulation.growing.readers import ReplicaReader
 from simulation.oracle import InvariantBroken
 from simulation.producer import Pace, Producer
 from simulation.replicas import COMPACTED
-from simulation.script import Script
+from simulation.script import Script  # a Script is a generator; `yield` waits like `await`
 from simulation.trace import replay_command
 from simulation.transactions import kinds as transaction_kinds
 from simulation.transactions.application import Application
@@ -36,8 +37,8 @@ DELAYS_MS = (2, 20, 60)
 KINDS = alone.KINDS | cluster.KINDS | transaction_kinds.KINDS | group_kinds.KINDS | growing_kinds.KINDS
 # Kinds whose own workload (a transactional application, or a group's `Team`) replaces the usual producers and consumers.
 SPECIAL = transaction_kinds.KINDS.keys() | group_kinds.KINDS.keys()
-PIPELINED = frozenset({"pipelined", "cluster-pipelined"})
-GROUPS = {"mail": ("article-topic", "comment-topic"), "search": ("article-topic",)}
+PIPELINED = frozenset({"pipelined", "cluster-pipelined"})  # kinds whose producers have several batches in flight
+GROUPS = {"mail": ("article-topic", "comment-topic"), "search": ("article-topic",)}  # consumer group: its topics
 
 
 @dataclass
@@ -49,13 +50,13 @@ class Outcome:
     rounds. `beyond_budget` means that more unsynced data was lost at once than replication can survive.
     """
 
-    digest: str
+    digest: str  # the hash of the run's event log, which has `lines` lines
     lines: int = 0
     simulated_ms: int = 0
-    incarnations: int = 0
+    incarnations: int = 0  # the number of broker starts
     acknowledged: int = 0
     written: int = 0
-    lost: int = 0
+    lost: int = 0  # records that a power cut was allowed to lose
     struck: dict[str, int] = field(default_factory=dict)
     commits: int = 0
     checks: int = 0
@@ -88,8 +89,8 @@ class Scenario:
             self.simulation.wires.delay_ms_max = min(self.simulation.wires.delay_ms_max, transaction_kinds.DELAY_MS_MAX)
         self.producers: list[Producer] = []
         self.consumers: list[Consumer] = []
-        self.compacted: CompactedTopic | None = None
-        self.topics: dict[str, tuple[UUID, int]] = {}
+        self.compacted: CompactedTopic | None = None  # the writer and checking reader of a compacted topic
+        self.topics: dict[str, tuple[UUID, int]] = {}  # by name: the topic id and the partition count
         self.groups = {} if workload in SPECIAL else dict(GROUPS)
         self.admin = Admin(self.simulation, self.oracle, "admin", self.under_test.brokers)
         self.observer = Observer(self.simulation, self.oracle, "observer", self.under_test.brokers, list(self.groups))
@@ -105,8 +106,6 @@ class Scenario:
         else:
             self.admin.spawn(self._set_up() if self.application is None else self._set_up_application(self.application))
         self._own_workload = self.application or self.team
-
-    # Clients.
 
     def _set_up_application(self, application: Application) -> Script:
         if self.kind in growing_kinds.KINDS:
@@ -124,7 +123,7 @@ class Scenario:
         self.admin_is_done = True
 
     def _set_up(self) -> Script:
-        # Duplicates of pipelined batches are detected only within a segment (Kafka's snapshots keep one batch per producer).
+        # Pipelined runs roll no segments: Kafka's snapshots keep one batch per producer, so earlier duplicates would go unseen.
         short = {} if self.kind in PIPELINED else {"segment.ms": "1500"}
         for name, count in self.under_test.topics:
             settings = {} if self.kind in PIPELINED else {"segment.ms": str(self._rng.choice(self.segments_ms))}
@@ -142,7 +141,7 @@ class Scenario:
                 self._add_consumer(group)
         if self.random_faults:
             self._churn_members()
-        yield from self.admin.churn(self._use_brief_topic, lambda: self.plan.over, short)
+        yield from self.admin.churn(self._use_brief_topic, lambda: self.plan.over, short)  # creates and deletes "brief" topics
         self.admin_is_done = True
 
     def _add_producer(self, name: str, topic: str, topic_id: UUID, partitions: int, *, idempotent: bool) -> None:
@@ -182,8 +181,6 @@ class Scenario:
 
         self.simulation.later(self._rng.randint(2000, 8000), strike)
 
-    # The run.
-
     @property
     def replay_command(self) -> str:
         return replay_command(self.kind, self.seed)
@@ -204,7 +201,7 @@ class Scenario:
         if self.compacted is not None:
             occurrences["compacted topic read"] = self.compacted.readings
         if self.application is not None:
-            occurrences |= +self.application.history.occurred
+            occurrences |= +self.application.history.occurred  # unary plus drops the zero counts
         if self.team is not None:
             occurrences |= +self.team.occurred
         occurrences["duplicate answered as one"] = sum(producer.duplicates for producer in self.producers)
@@ -235,7 +232,7 @@ class Scenario:
         simulation.run_until(deadline_ms, self._has_enough)
         self._finish()
 
-    def _has_enough(self) -> bool:
+    def _has_enough(self) -> bool:  # whether the run has done enough work for its checks to mean something
         if self.application is not None:
             return self.application.history.occurred["transaction committed"] >= transaction_kinds.COMMITS_MIN
         if self.team is not None:
@@ -252,7 +249,7 @@ class Scenario:
             self.compacted.stopping = True
         if self._own_workload is not None:
             self._own_workload.finish()
-        # Fsyncs that were queued on a slow disk stay slow, so that fault ends with the last of them.
+        # Fsyncs that were queued on a slow disk stay slow, so the time allowed for recovery starts after the last of them.
         mended_ms = simulation.clock.now_ms + max(host.storage.queued_fsyncs_ms for host in self.hosts)
         deadline_ms = mended_ms + self.under_test.served_within_ms
         while (missing := self.waits_for()) is not None:

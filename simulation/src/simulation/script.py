@@ -18,7 +18,7 @@ from tinykraft_wire.protocol.messages.create_topics import CreatableTopic, Creat
 from tinykraft_wire.protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
 
-from simulation.oracle import Oracle, broken
+from simulation.oracle import Oracle, broken  # the checker of responses, and the error that fails the run
 from simulation.routes import Leader, Routes
 from simulation.world import PORT, Simulation
 
@@ -28,10 +28,10 @@ REQUEST_TIMEOUT_MS = 15_000
 # The request timeout in a cluster is shorter, because another broker may succeed.
 CLUSTER_TIMEOUT_MS = 4_000
 CONNECT_MS = 10_000
-RETRY_MS = (20, 200)
+RETRY_MS = (20, 200)  # the range of the backoff before a retry
 # The key types of FindCoordinator.
 GROUP_KEY, TRANSACTION_KEY = 0, 1
-# A stopping broker gets no new partitions, which causes this error until it has restarted.
+# A stopping broker gets no new partitions, so creating a topic fails with this error until that broker has restarted.
 STOPPING = frozenset({ErrorCode.INVALID_REPLICATION_FACTOR})
 
 
@@ -100,7 +100,7 @@ class Client:
         if not self.is_alone:
             self.host = self.rng.choice([host for host in self.brokers if host != self.host])
 
-    def note(self, what: str) -> None:
+    def note(self, what: str) -> None:  # writes a line to the run's event log
         self.simulation.note(self.name, what)
 
     @property
@@ -119,8 +119,6 @@ class Client:
             step(lambda result: clock.call_soon(lambda: advance(result)))
 
         clock.call_soon(lambda: advance(None))
-
-    # Steps.
 
     def sleep(self, first_ms: int, last_ms: int | None = None) -> Step:
         """Return a step that waits for `first_ms`, or for a random time up to `last_ms`."""
@@ -141,8 +139,6 @@ class Client:
 
         return start
 
-    # Scripts.
-
     def retried(
         self,
         what: str,
@@ -151,7 +147,7 @@ class Client:
         *,
         also: frozenset[ErrorCode] = frozenset(),
     ) -> Generator[Step, Any, tuple[Any, ErrorCode]]:
-        """Repeat a request until its error is not retriable; returns the response and its error."""
+        """Repeat a request until its error (`code_of`) is neither retriable nor in `also`; returns the response and the error."""
         while True:
             self.doing = what
             outcome = yield self.asked(request())
@@ -238,7 +234,7 @@ class CheckedClient(Client):
         step = super().asked(request, version_max=version_max, host=host, purpose=purpose)
 
         def start(resume: Callable[[Any], None]) -> None:
-            deaths = self.oracle.machine_deaths
+            deaths = self.oracle.machine_deaths  # the number of power cuts so far
 
             def done(outcome: Any) -> None:
                 late = self.oracle.machine_deaths != deaths

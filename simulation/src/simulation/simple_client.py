@@ -19,7 +19,7 @@ from tinykraft_wire.record.records import Record, iter_records
 
 from simulation.script import Client, Script
 
-ACKS = {"all": -1, 1: 1}
+ACKS = {"all": -1, 1: 1}  # maps the caller's `acks` to the protocol's value
 RETRY_MS = 20
 PRODUCE_TIMEOUT_MS = 120_000
 FETCH_BYTES_MAX = 1 << 20
@@ -48,7 +48,7 @@ class SimpleClient(Client):
         """Write a record to the partition of its key; returns a `Written`."""
         topic_id, _ = self._topic(topic)
         index = self.partition_of(topic, key)
-        batch = build_batch([Record(0, self.wall_ms, key.encode(), value.encode())])
+        batch = build_batch([Record(0, self.wall_ms, key.encode(), value.encode())])  # 0: the broker assigns the offset
         data = TopicProduceData(topic_id=topic_id, partition_data=[PartitionProduceData(index=index, records=batch)])
         request = ProduceRequest(acks=ACKS[acks], timeout_ms=PRODUCE_TIMEOUT_MS, topic_data=[data])
         response = yield from self._ask_leader(topic_id, index, request, lambda response: response.partition_responses[0])
@@ -75,11 +75,11 @@ class SimpleClient(Client):
         return self._topics[name]
 
     def _ask_leader(self, topic_id: UUID, index: int, request: Request, part: Callable[[Any], Any]) -> Script:
-        """Send a request to a partition's leader, whichever that is; returns the partition's response."""
+        """Retry a request at a partition's leader. Returns the partition's response, which `part` picks from the topic's."""
         while True:
             leader = yield from self.leader_of(topic_id, index)
             response = (yield self.asked(request, host=leader.host)) if leader is not None else None
             if isinstance(response, Response) and (found := part(response.responses[0])).error_code == ErrorCode.NONE:  # type: ignore[attr-defined]
                 return found
-            self.routes.doubt(topic_id, index)
+            self.routes.doubt(topic_id, index)  # marks the cached leader as stale
             yield self.sleep(RETRY_MS)

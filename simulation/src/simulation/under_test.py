@@ -1,4 +1,8 @@
-"""Builds the simulated cluster for a kind of run: one broker or several, with the settings and faults that the kind needs."""
+"""Builds the simulated cluster for a kind of run: one broker or several, with the settings and faults that the kind needs.
+
+A "kind" is a named configuration (`./board simulate --kind`), and "alone" means a single broker. Each class sets `kinds`, which
+maps its kinds to their faults, and `faults_until_ms`, when the faults end. `run_ms` is the minimum duration of a run.
+"""
 
 from simulation import cluster, compacted
 from simulation.alone import SingleBroker
@@ -6,7 +10,7 @@ from simulation.cluster import Cluster
 from simulation.groups import kinds as groups
 from simulation.growing.cluster import GrowingCluster
 from simulation.transactions import kinds as transactions
-from simulation.transactions.kinds import FLUSHED
+from simulation.transactions.kinds import FLUSHED  # the settings with which every record is fsynced
 from simulation.world import Simulation
 
 
@@ -17,7 +21,7 @@ class TransactionsCluster(Cluster):
 
     def __init__(self, simulation: Simulation, kind: str) -> None:
         super().__init__(simulation, kind, transactions.SETTINGS | transactions.KIND_SETTINGS.get(kind, {}))
-        if kind.endswith(cluster.FIVE):
+        if kind.endswith(cluster.FIVE):  # five nodes
             self.faults_until_ms = transactions.FIVE_FAULTS_UNTIL_MS
 
 
@@ -37,7 +41,7 @@ class _FlushedSingleBroker(SingleBroker):
 
     def __init__(self, simulation: Simulation, kind: str) -> None:
         super().__init__(simulation, kind, self._settings | FLUSHED)
-        self.oracle.new_leaders_catch_up = True
+        self.oracle.new_leaders_catch_up = True  # tells the checks that the high watermark may be lower after a restart
 
 
 class TransactionsAlone(_FlushedSingleBroker):

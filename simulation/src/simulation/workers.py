@@ -23,12 +23,12 @@ import tinykraft
 
 from simulation.oracle import InvariantBroken
 from simulation.scenario import Outcome, Scenario
-from simulation.scripted import run
+from simulation.scripted import run  # runs one seed of a "kind", which is a named configuration of cluster, clients and faults
 from simulation.trace import replay_command
 
 # The limit of CPU time for one run, which is a few hundred times the usual.
 RUN_SECONDS_MAX = 600
-GARBAGE_THRESHOLD = 200_000
+GARBAGE_THRESHOLD = 200_000  # allocations between two garbage collections
 # Modules of the broker that a simulated one never loads.
 NOT_SIMULATED = ("tinykraft.cli", "tinykraft.testing", "tinykraft.sasl.oauthbearer")
 # How often an idle worker checks that its parent process is alive.
@@ -42,7 +42,7 @@ class TookTooLong(BaseException):
 
 @dataclass(frozen=True)
 class Task:
-    """One run. Its trace is written to `trace` if it fails, or in any case with `always_traced`."""
+    """One run. Its event log is written to `trace` if it fails, or in any case with `always_traced`."""
 
     kind: str
     seed: int
@@ -77,7 +77,7 @@ def do(task: Task) -> Report:
         scenarios.append(scenario)
 
     outcome, failure, details = None, "", ""
-    signal.setitimer(signal.ITIMER_PROF, RUN_SECONDS_MAX)
+    signal.setitimer(signal.ITIMER_PROF, RUN_SECONDS_MAX)  # SIGPROF then raises TookTooLong
     try:
         outcome = run(task.seed, task.kind, prepare)
     except InvariantBroken as error:
@@ -110,7 +110,7 @@ def write_trace(task: Task, lines: Iterable[str], failure: str, details: str) ->
 def _work(connection: Connection, parent_pid: int) -> None:
     """Receive tasks and send reports until the connection is closed, or the parent process has ended.
 
-    The latter must be checked, because workers that were forked later hold the other end of the connection as well.
+    The parent's death does not close the connection, because workers that were forked later have inherited the parent's end.
     """
     # Ctrl-C and signals to the group reach every process. The parent handles them, and kills the workers.
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
@@ -170,10 +170,12 @@ class WorkerPool:
     def reports(self, timeout_seconds: float) -> list[Report]:
         """Return the reports that are ready, waiting for the first one. The list is empty after the timeout."""
         return [
-            self._take(self._busy[ready]) for ready in wait(list(self._busy), timeout_seconds) if isinstance(ready, Connection)
+            self._receive_report(self._busy[ready])
+            for ready in wait(list(self._busy), timeout_seconds)
+            if isinstance(ready, Connection)
         ]
 
-    def _take(self, worker: "_Worker") -> Report:
+    def _receive_report(self, worker: "_Worker") -> Report:
         del self._busy[worker.connection]
         task = worker.task
         assert task is not None, "only a worker with a task is waited for"

@@ -20,8 +20,8 @@ from tinykraft.storage.simulated_nodes import RandomSource
 from simulation.trace import Trace
 
 CLUSTER_ID = "5L6g3nShT-eMCtK--X86sw"
-DATA = "/data"
-PORT = 9092
+DATA = "/data"  # every host's log directory
+PORT = 9092  # the broker's listener; the controller's is PORT + 1
 
 
 class Watcher(Protocol):
@@ -73,7 +73,7 @@ class Simulation:
                 return condition()
             try:
                 self.clock.step()
-            except NodeDied as death:
+            except NodeDied as death:  # a disk operation hit the crash that `die_within` scheduled
                 next(host for host in self.hosts.values() if host.storage is death.storage).crash()
         return True
 
@@ -88,7 +88,7 @@ class Host:
         self.storage = SimulatedStorage(self.clock)
         self.network = SimulatedNetwork(simulation.wires, name)
         self.settings = (
-            SHIPPED
+            SHIPPED  # the settings of Kafka's default server.properties
             | {
                 "node.id": str(node_id),
                 "listeners": f"PLAINTEXT://{name}:{PORT},CONTROLLER://{name}:{PORT + 1}",
@@ -103,9 +103,9 @@ class Host:
         self.paused = False
         # Whether the broker has opened its log directory, and so recovered the metadata log.
         self.opened = False
-        self.incarnations = 0
+        self.incarnations = 0  # how often the broker was started
         self.restart_after_ms: int | None = 500
-        # The kind of the next crash within an operation: of the process, or of the machine.
+        # How the crash that `die_within` has scheduled will happen: "process", or "torn" for a power cut.
         self.death: CrashMode = "process"
         # The fatal errors of the broker while it was starting, and while it was serving.
         self.not_started: list[str] = []
@@ -133,7 +133,7 @@ class Host:
             watcher.started(self)
 
     def _gave_up(self, reason: str) -> None:
-        """End the process with an error in the next turn of the loop."""
+        """Record the broker's fatal error, and end its process in the next iteration of the event loop."""
         self._note(f"gave up: {reason}")
         (self.fatal if self.ready else self.not_started).append(reason)
         self.clock.call_soon(self.crash)
@@ -147,7 +147,7 @@ class Host:
             watcher.crashes(self, mode)
         self._note(f"crashes ({mode})")
         self.clock.crash()
-        self.network.crash(silently=mode == "torn")
+        self.network.crash(silently=mode == "torn")  # after a power cut, peers get no connection reset
         self.storage.crash(rng or self._rng, mode)
         self._is_down()
 

@@ -1,6 +1,8 @@
-"""The simulation's workload for a consumer group: members of both protocols join and leave, and topics are added and deleted.
+"""The simulation's workload for a consumer group: members join and leave, and topics are added and deleted.
 
-After the faults, every subscribed partition must get exactly one owner, and every record must be read.
+After the faults, every subscribed partition must get exactly one owner, and every record must be read. A `Team` runs a producer
+and three members, each in a slot (`place`). `member.belief.owned` is the set of partitions that a member believes it owns.
+`ConsumerMember` uses the protocol of KIP-848, and `ClassicMember` the older one.
 """
 
 import re
@@ -8,12 +10,12 @@ from collections.abc import Callable, Mapping, Sequence
 from uuid import UUID
 
 from simulation.admin import Admin
-from simulation.disk_view import Key
+from simulation.disk_view import Key  # a partition: (topic id, index)
 from simulation.groups.members import GROUP, ClassicMember, ConsumerMember, GroupContext, Member, Subscription
 from simulation.groups.ownership import Ownership
 from simulation.groups.team import PLACES, Team
 from simulation.producer import Pace
-from simulation.script import Script
+from simulation.script import Script  # a Script is a generator; `yield` waits like `await`
 from simulation.world import Host
 
 EVENTS, LATER_EVENTS = "events", "events-later"
@@ -44,20 +46,19 @@ class ConsumerTeam(Team[Member]):
 
     def _prepare(self) -> Script:
         self._context.topics[EVENTS] = self.topic_id, self.partitions
-        yield from ()
+        yield from ()  # makes this method a generator
 
     def _make(self, name: str, place: int) -> Member:
         is_classic, instance_id = self.rng.random() < self.classic, self.instance_ids[place]
-        # With a classic member involved, a static member is replaced at once, before its lease ends. So avoid sharing the id.
+        # If the old or the new member is classic, the coordinator replaces a static member at once, although the old member
+        # still counts as an owner. That would look like two owners, so the new member does not share the instance id then.
         if any(other.instance_id == instance_id and (is_classic or isinstance(other, ClassicMember)) for other in self.living):
             instance_id = None
         if is_classic:
             return ClassicMember(self._context, name, instance_id)
         return ConsumerMember(self._context, name, instance_id, self.rng.choice(self.subscriptions))
 
-    # Faults.
-
-    def strikes(self) -> Mapping[str, Callable[[int], object]]:
+    def strikes(self) -> Mapping[str, Callable[[int], object]]:  # this group's own faults by name; each takes a member's slot
         return {
             "member-is-replaced": self._overlap,
             "subscription-changes": self._resubscribe,
@@ -65,7 +66,7 @@ class ConsumerTeam(Team[Member]):
             "protocol-changes": lambda place: self._change_protocol(),
         }
 
-    def _overlap(self, place: int) -> None:
+    def _overlap(self, place: int) -> None:  # starts a successor while the old member keeps running for a while
         before = self.members[place]
         self.replace(place)
         self.simulation.later(self.rng.randint(*OVERLAP_MS), lambda: setattr(before, "leaving", True))
@@ -94,17 +95,15 @@ class ConsumerTeam(Team[Member]):
         yield from super().grow()
         self._context.topics[EVENTS] = self.topic_id, self.partitions
 
-    # Final checks.
-
     @property
-    def has_enough(self) -> bool:
+    def has_enough(self) -> bool:  # whether the run has written enough to end
         return self.source.written >= RECORDS_MIN
 
     def _settle(self) -> Script:
         self.source.stopping = True
         for member in self.living:
             if isinstance(member, ConsumerMember):
-                member.clings = False
+                member.clings = False  # from now on it gives up revoked partitions
             member.leaving |= member not in self.members
         yield from self.wait_for(lambda: self.unsettled() or self._unread())
 
@@ -141,6 +140,6 @@ class ConsumerTeam(Team[Member]):
         missed = self.oracle.missed(GROUP, [self.topic_id])
         return f"group {GROUP} has not got {missed[0]} and {len(missed) - 1} more" if missed else None
 
-    def check_end(self) -> None:
+    def check_end(self) -> None:  # only adds statistics: `ownership` checks during the run
         self.occurred["partition handed over"] = self.ownership.hand_overs
         self.occurred["member superseded"] = self.ownership.supersessions

@@ -21,7 +21,7 @@ from tinykraft_wire.protocol.messages.share_acknowledge import AcknowledgeType
 
 from simulation.groups.kinds import DELIVERY_LIMIT, LOCK_MS
 from simulation.groups.process import REQUEST_TIMEOUT_MS
-from simulation.oracle import broken
+from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
 
 # A broker may still serve a fetch this long after it was sent.
 SERVED_WITHIN_MS = REQUEST_TIMEOUT_MS + 500
@@ -35,18 +35,18 @@ class Hold:
     """One delivery of a record. The member certainly holds it from `since_ms` to `until_ms`, unless `epoch` is None."""
 
     member: str
-    index: int
+    index: int  # the partition
     offset: int
-    count: int
-    epoch: int | None
-    asked_ms: int
+    count: int  # the delivery count that the broker reported
+    epoch: int | None  # the partition's leader epoch, or None if it is unknown or changed during the fetch
+    asked_ms: int  # when the fetch was sent
     since_ms: int
     until_ms: float
     locked_until_ms: int
     # When the record was written, or None if the offset has no record that a consumer can read.
     written_ms: int | None
 
-    def goes_on(self, until_ms: int) -> None:
+    def goes_on(self, until_ms: int) -> None:  # extends the certain hold, at most until the lock expires
         self.until_ms = max(self.until_ms, min(until_ms, self.locked_until_ms))
 
 
@@ -78,15 +78,15 @@ class Fetch:
 class Deliveries:
     """Records and checks every delivery of a share group's records, and its acknowledgement.
 
-    `deleted_below(index)`: the offset below which an administrator may have deleted records.
+    `deleted_below(index)` is the offset below which an admin may have deleted records. `occurred` counts notable events.
     """
 
     def __init__(self, topic: str, occurred: Counter[str], deleted_below: Callable[[int], int]) -> None:
         self._topic = topic
         self._occurred = occurred
         self._deleted_below = deleted_below
-        self.fates: dict[tuple[int, int], Fate] = {}
-        self.unanswered: list[Fetch] = []
+        self.fates: dict[tuple[int, int], Fate] = {}  # by partition and offset
+        self.unanswered: list[Fetch] = []  # fetches that are in flight, or whose response was lost
 
     def _history_of(self, hold: Hold) -> Fate:
         return self.fates.setdefault((hold.index, hold.offset), Fate())
@@ -123,6 +123,7 @@ class Deliveries:
         history.holds.append(hold)
 
     def _check_kept(self, promise: Promise, hold: Hold) -> None:
+        """Check that the delivery `hold` does not contradict an acknowledgement that was confirmed before it."""
         before = promise.hold
         if hold.epoch is None or before.epoch is None or (hold.epoch, hold.asked_ms) <= (before.epoch, promise.answered_ms):
             return
@@ -140,10 +141,8 @@ class Deliveries:
     def _check_single_holder(self, hold: Hold) -> None:
         for other in self._history_of(hold).holds:
             overlap = max(hold.since_ms, other.since_ms) < min(hold.until_ms, other.until_ms)
-            if other is not hold and overlap and other.epoch == hold.epoch is not None:
+            if other is not hold and overlap and other.epoch == hold.epoch is not None:  # both in the same, known leader epoch
                 raise broken(f"{self._where(hold)} has two holders: {other.member} and {hold.member}")
-
-    # Acknowledgements.
 
     def sent(self, hold: Hold, verdict: AcknowledgeType) -> None:
         self._history_of(hold).finishes += verdict in FINAL
@@ -175,10 +174,8 @@ class Deliveries:
         for other in history.holds:
             self._check_kept(promise, other)
         if verdict in FINAL and is_certain:
-            hold.until_ms = math.inf
+            hold.until_ms = math.inf  # nobody else may ever hold a finished record
             self._check_single_holder(hold)
-
-    # Final checks.
 
     def check_cause(self, index: int, offset: int, written_ms: int, passed_ms: float) -> None:
         """Check that the group had a reason to move past a record, which it did at `passed_ms`."""

@@ -1,9 +1,12 @@
-"""Defines the kinds of simulation runs with consumer groups and share groups: their broker settings and their faults."""
+"""Defines the kinds of simulation runs with consumer groups and share groups: their broker settings and their faults.
 
-from simulation import alone, cluster
+A "kind" is a named configuration (`./board simulate --kind`). `KINDS` maps each kind to the names of the faults that it injects.
+"""
 
-SESSION_MS, HEARTBEAT_MS = 2000, 400
-LOCK_MS, DELIVERY_LIMIT = 1200, 4
+from simulation import alone, cluster  # the basic kinds for a single broker and for a cluster
+
+SESSION_MS, HEARTBEAT_MS = 2000, 400  # the members' session timeout and heartbeat interval
+LOCK_MS, DELIVERY_LIMIT = 1200, 4  # how long a share group locks a record for a member, and how often it delivers one
 SETTINGS = {
     "group.min.session.timeout.ms": str(SESSION_MS),
     **{f"group.{kind}.session.timeout.ms": str(SESSION_MS) for kind in ("consumer", "share")},
@@ -27,8 +30,8 @@ CONSUMER_GROUPS, SHARE_GROUPS = "consumer-groups", "share-groups"
 CLUSTER_KINDS = {
     f"{groups}{faults}": cluster.KINDS[f"cluster{faults}"]
     for groups in (CONSUMER_GROUPS, SHARE_GROUPS)
-    for faults in ("", "-disk", "-flushed")
+    for faults in ("", "-disk", "-flushed")  # the suffixes of the plain cluster's kinds, whose faults these kinds reuse
 }
 ALONE_KINDS = {f"{groups}-alone": alone.KINDS["everything"] for groups in (CONSUMER_GROUPS, SHARE_GROUPS)}
 KINDS = CLUSTER_KINDS | ALONE_KINDS
-FAULTS_UNTIL_MS = 8000
+FAULTS_UNTIL_MS = 8000  # the simulated time at which the faults end

@@ -1,6 +1,7 @@
 """Injects random faults into the members of a simulated group: they die, leave, stall and lose responses, and their topic grows.
 
-It also starts the brokers' faults, and times half of them to hit a hand-over of partitions or an acknowledgement.
+It also starts the brokers' faults, and times half of them to hit a hand-over of partitions or an acknowledgement. A `Team` runs
+the group's members, and a `FaultPlan` schedules the brokers' faults. To "strike" is to inject a fault.
 """
 
 from collections.abc import Callable, Sequence
@@ -13,7 +14,7 @@ from simulation.groups.team import Team
 
 # The intervals between two faults of members, and between two faults of brokers.
 PAUSE_MS, BROKERS_PAUSE_MS = (200, 1400), (500, 2000)
-LASTS_MS = (200, 2 * SESSION_MS)
+LASTS_MS = (200, 2 * SESSION_MS)  # the range of how long a member stalls or loses responses
 # Probabilities that a lossy member loses a response, and that a broker's fault is timed to hit a critical step.
 LOSES, AIMED = 0.3, 1 / 2
 
@@ -35,9 +36,9 @@ class MemberFaults:
             "leaders-are-elected": lambda place: team.queue_admin_job(team.elect_preferred()),
             **team.strikes(),
         }
-        team.on_delicate = plan.strike_if_aimed
+        team.on_delicate = plan.strike_if_aimed  # a member that reaches a critical step triggers the waiting broker fault
         plan.pause_ms, plan.aimed = BROKERS_PAUSE_MS, AIMED
-        plan.begin(of_brokers)
+        plan.begin(of_brokers)  # the names of the brokers' faults
         self._next()
 
     def _next(self) -> None:
@@ -51,6 +52,6 @@ class MemberFaults:
         self._strikes[fault](place)
         self._next()
 
-    def _for_a_while(self, member: Process, name: str, *, value: float) -> None:
+    def _for_a_while(self, member: Process, name: str, *, value: float) -> None:  # sets an attribute, and clears it later
         setattr(member, name, value)
         self._simulation.later(self._rng.randint(*LASTS_MS), lambda: setattr(member, name, False))

@@ -2,7 +2,9 @@
 
 They read and commit like every `Consumer`, and report their partitions to `ownership`, which checks that none has two owners. A
 `ConsumerMember` imitates Java's client: heartbeats run concurrently with reading, and carry only the changed fields, or all
-fields after an error. A `ClassicMember` gives up all its partitions before it joins.
+fields after an error. A `ClassicMember` gives up all its partitions before it joins. A member's `belief` holds the partitions
+that it believes it owns, and `belief.let_go()` gives them all up. Its *lease* is the time until which the coordinator cannot have
+removed it. It is *superseded* once one of its partitions has gone to another member.
 """
 
 import contextlib
@@ -22,12 +24,12 @@ from tinykraft_wire.protocol.messages.offset_fetch import OffsetFetchRequest
 from tinykraft_wire.protocol.messages.sync_group import SyncGroupRequest, SyncGroupRequestAssignment
 
 from simulation.consumer import Consumer, Rejoin, Timeouts
-from simulation.disk_view import Key
+from simulation.disk_view import Key  # a partition: (topic id, index)
 from simulation.groups.kinds import HEARTBEAT_MS, SESSION_MS
 from simulation.groups.ownership import Belief, Ownership
 from simulation.groups.process import JOIN_EPOCH, LEAVE_EPOCH, STANDING_MS, STATIC_LEAVE_EPOCH, Process
-from simulation.oracle import broken
-from simulation.script import RETRY_MS, CheckedClient, Script
+from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
+from simulation.script import RETRY_MS, CheckedClient, Script  # a Script is a generator; `yield` waits like `await`
 
 GROUP = "readers"
 TIMEOUTS = Timeouts(session_ms=SESSION_MS, rebalance_ms=SESSION_MS, heartbeat_ms=HEARTBEAT_MS, fetch_wait_ms=400)
@@ -47,11 +49,11 @@ class Subscription(NamedTuple):
 class GroupContext:
     """The state that all members share. `topics` maps the name of each topic that they read to its id and partition count."""
 
-    team: CheckedClient
+    team: CheckedClient  # the workload that runs the members
     topics: dict[str, tuple[UUID, int]]
     ownership: Ownership
-    occurred: Counter[str]
-    on_delicate: Callable[[], None]
+    occurred: Counter[str]  # counts notable events
+    on_delicate: Callable[[], None]  # called before a critical step, so that a fault can be timed to hit it
     # By generation of the classic protocol: the topics that its leader has assigned.
     assigned: dict[int, object] = field(default_factory=dict)
 
@@ -75,6 +77,7 @@ class Member(Process, Consumer):
         super().end(why)
 
     def _ask(self, what: str, request: Request, *, version_max: int | None = None) -> Script:
+        """Send a request to the coordinator, and check that it accepts no commit or heartbeat of a superseded member."""
         if hasattr(request, "group_instance_id"):
             request.group_instance_id = self.instance_id
         self.doing, superseded = what, self.belief.superseded
@@ -90,7 +93,7 @@ class Member(Process, Consumer):
             raise broken(f"{self.name} is still a member after {superseded}")
         return response
 
-    def _confirm(self, sent_ms: int, lease_ms: int) -> None:
+    def _confirm(self, sent_ms: int, lease_ms: int) -> None:  # the coordinator accepted the request of `sent_ms`
         self.lease_ms = lease_ms
         self._context.ownership.confirmed(self.belief, sent_ms=sent_ms, now_ms=self.now_ms, lease_ms=lease_ms)
 
@@ -109,7 +112,10 @@ class ClassicMember(Member):
         yield from super()._join()
 
     def _assign(self, joined: Any) -> list[SyncGroupRequestAssignment]:
-        """A static member that replaces the leader causes no rebalance (KIP-814), even if the topics have changed meanwhile."""
+        """Compute the assignment as the group's leader, and note if the assignment in force is for other topics.
+
+        That happens because a static member that replaces the leader causes no rebalance (KIP-814), even if topics have changed.
+        """
         if not joined.skip_assignment:
             self._context.assigned[self.generation] = self.topics
         self._has_stale_assignment = self._context.assigned.get(self.generation, self.topics) != self.topics
@@ -149,7 +155,7 @@ class ClassicMember(Member):
 
 
 class ConsumerMember(Member):
-    """A member with the protocol of KIP-848. `generation` is its member epoch. In version 0 the coordinator chooses its id."""
+    """A member with the protocol of KIP-848. `generation` is its member epoch. In heartbeat version 0 it is given its id."""
 
     def __init__(self, context: GroupContext, name: str, instance_id: str | None, subscription: Subscription) -> None:
         super().__init__(context, name, instance_id)
@@ -166,16 +172,14 @@ class ConsumerMember(Member):
         # The values last sent to the coordinator.
         self._sent_subscription: Subscription | None = None
         self._sent_owned: set[Key] | None = None
-        # When it sent the last heartbeat whose response revoked nothing that it owned then. The coordinator still waits for
-        # partitions that the member gives up while a heartbeat is in flight.
+        # The send time of the last heartbeat whose response revoked none of the partitions owned at that time. The rebalance
+        # timeout is counted from then, because the coordinator does not know what the member gave up after sending.
         self._last_unrevoked_ms = 0
         self._has_stopped_reading = False
 
     def subscribe(self, subscription: Subscription) -> None:
         if self._version or not subscription.regex:
             self.subscription = subscription
-
-    # Heartbeats.
 
     def _run(self) -> Script:
         self.spawn(self._read())
@@ -192,7 +196,7 @@ class ConsumerMember(Member):
             self.occurred[f"left with epoch {self.generation}"] += response is not None and not response.error_code
         self.end("has left")
 
-    def _has_update(self) -> bool:
+    def _has_update(self) -> bool:  # whether to send the next heartbeat early: to leave, or to confirm the assignment
         is_reconciled = self.belief.owned == self.assigned
         return self._has_stopped_reading or (is_reconciled and not self.is_unsure and self._sent_owned != self.assigned)
 
@@ -200,7 +204,7 @@ class ConsumerMember(Member):
         request = ConsumerGroupHeartbeatRequest(
             group_id=GROUP, member_id=self.member_id, member_epoch=self.generation, instance_id=self.instance_id
         )
-        is_full, owned = self.is_unsure or self.generation == JOIN_EPOCH, self.belief.owned
+        is_full, owned = self.is_unsure or self.generation == JOIN_EPOCH, self.belief.owned  # unsure: a heartbeat has failed
         if is_full:
             request.rebalance_timeout_ms, request.server_assignor = TIMEOUTS.rebalance_ms, self._assignor
         if is_full or self._sent_subscription != self.subscription:
@@ -249,8 +253,6 @@ class ConsumerMember(Member):
             self._last_unrevoked_ms = sent_ms
         self._confirm(sent_ms, min(sent_ms + SESSION_MS, self._last_unrevoked_ms + TIMEOUTS.rebalance_ms))
 
-    # Reading.
-
     def _read(self) -> Script:
         while not self.leaving:
             try:
@@ -266,7 +268,7 @@ class ConsumerMember(Member):
     def _idle(self) -> Script:
         yield self.sleep(IDLE_MS)
 
-    def _reconcile(self) -> Script:
+    def _reconcile(self) -> Script:  # commits and gives up revoked partitions, then finds the offsets of new ones
         if self.belief.owned - self.assigned:
             if self.is_unreliable and self.rng.random() < CLINGS:
                 yield self.sleep(*CLINGS_MS)

@@ -1,6 +1,6 @@
 """Checks that no partition of a simulated consumer group has two owners, judging by the responses that its members received.
 
-A member owns a partition from the response that assigns it until it lets go, which it does before it tells the coordinator. A
+A member owns a partition from the response that assigns it until it gives it up (`let_go`), before telling the coordinator. A
 member that is stalled or cut off may keep reading after the coordinator has removed it. So the exact invariants are:
 - no two members own a partition while both have a *lease*. A lease ends a session timeout after the member sent its last
   successful heartbeat, or a rebalance timeout after the last one that revoked nothing, if that is earlier
@@ -9,8 +9,8 @@ member that is stalled or cut off may keep reading after the coordinator has rem
 
 from dataclasses import dataclass, field
 
-from simulation.disk_view import Key
-from simulation.oracle import Oracle, broken
+from simulation.disk_view import Key  # a partition: (topic id, index)
+from simulation.oracle import Oracle, broken  # the checker of responses, and the error that fails the run
 
 
 @dataclass(eq=False)
@@ -19,7 +19,7 @@ class Belief:
 
     name: str
     owned: set[Key] = field(default_factory=set)
-    lease_ms: int = 0
+    lease_ms: int = 0  # when the member's lease ends
     heard_ms: int = 0
     # Describes which partition has gone to another member without this one knowing, if any.
     superseded: str | None = None
@@ -35,7 +35,7 @@ class Ownership:
         self._oracle = oracle
         self.beliefs: list[Belief] = []
         self._last_owners: dict[Key, Belief] = {}
-        self.hand_overs = self.supersessions = 0
+        self.hand_overs = self.supersessions = 0  # statistics: changes of a partition's owner, and superseded members
 
     def confirmed(self, belief: Belief, *, sent_ms: int, now_ms: int, lease_ms: int) -> None:
         """Record that the coordinator accepted a member's request of `sent_ms`, and check its partitions against all others."""
@@ -46,7 +46,7 @@ class Ownership:
             where = self._oracle.where(*min(both))
             if now_ms < min(lease_ms, other.lease_ms):
                 raise broken(f"{where} has two owners: {other.name} and {belief.name}")
-            if other.heard_ms < sent_ms and other.superseded is None:
+            if other.heard_ms < sent_ms and other.superseded is None:  # this confirmation is certainly newer than the other's
                 other.superseded = f"{where} has gone to {belief.name}"
                 self.supersessions += 1
         for key in belief.owned:

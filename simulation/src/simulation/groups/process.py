@@ -1,8 +1,8 @@
 """The base of simulated group members: a client process that can die, stall and lose responses, and talks to its coordinator.
 
-Two cases are left out, because the protocols do not withstand them in Apache Kafka either. A request that a member has timed out
-never arrives later, where it would report partitions as free that the member has been assigned since. And a member ignores a
-coordinator that was replaced and does not know it, which would confirm an outdated assignment.
+Two failures are deliberately not simulated, because the protocols do not withstand them in Apache Kafka either:
+- a timed-out request that arrives later, and reports partitions as free that the member has been assigned since
+- a response from a coordinator that was replaced without knowing it, which would confirm an outdated assignment
 """
 
 from collections import Counter
@@ -15,12 +15,12 @@ from tinykraft_wire.client.retriable import RETRIABLE
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.message import Request
 
-from simulation.oracle import broken
-from simulation.script import CheckedClient, Script, Step
+from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
+from simulation.script import CheckedClient, Script, Step  # a Script is a generator; `yield` waits like `await`
 
 REQUEST_TIMEOUT_MS = 1500
-STANDING_MS = 20
-JOIN_EPOCH, LEAVE_EPOCH, STATIC_LEAVE_EPOCH = 0, -1, -2
+STANDING_MS = 20  # how often a stalled or waiting member checks whether it may continue
+JOIN_EPOCH, LEAVE_EPOCH, STATIC_LEAVE_EPOCH = 0, -1, -2  # the member epochs with which a heartbeat joins or leaves
 REMOVED = frozenset({ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.FENCED_INSTANCE_ID})
 
 
@@ -47,7 +47,7 @@ class Process(CheckedClient):
     def spawn(self, script: Script) -> None:
         super().spawn(self._while_alive(script))
 
-    def _while_alive(self, script: Script) -> Script:
+    def _while_alive(self, script: Script) -> Script:  # runs `script`, but pauses it during a stall and drops it at the end
         outcome = None
         while True:
             while self.is_stalled and not self.left:
@@ -68,6 +68,7 @@ class Process(CheckedClient):
             self.close()
 
     def asked(self, request: Request, *, version_max: int | None = None, host: str | None = None, purpose: str = "") -> Step:
+        """Return a step that sends a request, and may lose the response. After a failure the connection is cut."""
         step = super().asked(request, version_max=version_max, host=host, purpose=purpose)
 
         def start(resume: Callable[[Any], None]) -> None:
@@ -88,7 +89,7 @@ class Process(CheckedClient):
         host = self.coordinator = self.coordinator or (yield from self.coordinator_of(self.group))
         if host is None:
             return None
-        coordinates = self.oracle.coordinates(host, CONSUMER_OFFSETS, self.group)
+        coordinates = self.oracle.coordinates(host, CONSUMER_OFFSETS, self.group)  # by the committed metadata
         outcome = yield self.asked(request, version_max=version_max, host=host)
         if coordinates and not isinstance(outcome, Exception):
             return outcome

@@ -1,4 +1,4 @@
-"""Checks that a group or share coordinator that loaded its log now would get the same state as the running one.
+"""Checks in the simulation that a group or share coordinator's state in memory equals what it would load from its log.
 
 Each coordinator's log is replayed from its disk into a new state machine, which writes nothing, and the two are compared. This is
 the only check of groups that inspects a broker's memory. Classic groups are left out, because their state is ahead of their log.
@@ -15,7 +15,7 @@ from tinykraft.storage.simulated_nodes import Inode
 from tinykraft_wire.record.batch import NO_PRODUCER_ID, iter_batches
 from tinykraft_wire.record.records import Record, iter_records
 
-from simulation.oracle import broken
+from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
 from simulation.world import Host
 
 # The attributes of consumer groups and share groups that are stored in records.
@@ -32,14 +32,14 @@ def check_reloading(hosts: Sequence[Host]) -> int:
         if host.broker is None or not host.ready:
             continue
         groups, persister = host.broker.services.groups.runtime, host.broker.services.persister_in_use
-        for index, coordinator in groups.machines.items():
+        for index, coordinator in groups.machines.items():  # one state machine per partition of `__consumer_offsets`
             loaded = Shard(_closed_journal(host, groups, index))
             for record in _records(host, groups.topic.name, index):
                 loaded.replay(record, NO_PRODUCER_ID)
-            list(loaded.finish_loading())
+            list(loaded.finish_loading())  # runs the generator to its end
             _compare(f"{groups.topic.name}-{index} on {host.name}", _groups_of(coordinator.shard), _groups_of(loaded))
             count += 1
-        if persister is not None:
+        if persister is not None:  # the broker's service that stores the state of share groups
             shares = persister.coordinator.runtime
             for index, shard in shares.machines.items():
                 reloaded = type(shard)(persister.coordinator.node, _closed_journal(host, shares, index))
@@ -51,7 +51,8 @@ def check_reloading(hosts: Sequence[Host]) -> int:
 
 
 def _closed_journal(host: Host, runtime: CoordinatorRuntime[Any], index: int) -> Journal:
-    journal = Journal(runtime.topic, index, -1, host.clock)
+    """Return the writer that a state machine needs for its log partition, closed so that nothing is written."""
+    journal = Journal(runtime.topic, index, -1, host.clock)  # -1: no leader epoch
     journal.close()
     return journal
 
@@ -67,13 +68,13 @@ def _records(host: Host, topic: str, index: int) -> Iterator[Record]:
                     yield from iter_records(batch, header)
 
 
-def _groups_of(shard: Shard) -> dict[str, Any]:
+def _groups_of(shard: Shard) -> dict[str, Any]:  # the offsets and stored attributes of all groups, by description
     found = {f"the offsets of group {name}": offsets for name, offsets in shard.offsets.items()}
     modern = {name: group for name, group in shard.groups.items() if group.type is not GroupType.CLASSIC}
     return found | {f"{part} of group {name}": getattr(group, part, None) for name, group in modern.items() for part in STORED}
 
 
-def _states_of(shard: Any) -> dict[str, Any]:
+def _states_of(shard: Any) -> dict[str, Any]:  # by share partition: its merged state, and the highest leader epoch seen
     return {f"the state of {key}": (known.whole(), known.fence) for key, known in shard.states.items()}
 
 

@@ -16,18 +16,20 @@ from simulation.groups.deliveries import Hold
 from simulation.groups.kinds import LOCK_MS, SESSION_MS
 from simulation.groups.process import JOIN_EPOCH, LEAVE_EPOCH, STANDING_MS, Process
 from simulation.groups.share_session import GROUP, JOBS, ShareContext, ShareSession
-from simulation.oracle import broken
-from simulation.script import RETRY_MS, Script
+from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
+from simulation.script import RETRY_MS, Script  # a Script is a generator; `yield` waits like `await`
 
-WORK_MS = (1, 60)
+WORK_MS = (1, 60)  # the range of the time that processing a fetch takes
 IDLE_MS = 150
 # An unreliable member draws a behaviour for each fetch and a verdict for each record. Every 13th record always fails.
+# "dawdles" may outlast the locks, "forgets" never acknowledges some records, and "puts off" may leave some for a later fetch.
+# "hangs up" drops the connection, and "closes" ends the session properly.
 HABITS = (*("works",) * 6, "renews", "renews", "dawdles", "forgets", "puts off", "hangs up", "closes")
 VERDICTS = (*(AcknowledgeType.ACCEPT,) * 5, AcknowledgeType.RELEASE, AcknowledgeType.RELEASE, AcknowledgeType.REJECT)
 POISON_EVERY = 13
 
 
-class ShareConsumer(Process):
+class ShareConsumer(Process):  # `Process` is a simulated client that can die, stall and lose responses
     """A member of a share group. `assigned` lists the indexes of its partitions."""
 
     def __init__(self, context: ShareContext, name: str, version: int) -> None:
@@ -38,7 +40,7 @@ class ShareConsumer(Process):
         self.assigned: list[int] = []
         self.version = version
         self.mode = self.rng.choice(list(ShareAcquireMode)) if self.version > 1 else ShareAcquireMode.BATCH_OPTIMIZED
-        # Scripts set these to make the member keep its records, renew their locks, or give all records the same verdict.
+        # Fault scripts set these to make the member keep its records, renew their locks, or give all records the same verdict.
         self.keeps = self.renews = False
         self.verdict: AcknowledgeType | None = None
         self.sessions: dict[str, ShareSession] = {}
@@ -51,8 +53,6 @@ class ShareConsumer(Process):
     def held(self) -> list[Hold]:
         return [hold for session in self.sessions.values() for hold in session.held.values()]
 
-    # Heartbeats.
-
     def _run(self) -> Script:
         while not self.leaving or self.sessions:
             yield self.sleep((yield from self._send_heartbeat()))
@@ -64,7 +64,7 @@ class ShareConsumer(Process):
     def _send_heartbeat(self) -> Script:
         """Send one heartbeat, and return the milliseconds until the next."""
         request = ShareGroupHeartbeatRequest(group_id=GROUP, member_id=self.member_id, member_epoch=self.epoch)
-        if self.is_unsure or self.epoch == JOIN_EPOCH:
+        if self.is_unsure or self.epoch == JOIN_EPOCH:  # unsure: a heartbeat has failed
             request.subscribed_topic_names = [JOBS]
         sent_ms = self.now_ms
         response = yield from self.ask_coordinator(request)
@@ -81,8 +81,6 @@ class ShareConsumer(Process):
         elif self.must_join_again(error_of(response.error_code)):
             self.epoch, self.assigned = JOIN_EPOCH, []
         return self.rng.randint(*RETRY_MS)
-
-    # Records.
 
     def _fetch_from(self, host: str) -> Script:
         while not self.leaving:
@@ -104,7 +102,7 @@ class ShareConsumer(Process):
         elif (yield from session.fetch(indexes)):
             yield from self._work(session)
 
-    def _led_by(self, host: str) -> Script:
+    def _led_by(self, host: str) -> Script:  # returns the assigned partitions that this broker leads
         indexes = []
         for index in self.assigned:
             leader = yield from self.leader_of(self._context.topic_id, index)
@@ -127,7 +125,7 @@ class ShareConsumer(Process):
         self._choose_verdicts(session, [hold for hold in session.held.values() if behaviour == "works" or self.rng.randrange(3)])
         if behaviour == "forgets":
             session.forget_the_rest()
-        self._context.on_delicate()
+        self._context.on_delicate()  # lets a waiting broker fault hit the acknowledgement
         if behaviour == "closes":
             yield from session.close()
         elif self.rng.randrange(2):
@@ -136,7 +134,7 @@ class ShareConsumer(Process):
         if behaviour != "puts off" or self.rng.randrange(2):
             self._choose_verdicts(session, list(session.held.values()))
 
-    def _keep(self, session: ShareSession) -> Script:
+    def _keep(self, session: ShareSession) -> Script:  # holds the records unacknowledged while `keeps` is set
         renewed_ms = self.now_ms
         while self.keeps:
             yield self.sleep(STANDING_MS)
@@ -147,7 +145,7 @@ class ShareConsumer(Process):
     def _choose_verdicts(self, session: ShareSession, holds: Sequence[Hold]) -> None:
         for hold in holds:
             verdict = self.verdict or AcknowledgeType.ACCEPT
-            if hold.written_ms is None:
+            if hold.written_ms is None:  # the offset has no record
                 verdict = AcknowledgeType.GAP
             elif self.is_unreliable:
                 verdict = AcknowledgeType.RELEASE if hold.offset % POISON_EVERY == 1 else self.rng.choice(VERDICTS)

@@ -35,12 +35,12 @@ from tinykraft_wire.record.records import Record, iter_records
 from simulation.groups.deliveries import Deliveries, Fetch, Hold
 from simulation.groups.kinds import LOCK_MS
 from simulation.groups.process import Process
-from simulation.oracle import broken
-from simulation.script import RETRY_MS, CheckedClient, Script
+from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
+from simulation.script import RETRY_MS, CheckedClient, Script  # a Script is a generator; `yield` waits like `await`
 
-GROUP, JOBS = "workers", "jobs"
+GROUP, JOBS = "workers", "jobs"  # the names of the group and of its topic
 WAIT_MS = 500
-RECORDS_MAX = (1, 3, 500)
+RECORDS_MAX = (1, 3, 500)  # each fetch draws one of these limits, and one of BYTES_MAX
 BYTES_MAX = (100, 1 << 20, 1 << 20)
 # These errors mean that an acknowledgement names a record that the member does not hold.
 NOT_HELD = frozenset({ErrorCode.INVALID_RECORD_STATE, ErrorCode.INVALID_REQUEST})
@@ -51,20 +51,20 @@ class ShareContext:
     """The state and callbacks that all members of a share group share.
 
     `epoch_at(host, index)` returns a partition's leader epoch as that broker knows it, or None while it is down.
-    `on_record(member, index, record)` is called for every delivery, and `on_delicate()` before a member acknowledges.
+    `on_record(member, index, record)` is called for every delivery, and `on_delicate()` may inject a fault before an ack.
     """
 
-    team: CheckedClient
+    team: CheckedClient  # the workload that runs the members
     topic_id: UUID
     deliveries: Deliveries
-    occurred: Counter[str]
+    occurred: Counter[str]  # counts notable events
     epoch_at: Callable[[str, int], int | None]
     on_record: Callable[[str, int, Record], None]
     on_delicate: Callable[[], None]
     hosts: Sequence[str] = ()
 
     def is_replaced(self, hold: Hold) -> bool:
-        """Return whether any broker knows of a later leader. The share coordinator may then fence the one that delivered."""
+        """Return whether any broker knows of a later leader than the one that delivered, whose writes may then be refused."""
         return hold.epoch is not None and any((self.epoch_at(host, hold.index) or 0) > hold.epoch for host in self.hosts)
 
 
@@ -81,7 +81,7 @@ class ShareSession:
         self._version = version
         self._mode = mode
         self._epoch = INITIAL_EPOCH
-        self._indexes: set[int] = set()
+        self._indexes: set[int] = set()  # the partitions in the session
         self.is_open = True
         self.held: dict[tuple[int, int], Hold] = {}
         self.verdicts: dict[Hold, AcknowledgeType] = {}
@@ -98,11 +98,12 @@ class ShareSession:
         context.deliveries.unanswered.append(fetch)
         response = yield from self._exchange(request)
         if response is None:
+            # A broker that was down before and after the request has delivered nothing.
             if all(epoch is None for epoch in epochs.values()) and context.epoch_at(self._host, indexes[0]) is None:
                 context.deliveries.unanswered.remove(fetch)
             return False
         parts = [data for topic in response.responses for data in topic.partitions]
-        taken = sum(self._take(data, fetch, epochs.get(data.partition_index)) for data in parts)
+        taken = sum(self._record_deliveries(data, fetch, epochs.get(data.partition_index)) for data in parts)
         context.deliveries.unanswered.remove(fetch)
         if taken and response.acquisition_lock_timeout_ms != LOCK_MS:
             raise broken(f"{member.name} is told that locks last {response.acquisition_lock_timeout_ms} ms")
@@ -127,7 +128,7 @@ class ShareSession:
             forgotten_topics_data=[ForgottenTopic(topic_id=topic_id, partitions=forgotten)] if forgotten else [],
         )
 
-    def _take(self, data: Any, fetch: Fetch, epoch: int | None) -> int:
+    def _record_deliveries(self, data: Any, fetch: Fetch, epoch: int | None) -> int:
         """Record the deliveries of one partition, and return how many offsets were acquired."""
         member, context, index = self._member, self._context, data.partition_index
         if data.error_code:
@@ -137,8 +138,8 @@ class ShareSession:
             check_crc(batch, header)
             if not header.is_control:
                 records |= {record.offset: record for record in iter_records(batch, header)}
-        epoch = epoch if context.epoch_at(self._host, index) in (epoch, None) else None
-        start_ms = member.wall_ms - member.now_ms
+        epoch = epoch if context.epoch_at(self._host, index) in (epoch, None) else None  # None: it changed during the fetch
+        start_ms = member.wall_ms - member.now_ms  # the wall time at which the simulation began
         for run in data.acquired_records:
             member.note(f"{JOBS}-{index}: holds {run.first_offset} to {run.last_offset}, delivery {run.delivery_count}")
             for offset in range(run.first_offset, run.last_offset + 1):
@@ -165,9 +166,7 @@ class ShareSession:
         self._context.occurred[f"{what}: {code.name}"] += 1
         if code not in RETRIABLE:
             raise broken(f"{self._member.name}: {what} of {JOBS}-{index} ended in {code.name}")
-        self._member.routes.doubt(self._context.topic_id, index)
-
-    # Acknowledging.
+        self._member.routes.doubt(self._context.topic_id, index)  # marks the cached leader as stale
 
     def acknowledge(self, *, is_renewal: bool = False) -> Script:
         if not self.is_open or not (self.verdicts or self._epoch == FINAL_EPOCH):
@@ -201,7 +200,7 @@ class ShareSession:
         self._member.disconnect(self._host, "sharing")
         self._drop()
 
-    def forget_the_rest(self) -> None:
+    def forget_the_rest(self) -> None:  # drops the held records that have no verdict, without telling the broker
         self.held = {place: hold for place, hold in self.held.items() if hold in self.verdicts}
 
     def _drop(self) -> None:
@@ -220,8 +219,6 @@ class ShareSession:
             del batch.acknowledge_types[1:]
         return batches
 
-    # Sending.
-
     def _exchange(self, request: ShareFetchRequest | ShareAcknowledgeRequest) -> Script:
         """Send a request and record its acknowledgements. Returns the response, or None if the session has ended."""
         member, deliveries = self._member, self._context.deliveries
@@ -238,6 +235,7 @@ class ShareSession:
             self._fail(None if isinstance(response, Exception) else error_of(response.error_code))
             return None
         self._epoch += 1
+        # Only deliveries whose leader epoch is unchanged can be checked. The response proves that their session was alive.
         in_epoch = [hold for hold in held if self._context.epoch_at(self._host, hold.index) in (hold.epoch, None)]
         for hold in in_epoch:
             deliveries.goes_on(hold, sent_ms)
@@ -281,6 +279,6 @@ class ShareSession:
         elif code in NOT_HELD:
             self._member.note(f"the acknowledgements of {JOBS}-{index} are refused")
             self._context.occurred["acknowledgement refused"] += 1
-            deliveries.refused(verdicts, now_ms if is_sure else math.inf)
+            deliveries.refused(verdicts, now_ms if is_sure else math.inf)  # at infinity all locks have expired: no error
         else:
             self._handle_error("an acknowledgement", index, code)

@@ -1,7 +1,9 @@
 """The simulation's workload for a share group: members, plain and transactional producers, and an admin who deletes records.
 
 With `read_committed` no member may get a record of an open or aborted transaction. After the faults, the group must move past
-every record, each for a valid reason (see `deliveries`), and its lag must reach 0.
+every record, each for a valid reason (see `deliveries`), and its lag must reach 0. A `Team` runs a plain producer (`source`) and
+three members, each in a slot (`place`). `JOBS` is the group's topic. `history` records how each transaction ended, and `occurred`
+counts notable events.
 """
 
 import math
@@ -27,9 +29,9 @@ from simulation.groups.deliveries import Deliveries
 from simulation.groups.share_consumer import ShareConsumer
 from simulation.groups.share_session import GROUP, JOBS, ShareContext
 from simulation.groups.team import STARTED_MS, Team
-from simulation.oracle import broken
+from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
 from simulation.producer import Pace
-from simulation.script import RETRY_MS, Script
+from simulation.script import RETRY_MS, Script  # a Script is a generator; `yield` waits like `await`
 from simulation.transactions.history import NAME, History
 from simulation.transactions.late import LateRequests
 from simulation.transactions.logs import check_disk
@@ -38,7 +40,7 @@ from simulation.world import DATA, Host
 
 # Probabilities that the group is `read_committed`, and that a transaction is aborted.
 READ_COMMITTED, ABORTS = 1 / 2, 0.4
-OPEN_MS, BETWEEN_MS = (0, 500), (200, 2000)
+OPEN_MS, BETWEEN_MS = (0, 500), (200, 2000)  # how long a transaction stays open, and the pause before the next
 CHECK_EVERY_MS = 1000
 # A run continues after the faults until this many ACCEPT acknowledgements are confirmed.
 CONFIRMED_MIN = 15
@@ -55,7 +57,7 @@ class ShareTeam(Team[ShareConsumer]):
         super().__init__(admin, hosts)
         self.is_read_committed = self.rng.random() < READ_COMMITTED
         self.writes_transactions = self.is_read_committed or self.rng.randrange(4) == 0
-        self.versions: Sequence[int] = (1, 2, 2)
+        self.versions: Sequence[int] = (1, 2, 2)  # each member draws its version of the share APIs from these
         self.history = History()
         self.deliveries = Deliveries(JOBS, self.occurred, lambda index: self.oracle.deletable.get((JOBS, index), 0))
         # By partition: the start offsets that the group has shown, each with its time; and its latest lag.
@@ -93,18 +95,16 @@ class ShareTeam(Team[ShareConsumer]):
     def _make(self, name: str, place: int) -> ShareConsumer:
         return ShareConsumer(self._context, name, self.rng.choice(self.versions))
 
-    def _epoch_at(self, host: str, index: int) -> int | None:
+    def _epoch_at(self, host: str, index: int) -> int | None:  # a partition's leader epoch as that broker knows it
         broker = self.simulation.hosts[host].broker
         topic = broker.metadata.image.topics.get(JOBS) if broker is not None else None
         return topic.partitions[index].leader_epoch if topic is not None and index in topic.partitions else None
 
     def _check_record(self, member: str, index: int, record: Record) -> None:
         value = record.value or b""
-        self.oracle.claim((self.topic_id, index), record.offset, value)
-        if self.is_read_committed and NAME.match(value):
+        self.oracle.claim((self.topic_id, index), record.offset, value)  # checks that this offset never had another value
+        if self.is_read_committed and NAME.match(value):  # NAME matches the values that a transaction wrote
             self.history.ended(self.history.named_in(value), committed=True, witness=f"{member}, which gets it")
-
-    # Writing and deleting.
 
     def _write_transactions(self) -> Script:
         late, producer = LateRequests(self.simulation, self.history, self.brokers), None
@@ -125,7 +125,7 @@ class ShareTeam(Team[ShareConsumer]):
             yield self.sleep(*BETWEEN_MS)
         self._is_writing = False
 
-    def strikes(self) -> Mapping[str, Callable[[int], object]]:
+    def strikes(self) -> Mapping[str, Callable[[int], object]]:  # this group's own faults by name; each takes a member's slot
         return {"records-are-deleted": lambda place: self.queue_admin_job(self.delete_records(place % self.partitions))}
 
     def delete_records(self, index: int) -> Script:
@@ -134,17 +134,15 @@ class ShareTeam(Team[ShareConsumer]):
         yield from self.admin.delete_records(self.topic_id, index, max(end - self.rng.randint(0, 8), 0))
         self.occurred["records deleted"] += 1
 
-    def end_of(self, index: int) -> int:
+    def end_of(self, index: int) -> int:  # the offset after the last record that any client has seen
         return max(self.oracle.partition(self.topic_id, index).known, default=-1) + 1
-
-    # The group's offsets.
 
     def _watch(self) -> Script:
         while not self.is_done:
             yield self.sleep(CHECK_EVERY_MS)
             yield from self._check()
 
-    def _check(self) -> Script:
+    def _check(self) -> Script:  # records the group's start offset and lag in each partition
         host = yield from self.coordinator_of(GROUP)
         request = DescribeShareGroupOffsetsRequest(groups=[DescribeShareGroupOffsetsRequestGroup(group_id=GROUP, topics=None)])
         response = (yield self.asked(request, host=host)) if host is not None else None
@@ -166,14 +164,12 @@ class ShareTeam(Team[ShareConsumer]):
         """Return since when the group is known to be past an offset, or infinity."""
         return next((at_ms for start, at_ms in self._starts.get(index, ()) if start > offset), math.inf)
 
-    # Final checks.
-
     @property
     def has_enough(self) -> bool:
         return self.occurred["ACCEPT confirmed"] >= CONFIRMED_MIN
 
     def _settle(self) -> Script:
-        """Wait until the group has passed all records. Writing continues, as a leader stores an expiry only with the next ack."""
+        """Wait until the group has passed all records. `source` goes on, as a lock's expiry is stored only with the next ack."""
         self.writes_transactions = False
         for member in self.everybody:
             member.keeps, member.verdict = False, None
@@ -205,7 +201,7 @@ class ShareTeam(Team[ShareConsumer]):
         for host in self.hosts:
             check_disk(host, self.history, (JOBS,))
             partitions = read_partitions(host.storage.files(), DATA) | partitions
-        start_ms = self.wall_ms - self.simulation.clock.now_ms
+        start_ms = self.wall_ms - self.simulation.clock.now_ms  # the wall time at which the simulation began
         for (topic_id, index), contents in partitions.items():
             for offset, record in contents.records.items() if topic_id == self.topic_id else ():
                 value = record.value or b""

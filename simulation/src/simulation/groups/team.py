@@ -19,9 +19,9 @@ from simulation.script import RETRY_MS, CheckedClient, Script
 from simulation.world import Host
 
 PLACES = 3
-SUPERVISED_EVERY_MS = 300
-RELOADED_EVERY_MS = 1500
-STARTED_MS = 20
+SUPERVISED_EVERY_MS = 300  # the mean interval at which members that have ended are replaced
+RELOADED_EVERY_MS = 1500  # the mean interval at which the coordinators' memory is compared with their logs
+STARTED_MS = 20  # the polling interval while the brokers start
 M = TypeVar("M", bound=Process)
 
 
@@ -32,14 +32,14 @@ class Team(CheckedClient, ABC, Generic[M]):
     topic: str
     partitions: int
     partitions_max: int
-    pace: Pace
+    pace: Pace  # the producer's write load
 
     def __init__(self, admin: Admin, hosts: Sequence[Host]) -> None:
         super().__init__(admin.simulation, admin.oracle, "team", admin.brokers)
         self.request_timeout_ms = admin.request_timeout_ms = REQUEST_TIMEOUT_MS
         self.admin = admin
         self.hosts = hosts
-        self.occurred: Counter[str] = Counter()
+        self.occurred: Counter[str] = Counter()  # counts notable events for the run's statistics
         self.members: list[M] = []
         self.everybody: list[M] = []
         # Whether a member that has ended is replaced automatically, and whether members misbehave at random.
@@ -82,8 +82,6 @@ class Team(CheckedClient, ABC, Generic[M]):
     def strikes(self) -> Mapping[str, Callable[[int], object]]:
         """Return the faults that only this kind of group has, by name. Each function takes the place of a member."""
 
-    # Members.
-
     @abstractmethod
     def _make(self, name: str, place: int) -> M:
         """Create a member, which starts running by itself."""
@@ -109,11 +107,9 @@ class Team(CheckedClient, ABC, Generic[M]):
                 self.replace(place)
         self.simulation.later(self.rng.randint(0, 2 * SUPERVISED_EVERY_MS), self._supervise)
 
-    def _reload(self) -> None:
+    def _reload(self) -> None:  # checks periodically that replaying each coordinator's log gives its current state
         self.occurred["coordinator reloaded"] += check_reloading(self.hosts)
         self.simulation.later(self.rng.randint(0, 2 * RELOADED_EVERY_MS), self._reload)
-
-    # The administrator.
 
     def queue_admin_job(self, errand: Script) -> None:
         """Queue a script for the admin client, which runs them one after the other."""
@@ -139,13 +135,11 @@ class Team(CheckedClient, ABC, Generic[M]):
         named = None if topic is None else [TopicPartitions(topic=topic, partitions=list(range(self.partitions)))]
         yield self.admin.asked(ElectLeadersRequest(topic_partitions=named, timeout_ms=REQUEST_TIMEOUT_MS))
 
-    # Final checks.
-
     def finish(self) -> None:
         """Let the group finish its work after the faults. Until `is_done`, `doing` describes what is missing."""
         self.is_supervised, self.is_unreliable = True, False
         for member in self.everybody:
-            member.is_unreliable, member.is_stalled, member.loses = False, False, 0
+            member.is_unreliable, member.is_stalled, member.loses = False, False, 0  # `loses`: probability of a lost response
         self.spawn(self._finish())
 
     def _finish(self) -> Script:
@@ -158,7 +152,7 @@ class Team(CheckedClient, ABC, Generic[M]):
     def _settle(self) -> Script:
         """Stop the producer, and wait until the group has done all its work."""
 
-    def wait_for(self, missing: Callable[[], str | None]) -> Script:
+    def wait_for(self, missing: Callable[[], str | None]) -> Script:  # waits until `missing` describes nothing more
         while (what := missing()) is not None:
             self.doing = what
             yield self.sleep(*RETRY_MS)

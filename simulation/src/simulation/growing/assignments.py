@@ -1,20 +1,20 @@
 """Checks each committed change of a partition in a simulated cluster against Kafka's rules for placing and moving replicas.
 
-- the leader, the ISR and the ELR are among the replicas
-- a new partition uses as many racks as it can, and no cordoned broker
+- the leader, the ISR and the ELR (eligible leader replicas, KIP-966) are among the replicas
+- a new partition uses as many racks as it can, and no cordoned broker (one that is closed to new replicas)
 - a change that drops a replica raises the leader epoch
-- a reassignment completes only with its new replicas in sync; one that lowers the replication factor, only with all of them
-- a reassignment leaves every durable record durable (`durability`)
+- a reassignment ("move") completes only when its new replicas are in sync, or all replicas if it lowers the replication factor
+- a record that would have survived a power cut before a reassignment would also survive one after it (`durability`)
 """
 
 from tinykraft.metadata.topic_names import INTERNAL
 
 from simulation.audit import Audit
-from simulation.disk_view import Key
+from simulation.disk_view import Key  # a partition: (topic id, index)
 from simulation.growing.durability import Durability
-from simulation.metadata_view import NOBODY, PartitionView
-from simulation.oracle import broken
-from simulation.replicas import COMPACTED, LATEST
+from simulation.metadata_view import NOBODY, PartitionView  # NOBODY is the leader id -1
+from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
+from simulation.replicas import COMPACTED, LATEST  # the names of two compacted test topics
 
 
 class Assignments:
@@ -22,7 +22,7 @@ class Assignments:
 
     def __init__(self, audit: Audit) -> None:
         self._view = audit.view
-        self._occurred = audit.occurred
+        self._occurred = audit.occurred  # counts notable events for the run's statistics
         self.racks = {node_id: host.settings["broker.rack"] for node_id, host in audit.hosts.items() if host.config.is_broker}
         # By partition: the ISR of each partition epoch.
         self.isrs: dict[Key, list[tuple[int, ...]]] = {}
@@ -30,7 +30,7 @@ class Assignments:
         self._note = audit.simulation.note
         audit.view.on_partition = self._check
 
-    def _check(self, key: Key, before: PartitionView | None, after: PartitionView) -> None:
+    def _check(self, key: Key, before: PartitionView | None, after: PartitionView) -> None:  # `before` is None if it is new
         where = f"{after.topic}-{key[1]}"
         self._note(
             "metadata",

@@ -1,7 +1,10 @@
 """Limits the data loss that the simulation injects while replicas move and voters change, more strictly than `simulation.budget`.
 
-A reassignment may drop all replicas but two, so only one host at a time may have lost data. A dynamic quorum counts a lost disk
-as a voter until it is removed, so the intact voters must be a majority, even if an unanswered removal is still carried out.
+The "budget" is the loss that replication must survive. A host is `torn` after a power cut or a `wipe` (the loss of its disk),
+until it is in sync again. A reassignment may drop all replicas but two, so only one host at a time may be torn.
+
+A dynamic quorum (KIP-853) counts a lost disk as a voter until that voter is removed. So the intact voters must remain a majority,
+even if every removal that got no response is still carried out.
 """
 
 from collections.abc import Mapping
@@ -19,11 +22,11 @@ class GrowingBudget(Budget):
     def __init__(self, view: MetadataView, hosts: Mapping[int, Host], voters: Voters) -> None:
         super().__init__(view, hosts)
         self._voters = voters
-        # The fewest replicas that a move may leave. With one, no broker may lose anything.
+        # The fewest replicas that a move may leave. If this is 1, no broker may lose any data.
         self.replicas_min = 2
         # The voters whose removal was requested with an unknown outcome.
         self.leaving: list[int] = []
-        # Controllers whose disk was replaced, and that have not been added with the new one.
+        # Controllers whose disk was replaced, and that have not been added as voters with the new disk.
         self._lost: set[int] = set()
 
     def allows_wipe(self, host: Host) -> bool:
@@ -35,14 +38,14 @@ class GrowingBudget(Budget):
 
     def _keeps_majority(self, lost: set[int], leaving: list[int]) -> bool:
         voters = set(self._voters.committed) or {node_id for node_id, host in self._hosts.items() if host.config.is_controller}
-        return len(voters - lost - set(leaving)) > len(lost)
+        return len(voters - lost - set(leaving)) > len(lost)  # the intact voters outnumber the lost ones
 
     def wipe(self, host: Host) -> None:
         super().wipe(host)
         if host.config.is_controller:
             self._lost.add(host.config.node_id)
 
-    def settle(self) -> list[int]:
+    def settle(self) -> list[int]:  # counts recovered hosts as intact again, and returns their node ids
         self._lost = {node_id for node_id in self._lost if not self._voters.has(self._hosts[node_id])}
         return super().settle()
 
@@ -52,6 +55,6 @@ class GrowingBudget(Budget):
         return self.replicas_min > 1 and self.torn.keys() <= {host.config.node_id} and super()._has_other_copies(host)
 
     def _is_safe(self, partition: PartitionView, dying: int) -> bool:
-        """Count only the replicas that remain whether the reassignment completes or is cancelled."""
+        """Return whether a complete copy survives node `dying`, on a replica that stays whether a move ends or is cancelled."""
         staying = {*partition.isr, *partition.elr} - {*partition.adding, *partition.removing}
         return super()._is_safe(replace(partition, isr=tuple(staying), elr=()), dying)

@@ -1,7 +1,9 @@
 """Makes random replica reassignments and voter changes in a simulated cluster, and crashes nodes that take part in them.
 
 Replicas and voters change independently of each other and of the other faults. After the faults, every controller is made a
-voter. Throttles stay in place, so the last reassignments must complete under them.
+voter. Throttles stay in place, so the last reassignments must complete under them. `audit.view` is the committed metadata, `plan`
+schedules the other faults, and `budget` limits data loss to what replication must survive. A "move" is a reassignment, and a
+cordoned broker gets no new replicas.
 """
 
 from collections.abc import Iterable, Sequence
@@ -11,24 +13,24 @@ from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.types import ZERO_UUID
 
 from simulation.audit import Audit
-from simulation.disk_view import Key
+from simulation.disk_view import Key  # a partition: (topic id, index)
 from simulation.faults import FaultPlan
 from simulation.growing.budget import GrowingBudget
 from simulation.growing.kinds import Quorum
 from simulation.growing.operator import SIDES, Operator
 from simulation.growing.voters import Voters, directory_id
-from simulation.script import RETRY_MS, Script
+from simulation.script import RETRY_MS, Script  # a Script is a generator; `yield` waits like `await`
 from simulation.world import Host
 
 MOVES_PAUSE_MS, VOTERS_PAUSE_MS = (20, 500), (50, 1200)
 # The probability that a node crashes during a change, and within how many of its disk operations.
 CRASHES, OPERATIONS_MAX = 0.1, 30
 RESTART_MS = (20, 700)
-# Throttles in bytes per second. All exceed the write load: in-sync replicas' bytes count too, and would starve the others.
+# Throttles in bytes per second. All exceed the write load, which counts against a throttle and would leave nothing for a move.
 RATES = (60_000, 100_000, 1_000_000)
 
 
-class _Changes:
+class _Changes:  # the base of both classes below; `Operator` is the admin client that sends their requests
     def __init__(self, name: str, audit: Audit, budget: GrowingBudget, plan: FaultPlan) -> None:
         self._audit = audit
         self._budget = budget
@@ -40,7 +42,7 @@ class _Changes:
     def _maybe_crash(self, node_ids: Iterable[int]) -> None:
         """Occasionally make the active controller or one of these nodes crash during the change that follows."""
         host = self._audit.hosts.get(self._rng.choice([self._audit.controller, *node_ids]))
-        self._plan.strike_if_aimed()
+        self._plan.strike_if_aimed()  # triggers a fault that waits for a critical step
         if host is not None and host.ready and not self._plan.over and self._rng.random() < CRASHES:
             self._plan.count("crash-within-a-change", host.name)
             host.restart_after_ms = self._rng.randint(*RESTART_MS)
@@ -66,17 +68,17 @@ class ReplicaChanges(_Changes):
             if keys := list(self._audit.view.partitions):
                 yield from self._rng.choice(changes)(self._rng.choice(keys))
             yield self._operator.sleep(*MOVES_PAUSE_MS)
-        # A topic that was moved to all brokers can get no further partition while one is cordoned.
+        # After the faults, lift all cordons: a topic with a replica on every broker cannot grow while a broker is cordoned.
         while True:
             for node_id in [node_id for node_id, broker in self._audit.view.brokers.items() if broker.cordoned]:
                 yield from self._operator.cordon(self._audit.hosts[node_id], cordoned=False)
             yield self._operator.sleep(*MOVES_PAUSE_MS)
 
-    def _target(self) -> list[int]:
+    def _target(self) -> list[int]:  # draws the brokers for a partition's new replicas
         count = self._rng.choice((self._budget.replicas_min, 2, 3, 3, 3, 4))
         return self._rng.sample(self._brokers, min(count, len(self._brokers)))
 
-    def _request(self, key: Key, target: Sequence[int] | None) -> Script:
+    def _request(self, key: Key, target: Sequence[int] | None) -> Script:  # a `target` of None cancels the move
         if (partition := self._audit.view.partitions.get(key)) is not None and not self._plan.over:
             self._maybe_crash([partition.leader, *sorted(set(partition.replicas) ^ set(target or ()))])
             yield from self._operator.move(partition.topic, key[1], target)
@@ -109,7 +111,7 @@ class ReplicaChanges(_Changes):
         # Always the same broker is cordoned, so that three are left for new topics.
         if len(self._brokers) > 3 and self._rng.randrange(3) == 0:
             return self._operator.cordon(self._audit.hosts[self._brokers[-1]], cordoned=self._rng.randrange(3) > 0)
-        sides = self._rng.choice((SIDES, SIDES[:1], SIDES[1:]))
+        sides = self._rng.choice((SIDES, SIDES[:1], SIDES[1:]))  # throttle leaders, followers, or both
         return self._operator.throttle(self._audit.view.topics.values(), self._rng.choice(RATES), sides)
 
 
@@ -119,7 +121,7 @@ class VoterChanges(_Changes):
     def start(self, voters: Voters, quorum: Quorum) -> None:
         self._voters = voters
         self._quorum = quorum
-        # The directory ids that this operator has removed. With auto-join, all others are left to join by themselves.
+        # The directory ids that this operator has removed. With auto-join, it adds only these; other disks join by themselves.
         self._removed: set[UUID] = set()
         self._operator.spawn(self._run())
 
@@ -128,7 +130,7 @@ class VoterChanges(_Changes):
         while True:
             yield self._operator.sleep(*RETRY_MS if self._plan.over else VOTERS_PAUSE_MS)
             outside = [host for host in controllers if not self._voters.has(host)]
-            if not self._voters.committed:
+            if not self._voters.committed:  # the quorum is still static
                 self._maybe_crash(())
                 yield from self._operator.upgrade_quorum()
             elif outside and (self._plan.over or self._rng.randrange(3)):
@@ -142,7 +144,7 @@ class VoterChanges(_Changes):
         node_id, directory = host.config.node_id, directory_id(host)
         if directory == ZERO_UUID or (self._quorum is Quorum.AUTO_JOIN and directory not in self._removed):
             return
-        if node_id in self._voters.committed:
+        if node_id in self._voters.committed:  # still a voter with its previous disk
             yield from self._remove(node_id)
         self._maybe_crash([node_id])
         yield from self._operator.add_voter(host)

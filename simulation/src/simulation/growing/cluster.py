@@ -1,7 +1,8 @@
 """Sets up a simulated cluster whose replicas are reassigned and whose quorum voters change, with the roles given in `kinds`.
 
 After the faults, every reassignment must end, no disk may keep a log that was moved away, and every controller must become a
-voter. All replicas of a compacted or internal topic must then have the same value for each key.
+voter. All replicas of a compacted or internal topic must then have the same value for each key. A run's `kind` names its layout
+and workload. `audit` reads the disks and checks them, and `audit.view` is the committed metadata.
 """
 
 from collections.abc import Mapping
@@ -23,21 +24,22 @@ from simulation.growing.changes import ReplicaChanges, VoterChanges
 from simulation.growing.kinds import Quorum
 from simulation.growing.readers import RackReader
 from simulation.growing.voters import VoterIds, Voters
-from simulation.replicas import COMPACTED, LATEST, topic_id_of
+from simulation.replicas import COMPACTED, LATEST, topic_id_of  # COMPACTED and LATEST name two compacted test topics
 from simulation.world import CLUSTER_ID, DATA, PORT, Host, Simulation
 
-FAULTS_PAUSE_MS = (500, 2200)
-# The key prefix of a share partition's snapshot. Each replica trims the updates before a snapshot at its own time.
+FAULTS_PAUSE_MS = (500, 2200)  # the range of the interval between two faults
+# The key prefix of share group snapshots. Only these are compared, since each replica trims older updates at its own time.
 SHARE_SNAPSHOT = b"\x00\x00"
 
 
 class GrowingCluster(Cluster):
     """A cluster under reconfiguration. The seed chooses the kind of quorum; without `random_faults` it is dynamic."""
 
+    # Overrides: the faults by kind, when they end, the least duration of a run, and the least number of acknowledged records.
     kinds, faults_until_ms, run_ms, acknowledged_min = kinds.KINDS, kinds.FAULTS_UNTIL_MS, 0, 100
 
     def __init__(self, simulation: Simulation, kind: str, *, random_faults: bool = True) -> None:
-        self._shape = kinds.SHAPES[kind]
+        self._shape = kinds.SHAPES[kind]  # the node ids by role
         self._random_faults = random_faults
         self.quorum = simulation.rng("quorum").choice([*Quorum, Quorum.DYNAMIC]) if random_faults else Quorum.DYNAMIC
         self._controllers = self._shape.voters + (() if self.quorum.begins_static else self._shape.spare)
@@ -45,11 +47,9 @@ class GrowingCluster(Cluster):
         simulation.note("cluster", f"has a {self.quorum.value}")
         self.audit.occurred[self.quorum.value] += 1
         self.voters = Voters(self.audit, {} if self.quorum.begins_static else self._format())
-        self.audit.budget = self._budget = GrowingBudget(self.audit.view, self.nodes, self.voters)
+        self.audit.budget = self._budget = GrowingBudget(self.audit.view, self.nodes, self.voters)  # limits the data loss
         self.assignments = Assignments(self.audit)
         self.reader = RackReader(self.audit, self.assignments, self.brokers)
-
-    # The nodes.
 
     def _name(self, node_id: int) -> str:
         return f"broker-{node_id}" if node_id in self._shape.brokers else f"controller-{node_id}"
@@ -89,8 +89,6 @@ class GrowingCluster(Cluster):
             format_voter(self.nodes[node_id].storage, DATA, CLUSTER_ID, node_id, voters)
         return ids
 
-    # The run.
-
     def plan(self, *, random_faults: bool = True) -> ClusterFaultPlan:
         plan = super().plan(random_faults=random_faults)
         plan.pause_ms = FAULTS_PAUSE_MS
@@ -103,7 +101,7 @@ class GrowingCluster(Cluster):
     def check(self) -> None:
         super().check()
         self.voters.check()
-        # After an upgrade the operator takes the voters out of the settings, which a node reads when it starts again.
+        # Once the quorum is dynamic, remove the static voters from the settings, as an operator would. A restart applies that.
         for host in self.hosts:
             if host.settings["controller.quorum.voters"] and self._has_stored_the_upgrade(host):
                 host.settings |= self._quorum_settings(static=False)
@@ -112,7 +110,7 @@ class GrowingCluster(Cluster):
     def _has_stored_the_upgrade(self, host: Host) -> bool:
         return host.ready and host.broker is not None and host.broker.metadata.image.offset >= self.voters.upgraded_at
 
-    def waits_for(self) -> str | None:
+    def waits_for(self) -> str | None:  # describes what has not recovered yet after the faults, if anything
         return super().waits_for() or self._unfinished_change() or self.removed_log_left()
 
     def _unfinished_change(self) -> str | None:

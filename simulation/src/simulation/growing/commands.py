@@ -1,7 +1,7 @@
 """Runs the real code of `tinykraft rebalance` and `tinykraft decommission` on simulated connections and virtual time.
 
-The commands block, so the simulation advances from within each of their requests and sleeps. The browser playground has no
-command line, and leaves this file out.
+The commands block, so the simulation advances from within each of their requests and sleeps. The build of the simulation
+for the browser has no command line, and leaves this file out.
 """
 
 import argparse
@@ -20,11 +20,11 @@ from tinykraft.cli.options import EndedBySignal
 from tinykraft_wire.protocol.errors import KafkaError
 from tinykraft_wire.protocol.message import Request, Response
 
-from simulation.script import Client
+from simulation.script import Client  # a simulated machine with connections to the brokers
 from simulation.world import PORT
 
 COMMANDS = {"rebalance": rebalance, "decommission": decommission}
-DEFAULTS = {
+DEFAULTS = {  # the commands' options, as argparse would set them
     "dry_run": False,
     "throttle": None,
     "stall_timeout": 5,
@@ -44,7 +44,7 @@ class _Process(Cluster):
         brokers = client.rng.sample(client.brokers, len(client.brokers))
         super().__init__(",".join(f"{host}:{PORT}" for host in brokers), client.name)
         self.client, self._run_for, self._is_interrupted = client, run_for, is_interrupted
-        self.clock = self
+        self.clock = self  # the commands call `monotonic` and `sleep` on it
 
     def monotonic(self) -> float:
         return self.client.simulation.clock.now_ms / 1000
@@ -52,7 +52,7 @@ class _Process(Cluster):
     def sleep(self, seconds: float, /) -> None:
         self.block(round(seconds * 1000), lambda: False)
 
-    def block(self, duration_ms: int, condition: Callable[[], object]) -> None:
+    def block(self, duration_ms: int, condition: Callable[[], object]) -> None:  # advances the simulation until `condition`
         self._run_for(duration_ms, lambda: condition() or self._is_interrupted())
         if self._is_interrupted():
             raise EndedBySignal(signal.SIGINT)

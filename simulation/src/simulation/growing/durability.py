@@ -8,11 +8,11 @@ from collections.abc import Iterable
 
 from tinykraft.storage.simulated_nodes import Directory, Inode
 
-from simulation.audit import Audit
+from simulation.audit import Audit  # reads the cluster's disks and committed metadata
 from simulation.disk_view import Key, read_partitions
 from simulation.metadata_view import PartitionView
-from simulation.oracle import broken
-from simulation.replicas import COMPACTED, WITH_GAPS
+from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
+from simulation.replicas import COMPACTED, WITH_GAPS  # the names of the compacted topics
 from simulation.world import DATA
 
 
@@ -33,9 +33,10 @@ class Durability:
             self._before[key] = set(before.replicas), self._durable(key, after.topic, before.replicas).intersection(committed)
             return
         replicas, durable = self._before.pop(key)
-        # A lost disk takes its records with it, whether or not they are being moved.
+        # Skip a move that brought no new replica into the ISR, and one with a replaced disk, which loses records in any case.
         if replicas.issuperset(after.isr) or self._audit.budget.wiped.intersection(after.replicas):
             return
+        # Records below the highest log start offset were deleted on purpose.
         start = max((disk.logs[key].start for disk in self._audit.disks.values() if key in disk.logs), default=0)
         if lost := [offset for offset in durable - self._durable(key, after.topic, after.replicas) if offset >= start]:
             raise broken(
@@ -49,7 +50,7 @@ class Durability:
         name, offsets = f"{topic}-{key[1]}", set[int]()
         for node_id in replicas:
             data = self._audit.hosts[node_id].storage.inside("/").get(DATA.lstrip("/"))
-            directory = data.survives().get(name) if isinstance(data, Directory) else None
+            directory = data.survives().get(name) if isinstance(data, Directory) else None  # `survives`: what any crash leaves
             entries = directory.survives() if isinstance(directory, Directory) else {}
             files = {f"{DATA}/{name}/{file}": inode.survives() for file, inode in entries.items() if isinstance(inode, Inode)}
             if (contents := read_partitions(files, DATA).get(key)) is not None:

@@ -1,4 +1,8 @@
-"""Defines the kinds of simulation runs with reassignments and voter changes: each cluster layout with each of four workloads."""
+"""Defines the kinds of simulation runs with reassignments and voter changes: each cluster layout with each of four workloads.
+
+A "kind" is a named configuration (`./board simulate --kind`). `KINDS` maps each kind to the names of the faults that it injects,
+which `cluster_faults` defines. "Growing" means that the cluster is reconfigured during the run.
+"""
 
 from enum import Enum
 from typing import NamedTuple
@@ -10,7 +14,7 @@ from simulation.transactions import kinds as transactions
 
 
 class Shape(NamedTuple):
-    """A cluster's node ids by role; a combined node is in both. `spare` controllers start as observers of a dynamic quorum."""
+    """A cluster's node ids by role; a node may have both. `spare` controllers start as observers of a dynamic quorum."""
 
     voters: tuple[int, ...]
     brokers: tuple[int, ...]
@@ -31,12 +35,12 @@ class Quorum(Enum):
         return self in (Quorum.STATIC, Quorum.UPGRADED)
 
 
-_SHAPES = {
+_SHAPES = {  # named by the numbers of voters and brokers; in "growing-5" each node is both
     "growing-1-3": Shape(voters=(4,), brokers=(1, 2, 3), racks=2, spare=(5,)),
     "growing-3-4": Shape(voters=(5, 6, 7), brokers=(1, 2, 3, 4), racks=3),
     "growing-5": Shape(voters=(1, 2, 3, 4, 5), brokers=(1, 2, 3, 4, 5), racks=3),
 }
-_WORKLOADS = {
+_WORKLOADS = {  # by the suffix of the kind's name
     "": "cluster-compacted",
     "-transactions": "transactions",
     "-consumer-groups": groups.CONSUMER_GROUPS,
@@ -59,13 +63,13 @@ SETTINGS = {
     "replica.fetch.max.bytes": "2000",
     "max.connections": "100",
 }
-FAULTS = (
+FAULTS = (  # a repeated name is drawn more often; "wipe" replaces a disk with an empty one
     *("kill", "cut-kill", "kill-within", "stop", "stop", "kill-two", "kill-all", "pause-short", "late-requests"),
     *("wipe", "wipe", "wipe", "wipe", "quorum-cut", "quorum-cut"),
     *faults.POWER_CUTS,
     *faults.NETWORK,
-    *faults.ORDERS,
+    *faults.ORDERS,  # faults of several brokers in a dangerous sequence
     *disk_faults.NAMES,
 )
 KINDS = dict.fromkeys(SHAPES, FAULTS)
-FAULTS_UNTIL_MS = 7000
+FAULTS_UNTIL_MS = 7000  # the simulated time at which the faults end

@@ -30,12 +30,12 @@ from tinykraft_wire.protocol.messages.update_features import FeatureUpdateKey, U
 
 from simulation.admin import SET
 from simulation.growing.voters import directory_id
-from simulation.oracle import broken
+from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
 from simulation.script import Client, Script
 from simulation.world import CLUSTER_ID, DATA, PORT, Host, Simulation
 
 TIMEOUT_MS = 1000
-SIDES = ("leader", "follower")
+SIDES = ("leader", "follower")  # the two ends at which replication can be throttled
 
 
 class Operator(Client):
@@ -49,10 +49,11 @@ class Operator(Client):
         self,
         what: str,
         request: Request,
-        *allowed: ErrorCode,
+        *allowed: ErrorCode,  # the non-retriable errors that a correct broker may return
         parts: Callable[[Any], Iterable[Any]] = lambda response: [response],
         host: str | None = None,
     ) -> Script:
+        """Send a request, and return the first error among the response's `parts`. `what` describes it in the trace."""
         self.note(what)
         response = yield self.asked(request, host=host)
         code, message = ErrorCode.NETWORK_EXCEPTION, None
@@ -63,7 +64,7 @@ class Operator(Client):
             raise broken(f"{self.name} {what}, which ended in {code.name}: {message}")
         self.note(f"{what}: {code.name}" + (f" ({message})" if message else ""))
         if code in RETRIABLE:
-            self.ask_another()
+            self.ask_another()  # uses another broker next time
         return code
 
     def move(self, topic: str, index: int, target: Sequence[int] | None) -> Script:
@@ -86,7 +87,7 @@ class Operator(Client):
         resources = {(BROKER_RESOURCE, ""): rates} | {(TOPIC_RESOURCE, topic): replicas for topic in topics}
         return self.configure(f"throttles each {' and '.join(sides)} to {bytes_per_second} bytes a second", resources)
 
-    def cordon(self, host: Host, *, cordoned: bool = True) -> Script:
+    def cordon(self, host: Host, *, cordoned: bool = True) -> Script:  # a cordoned broker gets no new replicas
         resources = {(BROKER_RESOURCE, str(host.config.node_id)): {"cordoned.log.dirs": DATA if cordoned else ""}}
         return self.configure(f"{'cordons' if cordoned else 'uncordons'} {host.name}", resources, host.name)
 

@@ -14,14 +14,14 @@ from tinykraft_wire.client.retriable import RETRIABLE, error_of
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData
 
-from simulation.audit import Audit
+from simulation.audit import Audit  # reads the disks; has the committed metadata (`view`) and records (`committed`)
 from simulation.cluster_oracle import ClusterOracle
-from simulation.disk_view import Key
+from simulation.disk_view import Key  # a partition: (topic id, index)
 from simulation.growing.assignments import Assignments
-from simulation.oracle import broken
-from simulation.replicas import COMPACTED, LATEST, batches_in
+from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
+from simulation.replicas import COMPACTED, LATEST, batches_in  # COMPACTED and LATEST name compacted topics
 from simulation.routes import Leader
-from simulation.script import Client, Script
+from simulation.script import Client, Script  # a Script is a generator; `yield` waits like `await`
 from simulation.transactions.reader import Reader
 
 PAUSE_MS = (20, 300)
@@ -51,8 +51,8 @@ class RackReader(Client):
 
     def fetch(self, key: Key, node_id: int, rack: str, offset: int) -> Script:
         """Fetch once from a replica, and check its response."""
-        partition = replace(self._audit.view.partitions[key])
-        since = self._known_epoch(node_id, key)
+        partition = replace(self._audit.view.partitions[key])  # a copy, as the view changes during the fetch
+        since = self._known_epoch(node_id, key)  # an index into the partition's history of ISRs
         wanted = FetchPartition(partition=key[1], fetch_offset=offset, partition_max_bytes=1 << 20)
         wanted.current_leader_epoch = partition.leader_epoch
         topics = [FetchTopic(topic_id=key[0], partitions=[wanted])]
@@ -63,7 +63,7 @@ class RackReader(Client):
         data, where = response.responses[0].partitions[0], f"{partition.topic}-{key[1]} on broker {node_id}"
         if (code := error_of(data.error_code)) not in RETRIABLE | {ErrorCode.NONE, ErrorCode.OFFSET_OUT_OF_RANGE}:
             raise broken(f"{where}: a fetch at {offset} ended in {code.name}")
-        self._take(where, key, data)
+        self._check_records(where, key, data)
         self._audit.scan()
         self._audit.occurred["read from a follower"] += bool(data.records) and node_id != partition.leader
         if data.preferred_read_replica >= 0:
@@ -78,12 +78,12 @@ class RackReader(Client):
         known = topic.partitions.get(key[1]) if topic is not None and topic.topic_id == key[0] else None
         return known.partition_epoch if known is not None else 0
 
-    def _take(self, where: str, key: Key, data: PartitionData) -> None:
+    def _check_records(self, where: str, key: Key, data: PartitionData) -> None:
         for batch in batches_in(bytes(data.records or b"")):  # type: ignore[arg-type]
             if batch.end > data.high_watermark:
                 raise broken(f"{where}: offset {batch.end - 1} was given out, the high watermark is {data.high_watermark}")
             for offset, value in enumerate(() if batch.is_control else batch.values, batch.base):
-                self._audit.learn(key, offset, value)
+                self._audit.learn(key, offset, value)  # records it as committed; the audit then requires it of the whole ISR
                 if (known := self._audit.committed[key][offset]) != value:
                     raise broken(f"{where}: offset {offset} was {known[:32]!r}, and now is {value[:32]!r}")
 
@@ -102,7 +102,7 @@ class ReplicaReader(Reader):
     oracle: ClusterOracle
 
     def leader_of(self, topic_id: UUID, index: int) -> Script:
-        yield from ()
+        yield from ()  # makes this method a generator
         audit = self.oracle.audit
         partition = audit.view.partitions[topic_id, index]
         turn = self.simulation.clock.now_ms // STAYS_MS

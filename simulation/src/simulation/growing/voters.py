@@ -16,8 +16,8 @@ from tinykraft_wire.protocol.messages.raft_records import VotersRecord
 from tinykraft_wire.protocol.types import ZERO_UUID, uuid_from_base64
 from tinykraft_wire.record.builder import ControlType
 
-from simulation.audit import METADATA_DIRECTORY, Audit
-from simulation.oracle import broken
+from simulation.audit import METADATA_DIRECTORY, Audit  # `Audit` reads the disks, and reports batches and votes
+from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
 from simulation.replicas import Batch, batches_in
 from simulation.world import DATA, Host
 
@@ -32,7 +32,7 @@ def directory_id(host: Host) -> UUID:
     return uuid_from_base64(found[1].decode()) if found else ZERO_UUID
 
 
-def _voters_in(batch: Batch) -> VoterIds:
+def _voters_in(batch: Batch) -> VoterIds:  # the voters in the batch's VotersRecord; empty if it has none
     if ControlType.KRAFT_VOTERS not in batch.control_types:
         return {}
     record = codec.decode(VotersRecord, 0, batch.values[batch.control_types.index(ControlType.KRAFT_VOTERS)])
@@ -62,14 +62,14 @@ class Voters:
 
     @property
     def upgraded_at(self) -> float:
-        """The offset after the first committed voters; infinite while the quorum is static."""
+        """The offset after the first committed voter set; infinite while the quorum is static."""
         return next((end for end, voters in self._history.items() if voters), math.inf)
 
     def has(self, host: Host) -> bool:
         """Whether a host is a committed voter with the disk that it has now."""
         return self.committed.get(host.config.node_id) == directory_id(host)
 
-    def _at(self, end_offset: int) -> VoterIds:
+    def _at(self, end_offset: int) -> VoterIds:  # the committed voters as of this offset
         return self._history[max(end for end in self._history if end <= end_offset)]
 
     def _appended(self, batch: Batch) -> None:
@@ -86,7 +86,7 @@ class Voters:
             change = "quorum upgraded" if not before else "voter added" if len(after) > len(before) else "voter removed"
             self._audit.occurred[change] += 1
             self._audit.occurred["leader of the quorum removed"] += self._audit.controller not in after
-        # A voter set takes effect when it is appended, so a later one may have committed this batch.
+        # A voter set takes effect when it is appended, so the majority that committed this batch may be of a later set.
         possible = [self.committed, *(voters for (end, _), voters in self.appended.items() if end > batch.end)]
         if self.committed and not any(self._has_majority(voters, batch) for voters in possible):
             raise broken(f"metadata at offset {batch.base} is committed without a majority of voters {sorted(self.committed)}")
@@ -96,20 +96,20 @@ class Voters:
             log = self._audit.metadata_log(node_id)
             if log is None or log.start >= batch.end or log.batches.get(batch.base) == batch:
                 return True
-            return directory_id(self._audit.hosts[node_id]) != voters[node_id]
+            return directory_id(self._audit.hosts[node_id]) != voters[node_id]  # its former disk may have had the batch
 
         return 2 * sum(map(may_have_stored, voters)) > len(voters)
 
     def check(self) -> None:
         """Check new votes and snapshots, after a `scan` of the audit. Raises InvariantBroken if an invariant is violated."""
-        for node_id, directory in sorted(self._voted) if self._first else ():
+        for node_id, directory in sorted(self._voted) if self._first else ():  # only if the quorum began dynamic
             if all(voters.get(node_id) != directory for voters in self.appended.values()):
                 raise broken(f"node {node_id} has voted with a disk that never was a voter's")
         self._voted.clear()
         for node_id, host in self._audit.hosts.items():
             for name, file in host.storage.inside(METADATA_DIRECTORY).items():
                 if name.endswith(".checkpoint") and isinstance(file, Inode) and file not in self._checked_snapshots:
-                    self._check_snapshot(node_id, int(name.partition("-")[0]), file)
+                    self._check_snapshot(node_id, int(name.partition("-")[0]), file)  # the name begins with the end offset
 
     def _check_snapshot(self, node_id: int, end_offset: int, file: Inode) -> None:
         if end_offset > self._end:

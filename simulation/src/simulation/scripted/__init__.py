@@ -1,7 +1,8 @@
 """The registry of simulation runs whose faults follow a script instead of chance. Clients and checks are those of every run.
 
-Every change of the broker changes what a seed does. A script waits for states, so it reaches its dangerous situation with any
-seed. `run` accepts the name of a script in place of a kind: `./board simulate --kind leader-is-cut-off --seed 0`.
+A seed that once reached a dangerous situation may miss it after any change to the broker. A script waits for the states that it
+needs, so it works with any seed. A "kind" is a named configuration of cluster, clients and random faults. `run` accepts the name
+of a script in place of a kind: `./board simulate --kind leader-is-cut-off --seed 0`.
 """
 
 from collections.abc import Callable
@@ -26,7 +27,7 @@ from simulation.scripted.growing_scenario import ScriptedGrowth, ScriptedGrowthW
 from simulation.scripted.scenario import ScriptedScenario, name_of
 from simulation.scripted.transaction_scenario import ScriptedTransactions
 
-# Maps the name of each script to a function that creates its scenario from a seed.
+# Maps the name of each script to a function that creates its scenario from a seed. Each string is the kind that it runs in.
 SCRIPTS: dict[str, Callable[[int | str], Scenario]] = {
     **{name_of(script): partial(ScriptedScenario, script, "machine") for script in single_broker_scripts.SCRIPTS},
     **{name_of(script): partial(ScriptedCluster, script, "cluster") for script in cluster_scripts.SCRIPTS},
@@ -56,7 +57,7 @@ RANDOM_SCRIPTS = tuple(name_of(script) for script in command_scripts.RANDOM)
 
 
 def run(seed: int | str, kind: str, prepare: Callable[[Scenario], None] = lambda scenario: None) -> Outcome:
-    """As `scenario.run`, for a kind or a script."""
+    """Run one seed of a kind or a script. `prepare` may change the scenario before it starts."""
     scenario = SCRIPTS[kind](seed) if kind in SCRIPTS else Scenario(seed, kind)
     prepare(scenario)
     return scenario.run()

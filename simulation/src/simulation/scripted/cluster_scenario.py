@@ -26,11 +26,11 @@ class ScriptedCluster(ScriptedScenario):
 
     def __init__(self, script: Callable[[Self], None], kind: str, seed: int | str) -> None:
         super().__init__(script, kind, seed)
-        self.under_test.run_ms = 0
+        self.under_test.run_ms = 0  # no minimum duration
         self.audit = self.under_test.audit
         self._checked_changes = 0
 
-    def _run_for(self, duration_ms: int, condition: Callable[[], object]) -> bool:
+    def _run_for(self, duration_ms: int, condition: Callable[[], object]) -> bool:  # also checks after each disk change
         def checked() -> object:
             changes = sum(host.storage.changes for host in self.hosts)
             if changes != self._checked_changes:
@@ -40,13 +40,11 @@ class ScriptedCluster(ScriptedScenario):
 
         return super()._run_for(duration_ms, checked)
 
-    # States.
-
     @property
     def controller(self) -> Host:
         return self.audit.hosts[self.audit.controller]
 
-    def others(self, *hosts: Host) -> list[Host]:
+    def others(self, *hosts: Host) -> list[Host]:  # all hosts except these
         return [host for host in self.hosts if host not in hosts]
 
     def id_of(self, host: Host) -> int:
@@ -88,7 +86,7 @@ class ScriptedCluster(ScriptedScenario):
         topic_id, count = self.topics[TOPIC]
         keys = [(topic_id, index) for index in range(count)]
         controller = self.controller
-        # The topic was created while only this broker was unfenced. Its restart hands each partition to another follower.
+        # The controller leads all partitions if it was the only unfenced broker at their creation. A restart moves the leaders.
         if all(self.leader(key) is controller for key in keys):
             self.kill(controller)
             for key in keys:
@@ -101,18 +99,16 @@ class ScriptedCluster(ScriptedScenario):
         others = [self.id_of(host) for host in self.others(old)]
         self.wait_until(f"another than {old.name} leads", lambda: self.audit.view.partitions[key].leader in others)
 
-    # Faults.
-
     def isolate(self, host: Host) -> None:
         """Cut a broker off from the others; clients still reach it."""
         for other in self.others(host):
-            self.wires.part(host.name, other.name)
+            self.wires.part(host.name, other.name)  # blocks one direction on the simulated network
             self.wires.part(other.name, host.name)
-        self._count("isolate")
+        self._count("isolate")  # for the run's statistics of faults
 
     def cut_off_from_quorum(self, host: Host) -> None:
         """Block a host's quorum traffic, so that its metadata goes stale while replication and clients continue."""
-        self.wires.cut_off(host.name, PORT + 1)
+        self.wires.cut_off(host.name, PORT + 1)  # the controller's port
         self._count("quorum-cut")
 
     def replace_disk(self, host: Host) -> None:
@@ -123,7 +119,7 @@ class ScriptedCluster(ScriptedScenario):
     def stop_replication(self, leader: Host, *followers: Host) -> None:
         """Close these followers' connections to a leader, and block new ones. The quorum uses another port, and continues."""
         address, names = (leader.name, PORT), {follower.name for follower in followers}
-        self.wires.full.add(address)
+        self.wires.full.add(address)  # as if the listener's accept backlog were full
         for transport in list(self.wires.transports.values()):
             if transport.remote == address and transport.local[0] in names:
                 transport.cut()

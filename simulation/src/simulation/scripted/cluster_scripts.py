@@ -1,7 +1,9 @@
 """Fault scripts for a simulated cluster: failures of leaders, coordinators, controllers, the network and disks.
 
 Each function drives a running cluster into one dangerous situation. It asserts nothing: the simulation's general invariants are
-checked throughout, and again after the function has returned and all faults are repaired.
+checked throughout, and again after the function has returned and all faults are repaired. `run.wait_until` and `run.let_pass`
+advance the simulated time. `run.wires.part(a, b)` blocks the traffic from a to b until `heal`. A `key` is a topic id and a
+partition index, and `run.partition` is the first partition of the test topic.
 """
 
 from tinykraft.metadata.records import decode_record
@@ -12,7 +14,7 @@ from tinykraft.storage.simulated_nodes import Directory
 from tinykraft_wire.protocol.messages.metadata_records import PartitionChangeRecord
 
 from simulation.audit import METADATA_DIRECTORY
-from simulation.calm import FORGOTTEN_MS
+from simulation.calm import FORGOTTEN_MS  # after this long, earlier faults no longer justify fencing a broker
 from simulation.disk_view import Key
 from simulation.network_faults import CUT_EVERY_MS, ERRORS, LEAK_EVERY_MS, IdleConnection
 from simulation.scripted.cluster_scenario import ScriptedCluster
@@ -21,7 +23,7 @@ from simulation.world import DATA, PORT, Host
 
 # Enough time for every producer to send a batch and get the response, but less than replica.lag.time.max.ms.
 ROUND_MS = 900
-GROUP = "mail"
+GROUP = "mail"  # one of the run's two consumer groups
 # Enough for several snapshots of the metadata.
 CHANGES_MAX = 300
 # How often a script retries a race whose outcome it cannot control.
@@ -121,7 +123,7 @@ def _is_added_to_isr(run: ScriptedCluster, host: Host, key: Key, start: int) -> 
 def records_are_deleted(run: ScriptedCluster) -> None:
     """Delete the records that both groups have committed, while the log has later ones."""
     commits = [run.oracle.commits[group, TOPIC, 0] for group in run.groups]
-    offset = min(group_commits.sent[group_commits.settled] for group_commits in commits)
+    offset = min(group_commits.sent[group_commits.settled] for group_commits in commits)  # the last acknowledged commits
     run.wait_until("there are later records", lambda: run.committed_end(run.partition) > offset)
     run.complete("deleted records", run.admin, run.admin.delete_records(*run.partition, offset))
 
@@ -140,7 +142,7 @@ def coordinator_dies_with_a_commit(run: ScriptedCluster) -> None:
     run.wires.heal()
     with run.consumers_paused():
         run.wait_for_new_leader(key, coordinator)
-        run.wait_for_observer()
+        run.wait_for_observer()  # a client checks the groups' offsets
 
 
 def coordinator_dies_after_pruning(run: ScriptedCluster) -> None:
@@ -195,7 +197,7 @@ def controller_dies_while_fencing(run: ScriptedCluster) -> None:
 def names_fail(run: ScriptedCluster) -> None:
     """Close the controller's connections with a broker while all its DNS lookups fail."""
     run.let_pass(FORGOTTEN_MS)
-    run.controller.network.lookup_error = ERRORS[0]
+    run.controller.network.lookup_error = ERRORS[0]  # a temporary DNS failure
     _cut_repeatedly(run, run.controller, run.others(run.controller)[0])
 
 
@@ -207,7 +209,7 @@ def clients_crowd_a_broker(run: ScriptedCluster) -> None:
     def connect() -> None:
         """Keep connecting, to take every connection slot that becomes free."""
         if not run.plan.over:
-            crowd.connect(broker.name, PORT + 1, IdleConnection, lambda error: None)
+            crowd.connect(broker.name, PORT + 1, IdleConnection, lambda error: None)  # the controller's port
             run.simulation.later(LEAK_EVERY_MS, connect)
 
     connect()
@@ -293,9 +295,9 @@ def all_lose_power(run: ScriptedCluster) -> None:
 
 
 def two_lose_power_and_the_third_stops(run: ScriptedCluster) -> None:
-    """Stop the only intact replica first, which makes it ineligible, and restart the two that lost data before it."""
+    """Cut the power of two replicas, stop the intact one so that it cannot be elected, and restart the two while it is down."""
     key, intact = run.partition, run.controller
-    torn = run.others(intact)
+    torn = run.others(intact)  # the hosts that lose their unsynced writes
     for host in torn:
         host.storage.delay_fsyncs(2 * ROUND_MS)
     run.let_pass(ROUND_MS)
@@ -338,5 +340,5 @@ SCRIPTS = (
     two_lose_power_and_the_third_stops,
     leader_loses_power_and_is_back_at_once,
 )
-BEYOND_BUDGET = (all_lose_power,)
-FLUSHED = (all_lose_power_while_they_flush,)
+BEYOND_BUDGET = (all_lose_power,)  # run with more data loss allowed than replication can survive
+FLUSHED = (all_lose_power_while_they_flush,)  # run with flush.messages=1

@@ -2,8 +2,10 @@
 
 Besides the invariants of every run and those of `growing.durability`, these are checked after each command:
 - a broker that it reports as empty has no replica, and it reports a balanced cluster only when no reassignment is in progress
-- the operator's own settings are unchanged, once a command has succeeded and reached every broker
+- after a command has succeeded with all brokers up, the settings that the operator made by hand are as before
 - a command that refuses, or finds no such broker, has changed neither a partition nor a setting (`run_without_effect`)
+
+`audit.view` is the committed metadata, which `audit.scan()` updates. `operator` is an admin client. A "move" is a reassignment.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -13,15 +15,15 @@ from typing import Any
 
 from tinykraft.metadata.image import BROKER_RESOURCE, TOPIC_RESOURCE
 
-from simulation.disk_view import Key
+from simulation.disk_view import Key  # a partition: (topic id, index)
 from simulation.growing.operator import SIDES
-from simulation.oracle import broken
+from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
 from simulation.script import Client
 from simulation.scripted.growing_scenario import ScriptedGrowth
 from simulation.scripted.scenario import TOPIC
 from simulation.world import Host
 
-RATE_BY_HAND = 900_000
+RATE_BY_HAND = 900_000  # the operator's own throttle, in bytes per second
 
 
 class ScriptedCommands(ScriptedGrowth):
@@ -40,7 +42,7 @@ class ScriptedCommands(ScriptedGrowth):
         return [host for host in self.hosts if host.config.is_broker]
 
     def add_topic(self, name: str, partitions: int, settings: Mapping[str, str], on: Sequence[Host] = ()) -> Key:
-        """Create a topic with a producer, and return its first partition. With `on`, move that to these hosts first."""
+        """Create a topic with a producer, and return its first partition. With `on`, move that partition to these hosts."""
         topic_id = self.complete("created a topic", self.admin, self.admin.create_topic(name, partitions, settings))
         self.topics[name] = topic_id, partitions
         self._add_producer(f"{name}-source", name, topic_id, partitions, idempotent=True)
@@ -53,7 +55,7 @@ class ScriptedCommands(ScriptedGrowth):
 
     def throttle_by_hand(self) -> None:
         """Set throttles as an operator would, on two brokers and on TOPIC. Commands must restore them after any change."""
-        lists = {f"{side}.replication.throttled.replicas": "0:1,0:2" for side in SIDES}
+        lists = {f"{side}.replication.throttled.replicas": "0:1,0:2" for side in SIDES}  # partition:broker pairs
         self.retry_until_done(lambda: self.operator.configure("lists throttled replicas", {(TOPIC_RESOURCE, TOPIC): lists}))
         for host, side in zip(self.brokers, SIDES, strict=False):
             rate = {(BROKER_RESOURCE, str(self.id_of(host))): {f"{side}.replication.throttled.rate": str(RATE_BY_HAND)}}
@@ -62,7 +64,7 @@ class ScriptedCommands(ScriptedGrowth):
 
     def command(self, name: str, *, until: Callable[[], object] = lambda: False, **options: Any) -> tuple[bool, str]:
         """Run a command, and interrupt it once `until` holds. Returns whether it succeeded, and what it printed."""
-        from simulation.growing.commands import run_command  # noqa: PLC0415 - the page in the browser lacks it
+        from simulation.growing.commands import run_command  # noqa: PLC0415 - not in the browser build
 
         has_succeeded, printed = run_command(self.terminal, self._run_for, until, name, **options)
         self.audit.scan()

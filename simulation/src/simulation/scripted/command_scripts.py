@@ -2,6 +2,7 @@
 
 Each function drives the cluster into one dangerous situation, in which the checks of `command_scenario` and the simulation's
 general invariants must hold. A "move" is a partition reassignment. The last two scripts draw commands and faults from the seed.
+`run.succeed` runs a command that must succeed, and `run.command` one that may fail or is interrupted when `until` holds.
 """
 
 import random
@@ -16,12 +17,12 @@ from simulation.growing.cluster import FAULTS_PAUSE_MS
 from simulation.scripted.command_scenario import ScriptedCommands
 from simulation.scripted.scenario import TOPIC
 
-ORDERS = "orders"
+ORDERS = "orders"  # the name of an extra topic
 # Throttles in bytes per second. SLOW makes a move take a while, but still exceeds what the clients write.
 SLOW, FAST = 60_000, 10**9
 FLUSH_MS = 1000
-FAULTS_MS, DECOMMISSION_MS_MAX = 6000, 4000
-FAULTS = (
+FAULTS_MS, DECOMMISSION_MS_MAX = 6000, 4000  # how long random faults last, and the time limit of a decommission
+FAULTS = (  # names from `cluster_faults`; a repeated name is drawn more often
     *("kill", "kill-within", "stop", "pause-short", "cut", "isolate", "quorum-cut", "controller-dies", "slow-fsync"),
     *["disk-full"] * 4,
     *cluster_faults.POWER_CUTS * 2,
@@ -29,7 +30,7 @@ FAULTS = (
 
 
 def broker_leaves_while_a_new_replica_leads(run: ScriptedCommands) -> None:
-    """Decommission a dead broker that a move waits for, after the old replica has died and the other new one leads."""
+    """Move a partition to a live and a dead broker, kill its old replica so the live one leads, and decommission the dead."""
     old, new, dead, _ = run.brokers
     key = run.add_topic(ORDERS, 1, {"unclean.leader.election.enable": "true", "min.insync.replicas": "1"}, on=[old])
     run.succeed("rebalance", topic=[TOPIC], replication_factor=2)
@@ -46,7 +47,7 @@ def broker_leaves_while_a_new_replica_leads(run: ScriptedCommands) -> None:
 
 def only_old_replica_restarts_during_a_move(run: ScriptedCommands) -> None:
     """Restart the only old replica of a topic with unclean elections, before the new replica has copied the records."""
-    old = run.outsider(run.partition)
+    old = run.outsider(run.partition)  # a broker without a replica of TOPIC
     key = run.add_topic(ORDERS, 1, {"unclean.leader.election.enable": "true", "min.insync.replicas": "1"}, on=[old])
     run.wait_for_more("records", lambda: run.committed_end(key), 20)
     run.command("decommission", broker=run.id_of(old), throttle=1, until=lambda: run.state(key).is_moving)
@@ -63,7 +64,7 @@ def stopped_broker_has_a_hidden_topic(run: ScriptedCommands) -> None:
         host.settings |= {"authorizer.class.name": STANDARD_AUTHORIZER, "allow.everyone.if.no.acl.found": "true"}
         host.config = BrokerConfig(host.settings)
         run.restart(host)
-    run.wait_until_whole()
+    run.wait_until_whole()  # all brokers are up and in sync
     leaving = run.outsider(run.partition)
     run.add_topic(ORDERS, 1, {}, on=[leaving])
     run.retry_until_done(lambda: run.operator.hide_topic(ORDERS, run.terminal.name))
@@ -97,7 +98,7 @@ def power_fails_after_a_decommission(run: ScriptedCommands) -> None:
         host.stop()
         run.wait_until(f"{host.name} has fsynced and restarted", lambda: host.ready)  # noqa: B023 - it is called at once
         run.wait_until_whole()
-    run.audit.budget.unlimited = True
+    run.audit.budget.unlimited = True  # allows power cuts everywhere at once
     run.command("decommission", broker=run.id_of(leaving), until=lambda: run.id_of(leaving) not in run.state(key).replicas)
     for host in run.brokers:
         run.cut_power(host)
@@ -128,7 +129,7 @@ def commands_run_through_power_cuts(run: ScriptedCommands) -> None:
 
 
 def _run_commands(run: ScriptedCommands, faults: Sequence[str], settings: dict[str, str]) -> None:
-    """Run commands that may fail or be interrupted during the faults. Afterwards both must succeed, and clean up after all."""
+    """Run random commands during the faults. Afterwards rebalance and decommission must succeed, and remove all leftovers."""
     rng, clock = run.simulation.rng("commands"), run.simulation.clock
     run.add_topic(ORDERS, 3, settings)
     run.throttle_by_hand()
@@ -138,6 +139,7 @@ def _run_commands(run: ScriptedCommands, faults: Sequence[str], settings: dict[s
         _run_any_command(run, rng)
         run.let_pass(rng.randint(0, 300))
     for host in run.hosts:
+        # A broker may fail to start on a full disk, so the final checks must not count that.
         host.not_started[:] = [reason for reason in host.not_started if "no space left" not in reason]
     run.wires.heal()
     run.wait_until_whole()
@@ -163,7 +165,7 @@ def _run_any_command(run: ScriptedCommands, rng: random.Random) -> None:
     host.start()
 
 
-FOUR_BROKERS = (
+FOUR_BROKERS = (  # the scripts, grouped by the cluster that they need
     broker_leaves_while_a_new_replica_leads,
     only_old_replica_restarts_during_a_move,
     stopped_broker_has_a_hidden_topic,
@@ -173,4 +175,4 @@ FOUR_BROKERS = (
     commands_run_under_faults,
 )
 FIVE_NODES = (commands_run_through_power_cuts,)
-RANDOM = (commands_run_under_faults, commands_run_through_power_cuts)
+RANDOM = (commands_run_under_faults, commands_run_through_power_cuts)  # worth running with many seeds

@@ -1,12 +1,13 @@
 """Fault scripts that write to a simulated compacted topic at dangerous moments of log compaction.
 
-The topic's reader (`compacted.CompactedTopic`) checks the results. Its background writer uses other keys, and no tombstones.
+Each script drives a running cluster (`run`) and asserts nothing: `CompactedTopic`, a client that keeps reading the topic, checks
+the results. That client also writes in the background, with other keys and no tombstones.
 """
 
-from tinykraft.log.file_names import CLEANED
+from tinykraft.log.file_names import CLEANED  # the suffix of a segment that is being rewritten
 
 from simulation.compacted import CompactedTopic
-from simulation.replicas import COMPACTED
+from simulation.replicas import COMPACTED  # the topic's name
 from simulation.scripted.cluster_scenario import ScriptedCluster
 from simulation.world import DATA, Host
 
@@ -20,7 +21,7 @@ def key_is_deleted_behind_a_reader(run: ScriptedCluster) -> None:
     topic = _topic(run)
     _write(run, b"deleted", b"value")
     run.wait_until("the reader has the value", lambda: b"deleted" in topic.found)
-    topic.hesitates = True
+    topic.hesitates = True  # pauses the reader
     try:
         _wait_for_compaction(run, _write(run, b"deleted", None))
     finally:
@@ -28,7 +29,7 @@ def key_is_deleted_behind_a_reader(run: ScriptedCluster) -> None:
 
 
 def keys_are_written_twice(run: ScriptedCluster) -> None:
-    """Write two values of a key into one compaction round. Two keys are used, because a segment may end between values."""
+    """Write two values of a key into one compaction round. Do it for two keys, as a segment may roll between two values."""
     offsets = [_write(run, key, value) for key in (b"first", b"second") for value in (b"old", b"new")]
     _wait_for_compaction(run, offsets[-1])
 
@@ -63,11 +64,11 @@ def _leader(run: ScriptedCluster) -> Host:
     return run.leader(run.key_of(COMPACTED, 0))
 
 
-def _write(run: ScriptedCluster, key: bytes, value: bytes | None) -> int:
+def _write(run: ScriptedCluster, key: bytes, value: bytes | None) -> int:  # returns the offset; None is a tombstone
     return int(run.complete(f"written {key!r}", _topic(run), _topic(run).write(key, value)))
 
 
-def _compacted_end(host: Host) -> int:
+def _compacted_end(host: Host) -> int:  # the offset up to which this host has compacted the log
     assert host.broker is not None
     return host.broker.logs.logs[COMPACTED, 0].first_dirty_offset
 

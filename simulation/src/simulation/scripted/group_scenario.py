@@ -1,7 +1,8 @@
 """Helpers for fault scripts on a simulated consumer group or share group.
 
 They make members leave, refuse to give up partitions ("cling"), or keep records. No member misbehaves or is replaced unless the
-script says so. A "place" is the index of one of the group's three members, and a `Hold` is one delivery of a record.
+script says so. A "place" is the index of one of the group's three members, and a `Hold` is one delivery of a record. `team` runs
+the members. `member.belief.owned` is what a member believes it owns, and `member.assigned` what it should own.
 """
 
 from collections.abc import Iterator, Sequence
@@ -14,13 +15,13 @@ from tinykraft.storage.port import Buffer
 from tinykraft_wire.protocol.types import uuid_to_base64
 
 from simulation.cluster import OFFSETS_PARTITIONS
-from simulation.disk_view import Key
+from simulation.disk_view import Key  # a partition: (topic id, index)
 from simulation.groups.consumer_team import SUBSCRIPTIONS, ConsumerTeam
 from simulation.groups.deliveries import Hold
 from simulation.groups.members import ConsumerMember
 from simulation.groups.share_consumer import ShareConsumer
 from simulation.groups.share_team import ShareTeam
-from simulation.script import Script
+from simulation.script import Script  # a Script is a generator; `yield` waits like `await`
 from simulation.scripted.cluster_scenario import ScriptedCluster
 from simulation.world import PORT, Host
 
@@ -34,7 +35,7 @@ class ScriptedTeam(ScriptedCluster):
     team: ConsumerTeam | ShareTeam
 
     def _set_up_team(self, team: ConsumerTeam | ShareTeam) -> Script:
-        team.is_supervised, team.pace = False, team.pace._replace(pause_ms_max=400)
+        team.is_supervised, team.pace = False, team.pace._replace(pause_ms_max=400)  # no automatic replacements
         self.under_test.served_within_ms = SERVED_WITHIN_MS
         self._arrange()
         yield from super()._set_up_team(team)
@@ -61,7 +62,7 @@ class ScriptedConsumerGroup(ScriptedTeam):
     def _arrange(self) -> None:
         self.team.classic, self.team.subscriptions, self.team.instance_ids = 0, SUBSCRIPTIONS[:1], ["instance-0", None, None]
 
-    def _is_at_work(self) -> bool:
+    def _is_at_work(self) -> bool:  # whether the script may start
         return self.admin_is_done and self._is_settled()
 
     def _is_settled(self) -> bool:
@@ -85,7 +86,7 @@ class ScriptedConsumerGroup(ScriptedTeam):
         self.wait_until("the others own everything", lambda: sum(len(belief.owned) for belief in beliefs) == self.team.partitions)
 
     def begin_a_hand_over(self) -> ConsumerMember:
-        """Replace the last member, and return the member that refuses to give up the partition that the successor waits for."""
+        """Replace the last member. Returns the member that clings to the partition which the new member is to get."""
         self.let_leave(2)
         self.wait_until_the_others_own_everything()
         staying = [self.member(0), self.member(1)]
@@ -105,13 +106,13 @@ class ScriptedShareGroup(ScriptedTeam):
 
     def _arrange(self) -> None:
         self.team.is_read_committed = self.team.writes_transactions = True
-        self.team.versions = (2,)
+        self.team.versions = (2,)  # the version of the share APIs
 
     def _is_at_work(self) -> bool:
         members = self.team.members
         return bool(members) and all(member.sessions for member in members) and len({member.epoch for member in members}) == 1
 
-    def shared_partitions(self) -> list[int]:
+    def shared_partitions(self) -> list[int]:  # those that are assigned to more than one member
         members = self.team.members
         return [index for index in range(self.team.partitions) if sum(index in member.assigned for member in members) > 1]
 
@@ -141,7 +142,7 @@ class ScriptedShareGroup(ScriptedTeam):
 
     def wait_for_later_accept(self, hold: Hold) -> None:
         """Run until a later record than this one is accepted, so that the group's state has a hole."""
-        fates = self.team.deliveries.fates
+        fates = self.team.deliveries.fates  # each record's deliveries (`holds`) and confirmed acknowledgements (`promises`)
         self.wait_until(
             "a later record is accepted",
             lambda: any(fate.promises for (index, offset), fate in fates.items() if index == hold.index and offset > hold.offset),
@@ -154,12 +155,12 @@ class ScriptedShareGroup(ScriptedTeam):
     @contextmanager
     def without_quorum(self, host: Host) -> Iterator[None]:
         """Block a broker's requests to the controllers within the `with` block, and nothing else."""
-        tap = self.wires.tap
+        tap = self.wires.tap  # the hook that sees every write on the simulated network
         assert tap is not None, "the impostors listen"
 
         def cut(transport: SimulatedTransport, parts: Sequence[Buffer]) -> None:
             tap(transport, parts)
-            if transport.local[0] == host.name and transport.remote[1] == PORT + 1:
+            if transport.local[0] == host.name and transport.remote[1] == PORT + 1:  # the controller's port
                 transport.cut()
 
         self.wires.tap = cut

@@ -1,15 +1,17 @@
 """Fault scripts for a simulated cluster with a consumer group (KIP-848) or a share group (KIP-932).
 
 Each function drives the group into one dangerous situation, in which the simulation's general invariants must hold. A member that
-`clings` does not give up revoked partitions, and one that `keeps` does not acknowledge its records.
+`clings` does not give up revoked partitions, and one that `keeps` does not acknowledge its records. A consumer's `belief.owned`
+is what it believes it owns, and `assigned` what it should own. `run.let_keep()` makes a member keep a record, and returns that
+member and the delivery (`hold`). `run.team.occurred` counts events and error codes.
 """
 
 from tinykraft_wire.protocol.messages.share_acknowledge import AcknowledgeType
 
-from simulation.groups.deliveries import SERVED_WITHIN_MS
+from simulation.groups.deliveries import SERVED_WITHIN_MS  # how long after it was sent a fetch may still be served
 from simulation.groups.kinds import HEARTBEAT_MS, LOCK_MS
 from simulation.groups.members import TIMEOUTS
-from simulation.groups.team import PLACES
+from simulation.groups.team import PLACES  # the number of members, each of which has a slot ("place")
 from simulation.scripted.group_scenario import ScriptedConsumerGroup, ScriptedShareGroup
 
 # Consumer groups.
@@ -17,7 +19,7 @@ from simulation.scripted.group_scenario import ScriptedConsumerGroup, ScriptedSh
 
 def coordinator_dies_during_a_hand_over(run: ScriptedConsumerGroup) -> None:
     """Restart the coordinator while a new member waits for a partition that its owner has not given up."""
-    owner = run.begin_a_hand_over()
+    owner = run.begin_a_hand_over()  # replaces member 2; `owner` clings to the partition that the new member is to get
     run.let_pass(HEARTBEAT_MS)
     run.restart_coordinator()
     run.let_pass(2 * HEARTBEAT_MS)
@@ -60,7 +62,7 @@ def member_comes_back_as_a_zombie(run: ScriptedConsumerGroup) -> None:
 
 def member_dies_with_its_coordinator(run: ScriptedConsumerGroup) -> None:
     """Kill a member and the coordinator, so that the next coordinator never hears from it. Then add a partition."""
-    run.member(1).end()
+    run.member(1).end()  # kills the member
     run.restart_coordinator()
     run.team.replace(1)
     run.wait_until_settled()
@@ -77,9 +79,9 @@ def static_member_is_started_twice(run: ScriptedConsumerGroup) -> None:
 
 
 def group_converts_there_and_back(run: ScriptedConsumerGroup) -> None:
-    """Convert the group to the classic protocol and back, member by member. Restart the coordinator at the turning point."""
+    """Convert the group to the classic protocol and back, member by member. Restart the coordinator before the last change."""
     for classic in (1, 0):
-        run.team.classic = classic
+        run.team.classic = classic  # the probability that a new member uses the classic protocol
         for place in reversed(range(PLACES)):
             run.let_leave(place)
             if classic and place == 0:
@@ -125,15 +127,15 @@ def leader_dies_with_a_hole_in_its_state(run: ScriptedShareGroup) -> None:
 
 
 def leader_is_replaced_under_a_holder(run: ScriptedShareGroup) -> None:
-    """Replace a leader without its knowledge. Its holder then accepts a record that another member has got meanwhile."""
-    member, hold = run.let_keep(run.partition_apart())
+    """Replace a leader without its knowledge. A member then accepts a record there that the new leader has delivered again."""
+    member, hold = run.let_keep(run.partition_apart())  # its leader is neither the controller nor a coordinator
     key = (run.team.topic_id, hold.index)
     leader = run.leader(key)
     with run.without_quorum(leader):
         run.wait_for_new_leader(key, leader)
         for other in run.team.members:
             other.brokers = tuple(host.name for host in run.others(leader))
-            other.routes.doubt(*key)
+            other.routes.doubt(*key)  # drops the cached leader
         run.wait_for_delivery(hold)
         member.keeps = False
         run.let_pass(LOCK_MS)

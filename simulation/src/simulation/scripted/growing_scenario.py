@@ -1,6 +1,7 @@
 """Helpers for fault scripts that reassign ("move") replicas and change the quorum's voters in a simulated cluster.
 
-The quorum is dynamic (KIP-853), without auto-join. A `Key` is a topic id and a partition index.
+The quorum is dynamic (KIP-853), without auto-join. A `Key` is a topic id and a partition index. `operator` is an admin client,
+`audit.view` is the committed metadata, and `audit.scan()` updates that view from the disks.
 """
 
 from collections.abc import Callable, Sequence
@@ -13,14 +14,14 @@ from simulation.growing.cluster import GrowingCluster
 from simulation.growing.operator import Operator
 from simulation.metadata_view import PartitionView
 from simulation.producer import Pace
-from simulation.script import RETRY_MS, Script
+from simulation.script import RETRY_MS, Script  # a Script is a generator; `yield` waits like `await`
 from simulation.scripted.cluster_scenario import ScriptedCluster
 from simulation.scripted.scenario import TOPIC
 from simulation.scripted.transaction_scenario import ScriptedTransactions
 from simulation.simple_client import SimpleClient
 from simulation.world import Host
 
-SERVED_WITHIN_MS = 12_000
+SERVED_WITHIN_MS = 12_000  # the time allowed for recovery after the faults
 RECORD_BYTES = 4000
 
 
@@ -41,7 +42,7 @@ class ScriptedGrowth(ScriptedCluster):
         self._add_producer("source", TOPIC, *self.topics[TOPIC], idempotent=True)
         self.admin_is_done = True
 
-    def _is_at_work(self) -> bool:
+    def _is_at_work(self) -> bool:  # whether the script may start
         return self.acknowledged > 0
 
     @cached_property
@@ -49,7 +50,7 @@ class ScriptedGrowth(ScriptedCluster):
         return Operator(self.simulation, "operator", self.under_test.brokers)
 
     def repeated(self, request: Callable[[], Script], *done_before: ErrorCode) -> Script:
-        """Retry an operator's request until it succeeds, or returns one of `done_before`, which mean that an earlier try did."""
+        """Retry an operator's request until it succeeds, or an error in `done_before` shows that an earlier try succeeded."""
         self.unanswered += 1
         while (yield from request()) not in (ErrorCode.NONE, *done_before):
             yield self.operator.sleep(*RETRY_MS)
@@ -67,8 +68,6 @@ class ScriptedGrowth(ScriptedCluster):
         self.kill(host)
         host.start()
         self.wait_until(f"{host.name} is ready", lambda: host.ready)
-
-    # Replicas.
 
     def state(self, key: Key) -> PartitionView:
         return self.audit.view.partitions[key]
@@ -96,7 +95,7 @@ class ScriptedGrowth(ScriptedCluster):
 
         def fill() -> Script:
             topic_id = yield from client.create_topic(name, 2)
-            keys = {client.partition_of(name, key): key for key in "abcdefgh"}
+            keys = {client.partition_of(name, key): key for key in "abcdefgh"}  # one record key for each partition
             for key in [*keys.values()] * records:
                 yield from client.produce(name, key, "x" * RECORD_BYTES)
             return topic_id
@@ -113,8 +112,6 @@ class ScriptedGrowth(ScriptedCluster):
         """Fetch the whole partition from one replica, as a consumer in the rack of `near`."""
         reader = self.under_test.reader
         self.complete("fetched", reader, reader.fetch(key, self.id_of(host), near.settings["broker.rack"], 0))
-
-    # Voters.
 
     def other_voters(self) -> list[Host]:
         """The committed voters without the active controller."""
@@ -149,4 +146,4 @@ class ScriptedGrowth(ScriptedCluster):
 
 
 class ScriptedGrowthWithTransactions(ScriptedTransactions, ScriptedGrowth):
-    """The operator's steps, with the transactional application as the only client."""
+    """The helpers of both base classes, with the exactly-once workload as the only client."""

@@ -1,6 +1,8 @@
 """Fault scripts for a simulated cluster with separate controllers, reassignments ("moves"), throttles, racks and dynamic voters.
 
 Each function drives the cluster into one dangerous situation, in which the simulation's general invariants must hold.
+`run.partition` is the test topic's only partition, `run.outsider(key)` a broker without a replica of it, and `run.copied(host,
+key)` a replica's log end offset. `run.wires.part(a, b)` blocks the traffic from a to b.
 """
 
 from functools import partial
@@ -8,9 +10,9 @@ from itertools import product
 
 from tinykraft_wire.protocol.errors import ErrorCode
 
-from simulation.disk_view import Key
+from simulation.disk_view import Key  # a partition: (topic id, index)
 from simulation.growing.operator import SIDES
-from simulation.oracle import broken
+from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
 from simulation.scripted.growing_scenario import RECORD_BYTES, ScriptedGrowth, ScriptedGrowthWithTransactions
 from simulation.scripted.scenario import TOPIC
 from simulation.transactions.worker import Moment
@@ -19,7 +21,7 @@ from simulation.world import Host
 # Longer than a broker's session, and than several elections.
 AWAY_MS = 3500
 FAILOVER_MS_MAX = 1000
-BULK, BULK_RECORDS = "bulk", 30
+BULK, BULK_RECORDS = "bulk", 30  # the topic for measuring throttles, and its records per partition
 # The throttle in bytes per second, and the fraction by which the measured rate may differ from it.
 RATE, TOLERANCE = 50_000, 0.1
 
@@ -127,9 +129,9 @@ def _time_the_copy(run: ScriptedGrowth, keys: list[Key], source: Host, target: H
 def all_partitions_move_during_a_transaction(run: ScriptedGrowthWithTransactions) -> None:
     """Move all partitions, so that new replicas that have copied an aborted and an open transaction lead and coordinate."""
     worker = run.application.workers[1]
-    run.abort(worker)
-    run.stop(worker, Moment.ENDING)
-    run.application.is_supervised = True
+    run.abort(worker)  # the worker is an exactly-once client
+    run.stop(worker, Moment.ENDING)  # pauses it with an open transaction
+    run.application.is_supervised = True  # workers that end are replaced
     for key in list(run.audit.view.partitions):
         run.move(key, [run.outsider(key), *run.followers(key)])
     run.let_commit(worker)
@@ -139,7 +141,7 @@ def all_partitions_move_during_a_transaction(run: ScriptedGrowthWithTransactions
 
 
 def topics_are_created_around_a_cordon(run: ScriptedGrowth) -> None:
-    """Create topics before and after a broker is cordoned. Two of the four brokers share a rack."""
+    """Create topics before and after a broker is cordoned (closed to new replicas). Two of the four brokers share a rack."""
     run.complete("made a topic", run.admin, run.admin.create_topic("before", 4))
     host = run.hosts[0]
     run.retry_until_done(lambda: run.operator.cordon(host))
@@ -171,14 +173,14 @@ def only_voter_is_replaced(run: ScriptedGrowth) -> None:
     run.add_voter(new)
     run.remove_voter(old)
     run.kill(old)
-    for rate in range(RATE, RATE + 30):
+    for rate in range(RATE, RATE + 30):  # enough metadata changes for a snapshot
         run.retry_until_done(partial(run.operator.throttle, [], rate))
     run.restart(new)
     run.move(run.partition, run.followers(run.partition))
 
 
 def leader_removes_itself_while_a_voter_is_away(run: ScriptedGrowth) -> None:
-    """Remove the leader while a voter is isolated. The two others are a majority of the old voters, but not of the new."""
+    """Remove the leader while a voter is isolated. The two connected nodes are a majority of the old voters, not of the new."""
     run.isolate(run.other_voters()[0])
     run.append_change(run.removal_request(run.controller))
     run.let_pass(AWAY_MS)
@@ -196,7 +198,7 @@ def change_of_voters_is_truncated(run: ScriptedGrowth) -> None:
         run.cut_connections(leader, other)
     run.wait_until("another leads", lambda: run.controller is not leader)
     run.wires.heal()
-    for rate in range(RATE, RATE + 30):
+    for rate in range(RATE, RATE + 30):  # enough metadata changes for a snapshot
         run.retry_until_done(partial(run.operator.throttle, [], rate))
 
 
@@ -223,7 +225,7 @@ def nodes_crash_at_each_step_of_a_voter_change(run: ScriptedGrowth) -> None:
             run.retry_until_done(request, ErrorCode.VOTER_NOT_FOUND, ErrorCode.DUPLICATE_VOTER)
 
 
-ONE_CONTROLLER = (only_controller_dies_and_then_a_leader, moves_are_throttled, only_voter_is_replaced)
+ONE_CONTROLLER = (only_controller_dies_and_then_a_leader, moves_are_throttled, only_voter_is_replaced)  # by the cluster needed
 THREE_CONTROLLERS = (
     controller_is_left_with_observers,
     move_waits_for_a_dead_broker,

@@ -5,7 +5,7 @@ Each function drives the cluster into one dangerous situation, in which the simu
 
 from simulation.scripted.cluster_scenario import ScriptedCluster
 from simulation.scripted.transaction_scenario import ScriptedTransactions
-from simulation.transactions.worker import GROUP, Moment
+from simulation.transactions.worker import GROUP, Moment  # the workers' consumer group, and points in a transaction
 
 # Several election timeouts.
 ELECTIONS_MS = 5000
@@ -19,7 +19,7 @@ def controller_loses_its_disk(run: ScriptedCluster) -> None:
     run.kill(controller)
     run.replace_disk(controller)
     controller.start()
-    run.wait_until("it is back in all ISRs", lambda: not run.audit.budget.wiped)
+    run.wait_until("it is back in all ISRs", lambda: not run.audit.budget.wiped)  # hosts with a new disk, until they are in sync
 
 
 def voter_loses_its_disk_while_another_lags(run: ScriptedCluster) -> None:
@@ -37,20 +37,24 @@ def voter_loses_its_disk_while_another_lags(run: ScriptedCluster) -> None:
 
 
 def replica_with_stale_metadata_compacts_and_leads(run: ScriptedTransactions) -> None:
-    """Let a replica compact without knowing that another died in a transaction. It must still give that one the abort marker."""
+    """Check that a replica with stale metadata keeps an abort marker that a dead replica still needs.
+
+    `stale` is cut off from the quorum, so it does not learn that `away` dies during a transaction. It compacts its log, becomes
+    the leader, and must still have the transaction's abort marker when `away` returns.
+    """
     key = run.offsets_partition(GROUP)
     leader, (stale, *_, away) = run.leader(key), run.followers(key)
-    run.application.is_supervised = True
+    run.application.is_supervised = True  # workers (exactly-once clients) that end are replaced
     run.cut_off_from_quorum(stale)
-    # Clients that asked it would be sent to former leaders, and write too little for the log to be compacted.
+    # Clients that asked `stale` would be sent to former leaders, and write too little for the log to be compacted.
     run.turn_clients_away(stale)
     run.wait_until("it is fenced", lambda: run.is_fenced(stale))
     run.let_commit(run.application.workers[1])
     worker = run.application.workers[1]
-    transaction = run.stop(worker, Moment.ENDING)
+    transaction = run.stop(worker, Moment.ENDING)  # pauses the worker just before it ends its transaction
     run.wait_until("all have the offsets of the transaction", lambda: run.log(away, key).end == run.log(leader, key).end)
     run.kill(away)
-    worker.aborts, worker.stops_at = 1, None
+    worker.aborts, worker.stops_at = 1, None  # resumes the worker, which aborts with probability 1
     run.wait_until("the transaction has ended", lambda: worker.left or worker.transaction is not transaction)
     worker.aborts = 0
     # One compaction round sets the marker's delete horizon, and a later one may remove the marker.
@@ -67,4 +71,4 @@ def replica_with_stale_metadata_compacts_and_leads(run: ScriptedTransactions) ->
 
 
 SCRIPTS = (controller_loses_its_disk, voter_loses_its_disk_while_another_lags)
-FIVE_WITH_TRANSACTIONS = (replica_with_stale_metadata_compacts_and_leads,)
+FIVE_WITH_TRANSACTIONS = (replica_with_stale_metadata_compacts_and_leads,)  # needs five nodes and the workers

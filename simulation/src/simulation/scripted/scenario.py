@@ -10,11 +10,11 @@ from typing import Any, Self
 
 from tinykraft.storage.simulated_nodes import Inode
 
-from simulation.disk_view import Key
+from simulation.disk_view import Key  # a partition: (topic id, index)
 from simulation.oracle import InvariantBroken
 from simulation.producer import Pace
 from simulation.scenario import Scenario
-from simulation.script import Client, Script
+from simulation.script import Client, Script  # a Script is a generator; `yield` waits like `await`
 from simulation.trace import replay_command
 from simulation.world import DATA, Host
 
@@ -47,14 +47,14 @@ class ScriptedScenario(Scenario):
 
     random_faults = False
     # With a fast network and steady producers, every partition gets records well within any timeout of the brokers.
-    delays_ms = (2,)
-    segments_ms = (1500,)
+    delays_ms = (2,)  # the longest network delay
+    segments_ms = (1500,)  # the topics' segment.ms
     pace = Pace(records_max=4, pause_ms_max=400, long_every=300)
 
     def __init__(self, script: Callable[[Self], None], kind: str, seed: int | str) -> None:
         super().__init__(seed, kind)
         self._script: Callable[[Any], None] = script
-        self.wires = self.simulation.wires
+        self.wires = self.simulation.wires  # the simulated network
 
     @property
     def replay_command(self) -> str:
@@ -68,7 +68,7 @@ class ScriptedScenario(Scenario):
         except Stuck as error:
             # Run the final checks first, because they may reveal the cause.
             stuck = error
-        self.plan.mend()
+        self.plan.mend()  # ends all faults
         for host in self.hosts:
             host.start()
         self._finish()
@@ -84,10 +84,8 @@ class ScriptedScenario(Scenario):
             self.oracle.settled(member.group, *partition) >= 0 for member in self.consumers for partition in member.positions
         )
 
-    # Waiting.
-
     def wait_until(self, state: str, condition: Callable[[], object]) -> None:
-        """Run until exactly the event after which the condition holds. Raises Stuck on timeout; `state` describes it."""
+        """Run the simulation just until the condition holds, which `state` describes. Raises Stuck on timeout."""
         limit_ms = min(WAIT_MS_MAX, self.under_test.served_within_ms)
         if not self._run_for(limit_ms, condition):
             raise Stuck(f"the script has waited in vain for {limit_ms} ms until {state}")
@@ -106,7 +104,7 @@ class ScriptedScenario(Scenario):
         return self.simulation.run_until(self.simulation.clock.now_ms + duration_ms, lambda: bool(condition()))
 
     def complete(self, what: str, client: Client, request: Script) -> Any:
-        """Run a client's script to its end, and return its result."""
+        """Run a client's generator `request` to its end, and return its result. `what` describes it in the event log."""
         results = []
 
         def ask() -> Script:
@@ -117,10 +115,8 @@ class ScriptedScenario(Scenario):
         return results[0]
 
     def wait_for_observer(self) -> None:
-        """Run until the observer has checked all topics and groups once more."""
+        """Run until the observer, a client that polls topics and group offsets, has done one whole new round of checks."""
         self.wait_for_more("checks by the observer", lambda: self.observer.checks, 2)
-
-    # States.
 
     @property
     def partition(self) -> Key:
@@ -153,7 +149,7 @@ class ScriptedScenario(Scenario):
         host.crash("torn", rng=_NothingSurvives())
         self._count("tear")
 
-    def _count(self, fault: str) -> None:
+    def _count(self, fault: str) -> None:  # for the run's statistics of faults
         self.plan.struck[fault] = self.plan.struck.get(fault, 0) + 1
 
     def lose_an_acknowledgement(self, leader: Host) -> None:
@@ -161,7 +157,7 @@ class ScriptedScenario(Scenario):
         producer = next(candidate for candidate in self.producers if candidate.topic == TOPIC and candidate.idempotent)
         records, prefix = self.oracle.partition(*self.partition), f"{producer.lanes[0].name}/".encode()
         start = max(records.known) + 1
-        self.wires.part(leader.name, producer.name)
+        self.wires.part(leader.name, producer.name)  # blocks this direction only
 
         def is_read_and_unanswered() -> bool:
             offsets = range(start, max(records.known) + 1)

@@ -1,4 +1,7 @@
-"""Fault scripts that crash a single simulated broker at dangerous moments. The oracle then checks what has survived."""
+"""Fault scripts that crash a single simulated broker at dangerous moments.
+
+The scripts assert nothing. `run.oracle` records what the clients were told, and checks after a restart what has survived.
+"""
 
 from simulation.disk_view import checkpoint
 from simulation.oracle import RECOVERY_POINTS
@@ -15,8 +18,8 @@ def broker_dies_after_answering(run: ScriptedScenario) -> None:
     run.wait_for_more("acknowledged records", lambda: run.acknowledged)
     run.kill(broker)
     broker.start()
-    run.wait_for_observer()
-    run.wait_for_more("acknowledged commits", lambda: run.oracle.settled("mail", TOPIC, 0))
+    run.wait_for_observer()  # a client checks all topics and group offsets
+    run.wait_for_more("acknowledged commits", lambda: run.oracle.settled("mail", TOPIC, 0))  # "mail" is a consumer group
     run.kill(broker)
     with run.consumers_paused():
         broker.start()
@@ -46,7 +49,7 @@ def power_fails(run: ScriptedScenario) -> None:
     """Cut the power. Topics, and records below the recovery point, must survive."""
     [broker] = run.hosts
 
-    def recovery_point() -> int:
+    def recovery_point() -> int:  # the offset below which the log is fsynced, by the checkpoint file that a power cut leaves
         return checkpoint(broker.storage.files(surviving=True), RECOVERY_POINTS).get((TOPIC, 0), 0)
 
     run.wait_until("a recovery point is on the disk", recovery_point)
@@ -58,7 +61,7 @@ def power_fails_after_a_clean_stop(run: ScriptedScenario) -> None:
     [broker] = run.hosts
     run.wait_for_more("acknowledged records", lambda: run.acknowledged)
     broker.stop()
-    run.wait_until("the broker has stopped", lambda: broker.broker is None)
+    run.wait_until("the broker has stopped", lambda: broker.broker is None)  # the host's broker process has ended
     run.cut_power(broker)
 
 

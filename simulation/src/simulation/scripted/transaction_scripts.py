@@ -1,7 +1,9 @@
 """Fault scripts for a simulated cluster with Kafka transactions: broker failures, zombie workers and delayed requests.
 
 Each function drives the cluster into one dangerous situation, in which the simulation's general invariants must hold. A worker is
-an exactly-once client, and `run.stop(worker, moment)` pauses it at that point of its transaction.
+an exactly-once client, and `run.stop(worker, moment)` pauses it at that point of its transaction. Setting its `stops_at` to None
+or to a later moment resumes it. Worker 0 uses the older transaction protocol, and worker 1 version 2 (KIP-890). A "marker" is the
+control record that commits or aborts a transaction in a partition.
 """
 
 import posixpath
@@ -13,7 +15,7 @@ from tinykraft_wire.protocol.messages.produce import ProduceRequest
 
 from simulation.disk_view import checkpoint
 from simulation.oracle import RECOVERY_POINTS
-from simulation.replicas import LATEST
+from simulation.replicas import LATEST  # the name of the compacted topic that the workers write to
 from simulation.scripted.transaction_scenario import ScriptedTransactions
 from simulation.transactions.worker import GROUP, OUTPUTS, TIMEOUTS, Moment
 from simulation.world import DATA
@@ -51,7 +53,7 @@ def coordinator_dies_before_the_markers(run: ScriptedTransactions) -> None:
     run.kill(coordinator)
     # The worker waits, because the markers of its next transaction would also end this one, and hide that they were missing.
     run.wait_until("the next coordinator has answered", lambda: worker.stands_at is Moment.ENDED)
-    run.let_read_all()
+    run.let_read_all()  # the `read_committed` consumers read and check everything again
     run.let_commit(worker)
 
 
@@ -77,7 +79,7 @@ def power_fails_after_an_abort(run: ScriptedTransactions) -> None:
     leader = run.leader(key)
     end = run.log(leader, key).end
 
-    def recovery_point() -> int:
+    def recovery_point() -> int:  # the offset below which the leader's log is fsynced, by its checkpoint file
         file: Any = leader.storage.inside(DATA).get(posixpath.basename(RECOVERY_POINTS))
         return checkpoint({"": bytes(file.content)}, "").get((OUTPUTS, key[1]), 0) if file is not None else 0
 
@@ -138,9 +140,9 @@ def marker_overtakes_a_write(run: ScriptedTransactions) -> None:
     # A leader that is also the coordinator verifies without a connection, so its response could not be held.
     while run.leader(key := run.first_partition(run.stop(worker, Moment.BEGUN))) is run.leader(run.state_partition(worker)):
         pass
-    kept = run.application.late.kept[worker.producer.transactional_id]
+    kept = run.application.late.kept[worker.producer.transactional_id]  # its recent requests, recorded for a replay
     kept.clear()
-    worker.is_delayed = 1
+    worker.is_delayed = 1  # its next write times out, and is only recorded
     run.stop(worker, Moment.ENDING)
     worker.is_delayed = 0
     with run.responses_held(ApiKey.ADD_PARTITIONS_TO_TXN) as is_asked:

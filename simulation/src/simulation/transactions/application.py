@@ -1,7 +1,9 @@
 """The simulation's exactly-once workload: its topics, two transactional workers, and a reader for each output partition.
 
 Workers that end are replaced. After the faults, every input must be processed, no transaction may stay open, and the group's
-offsets must be after the last input. Methods that return a `Script` are generators that yield the steps they wait for.
+offsets must be after the last input. Methods that return a `Script` are generators that yield the steps they wait for. A worker
+reads `INPUTS`, and writes to `OUTPUTS` and to the compacted topic `LATEST`. `history` records and checks how each transaction
+ended, and `late` replays the workers' requests.
 """
 
 import contextlib
@@ -18,7 +20,7 @@ from tinykraft_wire.protocol.messages.list_transactions import ListTransactionsR
 from tinykraft_wire.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest, UpgradeType
 
 from simulation.admin import Admin
-from simulation.oracle import broken
+from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
 from simulation.producer import Pace, Producer
 from simulation.replicas import LATEST
 from simulation.script import RETRY_MS, CheckedClient, Script
@@ -71,7 +73,7 @@ class Application(CheckedClient):
         self.workers: list[Worker] = []
         self.everybody: list[Worker] = []
         self.readers: list[Reader] = []
-        self.make_reader: Callable[[ApplicationContext, Place], Reader] = Reader
+        self.make_reader: Callable[[ApplicationContext, Place], Reader] = Reader  # a `Place` is a topic and a partition
         # Whether a worker that has ended is replaced automatically.
         self.is_supervised = True
         self.is_done = False
@@ -99,8 +101,6 @@ class Application(CheckedClient):
         self._source.request_timeout_ms = REQUEST_TIMEOUT_MS
         return self._source
 
-    # Workers.
-
     def _start(self, number: int, transactional_id: str, protocol: Protocol) -> Worker:
         worker = Worker(
             self.context, f"worker-{len(self.everybody)}", transactional_id, protocol, None if self.as_group else number
@@ -115,7 +115,8 @@ class Application(CheckedClient):
         transactional_id, protocol = before.transactional_id, before.protocol
         if self.as_group and self.rng.randrange(3) == 0:
             transactional_id = f"job-{len(self.everybody)}"
-        # Only upgrade: version 2 would mistake the next epoch of an older client for the response to its own EndTxn.
+        # Sometimes upgrade to version 2, but never downgrade: a version 2 producer would mistake the epoch that an older
+        # successor was given for the result of its own EndTxn.
         if (
             self.is_supervised
             and self.rng.randrange(8) == 0
@@ -140,6 +141,7 @@ class Application(CheckedClient):
         """Advance a worker's producer epoch until only `left` epochs remain, unless it has an open transaction."""
         transactional_id = worker.producer.transactional_id
 
+        # No request can do this, so the change is submitted directly to the coordinator's state machine.
         def decide(situation: Situation) -> Decision:
             current, epoch = situation.settled(), LAST_CLIENT_EPOCH - left
             if current.state is State.ONGOING or current.producer_epoch >= epoch:
@@ -163,13 +165,11 @@ class Application(CheckedClient):
         response = yield self.asked(UpdateFeaturesRequest(feature_updates=[update]))
         self.history.occurred[f"transaction.version={level}"] += not isinstance(response, Exception) and not response.error_code
 
-    # Final checks.
-
     def finish(self) -> None:
         """Let the workload finish after the faults. Until `is_done`, `doing` describes what is missing."""
         self.is_supervised = True
         for worker in self.everybody:
-            worker.stops_at, worker.aborts, worker.is_delayed = None, 0, 0
+            worker.stops_at, worker.aborts, worker.is_delayed = None, 0, 0  # no more pauses, aborts or delays
         self.spawn(self._finish())
 
     def _finish(self) -> Script:
@@ -191,7 +191,7 @@ class Application(CheckedClient):
                 yield self.sleep(*RETRY_MS)
         self.is_done = True
 
-    def _unfinished(self) -> str | None:
+    def _unfinished(self) -> str | None:  # describes the work that is still missing, if any
         if not self.workers or self._source.unanswered or self.late.under_way:
             return "the application has not started, or requests are without an answer"
         doing = {worker.name: worker.doing for worker in self.everybody if not worker.left}
@@ -201,7 +201,7 @@ class Application(CheckedClient):
                     return f"input {offset} of partition {index} has no committed output; the workers wait for {doing}"
         return f"the workers wait for {doing}" if any(worker.transaction for worker in self.everybody) else None
 
-    def _open_at(self, host: str) -> Script:
+    def _open_at(self, host: str) -> Script:  # describes a transaction that is still open at this broker, if any
         response = yield self.asked(ListTransactionsRequest(state_filters=[*OPEN_STATES]), host=host)
         if isinstance(response, Exception) or response.error_code:
             return f"{host} does not list its transactions"

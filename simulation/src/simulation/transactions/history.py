@@ -3,7 +3,7 @@
 - a transaction is atomic: acknowledgements, readers, offsets and every replica agree on whether it committed
 - it is committed only after its worker has asked for that
 - no input is in two committed transactions, and no output has two offsets
-- what a producer sends after its successor has got its epoch is neither accepted nor committed
+- nothing is accepted or committed that a producer sends after it was fenced, that is, after a successor got a newer epoch
 """
 
 import re
@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from simulation.oracle import broken
+from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
 
 # Every output and every committed offset begins with the name of its transaction.
 NAME = re.compile(rb"txn-(\d+):")
@@ -43,8 +43,8 @@ class Transaction:
     """One transaction. `inputs` has offsets by partition. `committed` is None until `witness` first observes the outcome."""
 
     name: str
-    inputs: Mapping[int, range]
-    outputs: dict[bytes, Output] = field(default_factory=dict)
+    inputs: Mapping[int, range]  # the consumed records that the transaction processes
+    outputs: dict[bytes, Output] = field(default_factory=dict)  # the records that it writes, by value
     commit_asked: bool = False
     committed: bool | None = None
     witness: str = ""
@@ -63,19 +63,17 @@ class History:
         self.occurred: Counter[str] = Counter()
         # The committed transaction of each input, by partition and offset.
         self.processed: dict[tuple[int, int], Transaction] = {}
-        self._epochs: dict[int, int] = {}
+        self._epochs: dict[int, int] = {}  # the newest epoch of each producer id
 
     def begin(self, inputs: Mapping[int, range]) -> Transaction:
         self.transactions.append(Transaction(f"txn-{len(self.transactions)}", inputs))
         return self.transactions[-1]
 
-    def named_in(self, data: bytes) -> Transaction:
+    def named_in(self, data: bytes) -> Transaction:  # the transaction whose name is in a record value or offset metadata
         found = NAME.search(data)
         if found is None:
             raise broken(f"no transaction has written {data!r}")
         return self.transactions[int(found[1])]
-
-    # Producers.
 
     def identified(self, identity: Identity) -> None:
         """Record that a coordinator has given out a producer epoch, which fences all earlier ones."""
@@ -83,8 +81,6 @@ class History:
 
     def is_fenced(self, identity: Identity) -> bool:
         return identity.epoch < self._epochs[identity.producer_id]
-
-    # Outcomes.
 
     def ended(self, transaction: Transaction, *, committed: bool, witness: str) -> None:
         """Record that `witness`, a client or a disk, has observed the outcome of a transaction."""
@@ -115,8 +111,6 @@ class History:
             raise broken(f"{value!r} stands at {output.offset} and again at {offset}")
         output.offset = offset
         return transaction
-
-    # What is known so far.
 
     def committed_offset(self, index: int) -> int:
         """The offset after the last input of a partition that is known to be processed."""

@@ -1,6 +1,9 @@
-"""Defines the kinds of simulation runs with transactions: their broker settings and their faults."""
+"""Defines the kinds of simulation runs with transactions: their broker settings and their faults.
 
-from simulation import alone, cluster
+A "kind" is a named configuration (`./board simulate --kind`). `KINDS` maps each kind to the names of the faults that it injects.
+"""
+
+from simulation import alone, cluster  # the basic kinds for a single broker and for a cluster
 
 SETTINGS = {
     "transaction.state.log.num.partitions": str(cluster.OFFSETS_PARTITIONS),
@@ -15,7 +18,7 @@ SETTINGS = {
     "log.cleaner.backoff.ms": "1000",
     "replica.high.watermark.checkpoint.interval.ms": "1000",
 }
-FLUSHED = cluster.FLUSHED["cluster-flushed"]
+FLUSHED = cluster.FLUSHED["cluster-flushed"]  # the settings with which every record is fsynced before it is acknowledged
 # On five nodes the workers must be able to go on while one replica is dead and another is cut off from the quorum.
 KIND_SETTINGS = {"transactions-flushed": FLUSHED, "transactions-five": {"default.replication.factor": "4"}}
 CLUSTER_KINDS = {
@@ -26,10 +29,10 @@ CLUSTER_KINDS = {
 }
 ALONE_KINDS = {"transactions-alone": alone.KINDS["everything"]}
 KINDS = CLUSTER_KINDS | ALONE_KINDS
-FAULTS_UNTIL_MS = 12_000
-# Longer, because a node must be cut off from the quorum for a long time before it would remove markers.
+FAULTS_UNTIL_MS = 12_000  # the simulated time at which the faults end
+# Five-node runs are longer: a node must be cut off from the quorum for long before it would compact away transaction markers.
 FIVE_FAULTS_UNTIL_MS = 30_000
-# A transaction takes about twenty round trips, and must fit into its timeout.
+# The longest network delay. A transaction takes about twenty round trips, and must fit into its timeout.
 DELAY_MS_MAX = 8
 # A run continues after the faults until it has this many committed transactions.
 COMMITS_MIN = 12

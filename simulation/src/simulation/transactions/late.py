@@ -14,13 +14,13 @@ from tinykraft_wire.protocol.messages.end_txn import EndTxnRequest
 from tinykraft_wire.protocol.messages.produce import ProduceResponse
 from tinykraft_wire.protocol.messages.txn_offset_commit import TxnOffsetCommitRequest
 
-from simulation.script import Client, Script
+from simulation.script import Client, Script  # a Script is a generator; `yield` waits like `await`
 from simulation.transactions.history import History, Identity
 from simulation.world import Simulation
 
 # How many requests are kept per transactional id: those of its last two or three transactions.
 RETAINED_MAX = 16
-OWN_EPOCHS_SINCE = 5
+OWN_EPOCHS_SINCE = 5  # from this version of EndTxn and TxnOffsetCommit on, each transaction has its own producer epoch
 
 
 class Sent(NamedTuple):
@@ -42,8 +42,8 @@ class LateRequests(Client):
     def __init__(self, simulation: Simulation, history: History, brokers: str | Sequence[str]) -> None:
         super().__init__(simulation, "late", brokers)
         self._history = history
-        self.kept: dict[str, deque[Sent]] = {}
-        self.under_way = 0
+        self.kept: dict[str, deque[Sent]] = {}  # by transactional id
+        self.under_way = 0  # the number of late requests in flight
 
     def keep(self, transactional_id: str, sent: Sent) -> None:
         self.kept.setdefault(transactional_id, deque(maxlen=RETAINED_MAX)).append(sent)
@@ -53,12 +53,12 @@ class LateRequests(Client):
         if allowed:
             self.deliver(self.rng.choice(allowed))
 
-    def _is_withstood(self, sent: Sent) -> bool:
+    def _is_withstood(self, sent: Sent) -> bool:  # whether the protocol must tolerate this request if it arrives now
         request = sent.request
         if not sent.fits_any_transaction:
             return True
         assert isinstance(request, EndTxnRequest | TxnOffsetCommitRequest)
-        return self._history.is_fenced(Identity(request.producer_id, request.producer_epoch))
+        return self._history.is_fenced(Identity(request.producer_id, request.producer_epoch))  # a newer epoch exists
 
     def deliver(self, sent: Sent) -> None:
         """Send a kept request now. Its response is only counted."""
@@ -68,7 +68,7 @@ class LateRequests(Client):
             outcome = yield self.asked(sent.request, version_max=sent.version, host=sent.host)
             self.under_way -= 1
             if not isinstance(outcome, Exception):
-                self._history.occurred[what] += 1
+                self._history.occurred[what] += 1  # for the run's statistics
                 response = outcome.responses[0].partition_responses[0] if isinstance(outcome, ProduceResponse) else outcome
                 self._history.occurred[f"{what} refused"] += bool(getattr(response, "error_code", 0))
 

@@ -1,7 +1,7 @@
 """Checks the transactions on a simulated broker's disk at the end of a run, by parsing its segments. In every replica:
 
-- the epochs of a producer never decrease, and each of its transactions has a marker
-- that marker agrees with the `history`, and so with the other partitions and replicas
+- the epochs of a producer never decrease, and each of its transactions has a marker (the record that commits or aborts it)
+- that marker agrees with the `history`, the outcomes observed so far, and so with the other partitions and replicas
 - the index of aborted transactions covers their records, and no others
 """
 
@@ -12,13 +12,13 @@ from tinykraft_wire.record.batch import iter_batches
 from tinykraft_wire.record.markers import read_marker
 from tinykraft_wire.record.records import Record, iter_records
 
-from simulation.oracle import broken
+from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
 from simulation.replicas import LATEST
 from simulation.transactions.history import History
 from simulation.transactions.worker import OUTPUTS
 from simulation.world import Host
 
-TOPICS = (OUTPUTS, LATEST, CONSUMER_OFFSETS)
+TOPICS = (OUTPUTS, LATEST, CONSUMER_OFFSETS)  # the topics that the simulated transactions write to
 
 
 def check_disk(host: Host, history: History, topics: Sequence[str] = TOPICS) -> None:
@@ -32,9 +32,10 @@ def check_disk(host: Host, history: History, topics: Sequence[str] = TOPICS) -> 
         segments = [content for path, content in files if path.startswith(f"{log.directory}/") and path.endswith(".log")]
         for producer_id, record, committed in _ended_records(where, segments):
             value, offset = record.value or b"", record.offset
+            # Every value contains its transaction's name. `stored` also checks that an output has only one offset.
             transaction = history.named_in(value) if topic == CONSUMER_OFFSETS else history.stored(value, offset)
             history.ended(transaction, committed=committed, witness=f"the marker after offset {offset} of {where}")
-            # The newest index entries are not in the file yet, so ask the broker.
+            # The newest index entries are not in the file yet, so ask the broker. A committed record must not be listed.
             if committed == any(aborted.producer_id == producer_id for aborted in log.aborted_among(range(offset, offset + 1))):
                 raise broken(f"{where}: the index of aborted transactions {'has' if committed else 'lacks'} offset {offset}")
 

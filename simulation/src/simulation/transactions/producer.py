@@ -1,8 +1,9 @@
 """A simulated transactional Kafka producer, for the older protocol or version 2 (KIP-890). It reports its responses to `history`.
 
-Like Kafka's clients, it retries a request until the response is final. Two cases are left out, because the older protocol does
-not withstand them in Apache Kafka either. A timed-out request that `fits_any_transaction` never arrives later. And the producer
-ignores a replaced coordinator, which would mistake an EndTxn for the retry of an earlier one.
+Like Kafka's clients, it retries a request until the response is final. It hands its requests to `late`, which may replay them.
+Two failures are deliberately not simulated, because the older protocol does not withstand them in Apache Kafka either:
+- a timed-out EndTxn or TxnOffsetCommit that arrives in a later transaction of the same epoch (`fits_any_transaction`)
+- a response from a replaced coordinator, which would mistake an EndTxn for the retry of an earlier one
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -26,13 +27,13 @@ from tinykraft_wire.protocol.messages.txn_offset_commit import (
 from tinykraft_wire.record.builder import build_batch
 
 from simulation.consumer import REJOIN
-from simulation.oracle import broken
+from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
 from simulation.producer import BY_ID_SINCE
 from simulation.script import GROUP_KEY, RETRY_MS, TRANSACTION_KEY, CheckedClient, Script, all_of
 from simulation.transactions.history import History, Identity, Output, Place, Transaction
 from simulation.transactions.late import LateRequests, Sent
 
-TIMEOUT_MS = 2500
+TIMEOUT_MS = 2500  # the transaction timeout
 # These errors end a transaction or a producer. A correct broker returns no other non-retriable error.
 REFUSALS = frozenset(
     {
@@ -43,7 +44,7 @@ REFUSALS = frozenset(
         ErrorCode.INVALID_PRODUCER_ID_MAPPING,
     }
 )
-CONCURRENT_RETRY_MS = (5, 40)
+CONCURRENT_RETRY_MS = (5, 40)  # the range of the backoff after CONCURRENT_TRANSACTIONS
 
 
 class Protocol(NamedTuple):
@@ -57,8 +58,8 @@ class Protocol(NamedTuple):
     adds: bool
 
 
-OLDER = Protocol("the older protocol", 4, 10, 3, 1, adds=True)  # librdkafka
-VERSION_2 = Protocol("version 2", 5, 13, 5, 5, adds=False)  # Java
+OLDER = Protocol("the older protocol", init_producer_id=4, produce=10, txn_offset_commit=3, end_txn=1, adds=True)  # librdkafka
+VERSION_2 = Protocol("version 2", init_producer_id=5, produce=13, txn_offset_commit=5, end_txn=5, adds=False)  # Java
 
 
 class Refused(Exception):
@@ -89,8 +90,8 @@ class TransactionalProducer:
         self.protocol = protocol
         self._topic_ids = topic_ids
         self.identity = Identity(-1, -1)
-        self._sequences: dict[Place, int] = {}
-        self._coordinators: dict[int, str | None] = {}
+        self._sequences: dict[Place, int] = {}  # the next sequence number, by topic and partition
+        self._coordinators: dict[int, str | None] = {}  # the cached hosts, by FindCoordinator key type
         # Whether a batch of this epoch is not acknowledged: then the next sequence number is unknown.
         self.has_gap = False
 
@@ -118,8 +119,6 @@ class TransactionalProducer:
         producer_id, epoch = self.identity
         return {"transactional_id": self.transactional_id, "producer_id": producer_id, "producer_epoch": epoch}
 
-    # Records.
-
     def send(self, batches: Sequence[Sequence[Output]], *, delayed: bool = False) -> Script:
         """Write batches to one partition, all in flight at once. With `delayed`, keep them for late delivery and time out."""
         topic, index = batches[0][0].place
@@ -145,7 +144,7 @@ class TransactionalProducer:
                     del waiting[0]
                 is_repeated = True
             if waiting:
-                self._client.routes.doubt(self._topic_ids[topic], index)
+                self._client.routes.doubt(self._topic_ids[topic], index)  # marks the cached leader as stale
                 yield self._client.sleep(*RETRY_MS)
         self.has_gap = False
 
@@ -193,8 +192,6 @@ class TransactionalProducer:
             self._history.stored(output.value, offset)
         return True
 
-    # Offsets, commit and abort.
-
     def send_offsets(self, transaction: Transaction, topic: str, group: str, member_id: str, generation: int) -> Script:
         """Add the offsets after the transaction's inputs, with its name as their metadata."""
         if self.protocol.adds:
@@ -231,12 +228,10 @@ class TransactionalProducer:
         if not self.protocol.adds:
             self._set_identity(Identity(response.producer_id, response.producer_epoch))
 
-    def _is_fenced(self) -> bool:
+    def _is_fenced(self) -> bool:  # whether a newer epoch was given out; the simulation knows that, a real client would not
         is_fenced = self._history.is_fenced(self.identity)
         self._history.occurred["a fenced producer goes on"] += is_fenced
         return is_fenced
-
-    # Coordinators.
 
     def _ask(
         self, request: Request, version: int, code_of: Callable[[Any], int] = lambda r: r.error_code, *, group: str | None = None

@@ -1,9 +1,9 @@
-"""A simulated `read_committed` consumer of one partition, which reports to `history` the records that it keeps and drops.
+"""A simulated `read_committed` consumer of one partition, which reports to `history` each record as committed or aborted.
 
 It tails the partition, and occasionally seeks back to the start or into the middle of a transaction. It also checks that:
-- it gets nothing from the last stable offset on, and that offset is not beyond the high watermark
-- the marker of a transaction that it gets was below the high watermark by then, so that no failover can remove it
-- a pass from the start has every committed record before its position; of a compacted topic, the newest of every key
+- it gets no record at or above the last stable offset, and that offset is not beyond the high watermark
+- when it gets a transaction's records, the commit or abort marker is below the high watermark, safe from any failover
+- a pass from the start has every committed record before its position, or in a compacted topic the newest of every key
 """
 
 from dataclasses import dataclass, field
@@ -15,10 +15,10 @@ from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest,
 from tinykraft_wire.record.batch import iter_batches
 from tinykraft_wire.record.records import iter_records
 
-from simulation.oracle import broken
-from simulation.replicas import LATEST
+from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
+from simulation.replicas import LATEST  # the name of the compacted output topic
 from simulation.routes import Leader
-from simulation.script import RETRY_MS, CheckedClient, Script
+from simulation.script import RETRY_MS, CheckedClient, Script  # a Script is a generator; `yield` waits like `await`
 from simulation.transactions.history import Output, Place
 from simulation.transactions.worker import REQUEST_TIMEOUT_MS, TIMEOUTS, ApplicationContext
 
@@ -41,11 +41,11 @@ class Reading:
     began_ms: int
     host: str | None = None
     open: dict[int, str] = field(default_factory=dict)
-    kept: set[bytes] = field(default_factory=set)
+    kept: set[bytes] = field(default_factory=set)  # the values received
 
 
 class Reader(CheckedClient):
-    def __init__(self, context: ApplicationContext, place: Place) -> None:
+    def __init__(self, context: ApplicationContext, place: Place) -> None:  # `place` is the topic and the partition index
         super().__init__(context.simulation, context.oracle, f"reader-{place[0]}-{place[1]}", context.brokers)
         self.request_timeout_ms = REQUEST_TIMEOUT_MS
         self._history = context.history
@@ -54,7 +54,7 @@ class Reader(CheckedClient):
         self._is_compacted = place[0] == LATEST
         # The start time of the last pass that read from offset 0 to a high watermark without an open transaction.
         self.read_all_ms = -1
-        self._wanted_since_ms = -1
+        self._wanted_since_ms = -1  # when `read_all` was last called
         # By transaction: the lowest high watermark at which its records were given out.
         self._stable_at: dict[str, int] = {}
         self.spawn(self._run())
@@ -87,13 +87,13 @@ class Reader(CheckedClient):
                 yield self.sleep(*RETRY_MS)
                 continue
             now_ms = self.simulation.clock.now_ms
-            # Each replica compacts at its own time.
+            # Abandon a pass over the compacted topic that is too slow or changes brokers: each replica compacts at its own time.
             if self._is_compacted and (
                 reading.host not in (None, leader.host) or now_ms > reading.began_ms + COMPACTED_READING_MS
             ):
                 return
             reading.host = leader.host
-            self._take(reading, data)
+            self._check_response(reading, data)
             self.doing = f"the last stable offset {data.last_stable_offset} to reach {data.high_watermark}"
             if reading.position >= data.last_stable_offset:
                 if reading.start == 0:
@@ -121,7 +121,7 @@ class Reader(CheckedClient):
             raise broken(f"{self.name}: a fetch at {offset} ended in {code.name}")
         return data if code is ErrorCode.NONE else None
 
-    def _take(self, reading: Reading, data: PartitionData) -> None:
+    def _check_response(self, reading: Reading, data: PartitionData) -> None:
         stable, high_watermark = data.last_stable_offset, data.high_watermark
         if stable > high_watermark:
             raise broken(f"{self.name}: the last stable offset {stable} is beyond the high watermark {high_watermark}")
@@ -148,8 +148,8 @@ class Reader(CheckedClient):
                 reading.kept.add(value)
 
     def _check_complete(self, reading: Reading, data: PartitionData) -> None:
-        """Check that a pass missed no committed record. A new leader may have compacted beyond its last stable offset."""
-        expected: dict[bytes, tuple[int, Output, bool]] = {}
+        """Check that a pass missed no committed record. Later records count too: a new leader may have compacted up to them."""
+        expected: dict[bytes, tuple[int, Output, bool]] = {}  # by key or value: the newest offset, its record, whether committed
         for transaction, output in self._history.outputs_in(self._place):
             if transaction.commit_asked and transaction.committed is not False and output.offset is not None:
                 key = output.key if self._is_compacted else output.value

@@ -1,8 +1,8 @@
 """A simulated exactly-once worker: in one Kafka transaction it writes an output per input, a compacted record, and its offsets.
 
-Either it has a fixed partition, and only its transactional id fences a predecessor, or it is a member of a group, whose
-generation does (KIP-447). After a transaction that it has not seen committed, it continues at the group's stable offsets. It
-accepts those only from the current coordinator, because a replaced one may respond with old offsets, in Apache Kafka as well.
+A worker with a fixed partition fences its predecessor by the transactional id alone. In a consumer group, the group's generation
+fences old workers (KIP-447). After an abort or an unknown outcome, a worker continues at the group's stable offsets. It accepts
+those only from the current coordinator, because a replaced one may respond with old offsets, in Apache Kafka as well.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -18,9 +18,9 @@ from tinykraft_wire.protocol.messages.heartbeat import HeartbeatRequest
 from tinykraft_wire.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics
 
 from simulation.consumer import NAMED_UNTIL, REJOIN, Consumer, Rejoin, Timeouts
-from simulation.oracle import Oracle, broken
+from simulation.oracle import Oracle, broken  # the checker of responses, and the error that fails the run
 from simulation.replicas import LATEST
-from simulation.script import RETRY_MS, CheckedClient, Script
+from simulation.script import RETRY_MS, CheckedClient, Script  # a Script is a generator; `yield` waits like `await`
 from simulation.transactions.history import History, Output, Place, Transaction
 from simulation.transactions.late import LateRequests
 from simulation.transactions.producer import Protocol, Refused, TransactionalProducer
@@ -29,12 +29,12 @@ from simulation.world import Simulation
 INPUTS, OUTPUTS, GROUP = "inputs", "outputs", "workers"
 # The partition count of INPUTS and of OUTPUTS.
 PARTITIONS = 2
-LATEST_KEYS = 4
+LATEST_KEYS = 4  # the number of distinct keys in the compacted topic LATEST
 TIMEOUTS = Timeouts(session_ms=2000, rebalance_ms=2000, heartbeat_ms=400, fetch_wait_ms=500)
 REQUEST_TIMEOUT_MS = 1500
 # Each transaction draws one of these as its limit of inputs per partition.
 INPUTS_MAX = (2, 4, 100)
-STANDING_MS = 10
+STANDING_MS = 10  # how often a paused worker checks whether it may continue
 
 
 class Moment(Enum):
@@ -55,8 +55,8 @@ class ApplicationContext:
     oracle: Oracle
     brokers: str | Sequence[str]
     topic_ids: Mapping[str, UUID]
-    history: History
-    late: LateRequests
+    history: History  # records and checks how each transaction ended
+    late: LateRequests  # records the producers' requests, and replays them
     reached: Callable[["Worker", Moment], None]
 
 
@@ -65,7 +65,7 @@ def stable_offsets(client: CheckedClient, history: History, indexes: Sequence[in
     host = yield from client.coordinator_of(GROUP)
     if host is None:
         return None
-    floors = {index: history.committed_offset(index) for index in indexes}
+    floors = {index: history.committed_offset(index) for index in indexes}  # the offsets known to be committed
     group = OffsetFetchRequestGroup(group_id=GROUP, topics=[OffsetFetchRequestTopics(name=INPUTS, partition_indexes=[*indexes])])
     coordinates = client.oracle.coordinates(host, CONSUMER_OFFSETS, GROUP)
     response = yield client.asked(OffsetFetchRequest(groups=[group], require_stable=True), version_max=NAMED_UNTIL, host=host)
@@ -78,7 +78,7 @@ def stable_offsets(client: CheckedClient, history: History, indexes: Sequence[in
         history.occurred[code.name] += 1
         return None
     for part in found:
-        if part.committed_offset >= 0:
+        if part.committed_offset >= 0:  # the offset's metadata names the transaction that committed it
             history.ended(history.named_in(part.metadata.encode()), committed=True, witness=f"the offsets of group {GROUP}")
         if coordinates and max(part.committed_offset, 0) < (floor := floors[part.partition_index]):
             raise broken(
@@ -101,7 +101,7 @@ class Worker(Consumer):
         )
         self._context = context
         self._index = index
-        self._sent_ms = 0
+        self._sent_ms = 0  # when it last sent a heartbeat during a transaction
         self.transaction: Transaction | None = None
         # Probabilities that it aborts a transaction, and that the network delays a batch beyond its timeout.
         self.aborts = self.is_delayed = 0.0
@@ -132,8 +132,6 @@ class Worker(Consumer):
             self._context.history.occurred["worker fenced"] += 1
             self._end(f"gives up: {why}")
 
-    # Reading.
-
     def _join(self) -> Script:
         yield from super()._join() if self._index is None else self._find_positions([(INPUTS, self._index)])
 
@@ -152,14 +150,12 @@ class Worker(Consumer):
         while True:
             starts, inputs_max = dict(self.positions), self.rng.choice(INPUTS_MAX)
             yield from self._fetch()
-            self._uncommitted.clear()
+            self._uncommitted.clear()  # the transaction commits the offsets, not the base class
             self.positions = {key: min(self.positions[key], start + inputs_max) for key, start in starts.items()}
             inputs = {key[1]: range(start, self.positions[key]) for key, start in starts.items() if self.positions[key] > start}
             if inputs and not (yield from self._process(inputs)):
                 yield from self._find_positions(list(self.positions))
             yield from self._send_heartbeat()
-
-    # Writing.
 
     def _process(self, inputs: Mapping[int, range]) -> Script:
         """Run one transaction, and return whether its commit was acknowledged. Raises Refused if the producer is fenced."""
@@ -174,7 +170,7 @@ class Worker(Consumer):
         commit = refusal is None and self.rng.random() >= self.aborts
         try:
             yield from self.producer.end(transaction, commit=commit)
-            needs_epoch = self.producer.has_gap
+            needs_epoch = self.producer.has_gap  # after an unacknowledged batch, only a new epoch resets the sequence numbers
         except Refused:
             commit, needs_epoch = False, True
         yield from self._reach(Moment.ENDED)
@@ -196,13 +192,13 @@ class Worker(Consumer):
         for number, records in enumerate(outputs.values()):
             if number < 2:
                 yield from self._reach(Moment.PARTLY_WRITTEN if number else Moment.BEGUN)
-            cut = self.rng.randrange(len(records))
+            cut = self.rng.randrange(len(records))  # splits the records into up to two batches
             batches = [batch for batch in (records[:cut], records[cut:]) if batch]
             yield from self.producer.send(batches, delayed=self.rng.random() < self.is_delayed)
         yield from self._reach(Moment.WRITTEN)
         yield from self.producer.send_offsets(transaction, INPUTS, GROUP, self.member_id, self.generation)
 
-    def _reach(self, moment: Moment) -> Script:
+    def _reach(self, moment: Moment) -> Script:  # reports the moment, sends a heartbeat if due, and pauses if asked to
         self._context.reached(self, moment)
         now_ms = self.simulation.clock.now_ms
         if self._index is None and self.coordinator is not None and now_ms - self._sent_ms >= self.timeouts.heartbeat_ms:

@@ -1,7 +1,9 @@
 """Injects random faults into the simulation's transactional workers: they die, pause, are replaced while alive, and abort.
 
 It also exhausts their producer epochs, changes the cluster's `transaction.version`, and delivers their requests late, during a
-later transaction. Half of the brokers' faults are timed to hit the end of a transaction.
+later transaction. Half of the brokers' faults are timed to hit the end of a transaction. A worker is an exactly-once client, and
+a `Moment` a point in its transaction at which it can be paused (`stops_at`). `plan` schedules the brokers' faults. To "strike" is
+to inject a fault.
 """
 
 from collections.abc import Callable
@@ -16,9 +18,9 @@ FAULTS = (*("worker-dies", "worker-pauses", "worker-is-replaced") * 2, "epochs-r
 PAUSE_MS, BROKERS_PAUSE_MS = (500, 3500), (500, 2200)
 # The time in which a worker probably reaches the moment at which it is to pause.
 REACHED_MS = (0, 1500)
-# Probabilities of an abort, a delayed batch and a late request; of a timed broker fault, and of a run with a consumer group.
+# The probabilities of an abort, of a delayed batch, and of a replayed request at each moment.
 ABORTS, IS_DELAYED, LATE_REQUESTS = 0.15, 0.03, 0.2
-AIMED, AS_GROUP = 1 / 2, 1 / 3
+AIMED, AS_GROUP = 1 / 2, 1 / 3  # the probabilities of a timed broker fault, and of a run whose workers form a consumer group
 
 
 class WorkerFaults:
@@ -52,7 +54,7 @@ class WorkerFaults:
         if self._rng.random() < LATE_REQUESTS:
             self._application.late.deliver_any(worker.producer.transactional_id)
         if moment in (Moment.WRITTEN, Moment.ENDING):
-            self._plan.strike_if_aimed()
+            self._plan.strike_if_aimed()  # triggers a timed broker fault, if one is waiting
 
     def _strike(self) -> None:
         self._later(PAUSE_MS, self._strike)
