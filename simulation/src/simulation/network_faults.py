@@ -21,7 +21,7 @@ CUT_EVERY_MS = 1000
 # A peer that loses a connection reconnects twice to probe the node (ADR 0010). Three cuts within this time could end both probes
 # and make a live node count as unreachable, so `_cut` allows only two.
 PROBES_MS = 400
-ERRORS = (
+ERRORS = (  # a temporary and a permanent DNS failure
     socket.gaierror(socket.EAI_AGAIN, "Temporary failure in name resolution"),
     socket.gaierror(socket.EAI_NONAME, "Name or service not known"),
 )

@@ -328,6 +328,7 @@ class Oracle:
         places: dict[bytes, int] = {}
         latest: dict[str, int] = {}
         for offset, value in sorted(records.items()):
+            # The simulated producers write values of the form `producer/number|filler`.
             producer, _, number = value[:32].decode(errors="replace").partition("|")[0].rpartition("/")
             if not producer:
                 continue

@@ -49,6 +49,7 @@ def _decoded(header: BatchHeader, data: bytes) -> Batch:
     """Decode a batch. The result is cached, because all replicas of a partition have the same bytes."""
     records = list(iter_records(data, header))
     values = tuple(record.value or b"" for record in records)
+    # A control record's key is a version and a type, of two bytes each.
     types = tuple(int.from_bytes((record.key or b"")[2:]) for record in records if header.is_control)
     return Batch(
         header.base_offset, header.next_offset, header.partition_leader_epoch, header.crc, values, header.is_control, types

@@ -123,7 +123,8 @@ class Scenario:
         self.admin_is_done = True
 
     def _set_up(self) -> Script:
-        # Pipelined runs roll no segments: Kafka's snapshots keep one batch per producer, so earlier duplicates would go unseen.
+        # Pipelined runs get no short segment.ms, because duplicates of pipelined batches are detected only within a segment
+        # (Kafka's snapshots keep one batch per producer).
         short = {} if self.kind in PIPELINED else {"segment.ms": "1500"}
         for name, count in self.under_test.topics:
             settings = {} if self.kind in PIPELINED else {"segment.ms": str(self._rng.choice(self.segments_ms))}

@@ -46,6 +46,7 @@ class _Changes:  # the base of both classes below; `Operator` is the admin clien
         if host is not None and host.ready and not self._plan.over and self._rng.random() < CRASHES:
             self._plan.count("crash-within-a-change", host.name)
             host.restart_after_ms = self._rng.randint(*RESTART_MS)
+            # Kill the process, or one time in three cut the power ("torn"), during one of the next disk operations.
             host.die_within(self._rng.randrange(OPERATIONS_MAX), "process" if self._rng.randrange(3) else "torn")
 
 

@@ -1,7 +1,7 @@
 """Simulated consumers that fetch from followers (KIP-392), and check these invariants:
 
 - a replica serves only records below the high watermark that it reports, and these are in the log of every member of the ISR
-- only a leader redirects: without records, to a replica in the client's rack that is in sync, and never from within that rack
+- only a leader outside the client's rack redirects a client: without records, and to an in-sync replica in that rack
 - a follower gives a `read_committed` consumer the same as the leader would
 """
 

@@ -1,6 +1,6 @@
 """Checks the voters of a simulated dynamic quorum (KIP-853), as read from the logs and snapshots on the nodes' disks.
 
-- consecutive sets of voters differ by at most one, where a voter is a node id with a directory id
+- consecutive sets of voters differ by at most one, where a voter is a node id with a directory id (the id of its disk)
 - what is committed is in the logs of a majority of the voters; observers and removed voters do not count
 - a snapshot has the voters of its offset
 - a disk votes only after its directory id was made a voter
@@ -94,6 +94,7 @@ class Voters:
     def _has_majority(self, voters: VoterIds, batch: Batch) -> bool:
         def may_have_stored(node_id: int) -> bool:
             log = self._audit.metadata_log(node_id)
+            # The log cannot be read now, has replaced the batch with a snapshot, or has the batch.
             if log is None or log.start >= batch.end or log.batches.get(batch.base) == batch:
                 return True
             return directory_id(self._audit.hosts[node_id]) != voters[node_id]  # its former disk may have had the batch

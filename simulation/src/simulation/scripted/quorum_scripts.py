@@ -1,6 +1,7 @@
 """Fault scripts in which a node of a simulated cluster loses its disk, or is cut off from the quorum while it still replicates.
 
 Each function drives the cluster into one dangerous situation, in which the simulation's general invariants must hold.
+`run.wait_until` and `run.let_pass` advance the simulated time.
 """
 
 from simulation.scripted.cluster_scenario import ScriptedCluster

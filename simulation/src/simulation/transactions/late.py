@@ -15,7 +15,7 @@ from tinykraft_wire.protocol.messages.produce import ProduceResponse
 from tinykraft_wire.protocol.messages.txn_offset_commit import TxnOffsetCommitRequest
 
 from simulation.script import Client, Script  # a Script is a generator; `yield` waits like `await`
-from simulation.transactions.history import History, Identity
+from simulation.transactions.history import History, Identity  # the record of all transactions; a producer's id and epoch
 from simulation.world import Simulation
 
 # How many requests are kept per transactional id: those of its last two or three transactions.

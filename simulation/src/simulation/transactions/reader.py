@@ -148,7 +148,10 @@ class Reader(CheckedClient):
                 reading.kept.add(value)
 
     def _check_complete(self, reading: Reading, data: PartitionData) -> None:
-        """Check that a pass missed no committed record. Later records count too: a new leader may have compacted up to them."""
+        """Check that a pass missed no committed record, or in the compacted topic none that is the newest of its key.
+
+        Records beyond the last stable offset count as newer too, because a new leader may have compacted beyond that offset.
+        """
         expected: dict[bytes, tuple[int, Output, bool]] = {}  # by key or value: the newest offset, its record, whether committed
         for transaction, output in self._history.outputs_in(self._place):
             if transaction.commit_asked and transaction.committed is not False and output.offset is not None:
