@@ -4,4 +4,4 @@ from tinykraft_wire.aliases import install
 
 from simulation._aliases import ALIASES
 
-install(ALIASES)
+install(ALIASES)  # Keeps the former import paths of renamed modules and names working.

@@ -1,4 +1,7 @@
-"""Former import paths of this package, and their current ones. `tinykraft_wire.aliases` explains the rows."""
+"""Maps this package's former names to their current ones, so that old imports keep working (`tinykraft_wire.aliases`).
+
+A key is a `module`, a `module:name`, a `module:Class.attribute`, or a parameter: `module:Class.method(parameter)`.
+"""
 
 ALIASES = {
     "simulation.admin:Observer.__init__(ledger)": "oracle",

@@ -1,7 +1,9 @@
 """Simulated Kafka admin clients: `Admin` changes topics, and `Observer` checks that acknowledged changes persist.
 
 Both report to the oracle, which records what the brokers have acknowledged. Their methods are generators that yield the steps
-they wait for (see `script`), and raise InvariantBroken for a response that a correct broker never gives.
+they wait for (see `script`): `yield self.asked(request)` gives the response, or an exception object if the request failed. They
+raise InvariantBroken (`broken`) for a response that a correct broker never gives. A topic is *doomed* once its deletion has been
+requested. `oracle.responses_lag` is true while brokers may respond with outdated metadata. `note` writes to the run's trace.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -30,10 +32,9 @@ from simulation.oracle import NO_OFFSET, Oracle, Topic, broken
 from simulation.script import RETRY_MS, STOPPING, CheckedClient, Script
 from simulation.world import Simulation
 
-TOPIC_RESOURCE = 2
-SET = 0
-# The last version of OffsetFetch that identifies topics by name.
-NAMED_UNTIL = 9
+TOPIC_RESOURCE = 2  # Kafka's resource type for topics.
+SET = 0  # The operation of IncrementalAlterConfigs that sets a value.
+NAMED_UNTIL = 9  # The last version of OffsetFetch that identifies topics by name.
 
 
 class Admin(CheckedClient):
@@ -114,14 +115,14 @@ class Admin(CheckedClient):
                 code = error_of(result.error_code)
                 if code is ErrorCode.NONE:
                     break
-                if code is ErrorCode.OFFSET_OUT_OF_RANGE and self.oracle.machine_deaths:
+                if code is ErrorCode.OFFSET_OUT_OF_RANGE and self.oracle.machine_deaths:  # A power cut may lose records.
                     self.note(f"{topic.name}-{index} may have lost the records before {offset}")
                     return
                 # A new leader may not know the high watermark yet.
                 if code not in RETRIABLE | {ErrorCode.OFFSET_OUT_OF_RANGE}:
                     raise broken(f"deleting records of {topic.name}-{index} ended in {code.name}")
                 self.note(f"deleting records of {topic.name}-{index}: {code.name}")
-            self.routes.doubt(topic_id, index)
+            self.routes.doubt(topic_id, index)  # Look the partition's leader up again.
             yield self.sleep(*RETRY_MS)
         if result.low_watermark < offset:
             raise broken(
@@ -132,7 +133,7 @@ class Admin(CheckedClient):
     def churn(
         self, on_topic: Callable[[str, UUID, int], None], stopping: Callable[[], bool], settings: Mapping[str, str]
     ) -> Script:
-        """Create topics, change them, delete records and then most topics, sometimes reusing their names."""
+        """Until `stopping()`, create a topic, pass it to `on_topic`, change it, delete records and delete it. Names recur."""
         number = 0
         while not stopping():
             name = f"brief-{number % 2}"
@@ -203,9 +204,9 @@ class Observer(CheckedClient):
         host = self.host if self.is_alone else (yield from self.coordinator_of(group))
         if host is None:
             return
-        before = {key: commits.settled for key, commits in self.oracle.commits.items()}
+        before = {key: commits.settled for key, commits in self.oracle.commits.items()}  # The last acknowledged commits.
         request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=group, topics=None)])
-        asked = self.oracle.asks(host, group)
+        asked = self.oracle.asks(host, group)  # The coordinator's epoch at the time of the request.
         response = yield self.asked(request, version_max=NAMED_UNTIL, host=host)
         if not isinstance(response, OffsetFetchResponse) or response.groups[0].error_code:
             return

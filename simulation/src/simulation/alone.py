@@ -1,4 +1,7 @@
-"""Sets up simulation runs with a single broker: its settings, the faults of each kind of run, and the final checks."""
+"""Sets up simulation runs with a single broker: its settings, the faults of each kind of run, and the final checks.
+
+Faults are injected until FAULTS_UNTIL_MS of virtual time. The oracle records what clients were promised, and checks it.
+"""
 
 from collections.abc import Mapping
 
@@ -9,9 +12,9 @@ from simulation.world import Simulation
 
 BROKER = "broker-1"
 FAULTS_UNTIL_MS = 18_000
-# A dead member is detected after 6 s, a rebalance takes 5, a lost response 15: all of it twice.
+# The time to recover after the faults. It allows twice for a dead member (6 s), a rebalance (5 s) and a lost response (15 s).
 SERVED_WITHIN_MS = 60_000
-# Only records acknowledged with acks=all are guaranteed, so a run with few of them proves little.
+# A run must have this many records acknowledged with acks=all. Only those are guaranteed, so fewer would prove little.
 ACKNOWLEDGED_MIN = 200
 SETTINGS = {
     "offsets.topic.num.partitions": "2",
@@ -22,7 +25,7 @@ SETTINGS = {
     "replica.high.watermark.checkpoint.interval.ms": "1000",
     "auto.create.topics.enable": "false",
 }
-# The names of the faults that each kind of run draws from (see `faults`).
+# By kind of run: the names of the faults that it draws from at random (see `faults`). Listing one twice doubles its chance.
 KINDS = {
     "process": (*faults.PROCESS_DEATHS, *faults.CLEAN_STOPS, *faults.NETWORK_FAULTS),
     "pipelined": (*faults.PROCESS_DEATHS, *faults.NETWORK_FAULTS),
@@ -45,8 +48,8 @@ class SingleBroker:
     faults_until_ms = FAULTS_UNTIL_MS
     served_within_ms = SERVED_WITHIN_MS
     acknowledged_min = ACKNOWLEDGED_MIN
-    topics = (("article-topic", 3), ("comment-topic", 2))
-    beyond_budget = False
+    topics = (("article-topic", 3), ("comment-topic", 2))  # Names and partition counts.
+    beyond_budget = False  # Only a cluster can lose more disks than replication survives (see `budget`).
 
     def __init__(self, simulation: Simulation, kind: str, settings: Mapping[str, str] | None = None) -> None:
         self.simulation = simulation
@@ -74,7 +77,7 @@ class SingleBroker:
         if self.host.not_started and not set(faults.DISK_FAULTS) & set(self.kinds[self.kind]):
             raise InvariantBroken(f"the broker did not start: {self.host.not_started[0]}")
         self.host.stop()
-        simulation, incarnations = self.simulation, self.host.incarnations
+        simulation, incarnations = self.simulation, self.host.incarnations  # The number of the broker's starts so far.
         simulation.run_until(
             simulation.clock.now_ms + SERVED_WITHIN_MS, lambda: self.host.ready and self.host.incarnations > incarnations
         )
@@ -82,4 +85,4 @@ class SingleBroker:
             raise InvariantBroken("the broker did not come back from a clean stop")
 
     def occurrences(self) -> dict[str, int]:
-        return {}
+        return {}  # Only a cluster counts notable events, such as leader changes.

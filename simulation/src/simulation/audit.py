@@ -10,6 +10,9 @@ These hold as long as power cuts have left each partition an intact replica (see
 - records acknowledged with acks=all, or read by a consumer, are in the log of every member of the ISR
 - below the high watermarks that two replicas have written to disk, their logs are equal
 - a batch of a transaction is committed on all replicas or aborted on all, whatever each has compacted
+
+A `Key` is a topic id and a partition index. A "torn" crash is a power cut, which loses unsynced writes. `host.opened` means that
+the broker has opened its log directory. `broken` builds the InvariantBroken exception.
 """
 
 import json
@@ -37,7 +40,7 @@ from simulation.world import DATA, Host, Simulation
 METADATA_DIRECTORY = f"{DATA}/{CLUSTER_METADATA}-0"
 HIGH_WATERMARKS = "replication-offset-checkpoint"
 CLEAN_MARKER = ".kafka_cleanshutdown"
-NOBODY = -1
+NOBODY = -1  # In place of a node id: no leader, or no vote.
 
 
 def is_clean(host: Host) -> bool:
@@ -56,35 +59,33 @@ class Audit:
     def __init__(self, simulation: Simulation, hosts: Mapping[int, Host]) -> None:
         self.simulation = simulation
         self.hosts = hosts
-        self.view = MetadataView()
-        self.budget = Budget(self.view, hosts)
+        self.view = MetadataView()  # The cluster's state, replayed from the committed metadata.
+        self.budget = Budget(self.view, hosts)  # Tracks whether more data was lost than replication can survive.
         self.disks = {node_id: Disk(host.storage) for node_id, host in hosts.items()}
-        self.occurred: Counter[str] = Counter()
+        self.occurred: Counter[str] = Counter()  # Counts notable events, for the run's statistics.
         # The records known to be committed, by partition; the oracle adds to them.
         self.committed: dict[Key, dict[int, bytes]] = {}
-        self._unchecked: dict[Key, list[int]] = {}
-        # Every batch seen so far, by partition, offset and epoch.
+        self._unchecked: dict[Key, list[int]] = {}  # Their offsets that the next scan must look for on the ISR.
+        # The CRC and end offset of every batch seen so far, by partition, base offset and epoch.
         self._batches: dict[Key, dict[tuple[int, int], tuple[int, int]]] = {}
         # Whether a batch of a transaction was committed, by partition, offset and epoch.
         self._outcomes: dict[tuple[Key, int, int], bool] = {}
         # The committed metadata: batches by base offset, and the end offset.
         self._history: dict[int, Batch] = {}
         self._history_end = 0
-        self._agreed: dict[int, int] = {}
-        self._quorum_leaders: dict[int, int] = {}
-        self._votes: dict[tuple[int, int], int] = {}
-        # By node: the epoch of the vote that is new in its present `quorum-state`.
+        self._agreed: dict[int, int] = {}  # By node: the offset up to which its metadata log matches that history.
+        self._quorum_leaders: dict[int, int] = {}  # By epoch.
+        self._votes: dict[tuple[int, int], int] = {}  # By voter and epoch.
+        # By node: the epoch of a vote that first appeared in its latest `quorum-state` file, and so may not be durable yet.
         self._new_votes: dict[int, int] = {}
-        self._quorum_files: dict[int, Any] = {}
-        self._checkpoints: dict[int, Any] = {}
-        # By host: the incarnation in which its disk was last read, and how often its metadata log restarted after a snapshot.
-        self._checked_in: dict[int, int] = {}
+        self._quorum_files: dict[int, Any] = {}  # By node: the `quorum-state` file last read, to skip an unchanged one.
+        self._checkpoints: dict[int, Any] = {}  # The same for the file of high watermarks.
+        self._checked_in: dict[int, int] = {}  # By node: the incarnation (run of its process) in which its disk was last read.
         # Hosts whose power failed and whose broker has not been ready since: it may not have recovered all its logs yet.
         self._unrecovered: set[int] = set()
-        self._restarts: dict[int, int] = {}
-        # Batches below a replica's stored high watermark, by partition and base offset; and the checked offset, by replica.
-        self._settled: dict[Key, dict[int, Batch]] = {}
-        self._below: dict[tuple[int, Key], int] = {}
+        self._restarts: dict[int, int] = {}  # By node: how often its metadata log began anew after a snapshot.
+        self._settled: dict[Key, dict[int, Batch]] = {}  # Batches below a stored high watermark, by partition and offset.
+        self._below: dict[tuple[int, Key], int] = {}  # By replica: the offset up to which its log was compared with those.
         # Hosts that died unfenced: the epoch of the quorum, and whether they led it.
         self._unfenced_deaths: dict[int, tuple[int, bool]] = {}
         self.quorum_epoch = 0
@@ -114,22 +115,23 @@ class Audit:
                 self.recheck(key)
 
     def _changed(self, node_id: int, change: Change) -> None:
+        """Check the batches that a node has appended to one log since the last scan, and record any truncation."""
         key, log = change.key, change.log
         is_metadata = log.topic == CLUSTER_METADATA
         known = self._batches.setdefault(key, {})
-        for batch in change.came:
+        for batch in change.came:  # The appended batches.
             content = (batch.crc, batch.end)
             if known.setdefault((batch.base, batch.epoch), content) != content:
                 raise broken(f"{self._where(key)}: two replicas have different batches at {batch.base} in epoch {batch.epoch}")
             if is_metadata:
                 self._appended(batch)
-        while log.ended:
+        while log.ended:  # Transactional batches whose commit or abort marker has been read.
             base, epoch, committed = log.ended.pop()
             if self._outcomes.setdefault((key, base, epoch), committed) != committed and not self.budget.exceeded:
                 here, there = ("committed", "aborted") if committed else ("aborted", "committed")
                 raise broken(f"{self._where(key)}: the batch at {base} is {here} on broker {node_id}, and was {there} before")
         if change.cut_to is not None:
-            self._cut(node_id, change, is_metadata=is_metadata)
+            self._record_truncation(node_id, change, is_metadata=is_metadata)
         if is_metadata and log.restarts > self._restarts.get(node_id, 0):
             self._restarts[node_id] = log.restarts
             self.occurred["FetchSnapshot"] += 1
@@ -137,10 +139,10 @@ class Audit:
     def _appended(self, batch: Batch) -> None:
         if ControlType.LEADER_CHANGE in batch.control_types:
             value = batch.values[0]
-            self._led(codec.decode(LeaderChangeMessage, int.from_bytes(value[:2]), value).leader_id, batch.epoch)
+            self._check_quorum_leader(codec.decode(LeaderChangeMessage, int.from_bytes(value[:2]), value).leader_id, batch.epoch)
         self.on_appended(batch)
 
-    def _cut(self, node_id: int, change: Change, *, is_metadata: bool) -> None:
+    def _record_truncation(self, node_id: int, change: Change, *, is_metadata: bool) -> None:
         assert change.cut_to is not None
         if self._checked_in.get(node_id) == self.hosts[node_id].incarnations:
             # A starting broker removes a torn tail; later truncations follow a leader.
@@ -165,7 +167,7 @@ class Audit:
             if log.start > before:
                 self.occurred["records deleted"] += 1
 
-    def _led(self, leader_id: int, epoch: int) -> None:
+    def _check_quorum_leader(self, leader_id: int, epoch: int) -> None:
         self.view.quorum_epoch = max(self.view.quorum_epoch, epoch)
         if self._quorum_leaders.setdefault(epoch, leader_id) != leader_id:
             raise broken(f"the quorum has two leaders in epoch {epoch}: {self._quorum_leaders[epoch]} and {leader_id}")
@@ -184,7 +186,7 @@ class Audit:
         if vote != NOBODY and self._votes.setdefault((node_id, epoch), vote) != vote:
             raise broken(f"node {node_id} has voted twice in epoch {epoch}: for {self._votes[node_id, epoch]} and {vote}")
         if leader != NOBODY:
-            self._led(leader, epoch)
+            self._check_quorum_leader(leader, epoch)
 
     def _forget_unfinished_vote(self, node_id: int) -> None:
         """Forget a vote that is not durable yet. The node has not sent it, so a power cut may undo it."""
@@ -238,19 +240,19 @@ class Audit:
             agreed = max(self._agreed.get(node_id, 0), log.start if log is not None else 0)
             if log is None or upto <= agreed:
                 continue
-            self._fill_up_to(agreed, log)
+            self._fill_history_gap(agreed, log)
             for batch in log.between(agreed, upto):
-                self._agree(node_id, batch)
+                self._add_to_history(node_id, batch)
                 agreed = batch.end
             self._agreed[node_id] = agreed
 
-    def _fill_up_to(self, start: int, behind: LogView) -> None:
-        """When a log begins after a snapshot, take the committed metadata before it from a log with the same continuation."""
+    def _fill_history_gap(self, start: int, behind: LogView) -> None:
+        """If the log `behind` starts past the history's end, after a snapshot, fill the gap from a log that agrees at `start`."""
         for node_id in self.hosts:
             log = self.metadata_log(node_id)
             if log is not None and log.start <= self._history_end < start and log.batches.get(start) == behind.batches.get(start):
                 for batch in log.between(self._history_end, start):
-                    self._agree(node_id, batch)
+                    self._add_to_history(node_id, batch)
 
     def metadata_log(self, node_id: int) -> LogView | None:
         if self._metadata_key is None:
@@ -259,7 +261,7 @@ class Audit:
                     self._metadata_key = key
         return self.disks[node_id].logs.get(self._metadata_key) if self._metadata_key is not None else None
 
-    def _agree(self, node_id: int, batch: Batch) -> None:
+    def _add_to_history(self, node_id: int, batch: Batch) -> None:
         if batch.base < self._history_end:
             if self._history.get(batch.base) != batch:
                 raise broken(f"node {node_id} has taken other metadata for committed at offset {batch.base} than another node")
@@ -316,7 +318,7 @@ class Audit:
         self._unchecked[key] = list(self.committed.get(key, {}))
 
     def _check_committed(self) -> None:
-        for key in sorted(self.view.joined):  # in the same order on every machine
+        for key in sorted(self.view.joined):  # Partitions whose ISR has grown, sorted for determinism.
             self.recheck(key)
         self.view.joined.clear()
         unchecked, self._unchecked = self._unchecked, {}

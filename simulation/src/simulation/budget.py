@@ -25,8 +25,8 @@ class Budget:
         self._hosts = hosts
         self._ids = {host.name: node_id for node_id, host in hosts.items()}
         # Hosts whose power failed and that have not been in all their ISRs since.
-        self.torn: dict[int, None] = {}
-        # Those of them that have lost their whole disk.
+        self.torn: dict[int, None] = {}  # Used as an ordered set.
+        # The torn hosts that have lost their whole disk.
         self.wiped: set[int] = set()
         self.exceeded = 0
         # True with flush.messages=1, where no power cut may lose an acknowledged record.
@@ -34,7 +34,7 @@ class Budget:
 
     def allows(self, host: Host, mode: CrashMode) -> bool:
         """Return whether every partition would still have an intact replica after this crash."""
-        if mode != "torn" or self.unlimited:
+        if mode != "torn" or self.unlimited:  # The mode "torn" is a power cut. Any other crash kills only the process.
             return True
         return self._has_other_copies(host)
 

@@ -1,8 +1,8 @@
 """Checks in a simulated cluster that the controller never fences (declares dead) a broker that is alive and reachable.
 
-A fencing is a violation if all machines run, and none has been slow, partitioned or broken for long enough that earlier faults
-have no effect. Full listeners and failing DNS lookups do not justify it. Neither does a network partition that had healed before
-the controller was elected, however recently.
+A fencing is excused only if, within the last FORGOTTEN_MS, a machine was down, paused, slow or short of disk space, or the
+network (`wires`) was slow or partitioned. Full listen backlogs and failing DNS lookups are no excuse. Neither is a network
+partition, however recent, that had healed before the fencing controller was elected.
 """
 
 from collections.abc import Sequence
@@ -24,7 +24,7 @@ class FencingCheck:
         self._hosts = hosts
         self._view = view
         self._usual_delay_ms = simulation.wires.delay_ms_max
-        self._since_ms = 0
+        self._since_ms = 0  # When a fault of a machine or of the network was last seen.
         # Since when all machines have been healthy, and the quorum's epoch when the network was first seen healed.
         self._healthy_since_ms = 0
         self._healed_in: int | None = None
@@ -38,7 +38,7 @@ class FencingCheck:
             self._since_ms = now
         if not all(self._is_healthy(host) for host in self._hosts):
             self._healthy_since_ms = now
-        if self._since_ms == now or self._simulation.wires.full:
+        if self._since_ms == now or self._simulation.wires.full:  # `full` has the listeners whose backlog is full.
             self._healed_in = None
         elif self._healed_in is None:
             self._healed_in = self._view.quorum_epoch
@@ -51,7 +51,7 @@ class FencingCheck:
     def _is_excused(self, broker: BrokerView, now_ms: int) -> bool:
         if now_ms - self._since_ms > FORGOTTEN_MS:
             return False
-        by_a_later_controller = self._healed_in is not None and broker.fenced_in > self._healed_in
+        by_a_later_controller = self._healed_in is not None and broker.fenced_in > self._healed_in  # Quorum epochs.
         return not by_a_later_controller or now_ms - self._healthy_since_ms <= FORGOTTEN_MS
 
     def _is_fault_free(self) -> bool:

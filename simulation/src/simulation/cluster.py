@@ -1,6 +1,7 @@
 """Sets up simulation runs with three or five brokers: their settings, the faults of each kind of run, and the final checks.
 
 Each node is broker and controller, on a host of its own. Timeouts are shorter than the defaults, so that a minute is enough.
+`Audit` checks the brokers' disks, and `ClusterOracle` checks what clients were promised. "Peace" is the time after the faults.
 """
 
 from collections import Counter
@@ -52,7 +53,7 @@ SETTINGS = {
     # Roughly the number that the clients of a run need.
     "max.connections": "40",
 }
-# Kinds whose names end with FIVE have five nodes. Topics keep three replicas; coordinators survive losing two of their four.
+# Runs with this suffix have five nodes. Topics keep three replicas; coordinators' topics get four, to survive losing two.
 FIVE = "-five"
 FIVE_SETTINGS = {
     "controller.quorum.voters": _voters(FIVE_IDS),
@@ -62,14 +63,15 @@ FIVE_SETTINGS = {
 }
 FAULTS_UNTIL_MS = 48_000
 RUN_MS = 61_000
-# Only records acknowledged with acks=all are guaranteed, so a run with few of them proves little.
+# A run must have this many records acknowledged with acks=all. Only those are guaranteed, so fewer would prove little.
 ACKNOWLEDGED_MIN = 500
-# Twice the timeouts of a request (4 s), a session (3 s) and a connection attempt to a silent host (10 s).
+# The time to recover after the faults: twice the timeouts of a request (4 s), a session (3 s) and a connection attempt
+# to a silent host (10 s).
 SERVED_WITHIN_MS = 35_000
 # Time for replicas to converge: a consumer that still commits keeps one ahead, and high watermarks are written every 2 s.
 PEACE_MS = 5000
 CHECK_EVERY_MS = 100
-_PROCESSES = (
+_PROCESSES = (  # The faults that every kind of run has.
     *faults.DEATHS,
     *faults.RESTARTS,
     *faults.NETWORK,
@@ -80,6 +82,7 @@ _PROCESSES = (
     *faults.TOGETHER,
     *faults.ORDERS,
 )
+# By kind of run: the names of the faults that it draws from at random. Repeating a name raises its chance.
 KINDS = {
     "cluster": _PROCESSES,
     "cluster-pipelined": _PROCESSES,
@@ -104,7 +107,7 @@ class Cluster:
     served_within_ms = SERVED_WITHIN_MS
     run_ms = RUN_MS
     acknowledged_min = ACKNOWLEDGED_MIN
-    topics = (("article-topic", 2), ("comment-topic", 1))
+    topics = (("article-topic", 2), ("comment-topic", 1))  # Names and partition counts.
 
     def __init__(self, simulation: Simulation, kind: str, settings: Mapping[str, str] | None = None) -> None:
         self.simulation = simulation
@@ -144,8 +147,6 @@ class Cluster:
     def _check_periodically(self) -> None:
         self.check()
         self.simulation.later(CHECK_EVERY_MS, self._check_periodically)
-
-    # Final checks.
 
     def waits_for(self) -> str | None:
         """Describe what has not recovered yet (a broker, an ISR, log ends or high watermarks), or return None."""
@@ -193,6 +194,7 @@ class Cluster:
         return len({host.broker.metadata.image.offset if host.broker is not None else -1 for host in self.hosts}) == 1
 
     def occurrences(self) -> dict[str, int]:
+        """Count the notable events of this run, such as controller changes, which show what the run has exercised."""
         found = self.audit.occurred + self.audit.view.occurred + disk_faults.occurrences(self.hosts)
         for disk in self.audit.disks.values():
             for log in disk.logs.values():

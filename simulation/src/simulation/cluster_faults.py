@@ -1,7 +1,8 @@
 """Injects random faults into a simulated cluster: into one broker, into several at once, and in dangerous sequences.
 
 In the names of faults, "tear" is a power cut that loses unsynced writes, "within" means during a disk operation, "cut" closes
-connections, "part" is a network partition, and "wipe" replaces a disk with an empty one.
+connections, "part" is a network partition, and "wipe" replaces a disk with an empty one. To "strike" is to inject a fault,
+to "mend" to end it. `wires` is the simulated network, `audit` knows the committed metadata, and `over` is set after the faults.
 
 A power cut that would leave a partition without an intact replica (see `budget`) only kills the process, unless the plan is
 `beyond_budget`. Packets are not lost or duplicated, because TCP hides that except for the delay. An application only sees
@@ -21,14 +22,14 @@ from simulation.network_faults import NetworkFaults
 from simulation.world import PORT, Host, Simulation
 
 # Faults of one broker.
-DEATHS = ("kill", "cut-kill", "kill-within", "kill-within", "kill-long")
+DEATHS = ("kill", "cut-kill", "kill-within", "kill-within", "kill-long")  # A repeated name is drawn twice as often.
 POWER_CUTS = ("tear", "tear-within", "stop-tear")
 POWER_CUTS_TOGETHER = ("tear-two", "tear-all")
 RESTARTS = ("stop", "roll")
 NETWORK = ("cut", "isolate", "isolate-one-way", "isolate-all", "part", "lag")
 DISKS = ("slow-fsync", "disk-full")
 PAUSES = ("pause-short", "pause-long")
-# Faults of several brokers, at once or in a dangerous sequence.
+# Faults of several brokers: at once (TOGETHER), or in a dangerous sequence (ORDERS).
 TOGETHER = ("kill-two", "kill-all", "pause-two")
 ORDERS = (
     "back-while-fenced",
@@ -43,7 +44,7 @@ ORDERS = (
 )
 WIPES = ("wipe", "wipe-while-one-lags")
 QUORUM_CUTS = ("quorum-cut", "quorum-cut-while-one-is-away")
-RESTART_MS = (20, 2500)
+RESTART_MS = (20, 2500)  # Pairs like this are the bounds of a random duration.
 PAUSE_MS = (800, 4500)
 LONG_AWAY_MS = 7000
 # Replacing a disk takes longer than a leader of the quorum needs to notice that it has lost its majority.
@@ -185,7 +186,7 @@ class ClusterFaultPlan(FaultPlan):
             host.stop()
 
     def _last_of_the_isr(self, host: Host) -> None:
-        """Stop two brokers cleanly, which moves them from the ISR to the ELR, and kill the third before they rejoin."""
+        """Stop two brokers cleanly, moving them from the ISR to the ELR (eligible leaders); kill the third before they rejoin."""
         last, *others = self._rng.sample(self._hosts, 3)
         for other in others:
             self._stop(other, self._rng.randint(1500, 2500))
@@ -194,6 +195,7 @@ class ClusterFaultPlan(FaultPlan):
     # The network.
 
     def _part_for(self, pairs: Sequence[tuple[str, str]], duration_ms: int) -> None:
+        """Block the traffic from each source host to its target host for this long."""
         wires = self._simulation.wires
         for source, target in pairs:
             wires.part(source, target)
@@ -227,11 +229,11 @@ class ClusterFaultPlan(FaultPlan):
     def _cut_off_from_quorum(self, host: Host, duration_ms: int) -> None:
         """Block a host's quorum traffic, so that its metadata goes stale while replication and clients continue."""
         wires = self._simulation.wires
-        wires.cut_off(host.name, PORT + 1)
+        wires.cut_off(host.name, PORT + 1)  # The controller listener's port.
         self._simulation.later(duration_ms, lambda: wires.let_in(host.name, PORT + 1))
 
     def _cut_off_while_one_is_away(self) -> None:
-        """Let a follower of a group coordinator miss the death of another, and become the leader when that one returns."""
+        """Cut a coordinator's follower off from the quorum, so that it misses another replica's death; later kill the leader."""
         partitions = [
             state for state in self._audit.view.partitions.values() if state.topic == CONSUMER_OFFSETS and state.leader >= 0
         ]

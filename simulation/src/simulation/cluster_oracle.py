@@ -7,6 +7,9 @@ It checks the same invariants as the single broker's `oracle`, with these differ
   when the answering broker led the partition of that group, both at the request and at the response
 - all brokers name the same leader for a partition and epoch
 - after more power cuts than replication can survive (`budget`), lost records are counted, and everything else is still checked
+
+Simulated clients call these methods with the responses that they get; a violation raises InvariantBroken (`broken`). A `Key` is a
+topic id and a partition index, a record's "place" is its offset, and a topic is "doomed" once its deletion has been requested.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -41,10 +44,7 @@ class ClusterOracle(Oracle):
         # The offsets of the records of idempotent producers, by partition.
         self._places: dict[Key, dict[bytes, int]] = {}
         self._requested_partitions: dict[str, set[int]] = {}
-        # Values that only the leader acknowledged.
-        self.weak: dict[Key, set[bytes]] = {}
-
-    # Records.
+        self.weak: dict[Key, set[bytes]] = {}  # Values that only the leader acknowledged (acks=1).
 
     @property
     def forgiving(self) -> bool:
@@ -61,9 +61,10 @@ class ClusterOracle(Oracle):
         self.audit.scan()
 
     def claim(self, key: Key, offset: int, value: bytes) -> None:
+        """Record that a response has shown this value at this offset, and check that no earlier response contradicts it."""
         try:
             super().claim(key, offset, value)
-            self._place(key, offset, value)
+            self._check_not_duplicated(key, offset, value)
         except InvariantBroken:
             if not self.forgiving:
                 raise
@@ -71,7 +72,8 @@ class ClusterOracle(Oracle):
             self.partition(*key).known[offset] = value
         self.audit.learn(key, offset, value)
 
-    def _place(self, key: Key, offset: int, value: bytes) -> None:
+    def _check_not_duplicated(self, key: Key, offset: int, value: bytes) -> None:
+        # A value is `producer/number|filler`.
         producer = value[:VALUE_HEAD].partition(b"|")[0].rpartition(b"/")[0].decode(errors="replace")
         if producer in self.idempotent:
             place = self._places.setdefault(key, {}).setdefault(value, offset)
@@ -90,8 +92,6 @@ class ClusterOracle(Oracle):
         self.audit.scan()
         return self.audit.place_of((topic_id, index), value)
 
-    # Leaders.
-
     def leads(self, topic_id: UUID, index: int, host: str) -> bool:
         self.audit.scan()
         partition = self.audit.view.partitions.get((topic_id, index))
@@ -101,8 +101,6 @@ class ClusterOracle(Oracle):
         known = self._leaders.setdefault((topic_id, index, epoch), node_id)
         if known != node_id:
             raise broken(f"{self.where(topic_id, index)}: brokers {known} and {node_id} both lead in epoch {epoch}")
-
-    # Groups.
 
     def coordinates(self, host: str, topic: str, key: str) -> bool:
         self.audit.scan()
@@ -117,12 +115,14 @@ class ClusterOracle(Oracle):
         return None
 
     def asks(self, host: str, group: str) -> int | None:
+        """Return the host's epoch as the group's coordinator, before an OffsetFetch. Pass it to `committed` as `asked`."""
         self.audit.scan()
         return self._coordinates(host, group)
 
     def committed(
         self, group: str, topic: str, index: int, offset: int, *, since: int, host: str = "", asked: int | None = None
     ) -> None:
+        """Check the committed offset that a host has returned. `since` is the last commit acknowledged before the request."""
         self.audit.scan()
         epoch = self._coordinates(host, group)
         if epoch is not None and epoch == asked and not self.forgiving:
@@ -133,14 +133,12 @@ class ClusterOracle(Oracle):
         if offset not in {NO_OFFSET, *commits.sent.values()}:
             raise broken(f"group {group} stands at {offset} in {topic}-{index}, which nobody has committed")
 
-    # Topics.
-
     def topic_made(self, topic_id: UUID, topic: Topic) -> None:
         super().topic_made(topic_id, topic)
         self.audit.scan()
         if topic_id not in self.audit.view.topics:
             raise broken(f"topic {topic.name} ({topic_id}) was made, and is not in the committed metadata")
-        # A request for an earlier topic of this name, which had timed out, may have been carried out after that was deleted.
+        # A timed-out request to create an earlier topic of this name may have run late, and then its partition count applies.
         count = sum(key[0] == topic_id for key in self.audit.view.partitions)
         requested = self._requested_partitions.setdefault(topic.name, set())
         requested.add(topic.partitions)
@@ -157,8 +155,6 @@ class ClusterOracle(Oracle):
         """Check a Metadata response, but only after all faults have ended, because until then a broker may lag behind."""
         if not self.responses_lag:
             super().described(found, made, deleted)
-
-    # Retention.
 
     def check_starts(self) -> None:
         """Check that, without retention, no log starts beyond the offset up to which a client has deleted records."""
@@ -185,8 +181,6 @@ class ClusterOracle(Oracle):
         for commits in self.commits.values():
             commits.forget_old()
 
-    # Hosts.
-
     def crashes(self, host: Host, mode: CrashMode) -> None:
         exceeded = self.audit.budget.exceeded
         self.audit.crashes(host, mode)
@@ -197,8 +191,6 @@ class ClusterOracle(Oracle):
 
     def started(self, host: Host) -> None:
         self.audit.started(host)
-
-    # Final checks.
 
     def missed(self, group: str, topics: Iterable[UUID]) -> list[str]:
         """Return the acknowledged records that a group has not received. All replicas must be in sync, so losses are known."""
@@ -228,7 +220,7 @@ class ClusterOracle(Oracle):
             if partition.topic in (OFFSETS_TOPIC, TRANSACTION_STATE) and not self.forgiving:
                 self.compare_states(partition.topic, key[1], partition.replicas)
             if key in self.partitions and key[0] not in self.doomed:
-                self._finish(key, first.records, first.start)
+                self._check_final_records(key, first.records, first.start)
 
     def compare_states(self, topic: str, index: int, replicas: tuple[int, ...], prefix: bytes = b"") -> None:
         """Check that every replica would load the same committed offsets, groups and transactions if it became the coordinator.
@@ -241,7 +233,7 @@ class ClusterOracle(Oracle):
                 key = min(different)
                 raise broken(f"{topic}-{index}: brokers {replicas[0]} and {node_id} would load different values for {key!r}")
 
-    def _finish(self, key: Key, records: Mapping[int, bytes], start: int) -> None:
+    def _check_final_records(self, key: Key, records: Mapping[int, bytes], start: int) -> None:
         partition, where = self.partition(*key), self.where(*key)
         for offset, value in list(partition.known.items()):
             if offset >= start and records.get(offset) != value:

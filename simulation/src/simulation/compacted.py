@@ -2,7 +2,8 @@
 
 A client that reads from the start to the end in less than `delete.retention.ms` must get the newest acknowledged value of every
 key, and none of a deleted key. That is all a compacted topic guarantees, so `audit` does not compare its replicas: each compacts
-its own copy at its own time.
+its own copy at its own time. The methods are generators that yield the steps they wait for (see `script`), such as
+`self.asked(request)`, which gives the response. `broken` builds the exception for a violated invariant.
 """
 
 from collections.abc import Sequence
@@ -22,7 +23,7 @@ from simulation.replicas import COMPACTED
 from simulation.script import RETRY_MS, CheckedClient, Script
 from simulation.world import Simulation
 
-KINDS = frozenset({"cluster-compacted"})
+KINDS = frozenset({"cluster-compacted"})  # The kinds of simulation run that include this client.
 SETTINGS = {"log.cleaner.backoff.ms": "500"}
 DELETE_RETENTION_MS = 6000
 TOPIC_SETTINGS = {
@@ -31,11 +32,11 @@ TOPIC_SETTINGS = {
     "min.cleanable.dirty.ratio": "0.01",
     "delete.retention.ms": str(DELETE_RETENTION_MS),
 }
-KEYS = 10
+KEYS = 10  # The number of distinct keys.
 WRITE_PAUSE_MS, READ_PAUSE_MS = 400, 300
 # A fetch returns only a few batches, so that reading takes a while.
 FETCH_BYTES = 400
-Found = dict[bytes | None, Record]
+Found = dict[bytes | None, Record]  # The last record read of each key.
 
 
 class CompactedTopic(CheckedClient):
@@ -50,12 +51,12 @@ class CompactedTopic(CheckedClient):
         # The newest acknowledged record of each key, and the keys whose records are in flight.
         self._newest: dict[bytes, Record] = {}
         self._in_flight: set[bytes] = set()
-        # The records of the current pass. While `hesitates` is set, the reader fetches no more.
+        # The records of the current pass. A scripted test sets `hesitates` to pause the reader in the middle of a pass.
         self.found: Found = {}
         self.hesitates = False
         self._writes = True
         self.stopping = False
-        self.readings = 0
+        self.readings = 0  # The number of complete passes.
         # Whether the whole topic was read after the last write.
         self.is_done = False
         self.spawn(self._write())
@@ -95,7 +96,7 @@ class CompactedTopic(CheckedClient):
                         return found.base_offset
                     if code not in RETRIABLE:
                         raise broken(f"{COMPACTED}: a produce ended in {code.name}: {found.error_message}")
-                self.routes.doubt(self._topic_id, 0)
+                self.routes.doubt(self._topic_id, 0)  # Look the leader up again.
             yield self.sleep(*RETRY_MS)
 
     def _read(self) -> Script:

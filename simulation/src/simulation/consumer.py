@@ -2,7 +2,9 @@
 
 It reports every response to the oracle, which checks it. The methods are generators that yield the steps they wait for (see
 `script`). Like Kafka's clients, it reads and commits over separate connections, reads from the leaders, and finds a coordinator
-that has moved without rejoining. Partitions without a committed offset are read from the start.
+that has moved without rejoining. Partitions without a committed offset are read from the start. `self.asked(request)` is the
+step that sends a request, `routes.doubt` marks a cached leader as stale, and `broken` builds the exception for a violated
+invariant. `doing` and `note` only describe the client in the run's trace and reports.
 """
 
 from collections.abc import Sequence
@@ -51,7 +53,7 @@ class Timeouts(NamedTuple):
     fetch_wait_ms: int
 
 
-ALONE = Timeouts(6_000, 5_000, 1_500, 300)
+ALONE = Timeouts(6_000, 5_000, 1_500, 300)  # With a single broker (`is_alone`).
 IN_CLUSTER = Timeouts(3_000, 3_000, 1_000, 500)
 EPOCHS_SINCE = 9  # From this version on, Fetch carries the expected leader epoch.
 NAMED_UNTIL = 9  # OffsetCommit and OffsetFetch name topics up to this version.
@@ -90,12 +92,12 @@ class Consumer(CheckedClient):
         self.topics = topics
         self.timeouts = ALONE if self.is_alone else IN_CLUSTER
         self.coordinator: str | None = self.host if self.is_alone else None
-        self.version_max = self.rng.choice((None, 12, 11, 5))
+        self.version_max = self.rng.choice((None, 12, 11, 5))  # The Fetch version. None is the newest, with topic ids.
         self.leaving = False
         self.left = False
         self.member_id = ""
         self.generation = -1
-        self.positions: dict[tuple[str, int], int] = {}
+        self.positions: dict[tuple[str, int], int] = {}  # The next offset to read, by topic and partition.
         self._uncommitted: set[tuple[str, int]] = set()
         self._last_heartbeat_ms = 0
         self.spawn(self._run())
@@ -144,8 +146,6 @@ class Consumer(CheckedClient):
         if error in REJOIN | RETRIABLE:
             raise Rejoin(f"{what}: {error.name}")
         raise broken(f"{self.name}: {what} ended in {error.name}")
-
-    # Joining.
 
     def _join(self) -> Script:
         finding = FindCoordinatorRequest(key_type=0, coordinator_keys=[self.group])
@@ -199,9 +199,9 @@ class Consumer(CheckedClient):
             wanted.setdefault(topic, []).append(index)
         topics = [OffsetFetchRequestTopics(name=name, partition_indexes=indexes) for name, indexes in wanted.items()]
         request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=self.group, topics=topics)])
-        settled = {key: self.oracle.settled(self.group, *key) for key in assigned}
+        settled = {key: self.oracle.settled(self.group, *key) for key in assigned}  # The last acknowledged commits.
         host = self.coordinator or ""
-        asked = self.oracle.asks(host, self.group)
+        asked = self.oracle.asks(host, self.group)  # The coordinator's epoch at the time of the request.
         response = yield from self._ask("committed offsets", request, version_max=NAMED_UNTIL)
         if response is None:
             raise Rejoin("no answer to OffsetFetch")
@@ -212,8 +212,6 @@ class Consumer(CheckedClient):
                 key = (topic.name, found.partition_index)
                 self.oracle.committed(self.group, *key, found.committed_offset, since=settled[key], host=host, asked=asked)
                 self.positions[key] = max(found.committed_offset, 0)
-
-    # Reading.
 
     def _consume(self) -> Script:
         while not self.leaving:
@@ -239,7 +237,7 @@ class Consumer(CheckedClient):
             yield self.sleep(*RETRY_MS)
             return
         self.doing = "records"
-        floors = {
+        floors = {  # The high watermarks seen so far. The responses must not show lower ones.
             key: self.oracle.high_watermark(self.topics[key[0]][0], key[1], self._request_epoch(leader))
             for leaders in wanted.values()
             for key, leader in leaders.items()
@@ -281,6 +279,7 @@ class Consumer(CheckedClient):
         return leader.epoch if self.version_max is None or self.version_max >= EPOCHS_SINCE else NO_EPOCH
 
     def _take(self, name: str, data: PartitionData, floor: int, leader: Leader) -> None:
+        """Handle one partition of a Fetch response: check its error or its records, and advance the position."""
         key = (name, data.partition_index)
         code = error_of(data.error_code)
         if code is ErrorCode.OFFSET_OUT_OF_RANGE:
@@ -293,7 +292,7 @@ class Consumer(CheckedClient):
                 self.note(f"{name}-{key[1]}: {self.positions[key]} has expired, going on at {start}")
                 self.positions[key] = start
                 return
-            if not self.oracle.machine_deaths:
+            if not self.oracle.machine_deaths:  # Only a power cut may shorten a log.
                 raise broken(f"{self.name}: {name}-{key[1]} does not reach {self.positions[key]}, from where it was read")
             self.note(f"{name}-{key[1]}: {self.positions[key]} is out of range")
             self.positions[key] = 0
@@ -333,8 +332,6 @@ class Consumer(CheckedClient):
             by_id = self.version_max is None
             self.routes.hear(topic_id, data.partition_index, leader.leader_id, leader.leader_epoch, by_id=by_id)
 
-    # Committing.
-
     def _commit(self) -> Script:
         numbers: dict[tuple[str, int], int] = {}
         topics: dict[str, OffsetCommitRequestTopic] = {}
@@ -351,7 +348,7 @@ class Consumer(CheckedClient):
             topics=list(topics.values()),
         )
         for key, number in numbers.items():
-            self.oracle.commit_doubted(self.group, *key, number, self.generation)
+            self.oracle.commit_doubted(self.group, *key, number, self.generation)  # Its outcome is unknown until the response.
         response = yield from self._ask("to commit", request, version_max=NAMED_UNTIL)
         if response is None:
             return

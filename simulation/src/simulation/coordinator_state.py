@@ -14,7 +14,7 @@ from simulation.world import DATA, Host
 def stored_state(host: Host, topic: str, index: int) -> dict[bytes, bytes]:
     """Return the newest value of each key, such as a group's offset. Transactional records count only once committed."""
     counted: list[Record] = []
-    pending: dict[int, list[Record]] = {}
+    pending: dict[int, list[Record]] = {}  # The records of open transactions, by producer id.
     for name, file in sorted(host.storage.inside(f"{DATA}/{topic}-{index}").items()):
         if not name.endswith(".log") or not isinstance(file, Inode):
             continue
@@ -27,4 +27,4 @@ def stored_state(host: Host, topic: str, index: int) -> dict[bytes, bytes]:
                 ended = pending.pop(header.producer_id, [])
                 counted += ended if marker.committed else []
     newest = {record.key or b"": record.value for record in sorted(counted, key=lambda record: record.offset)}
-    return {key: value for key, value in newest.items() if value is not None}
+    return {key: value for key, value in newest.items() if value is not None}  # None is a tombstone.

@@ -11,14 +11,13 @@ BYTES_MAX = MEGABYTES_MAX * 10**6
 PHOTO_MEGAPIXELS_MAX, MEGAPIXELS_MAX = 250, 80
 # Limits on an animation. The megapixels are those of all frames together.
 FRAMES_MAX, ANIMATION_MEGAPIXELS_MAX = 1000, 400
-ALT_MAX = 300
+ALT_MAX = 300  # The most characters of a picture's alternative text.
 
-# The stored size is limited by area, so that a long screenshot stays readable. KEPT_SIDE is WebP's longest side.
+# Limits on the stored ("kept") picture. Limiting the area instead of a side keeps tall pictures readable. KEPT_SIDE is WebP's.
 KEPT_PIXELS, KEPT_SIDE = 4096 * 3072, 16_383
 # A long screenshot is at least three times as high as wide. Its height is limited to what libjpeg can write.
 LONG_RATIO, LONG_PIXELS, LONG_WIDTH, LONG_HEIGHT = 3, 64_000_000, 2560, 65_500
-# Twice the width of the text column, for high-density screens.
-PAGE_WIDTH = 1344
+PAGE_WIDTH = 1344  # Twice the width of the text column, for high-density screens.
 
 
 def fit(size: Size, pixels: int = KEPT_PIXELS, width: int = KEPT_SIDE) -> Size:

@@ -16,9 +16,9 @@ from django.http import HttpRequest, HttpResponse
 from board_web.pages.proxy_problems import PROTO, PROXY_HEADERS, ProxyRefusal
 
 HEALTH_CHECKS = ("/livez", "/readyz")
-# The Host of a scanner that tries IP addresses. A proxy that puts in the board's own address adds the board's port.
+# The Host header of a scanner that tries IP addresses. A proxy that sends the board's IP address would add the board's port.
 BARE_IP_ADDRESS = re.compile(r"([0-9.]+|\[.*\])(:80|:443)?")
-# Scanners send wrong host names all day. So a wrong name counts only when no request was accepted for this long before it.
+# Scanners send wrong host names all day, so a wrong name causes a warning only if no request was accepted for this long.
 QUIET_SECONDS = 600.0
 HOST_SHOWN_MAX = 100
 
@@ -33,10 +33,10 @@ class ProxyHealthMiddleware:
 
     def __call__(self, request: HttpRequest) -> HttpResponse:
         response = self._get_response(request)
-        if isinstance(response, ProxyRefusal):
+        if isinstance(response, ProxyRefusal):  # A later middleware has found that the proxy is misconfigured.
             self._warning = f"requests come through a proxy and are told, with status 400: {response.advice}"
         elif request.path not in HEALTH_CHECKS:
-            if any(name in request.headers for name in (PROTO, *PROXY_HEADERS)):
+            if any(name in request.headers for name in (PROTO, *PROXY_HEADERS)):  # The request came through a proxy.
                 self._observe(request, response)
         elif request.path == "/readyz" and response.status_code == HTTPStatus.OK and (warning := self._warning):
             response.content = json.dumps(json.loads(response.content) | {"warnings": {"proxy": warning}})
@@ -44,10 +44,11 @@ class ProxyHealthMiddleware:
         return response
 
     def _observe(self, request: HttpRequest, response: HttpResponse) -> None:
+        """Clear the warning if this proxied request was accepted, and set it if the request was rejected for its host name."""
         host = request.META.get("HTTP_HOST", "")[:HOST_SHOWN_MAX]
         # Django finds the view only after the middleware has accepted the request.
         if request.resolver_match is not None:
-            # The REST API also answers without HTTPS, while every page is refused.
+            # A plain HTTP request proves nothing if HTTPS is required: the REST API accepts it while every page is refused.
             if request.is_secure() or not settings.SECURE_SSL_REDIRECT:
                 self._accepted_at, self._warning = time.monotonic(), ""
         elif response.status_code == HTTPStatus.BAD_REQUEST and not self._may_be_scanner(host):

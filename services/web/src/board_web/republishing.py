@@ -1,6 +1,8 @@
 """Republishes the current state of all accounts and view counts as Kafka events, so that the log matches the database.
 
-`servicekit.upkeep.republishing` drives this. `fact` extracts what a logged event states, and `restate` yields the new events.
+`servicekit.upkeep.republishing` drives this. `fact` reduces an event to the value that it gives one part of a row, so that log
+and database can be compared. `restate` gets the log's state of some rows (`Logged`, by id), and yields the events to publish.
+Consumers ignore old versions, so `version_for` raises a row's version above the log's if the log is newer or differs.
 """
 
 from collections.abc import Iterator, Mapping
@@ -35,10 +37,10 @@ class Accounts(Table):
             if (user := users.get(user_id)) is not None:
                 set_versions(user, version=in_log.version_for(account_events.created(user), account_events.updated(user)))
                 yield from map(Restated, account_events.state(user))
-            elif in_log.parts:
+            elif in_log.parts:  # Only the log has this account, so publish its deletion.
                 version = max(part.version for part in in_log.parts.values())
                 is_new = in_log.note_deletion(account_events.deleted(user_id, version))
-                yield Restated(account_events.deleted(user_id, version + is_new))
+                yield Restated(account_events.deleted(user_id, version + is_new))  # A new deletion needs a new version.
 
 
 class ViewCounts(Table):
@@ -56,6 +58,7 @@ class ViewCounts(Table):
         for views in Views.objects.select_for_update().filter(pk__in=logged).order_by("pk"):
             in_log = logged[views.article_id]
             set_versions(views, view_version=in_log.version_for(counting_events.viewed(views)))
+            # Consumers also need the count at the end of the post's first day. If it is recent, send it first, backdated.
             own = Count(views.first_day_at, views.first_day_version, views.first_day_count) if views.first_day_at else None
             if first := in_log.first(article_types.VIEWS, own):
                 yield Restated(counting_events.viewed(Views(views.article_id, first.number, first.version)), first.time)

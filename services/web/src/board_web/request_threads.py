@@ -24,11 +24,10 @@ from servicekit.telemetry.middleware import count_request
 from board_web.asgi import Message, Receive, Scope, Send, refuse
 
 T = TypeVar("T")
-REQUESTS_MAX = 32
-BODY_SECONDS = 30.0
+REQUESTS_MAX = 32  # The default number of threads, and so of concurrent requests.
+BODY_SECONDS = 30.0  # The time limit for receiving a request's body.
 TOO_SLOW = "요청이 너무 느립니다. This request took too long."
-# A request that has waited this long for a thread gets 503.
-QUEUE_SECONDS = 10.0
+QUEUE_SECONDS = 10.0  # A request that has waited this long for a thread gets 503.
 OVERLOADED = "요청이 너무 많습니다. 잠시 후 새로 고쳐 주세요. The board is busy. Please reload in a moment."
 Headers = list[tuple[str, str]]
 Environ = dict[str, Any]
@@ -77,6 +76,7 @@ class RequestThreads:
         return await asyncio.get_running_loop().run_in_executor(self._threads, function, *arguments)
 
     def _begin_before(self, deadline: float, environ: Environ) -> tuple[int, Headers, bytes | StreamingHttpResponse]:
+        """Run the request, or return 503 if it has waited for a thread past the deadline. The liveness probe always runs."""
         path = environ["PATH_INFO"]
         if time.monotonic() < deadline or path == "/livez":
             return self._begin(environ)
@@ -84,6 +84,7 @@ class RequestThreads:
         return _overloaded(path)
 
     def _begin(self, environ: Environ) -> tuple[int, Headers, bytes | StreamingHttpResponse]:
+        """Call Django, and return the status, the headers and the body. A streaming body is returned unread."""
         started: list[tuple[str, Headers]] = []
         response = self._application(environ, lambda status, headers, *_: started.append((status, headers)))
         content = response if isinstance(response, StreamingHttpResponse) else _whole(response)
@@ -135,7 +136,7 @@ async def _read_body(receive: Receive) -> bytes | None:
     Some more is read and discarded, because a browser that is still sending would show a broken connection instead of the error.
     """
     parts, size = [], 0
-    while size <= WEB_BODY_BOUNDS * settings.DATA_UPLOAD_MAX_MEMORY_SIZE:
+    while size <= WEB_BODY_BOUNDS * settings.DATA_UPLOAD_MAX_MEMORY_SIZE:  # Read up to this multiple of the limit.
         message: Message = await receive()
         if message["type"] != "http.request":
             return None

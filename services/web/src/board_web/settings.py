@@ -1,4 +1,8 @@
-"""Django settings of the web service. Everything that varies between deployments comes from environment variables."""
+"""Django settings of the web service. Everything that varies between deployments comes from environment variables.
+
+"The board" is the whole site, and "the console" its pages that show the Kafka cluster. The star import provides the settings
+that all services share, such as COMMON_APPS and PUBLIC_URL, the address at which visitors reach the board.
+"""
 
 import hashlib
 import os
@@ -70,10 +74,10 @@ TEMPLATES = [
     }
 ]
 DATABASES = {"default": environment.database()}
-# A topic that the broker creates by itself has too few partitions, and deletes old events.
+# Publishing an event must not auto-create its topic, which would have too few partitions and would delete old events.
 OUTBOX_CREATES_TOPICS = False
-REPUBLISH = "board_web.republishing.PUBLISHER"
-QUEUE = "web-jobs"
+REPUBLISH = "board_web.republishing.PUBLISHER"  # Describes how to publish the database's state to Kafka again.
+QUEUE = "web-jobs"  # The Celery queue.
 
 ARTICLE_URL = environment.url("ARTICLE_URL", ("http", "https"), "http://127.0.0.1:8001")
 COMMENT_URL = environment.url("COMMENT_URL", ("http", "https"), "http://127.0.0.1:8002")
@@ -112,18 +116,17 @@ AUTH_PASSWORD_VALIDATORS = [
     {"NAME": "django.contrib.auth.password_validation.CommonPasswordValidator"},
 ]
 LOGIN_URL = "/login"
-# Pages and mails mention this duration.
-PASSWORD_RESET_TIMEOUT = 24 * 3600
+PASSWORD_RESET_TIMEOUT = 24 * 3600  # The texts of pages and mails repeat this duration.
 SMTP, DEFAULT_FROM_EMAIL = smtp.server(), smtp.sender()
-# Who may sign up. A new value applies at the next start, until staff change the mode. Empty leaves the mode unchanged.
+# Who may sign up. A changed value applies at the next start, until staff choose another. Empty keeps the stored choice.
 _SIGN_UP_MODES = ("OPEN", "INVITATION", "CLOSED")
 SIGN_UP = environment.choice("BOARD_SIGN_UP", _SIGN_UP_MODES, "").lower() if os.environ.get("BOARD_SIGN_UP") else ""
-# "club" or "learner", overriding the choice of staff (`site.mode`). Empty lets them choose.
+# "club" hides Kafka from members, "learner" shows it (`site.mode`). It overrides the choice of staff; empty lets them choose.
 MODE = board_mode.read()
 # Browsers send a host's cookies to all its ports, so the cookie names must differ between boards on one machine. A copy of a
-# board has the key of its original, and so needs a suffix.
-_place = hashlib.sha256((SECRET_KEY + os.environ.get("BOARD_COOKIE_SUFFIX", "")).encode()).hexdigest()[:8]
-SESSION_COOKIE_NAME, CSRF_COOKIE_NAME = f"session_{_place}", f"csrf_{_place}"
+# board has the same SECRET_KEY as its original, and so needs BOARD_COOKIE_SUFFIX to differ.
+_cookie_id = hashlib.sha256((SECRET_KEY + os.environ.get("BOARD_COOKIE_SUFFIX", "")).encode()).hexdigest()[:8]
+SESSION_COOKIE_NAME, CSRF_COOKIE_NAME = f"session_{_cookie_id}", f"csrf_{_cookie_id}"
 CSRF_FAILURE_VIEW = "board_web.pages.views.accounts.csrf_failure"
 SESSION_COOKIE_AGE = 30 * 24 * 3600
 
@@ -149,13 +152,13 @@ HELM_RELEASE = os.environ.get("BOARD_IN_KUBERNETES", "")
 # The board's data directory, for the page about its health. Empty where this process does not have it.
 DATA_DIRECTORY = os.environ.get("BOARD_DATA", "")
 
-# The supervisor's port for starting drills. It implies a personal machine, where the first user becomes staff (ADR 0033).
+# The port on which the process supervisor starts drills (failure experiments), or None. It exists only on a personal machine,
+# where the first user to sign up becomes staff (ADR 0033).
 CONTROL = control()
 FIRST_IS_STAFF = CONTROL is not None and not PROXIES
 # HSTS for other names of the same domain is not for this service to decide.
 SILENCED_SYSTEM_CHECKS = ["security.W005", "security.W021"]
-# The template library `i18n` replaces Django's on purpose.
-SILENCED_SYSTEM_CHECKS += ["templates.W003"]
+SILENCED_SYSTEM_CHECKS += ["templates.W003"]  # The template library `i18n` replaces Django's on purpose.
 # Behind a proxy the board requires HTTPS, unless its public URL uses plain HTTP.
 if PROXIES and not PUBLIC_URL.startswith("http://"):
     SECURE_SSL_REDIRECT = True
@@ -169,5 +172,6 @@ if PROXIES and not PUBLIC_URL.startswith("http://"):
 else:
     # With plain HTTP, on the local machine or in a private network, a browser would not send secure cookies.
     SILENCED_SYSTEM_CHECKS += ["security.W004", "security.W008", "security.W012", "security.W016"]
-# A purge gives up rewriting a PostgreSQL table when a request has waited this long, so that new posts are listed within 2 s.
+# Erasing deleted content (a purge) rewrites PostgreSQL tables under a lock. It gives up when a request has waited this long,
+# so that new posts are still listed within 2 s.
 PURGE_BLOCKING_SECONDS = 1.3

@@ -1,5 +1,6 @@
 """The SMTP settings: those in BOARD_SMTP_URL and BOARD_MAIL_FROM, or else those that staff have stored (ADR 0123).
 
+Stored settings are *paused* (not used) in any deployment but the one that saved them, so that a copy does not mail members.
 Error messages never contain the password. This module is outside the `personal` app because `settings.py` imports it.
 """
 
@@ -27,10 +28,8 @@ if TYPE_CHECKING:
 URL_VARIABLE, SENDER_VARIABLE = "BOARD_SMTP_URL", "BOARD_MAIL_FROM"
 PLAIN, STARTTLS, TLS = "smtp", "smtp+starttls", "smtps"
 PORTS = {STARTTLS: 587, TLS: 465, PLAIN: 25}
-# The timeout for connecting, and for each response of the server.
-TIMEOUT_SECONDS = 10
-# Whether the last `load` of this process has found a stored server.
-_has_stored = False
+TIMEOUT_SECONDS = 10  # The timeout for connecting, and for each response of the server.
+_has_stored = False  # Whether the last `load` of this process has found a stored server.
 
 
 @dataclass(frozen=True)
@@ -105,7 +104,7 @@ def is_tested() -> bool:
 
 
 def load() -> Server | None:
-    """Return the server that is in use now, or None where the board sends no mail. Without BOARD_SMTP_URL it is one query."""
+    """Return the server that is in use now, or None if the board sends no mail. Without BOARD_SMTP_URL this costs one query."""
     global _has_stored  # noqa: PLW0603 - pages read it, and must not ask the database
     if (given := settings.SMTP) is not None:
         encryption = TLS if given.get("use_ssl") else STARTTLS if given.get("use_tls") else PLAIN
@@ -163,5 +162,5 @@ def _digest(of: Server) -> str:
 
 
 def _place() -> str:
-    """Identify this deployment, as opposed to a copy: by its URL, and by the cookie name, which hashes the key and suffix."""
+    """Identify this deployment, as opposed to a copy: by its URL, and by its session cookie's name, which differs in a copy."""
     return f"{absolute(None, '/')} {settings.SESSION_COOKIE_NAME}"

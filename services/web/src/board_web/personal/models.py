@@ -13,9 +13,8 @@ class TaskRow(models.Model):
 
     task_id = models.UUIDField(unique=True)
     created_at = models.DateTimeField()
-    # When the task should run next; null when it has ended.
-    due_at = models.DateTimeField(null=True)
-    # Why the last attempt failed, if the operator has to know (`task_rows.TryAgain`).
+    due_at = models.DateTimeField(null=True)  # When the task should run next; null when it has ended.
+    # Why the last attempt failed, if it is a problem that the operator has to fix (`task_rows.TryAgain`).
     failure = models.TextField(null=True)
 
     class Meta:
@@ -25,8 +24,7 @@ class TaskRow(models.Model):
 class ResetMail(TaskRow):
     """A pending request for a password reset link. What the visitor typed is not stored."""
 
-    # The accounts that have not got their mail yet; none if nobody has that name or address.
-    user_ids = models.JSONField()
+    user_ids = models.JSONField()  # The accounts that still need their mail; empty if no account has that name or address.
     language = models.CharField(max_length=16)
     # Whether the rate limit on mails has been applied, so that a retry does not count again.
     is_counted = models.BooleanField(default=False)
@@ -62,8 +60,7 @@ class Subscription(models.Model):
     confirmed_email = models.CharField(max_length=EMAIL_MAX, default="")
     # The secret in unsubscribe links. It is stored rather than signed, so that old links outlive a change of the board's keys.
     unsubscribe_key = models.CharField(max_length=32, unique=True)
-    # What happened before this time is not mailed.
-    since = models.DateTimeField()
+    since = models.DateTimeField()  # Notifications from before this time are not mailed.
 
     class Meta:
         db_table = "mail_subscription"
@@ -89,7 +86,7 @@ class ConfirmationMail(TaskRow):
 class ApprovalMail(TaskRow):
     """A pending mail that tells a user that staff have approved their account."""
 
-    # Without a constraint, so that a process of an earlier release can delete the account.
+    # No database constraint, so that a process of an earlier release, which does not know this table, can delete the account.
     user = models.ForeignKey(User, on_delete=models.CASCADE, db_constraint=False, related_name="+")
 
     class Meta:
@@ -99,16 +96,14 @@ class ApprovalMail(TaskRow):
 class MailItem(models.Model):
     """A notification to be mailed. It has no text, and is kept for some days afterwards to prevent duplicates.
 
-    A post that has been mailed gets an extra item, which is never due, so that no other notification mails it again.
+    Mailing a post adds an item with the post's key as its `cause` and no `due_at`, so that no other notification mails it again.
     """
 
     subscription = models.ForeignKey(Subscription, on_delete=models.CASCADE, db_index=False, related_name="+")
-    # The notification service's key for the event, and the event's time.
-    cause = models.CharField(max_length=40)
-    at = models.DateTimeField(db_index=True)
-    is_bulk = models.BooleanField()
-    # This is null once the item has been sent or dropped.
-    due_at = models.DateTimeField(null=True)
+    cause = models.CharField(max_length=40)  # The notification service's key for the event that caused the notification.
+    at = models.DateTimeField(db_index=True)  # The time of that event.
+    is_bulk = models.BooleanField()  # True for daily digests and for events with many recipients; False for personal mail.
+    due_at = models.DateTimeField(null=True)  # When to send the item; null once it has been sent or dropped.
     # Why the last attempt failed, if the operator has to know.
     failure = models.TextField(null=True)
 
@@ -119,7 +114,7 @@ class MailItem(models.Model):
 
 
 class MailBatch(TaskRow):
-    """A task that sends due items. Personal and bulk mail have at most one each, so other tasks find a free thread."""
+    """A task that sends due `MailItem`s. At most one exists for bulk and one for personal mail, leaving threads for others."""
 
     is_bulk = models.BooleanField(unique=True)
 
@@ -136,10 +131,9 @@ class MailServer(models.Model):
     port = models.IntegerField(default=0)
     encryption = models.TextField(default="")
     username = models.TextField(default="")
-    # A Fernet token.
-    password = models.TextField(default="")
+    password = models.TextField(default="")  # Encrypted with Fernet.
     sender = models.TextField(default="")
-    # Identifies the deployment that saved it. On any other, and after a restore, mail is paused.
+    # Identifies the deployment that saved this row. Any other deployment, such as a restored backup, sends no mail with it.
     place = models.TextField(default="")
     # A keyed hash of the settings with which a test message was last sent.
     tested = models.TextField(default="")

@@ -1,5 +1,7 @@
 """The Celery task that mails due notifications in batches (ADR 0100).
 
+A queued notification is a `MailItem`, identified by its `cause`: the key of the event behind it. A member's `Subscription` asks
+for mail at once or for a daily digest. Bulk mail (digests, events with many recipients) and personal mail have separate batches.
 The content is fetched with the recipient's token just before each mail, so it has only what is still unread, not deleted, and
 readable by them. A mail is sent twice if the worker dies just after the mail server has accepted it.
 """
@@ -25,16 +27,14 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 # A task ends after this many mails or seconds, because servers limit the mails of one connection.
 MAILS_MAX, BATCH_SECONDS = 50, 10.0
-# A digest stands for at most ITEMS_MAX items, and any mail shows at most ENTRIES_MAX. The notification service has the same
+# A digest covers at most ITEMS_MAX items, and any mail lists at most ENTRIES_MAX of them. The notification service has the same
 # limits. Further items go into another mail.
 ITEMS_MAX, ENTRIES_MAX = 1000, 50
 # Items claimed by a task become due again after this time, in case the task has died.
 CLAIM = timedelta(minutes=2)
-# The shortest pause after the server has refused a mail.
-RETRY_MIN = timedelta(seconds=15)
-# Older notifications are not mailed.
-AGE_MAX = timedelta(days=3)
-_HAS_FAILED = Case(When(failure=None, then=0), default=1)
+RETRY_MIN = timedelta(seconds=15)  # The shortest pause after the server has refused a mail.
+AGE_MAX = timedelta(days=3)  # Older notifications are not mailed.
+_HAS_FAILED = Case(When(failure=None, then=0), default=1)  # A sort key that puts items with a failed attempt last.
 
 
 def _due() -> QuerySet[MailItem]:
@@ -42,7 +42,7 @@ def _due() -> QuerySet[MailItem]:
 
 
 def begin_batch(*, is_bulk: bool) -> None:
-    """Enqueue a task if mail of this kind is due and has none. Raises IntegrityError if another process is faster."""
+    """Enqueue a batch if such mail is due and no batch is pending. Raises IntegrityError if another process is faster."""
     batches = MailBatch.objects.filter(is_bulk=is_bulk)
     if _due().filter(is_bulk=is_bulk).exists() and not batches.exclude(due_at=None).exists():
         with unit_of_work():
@@ -59,18 +59,19 @@ def _send_batch(batch: MailBatch) -> None:
             if not sending.is_over:
                 sending.send_due(user_id)
     if sending.refused and not sending.sent and _due().filter(is_bulk=batch.is_bulk).exists():
-        # This is probably a quota. The task's own back-off keeps a long queue from hammering the server.
+        # The server has probably hit a sending quota. Retrying the task with back-off keeps a long queue from hammering it.
         raise task_rows.TryAgain(f"the mail server has taken none of {sending.refused} notification mails")
     with unit_of_work():
         batch.delete()
         begin_batch(is_bulk=batch.is_bulk)
 
 
+# The task's definition: `_send_batch` is retried for a `MailBatch` row until it succeeds or the row is AGE_MAX old.
 BATCHES = task_rows.Kind("board_web.tasks.send_notification_mail", MailBatch, _send_batch, AGE_MAX)
 
 
 class _Sending:
-    """Sends the mails of one task, and counts those that were sent and those that the server deferred."""
+    """Sends the mails of one task, and counts those that were sent and those that the server refused for now."""
 
     def __init__(self, server: mailer.Mailer, ends_at: float) -> None:
         self._server, self._ends_at = server, ends_at
@@ -94,19 +95,20 @@ class _Sending:
             _waiting(subscription, causes).update(due_at=now() + CLAIM)
         try:
             mails = _mails(subscription, causes) if causes and subscription.is_active else []
+            # Drop the items that no mail covers, such as those read or deleted meanwhile. Send the rest in queue order.
             _update(subscription, causes.difference(*(mail.causes for mail in mails)), due_at=None)
             mails.sort(key=lambda mail: min(map(queued.index, mail.causes)))
             for mail in mails:
                 self._send(subscription, mail, is_first=mail is mails[0])
                 causes -= mail.causes
-        except Refused as error:
+        except Refused as error:  # The notification service answered 4xx. The items are due again when the claim ends.
             log.warning("the mail for user %d is tried again in %s: %s", user_id, CLAIM, error)
         except (task_rows.TryAgain, Unavailable) as error:
             _update(subscription, causes, due_at=now(), failure=error.failure if isinstance(error, task_rows.TryAgain) else None)
             raise task_rows.TryAgain(str(error)) from None
 
     def _send(self, subscription: Subscription, mail: "Mail", *, is_first: bool) -> None:
-        if self.is_over and not is_first:
+        if self.is_over and not is_first:  # Leave the mail to the next batch. A member's first mail is always attempted.
             _update(subscription, mail.causes, due_at=now())
             return
         try:
@@ -122,7 +124,7 @@ class _Sending:
             mailed_posts = [MailItem(subscription=subscription, cause=key, at=now(), is_bulk=False) for key in mail.post_keys]
             with unit_of_work():
                 _waiting(subscription, mail.causes).update(due_at=None, failure=None)
-                MailItem.objects.bulk_create(mailed_posts, ignore_conflicts=True)
+                MailItem.objects.bulk_create(mailed_posts, ignore_conflicts=True)  # So that no post is mailed twice.
 
 
 def _waiting(subscription: Subscription, causes: set[str]) -> QuerySet[MailItem]:

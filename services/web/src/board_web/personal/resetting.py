@@ -1,6 +1,6 @@
 """Password reset links. Nothing is stored: Django's token depends on the password's hash, so using a link invalidates it.
 
-The key is in the query string, because request paths are logged.
+A link's key is `<user id>-<token>`. It is in the query string, because request paths are logged.
 """
 
 from datetime import datetime, timedelta
@@ -41,9 +41,9 @@ def link_for(user: User) -> str:
 
 
 def link_hand_out(user: User, *, by: User | None) -> str:
-    """Create a link as staff or as the operator (`by=None`), and log that. Raises PermissionDenied if `by` may not."""
-    decision = standing.draft("reset_link", user, by, "")
-    with standing.deciding(user, by):
+    """Return a reset link that staff (`by`) or the operator (None) give to a user. Raises PermissionDenied if `by` may not."""
+    decision = standing.draft("reset_link", user, by, "")  # An entry for the moderation log, without a reason.
+    with standing.deciding(user, by):  # A transaction that locks the user's row, and checks that `by` is staff.
         if by is not None and user.is_staff:
             raise PermissionDenied("only the operator makes a link for a member of staff")
         standing.record(user, decision)
@@ -71,5 +71,5 @@ def password_reset(key: str, *, new_password: str) -> User:
         if not unchanged.update(password=user.password):
             raise LinkEnded
         standing.revoke_tokens(user)
-        limits.forget(user.name)
+        limits.forget(user.name)  # Lifts a lockout after failed log-ins.
     return user

@@ -1,4 +1,7 @@
-"""A background worker component that enqueues lost mail and export tasks again, and deletes abandoned and expired work."""
+"""A periodic job of the background worker that enqueues lost mail and export tasks again, and deletes expired work.
+
+Each of these Celery tasks has a database row (`task_rows`), whose `due_at` is its next attempt, or null once the task has ended.
+"""
 
 import logging
 import threading
@@ -18,15 +21,15 @@ from board_web.personal.subscriptions import CONFIRMATIONS
 
 log = logging.getLogger(__name__)
 INTERVAL_SECONDS = 60.0
-# A task that is this late counts as lost. If it was only slow, it later finds no row and does nothing.
+# A task this late counts as lost, and its row gets a new task id. Should the old task still run, it finds no row and stops.
 OVERDUE = timedelta(minutes=15)
 KINDS = (RESET_MAILS, EXPORTS, CONFIRMATIONS, BATCHES, APPROVALS)
 
 
 class RetrySweeper(LeaderPeriodic):
-    """Its first sweep is delayed, so that a worker that was stopped for long first runs the tasks that are still queued."""
+    """Sweeps in the leading worker only. The first sweep is delayed, so that tasks still queued after a downtime run first."""
 
-    name = "errands"
+    name = "errands"  # The job's name among the worker's components.
 
     def __init__(self) -> None:
         super().__init__(INTERVAL_SECONDS, initial_delay_seconds=INTERVAL_SECONDS, errors=(OSError,))
@@ -46,7 +49,7 @@ class RetrySweeper(LeaderPeriodic):
             with unit_of_work():
                 count = too_old.update(due_at=None)
             log.error("%d notifications could not be mailed within %s, and are given up", count, AGE_MAX)
-        # While the outbox relay is behind, a late task may not have been sent to the queue yet.
+        # Tasks reach the queue through the outbox table. While the outbox is stuck, a late task is not lost but still unsent.
         if not tasks.is_stuck(now() - OVERDUE):
             for kind in KINDS:
                 if count := kind.renew(due_at__lt=now() - OVERDUE):
@@ -54,7 +57,8 @@ class RetrySweeper(LeaderPeriodic):
         export_files.remove_expired()
 
     def warning(self) -> str | None:
-        if self.has_handed_over:
+        """Return a health warning if the last sweep found late mail."""
+        if self.has_handed_over:  # Another worker is the leader now, so the last sweep is out of date.
             return None
         if self._is_batch_late and not self._late_mails:
             return "notification mails are late; see the log of this worker"

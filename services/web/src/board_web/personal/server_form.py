@@ -1,4 +1,4 @@
-"""The form in which staff set and test the mail server. A server is stored only after it has taken the test message."""
+"""The form in which staff set and test the mail server. A server is stored only after it has accepted a test message."""
 
 import logging
 import re
@@ -22,11 +22,9 @@ from board_web.personal.forms import ConfirmForm
 from board_web.personal.mail_html import Link
 
 log = logging.getLogger(__name__)
-# The limit on test mails per hour, for the whole board.
-TESTS_MAX = 20
+TESTS_MAX = 20  # The limit on test mails per hour, for the whole board.
 PORT_MAX = 65535
-# Some providers use a long token as the password.
-PASSWORD_MAX = 1000
+PASSWORD_MAX = 1000  # Some providers use a long token as the password.
 _VERBATIM = {"autocomplete": "off", "autocapitalize": "none", "spellcheck": "false"}
 _BAD_PORT = _("Enter a number from 1 to 65535, such as 587.")
 _BAD_ADDRESS = _("Enter an address such as name@example.org.")
@@ -35,7 +33,7 @@ _ASCII = RegexValidator(r"\A[ -~]*\Z", _("Only Latin letters, digits and the sig
 
 
 class ServerForm(ConfirmForm):
-    """The SMTP settings. If BOARD_SMTP_URL is set, they are read-only, and only the test's recipient can be entered."""
+    """The SMTP settings. The inherited field `password` asks for the staff member's own password, to confirm the change."""
 
     host = forms.CharField(
         label=_("Mail server (SMTP)"),
@@ -58,7 +56,7 @@ class ServerForm(ConfirmForm):
     username = forms.CharField(
         label=_("User name"), required=False, max_length=EMAIL_MAX, validators=[_ASCII], widget=forms.TextInput(_VERBATIM)
     )
-    # Because its name begins with "password", the page for an ended session does not send it back (`ui.errors.NOT_TEXT`).
+    # The name must begin with "password": error pages that echo a submitted form omit such fields (`ui.errors.NOT_TEXT`).
     password_of_server = forms.CharField(
         label=_("Mail password"),
         required=False,
@@ -78,12 +76,13 @@ class ServerForm(ConfirmForm):
     )
 
     def __init__(self, data: Any, user: User) -> None:
+        # `is_fixed`: BOARD_SMTP_URL sets the server, so the settings are read-only and only the test's recipient can be entered.
         self.is_fixed, self.is_on, self.is_tested = settings.SMTP is not None, smtp.load() is not None, smtp.is_tested()
-        self.known = smtp.load() if self.is_fixed else smtp.stored()
+        self.known = smtp.load() if self.is_fixed else smtp.stored()  # The current settings, or None.
         shown = vars(replace(self.known, password="")) if self.known else {"sender": settings.DEFAULT_FROM_EMAIL}
         super().__init__(data, auto_id="mail_%s", initial=shown | {"recipient": user.email})
         self.fields["password"].label = _("Your password on this board")
-        self.turns_off = self.is_bound and "off" in data and not self.is_fixed
+        self.turns_off = self.is_bound and "off" in data and not self.is_fixed  # The button that turns mail off.
         if self.is_fixed:
             del self.fields["password"], self.fields["password_of_server"]
             for name, field in self.fields.items():
@@ -102,14 +101,14 @@ class ServerForm(ConfirmForm):
                 del self.errors[name]
 
     def clean_host(self) -> str:
-        """Help pages often give the port with the name, as in smtp.example.org:587. `clean` takes it from there."""
+        """Return the host without a port. Staff often paste smtp.example.org:587; `clean` reads the port from the raw value."""
         host = _split(self.cleaned_data["host"])[0]
         try:
             return str(ip_address(host.strip("[]")))
         except ValueError:
             pass
         try:
-            # A relay in a private network may have a name without a dot.
+            # A relay in a private network may have a name without a dot, which the validator accepts only with a suffix.
             validate_domain_name(f"{punycode(host)}.example")
         except (UnicodeError, forms.ValidationError) as error:
             raise forms.ValidationError(self.fields["host"].error_messages["required"]) from error
@@ -124,6 +123,7 @@ class ServerForm(ConfirmForm):
         return header
 
     def clean(self) -> None:
+        """Combine the fields into `_server`. The stored password is reused only for the same host, port, encryption and user."""
         typed = self.cleaned_data
         if self.is_fixed or self.errors.keys() & {"host", "port", "encryption", "username", "password_of_server"}:
             return
@@ -144,7 +144,7 @@ class ServerForm(ConfirmForm):
             self.add_error("encryption", gettext("The password would be sent unencrypted. Choose STARTTLS or SSL/TLS."))
 
     def apply(self, user: User, address: str) -> bool:
-        """Turn mail off, or test and store the server, for a user at this IP address. If False, the form has the error."""
+        """Turn mail off, or test and store the server, and return success. Errors go to the form. `address` is the user's IP."""
         if not (self.is_valid() if self.is_fixed else self.is_confirmed_by(user, address)):
             return False
         if self.turns_off:

@@ -12,17 +12,16 @@ import ssl
 
 from django.utils.translation import gettext as _
 
-# Reply codes from here on are permanent (RFC 5321, 4.2.1).
-PERMANENT = 500
+PERMANENT = 500  # Reply codes from here on are permanent (RFC 5321, 4.2.1).
 _REFUSALS = range(400, 600)
-WORDS_MAX = 300
-# The subject and detail of an enhanced status code (RFC 3463).
+WORDS_MAX = 300  # The most characters of a server's reply that are quoted.
+# Finds an enhanced status code (RFC 3463) such as 5.1.1, and captures its subject and detail: "1.1". The sets below hold those.
 _STATUS = re.compile(r"(?<![\d.])[245]\.(\d{1,3}\.\d{1,3})(?!\.?\d)")
 # A bad mailbox, system or syntax, an ambiguous or moved mailbox, and a domain that takes no mail (RFC 7505).
 _BAD_ADDRESS = {"1.1", "1.2", "1.3", "1.4", "1.6", "1.10"}
 # A disabled or full mailbox. After DATA, providers use these for the sender's mailbox too.
 _BAD_MAILBOX = {"2.1", "2.2"}
-_UNSPECIFIC = {"", "0.0", "1.0", "2.0", "5.0"}
+_UNSPECIFIC = {"", "0.0", "1.0", "2.0", "5.0"}  # No code, or one that names no cause, so the reply's text has to decide.
 _NO_RECIPIENT = re.compile(
     r"(no such|unknown|invalid|not a valid) (user|person|mailbox|recipient)|unroute?able address"
     r"|(user|mailbox|recipient|account|address)\b.{0,40}\b(unknown|not found|does(n't| not) exist)"
@@ -52,7 +51,7 @@ def is_permanent(error: Exception) -> bool:
 
 def concerns_recipient(error: Exception) -> bool:
     """Whether the server says that this recipient's address or mailbox is the problem. In doubt it is False."""
-    is_at_rcpt = isinstance(error, smtplib.SMTPRecipientsRefused)
+    is_at_rcpt = isinstance(error, smtplib.SMTPRecipientsRefused)  # The server rejected the RCPT TO command.
     text = " ".join(_ADDRESS.sub("", _reply(error)[1]).split())
     if not (is_at_rcpt or isinstance(error, smtplib.SMTPDataError)) or _ABOUT_SENDER.search(text):
         return False
@@ -74,7 +73,7 @@ def _censored(error: Exception, username: str, password: str) -> tuple[int, str]
 
 
 def describe(error: Exception, username: str, password: str) -> str:
-    """Return one line with the server's own words, without the addresses and the password that it may repeat."""
+    """Return one English line for the operator that quotes the server's reply, without addresses and the password."""
     code, words = _censored(error, username, password)
     if isinstance(error, smtplib.SMTPAuthenticationError):
         return f"the server refused user and password ({code}): {words}"

@@ -18,8 +18,8 @@ from board_web.personal import mailer, task_rows
 from board_web.personal.mail_html import Link
 from board_web.personal.models import ApprovalMail, ConfirmationMail, Frequency, MailItem, MailServer, Subscription
 
-# Pages and mails mention both values.
-DIGEST_HOUR = 8
+# The texts of pages and mails repeat these two values, and must change with them.
+DIGEST_HOUR = 8  # The hour at which daily digests are sent.
 LINK_LIFETIME = timedelta(hours=24)
 
 
@@ -36,12 +36,12 @@ def next_mail_at(frequency: str) -> datetime | None:
 
 
 def choose(user: User, *, frequency: str, language: str) -> Subscription:
-    """Store the choice. It also applies to the mail that is waiting."""
+    """Store how often a member gets mail and in which language, and reschedule their queued notifications (`MailItem`)."""
     with unit_of_work():
         defaults = {"frequency": Frequency.NEVER, "unsubscribe_key": secrets.token_hex(16), "since": now()}
         subscription = Subscription.objects.select_for_update().get_or_create(user=user, defaults=defaults)[0]
         if subscription.frequency == Frequency.NEVER:
-            subscription.since = now()
+            subscription.since = now()  # Notifications from the time without a subscription are not mailed.
         if subscription.frequency != frequency:
             MailItem.objects.filter(subscription=subscription, due_at__isnull=False).update(due_at=next_mail_at(frequency))
         subscription.frequency, subscription.language = frequency, language
@@ -50,9 +50,9 @@ def choose(user: User, *, frequency: str, language: str) -> Subscription:
 
 
 def ask_to_confirm(subscription: Subscription) -> bool:
-    """Send a confirmation link if one is needed, and return whether it was. Raises limits.TooMany at the address's limit."""
+    """Enqueue a confirmation mail if one is needed, and return whether it was. Raises limits.TooMany at the rate limit."""
     if (
-        smtp.load() is None
+        smtp.load() is None  # No mail server is set up.
         or subscription.frequency == Frequency.NEVER
         or subscription.is_confirmed
         or not subscription.user.email
@@ -66,7 +66,7 @@ def ask_to_confirm(subscription: Subscription) -> bool:
 
 
 def address_changed(user: User) -> bool:
-    """Forget the confirmed address and invalidate its unsubscribe links. Then call `ask_to_confirm` for the new one."""
+    """Forget the former address and its unsubscribe links. Return whether a confirmation mail for the new one was enqueued."""
     with unit_of_work():
         outdated = Subscription.objects.filter(user=user).exclude(confirmed_email=user.email)
         outdated.update(confirmed_email="", unsubscribe_key=secrets.token_hex(16))
@@ -95,12 +95,13 @@ def _send_confirmation(request: ConfirmationMail) -> None:
         request.delete()
 
 
+# The Celery task's definition: `_send_confirmation` is retried for a row until it succeeds or the row is LINK_LIFETIME old.
 CONFIRMATIONS = task_rows.Kind("board_web.tasks.send_confirmation", ConfirmationMail, _send_confirmation, LINK_LIFETIME)
 
 
 def owner_of_confirmation(key: str) -> User | None:
     """Return whose confirmation link this is, or None if it is not valid."""
-    user = User.objects.filter(id=parse_id(key.partition(".")[0]) or 0).first()
+    user = User.objects.filter(id=parse_id(key.partition(".")[0]) or 0).first()  # The key is `user id.time.signature`.
     try:
         return user if user is not None and _signer(user).unsign(key, max_age=LINK_LIFETIME) else None
     except signing.BadSignature:
@@ -120,9 +121,9 @@ def skip_restored_mail() -> None:
     # A backup of an earlier release does not have these tables.
     tables = connection.introspection.table_names()
     if MailServer._meta.db_table in tables:
-        MailServer.objects.update(place="")
+        MailServer.objects.update(place="")  # A server is used only by the deployment that its `place` names.
     if ApprovalMail._meta.db_table in tables:
-        ApprovalMail.objects.update(due_at=None)
+        ApprovalMail.objects.update(due_at=None)  # A row without `due_at` counts as finished.
     if Subscription._meta.db_table in tables:
         Subscription.objects.update(since=now())
         MailItem.objects.exclude(due_at=None).update(due_at=None)

@@ -1,7 +1,7 @@
 """Makes Celery tasks durable: each has a database row, written in the transaction that enqueues it (ADR 0068).
 
-Invariants: a task does its work only while an unfinished row has its id, so a duplicate, late or restored task does nothing. A
-row whose task was lost or dead-lettered gets a new task.
+A row is unfinished while its `due_at` is set. Invariants: a task does its work only while an unfinished row has its id, so a
+duplicate, late or restored task does nothing. A row whose task was lost or dead-lettered gets a new task (`retry_sweeper`).
 """
 
 import logging
@@ -44,7 +44,7 @@ def pause_after(age: timedelta) -> timedelta:
 class Kind(Generic[E]):
     """A type of durable task. `work` finishes a row or raises an exception, and is retried until the row is `timeout` old."""
 
-    task: str
+    task: str  # The name of the Celery task.
     model: type[E]
     work: Callable[[E], None]
     timeout: timedelta
@@ -52,7 +52,7 @@ class Kind(Generic[E]):
     def begin(self, row: E) -> None:
         """Save a new row and enqueue its task. Call it in a transaction."""
         row.created_at = row.due_at = now()
-        row.task_id = enqueue(self.task)
+        row.task_id = enqueue(self.task)  # Writes to the outbox table, so the task is sent only if the row is committed.
         row.save(force_insert=True)
 
     def attempt(self, task_id: uuid.UUID) -> timedelta | None:
@@ -78,7 +78,7 @@ class Kind(Generic[E]):
             return None, None
         try:
             self.work(row)
-        except Exception as error:  # noqa: BLE001 - Celery would log a trace, which could have an address or a text
+        except Exception as error:  # noqa: BLE001 - Celery would log a traceback, which could contain personal data
             log.error("%s, will retry", error if isinstance(error, TryAgain) else f"{self.task} raised {type(error).__name__}")
             return pause_after(age), error.failure if isinstance(error, TryAgain) else None
         return None, None

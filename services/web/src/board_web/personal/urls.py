@@ -1,4 +1,7 @@
-"""URL routes for password resets, mail, data exports and account deletion. `declare` attaches each route's access rule."""
+"""URL routes for password resets, mail, data exports and account deletion.
+
+`declare` attaches each route's access rule: OPEN is for everybody, OWN for a logged-in member's own data, and STAFF for staff.
+"""
 
 from board_rules.reading.routes import Rule, declare
 from django.urls import path

@@ -1,6 +1,6 @@
 """Stores an uploaded file as a member's picture or attachment, within their quota. The cheap checks come first.
 
-An upload that is rejected raises NotTaken, with a code that gives the reason.
+A `Picture` row describes either kind of file. A rejected upload raises NotTaken, with a code that gives the reason.
 """
 
 import hashlib
@@ -34,7 +34,7 @@ from board_web.uploads import operations
 log = logging.getLogger(__name__)
 # A smaller file counts as this many bytes, so that the quota also limits the number of rows and files.
 COUNTED_BYTES_MIN = 20_000
-# Serializes storing, as a form sent twice writes the same files. A transaction would block SQLite's other writers instead.
+# Serializes `_store`, because a form sent twice writes the same files. A transaction would block all of SQLite's other writers.
 _storing = threading.Lock()
 
 
@@ -48,7 +48,7 @@ def picture_add(owner: User, upload: "UploadedFile[Any]", key: str | None = None
         return known
     with _within_limits(owner), converting.converted(upload.file, kind, owner.id) as made:
         picture = Picture(id=picture_id, owner=owner, width=made.size[0], height=made.size[1], ending=made.ending)
-        # A small picture has one path for both versions, and then the whole one is stored.
+        # The scaled-down version for pages, and the full one. A small picture has one path for both, so the full one wins.
         versions = {picture.address.page_path: File(made.page, "page"), picture.address.path: File(made.whole, "whole")}
         return _store(picture, versions)
 
@@ -85,6 +85,7 @@ def _within_limits(owner: User) -> Iterator[None]:
 
 
 def _id_for(owner: User, upload: "UploadedFile[Any]", key: str | None) -> str:
+    """Return a random id. With an idempotency key, derive the id from the upload, so that a retry finds the first row."""
     if not key:
         return secrets.token_hex(ID_LENGTH // 2)
     digest = hashlib.sha256(f"{owner.id} {key!a} ".encode())
@@ -104,7 +105,7 @@ def quota_bytes() -> int:
 def _make_room(owner: User, needed: int) -> None:
     """If the quota is exceeded, first remove the owner's unused files, so that deleting a post frees its space at once."""
     if used_bytes(owner) + needed > quota_bytes():
-        with suppress(Refused, Unavailable):
+        with suppress(Refused, Unavailable):  # Finding unused files needs the article and comment services, which may fail.
             removing.remove_unused(owner, at_once=True)
         _require_room(owner, needed)
 
@@ -139,6 +140,6 @@ def _store(picture: Picture, versions: "dict[str, File[Any]]") -> Picture:
 def _insert(picture: Picture) -> None:
     """Check the quota and insert the row. The owner's row lock serializes this with other uploads and account deletion."""
     if not User.objects.select_for_update().filter(id=picture.owner_id).exists():
-        raise NotTaken("logged_out")
+        raise NotTaken("logged_out")  # The account was deleted meanwhile.
     _require_room(picture.owner, picture.stored_bytes)
     picture.save(force_insert=True)

@@ -26,11 +26,11 @@ from board_web.pictures.models import NAME_MAX, Picture
 from board_web.pictures.refusals import NotTaken
 
 DEFAULT_ALT = "Picture"
-PICTURES, ATTACHMENTS = Q(name=""), ~Q(name="")
+PICTURES, ATTACHMENTS = Q(name=""), ~Q(name="")  # Both are `Picture` rows, and only attachments have a name.
 KEY = OpenApiParameter(
     IDEMPOTENCY_HEADER, str, OpenApiParameter.HEADER, description="The same file with the same key is stored once."
 )
-# JSON Schema has no flag that ignores case.
+# The allowed extensions, spelled like `[pP][dD][fF]`, because a JSON Schema pattern has no flag that ignores case.
 _EXTENSIONS = re.sub("[a-z]", lambda letter: f"[{letter[0]}{letter[0].upper()}]", "|".join(picture_addresses.FILE_MEDIA_TYPES))
 NAME_PATTERN = rf"^[^\x00]*\.({_EXTENSIONS})$"
 NAME = OpenApiParameter(
@@ -144,10 +144,9 @@ class PicturesView(UploadView):
 
         It is encoded again, upright and without metadata, and removed after two days unless a text of its owner has it.
         """
-        receiving.require_whole(request)
+        receiving.require_whole(request)  # Raises NotTaken if the upload middleware has rejected and truncated the body.
         given = {**query_of(request, AltQuery), **body_of(request, PictureInput)}
-        # Django closes only the files of forms.
-        with given["file"] as upload:
+        with given["file"] as upload:  # Django closes the files of a form by itself, but not a file sent as the body.
             picture = adding.picture_add(_owner(request), upload, request.headers.get(IDEMPOTENCY_HEADER))
         found = PictureOutput(picture, context={"alt": given.get("alt")}).data
         return Response(found, status.HTTP_201_CREATED, headers={"Location": f"/v1/pictures/{picture.id}"})

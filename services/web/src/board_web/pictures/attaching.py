@@ -1,4 +1,4 @@
-"""Handles pictures and attachments that are submitted with the form of a post or comment, as they are without JavaScript."""
+"""Handles pictures and attachments that are submitted with the form of a post or comment, as happens without JavaScript."""
 
 from typing import Any
 
@@ -14,9 +14,9 @@ from board_web.pictures.adding import attachment_add, picture_add
 from board_web.pictures.models import Picture
 from board_web.pictures.refusals import NotTaken
 
-FILES, ATTACHMENTS, ALT = "pictures", "files", "picture_alt"
+FILES, ATTACHMENTS, ALT = "pictures", "files", "picture_alt"  # The form's field names. FILES is the input for pictures.
 FILES_MAX = 20
-NAME_SHOWN = 60
+NAME_SHOWN = 60  # The most characters of a file name in an error message.
 # These only select the error message. A picture is recognized by its content.
 PICTURE_EXTENSIONS = ("jpg", "jpeg", "png", "webp", "gif", "heic", "heif", "avif", "bmp", "svg", "tif", "tiff")
 
@@ -25,7 +25,7 @@ def attach(request: HttpRequest, user: User, form: Form) -> None:
     """Store the request's files and append their Markdown to the text, or add form errors. Call it before `is_valid`."""
     uploads, added, problems = request.FILES.getlist(FILES) + request.FILES.getlist(ATTACHMENTS), [], []
     try:
-        receiving.require_whole(request)
+        receiving.require_whole(request)  # Fails if the upload middleware has rejected and truncated the body.
     except NotTaken as refusal:
         uploads, problems = [], [refusal.problem]
     if len(uploads) > FILES_MAX:
@@ -42,7 +42,7 @@ def attach(request: HttpRequest, user: User, form: Form) -> None:
         typed["content"] = "\n\n".join(filter(None, [request.POST.get("content", "").rstrip(), *added]))
         # Update the request too, because error pages give its text back to the author.
         form.data = request.POST = typed  # type: ignore[assignment] # the stubs know it as immutable
-        if not problems:
+        if not problems:  # Remove the stored files from the request, so that an error page does not report them as lost.
             request.FILES.pop(FILES, None)
             request.FILES.pop(ATTACHMENTS, None)
             for upload in uploads:
@@ -74,5 +74,5 @@ def alt_of(request: HttpRequest) -> str:
 
 
 def note_posted(user: User, form: Form) -> None:
-    """Mark the pictures in a saved text as posted. From now on they are removed when no text uses them."""
+    """Mark the pictures in a saved text as posted. They are then no longer drafts, and are removed once no text uses them."""
     uses.note_seen(user, uses.ids_in(form.cleaned_data["content"]))

@@ -1,6 +1,6 @@
 """Re-encodes an uploaded picture in a subprocess (`decoding`), one at a time.
 
-That returns the decoder's memory afterwards, and a decoder that crashes or hangs affects only one picture.
+A subprocess returns the decoder's memory to the system when it exits, and a crash or hang affects only one picture.
 """
 
 import json
@@ -32,10 +32,10 @@ SIGNATURES = {
     "AVIF": rb"....ftyp((mif1|msf1)(....)+)?avi[fs]",
     "HEIF": rb"....ftyp(hei[cxms]|hev[cxms]|mif1|msf1)",
 }
-WAIT_SECONDS, RUN_SECONDS = 240.0, 120.0
+WAIT_SECONDS, RUN_SECONDS = 240.0, 120.0  # The timeouts for getting the decoder, and for running it.
 # The subprocess gets only the variables that it needs to find Python and its libraries, and no secrets.
 INHERITED = ("PATH", "HOME", "PYTHON", "LD_LIBRARY_PATH", "NIX_LD")
-# Waiting here holds a request thread. Uploads queue in `receiving`, so this only bounds those that did not pass through it.
+# Bounds the request threads that wait for the decoder, in all and per member. Most uploads have already queued in `receiving`.
 _queue = Slots(total=8, each=4)
 _decoder_lock = threading.Lock()
 
@@ -45,7 +45,7 @@ class Converted:
     """The full picture and its smaller version for pages. `page` is empty if the full one is small enough."""
 
     size: Size
-    ending: str
+    ending: str  # The file extension.
     whole: IO[bytes]
     page: IO[bytes]
 

@@ -1,8 +1,8 @@
 """The subprocess that re-encodes an uploaded picture: `python -m board_web.pictures.decoding FORMAT WHOLE PAGE`.
 
 It reads standard input, and writes the full and the smaller version to the file descriptors WHOLE and PAGE; PAGE stays empty for
-a small picture. It prints JSON: `{size, ending}`, or `{refused}` with a code of `refusals`. Only the pixels are kept, upright and
-in sRGB. Only this module and `portrait` import Pillow, and no other process imports this one.
+a small picture. It prints JSON: `{size, ending}` (the file extension), or `{refused}` with an error code of `refusals`. Only the
+pixels are kept, upright and in sRGB. The web server never imports Pillow; only this module and `portrait` do.
 """
 
 import io
@@ -23,16 +23,14 @@ from board_web.picture_sizes import Size
 # A photo of 200 megapixels needs 1.3 GB as a progressive JPEG without subsampling, and 0.2 GB as phones write it.
 MEMORY_BYTES, CPU_SECONDS = 1536 << 20, 60
 QUALITY = 85
-# A PNG with more bytes per pixel is probably a photo, which takes a tenth of that as WebP.
+# A PNG larger than the free bytes plus this much per pixel is probably a photo, not a drawing, and is a tenth as large as WebP.
 DRAWING_BYTES_PER_PIXEL, DRAWING_BYTES_FREE = 0.5, 200_000
-# The limit on all frames together, which are in memory at once.
-ANIMATION_PIXELS_KEPT = 60_000_000
-# Browsers show a frame without a duration for this long.
-FRAME_MS = 100
-STRIP_ROWS = 256
+ANIMATION_PIXELS_KEPT = 60_000_000  # The limit on all frames together, which are in memory at once.
+FRAME_MS = 100  # Browsers show a frame without a duration for this long.
+STRIP_ROWS = 256  # The height of the strips in which a HEIF picture is scaled down.
 JPEG_END = b"\xff\xd9"
 ENDINGS = {"JPEG": "jpg", "PNG": "png", "WEBP": "webp"}
-UPRIGHT = {
+UPRIGHT = {  # By EXIF orientation: the transposition that turns the picture upright.
     2: Image.Transpose.FLIP_LEFT_RIGHT,
     3: Image.Transpose.ROTATE_180,
     4: Image.Transpose.FLIP_TOP_BOTTOM,
@@ -81,7 +79,8 @@ def _load(image: Image.Image) -> Image.Image:
 def _read_unterminated_jpeg(source: IO[bytes]) -> Image.Image:
     """Read a JPEG that lacks only its end marker. Raises Refused if pixels are missing too.
 
-    Given the marker, libjpeg silently makes up missing pixels. They are complete if padding before the marker changes none.
+    Once the marker is appended, libjpeg silently makes up missing pixels. So the file is decoded with and without junk bytes
+    before the marker: if both results are equal, no pixel was missing.
     """
     source.seek(0)
     data = source.read().removesuffix(JPEG_END[:1])
@@ -134,7 +133,7 @@ def _pixels(image: Image.Image, size: Size) -> Image.Image:
 
 def _eight_bits(image: Image.Image) -> Image.Image:
     """Convert to an 8-bit mode that can be resized. Pillow's own conversion of 16 bits turns all but the darkest grey white."""
-    if image.mode.startswith("I"):
+    if image.mode.startswith("I"):  # 16-bit or 32-bit grey.
         wide, clear = image.convert("I"), image.info.get("transparency")
         grey = wide.point([value >> 8 for value in range(1 << 16)], "L")
         if clear is not None:
@@ -168,7 +167,7 @@ def _upright(image: Image.Image, orientation: Any) -> Image.Image:
 
 def _write_still(image: Image.Image, kind: str, whole: IO[bytes], page: IO[bytes]) -> dict[str, Any]:
     """Write photos as JPEG, drawings and screenshots as PNG to keep their edges sharp, and everything else as WebP."""
-    # WebP cannot hold a long screenshot.
+    # `compact` is the format for small files: WebP, unless the picture exceeds its longest side. `name` is the chosen format.
     compact = "WEBP" if max(image.size) <= picture_sizes.KEPT_SIDE else "PNG" if image.mode == "RGBA" else "JPEG"
     name = "PNG" if kind in ("PNG", "GIF", "BMP") else compact if kind == "WEBP" or image.mode == "RGBA" else "JPEG"
     encoded = _encoded(image, name)
@@ -191,6 +190,7 @@ def _write_animation(image: Image.Image, whole: IO[bytes]) -> dict[str, Any]:
     count: int = getattr(image, "n_frames", 1)
     # A GIF without a loop count is played once.
     loop, orientation = image.info.get("loop", 1), _orientation(image)
+    # Orientations 5 to 8 swap width and height, so there the page's width limits the height.
     width = picture_sizes.PAGE_WIDTH * image.width // image.height if orientation in (5, 6, 7, 8) else picture_sizes.PAGE_WIDTH
     size = picture_sizes.fit(image.size, min(picture_sizes.KEPT_PIXELS, ANIMATION_PIXELS_KEPT // count), max(1, width))
     # An animated PNG may begin with a picture for programs that cannot animate.

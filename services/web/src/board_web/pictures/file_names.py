@@ -8,9 +8,9 @@ from servicekit.rest.normalizing import COMPOSED_MAX
 
 from board_web.pictures.models import NAME_MAX
 
-# A line break would end the header, and a bidirectional control could disguise the extension.
+# Control characters. A line break would end the HTTP header, and a bidirectional control could disguise the extension.
 _CONTROLS = re.compile(r"[\x00-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069\ud800-\udfff]")
-# Old browsers send a whole Windows path. Elsewhere a backslash is a part of the name, as macOS and Linux allow.
+# The directories before a name. Old browsers send a whole Windows path; without a drive letter, a backslash is part of the name.
 _DIRECTORIES = re.compile(r"^[A-Za-z]:\\.*[/\\]|^[A-Za-z]:\\|^.*/", re.DOTALL)
 _PLAIN = re.compile("[A-Za-z0-9 ._()-]+")
 
@@ -18,7 +18,7 @@ _PLAIN = re.compile("[A-Za-z0-9 ._()-]+")
 def clean(sent: str) -> str:
     """Return the name without directories, and in NFC: macOS sends Hangul decomposed, which Windows shows as single letters."""
     parts = _CONTROLS.sub("", _DIRECTORIES.sub("", sent)).strip().rpartition(".")
-    # Normalization takes quadratic time, so the excess is cut off first.
+    # Normalization takes quadratic time, so cut the name first. NFC composes at most COMPOSED_MAX characters into one.
     name = unicodedata.normalize("NFC", "".join(part[: NAME_MAX * COMPOSED_MAX] for part in parts))
     stem, dot, extension = name.rpartition(".")
     return stem[: NAME_MAX - len(dot + extension)] + dot + extension
@@ -31,5 +31,5 @@ def extension_of(name: str) -> str:
 
 
 def content_disposition(name: str) -> str:
-    """Return the header for a download (RFC 6266). Browsers decode `%41` and `=?…?=` in a plain name, so it is encoded."""
+    """Return the Content-Disposition (RFC 6266). Unusual names are encoded, since browsers decode `%41` and `=?…?=` in quotes."""
     return f'attachment; filename="{name}"' if _PLAIN.fullmatch(name) else f"attachment; filename*=utf-8''{quote(name)}"

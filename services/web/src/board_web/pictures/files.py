@@ -21,7 +21,7 @@ FREE_BYTES_MIN = 256 << 20
 class _NameKeepingParser(MultiPartParser):
     """Django's parser cuts a name at a backslash, decodes HTML entities, and drops joiners and wide spaces.
 
-    That protects names that become paths, which ours never do.
+    That protects names that become paths. The board only displays them, so this parser keeps them as they were sent.
     """
 
     def sanitize_file_name(self, file_name: str) -> str | None:
@@ -31,12 +31,12 @@ class _NameKeepingParser(MultiPartParser):
 
 
 class NamelessUploadHandler(FileUploadHandler):
-    """Uses an anonymous file. Django's use memory, or a named file that a crash would leave behind with a photo's GPS data."""
+    """Writes to an unnamed file. Django's handlers use memory, or a named file that a crash would leave behind with GPS data."""
 
     _is_parsing = False
 
     def handle_raw_input(self, input_data: Any, META: Any, content_length: int, boundary: Any, encoding: Any = None) -> Any:
-        """Parse a multipart form with our own parser, which calls this method again."""
+        """Parse a multipart form with `_NameKeepingParser`. That calls this method again, and None tells it to go on parsing."""
         if self._is_parsing or boundary is None:
             return None
         self._is_parsing = True

@@ -1,4 +1,4 @@
-"""The database model of uploaded pictures and attachments. Which texts use one is not stored; `uses` asks their services."""
+"""The database model of uploaded pictures and attachments. It does not store which posts use one; `uses.py` finds that out."""
 
 from django.conf import settings
 from django.db import models
@@ -10,7 +10,7 @@ NAME_MAX = 255
 
 
 def file_name(owner_id: int, path: str) -> str:
-    """Return the file's name in the storage. Each owner has a directory, so erasing an account needs no rows."""
+    """Return the storage name for a URL path. Each owner has a directory, so an account's files can be erased without rows."""
     return f"{DIRECTORY}/{owner_id}/{path.rpartition('/')[2]}"
 
 
@@ -26,15 +26,14 @@ class Picture(models.Model):
     owner = models.ForeignKey(settings.AUTH_USER_MODEL, models.CASCADE, related_name="+")
     width = models.PositiveIntegerField()
     height = models.PositiveIntegerField()
-    ending = models.CharField(max_length=4)
+    ending = models.CharField(max_length=4)  # The file extension.
     # Only an attachment has a name. Its width and height are 0.
     name = models.CharField(max_length=NAME_MAX, default="", db_default="")
-    # The size of both versions together.
-    stored_bytes = models.PositiveIntegerField()
+    stored_bytes = models.PositiveIntegerField()  # The size of the full and the scaled-down file together.
     created_at = models.DateTimeField()
-    # When it was last found in a text of its owner. None if it has never been posted, and so may be in a draft.
+    # When it was last found in a post or comment of its owner. None if it has never been posted, and so may be in a draft.
     seen_at = models.DateTimeField(null=True)
-    # A small WebP file for lists, made on demand. It is in the row so that every release deletes it with that (ADR 0122).
+    # A small WebP file for lists, made on demand. As a column it is deleted with the row, even by earlier releases (ADR 0122).
     thumbnail = models.BinaryField(default=b"", db_default=b"")
 
     objects = _WithoutThumbnails()
@@ -47,7 +46,7 @@ class Picture(models.Model):
 
     @property
     def address(self) -> Address:
-        return Address(self.id, (self.width, self.height), self.ending)
+        return Address(self.id, (self.width, self.height), self.ending)  # Builds the picture's URL paths.
 
     def file_name(self, path: str) -> str:
         """Return the storage name of the version that is served at this path."""

@@ -1,7 +1,7 @@
 """The subprocess that crops avatars and thumbnails: `python -m board_web.pictures.portrait`, from standard input to output.
 
-With `--whole` it only scales the picture, as a logo needs. Its input is always the output of `decoding`, never an upload. It is a
-separate process so that the server does not load Pillow.
+With `--whole` it only scales the picture, as a logo needs. Its input is never a raw upload, but a picture that the module
+`decoding` has re-encoded. It is a separate process so that the server does not load Pillow.
 """
 
 import io
@@ -9,15 +9,14 @@ import sys
 
 from PIL import Image, ImageOps
 
-# Three times the displayed size, for high-density screens.
-SIDE = 192
-LOGO_RATIO_MAX = 3
+SIDE = 192  # In pixels: three times the displayed size, for high-density screens.
+LOGO_RATIO_MAX = 3  # A logo may be this many times as wide as SIDE.
 
 
 def main() -> None:
     image: Image.Image = Image.open(io.BytesIO(sys.stdin.buffer.read()))
     output = io.BytesIO()
-    image.draft(None, (SIDE, SIDE))
+    image.draft(None, (SIDE, SIDE))  # Lets a JPEG be decoded at a reduced size.
     if "--whole" in sys.argv:
         image = image.convert("RGBA")
         image.thumbnail((LOGO_RATIO_MAX * SIDE, SIDE), Image.Resampling.LANCZOS)

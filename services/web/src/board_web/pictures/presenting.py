@@ -11,9 +11,9 @@ from django.utils.safestring import SafeString, mark_safe
 from board_web.markup.picture_addresses import FILE_PREFIX, ID, PREFIX
 from board_web.pictures.models import Picture
 
-# Bounds the query for one page. Further cards have no size.
+# A card is a box with a file's icon, name, type and size. Sizes are queried for at most this many cards of a page.
 SIZES_MAX = 500
-# The colour and the icon of each kind of file.
+# By file extension: the CSS classes for the card's colour and icon.
 SYMBOLS = {
     "pdf": "c0 icon-file-text",
     "gpx": "c3 icon-route",
@@ -24,11 +24,13 @@ SYMBOLS = {
 OTHER_SYMBOL = "c5 icon-file-text"
 # Groups are not repeated possessively, which Python before 3.11.5 gets wrong (gh-106052).
 _ATTRIBUTES = r'(?: [a-z]++="[^"]*+")*'
-_PICTURE = re.compile(rf'<a href="{PREFIX}[^"]++"{_ATTRIBUTES}><img{_ATTRIBUTES}></a>')
+_PICTURE = re.compile(rf'<a href="{PREFIX}[^"]++"{_ATTRIBUTES}><img{_ATTRIBUTES}></a>')  # A link around one image.
+# A link to an attachment. The groups are its path, id, extension and name.
 _FILE = re.compile(rf'<a href="({FILE_PREFIX}({ID})\.([a-z]++))"{_ATTRIBUTES}>([^<]++)</a>')
-_BETWEEN = r'(?:\s|<br>|</p>\s*+<p(?: dir="[a-z]++")?>)*'
-_GALLERY = re.compile(rf"{_PICTURE.pattern}(?:{_BETWEEN}{_PICTURE.pattern})+(?:<br>)?")
+_BETWEEN = r'(?:\s|<br>|</p>\s*+<p(?: dir="[a-z]++")?>)*'  # White space, line breaks and paragraph boundaries.
+_GALLERY = re.compile(rf"{_PICTURE.pattern}(?:{_BETWEEN}{_PICTURE.pattern})+(?:<br>)?")  # Two or more in a row.
 _LINE_START = r'(?:(?<=<p>)|(?<=<p dir="ltr">)|(?<=<p dir="rtl">)|(?<=<br>\n))'
+# One or more attachment links that have their lines to themselves.
 _LINES_OF_FILES = re.compile(rf"{_LINE_START}{_FILE.pattern}(?:{_BETWEEN}{_FILE.pattern})*(?:<br>|(?=</p>))")
 
 

@@ -1,7 +1,8 @@
 """ASGI middleware that receives uploads, the only requests that may exceed 1 MiB, into temporary files and queues them.
 
-A rejected upload is answered at once, but still by Django, which gets the beginning of the body and the reason under the key CUT.
-A form's text precedes its files, so the response can explain the reason in the user's language and keep the text.
+A rejected upload is answered without waiting for its end. Django still renders the response: it gets the beginning of the body,
+and the error code in the WSGI environment under the key CUT. A form's text fields precede its files, so they are in that
+beginning, and the response can give the text back and explain the error in the user's language.
 """
 
 import asyncio
@@ -30,6 +31,7 @@ from board_web.pictures.slots import RETRY_SECONDS, FairQueue, Slots
 from board_web.request_threads import BODY_SECONDS, TOO_SLOW, Environ, RequestThreads, environ_of
 from board_web.ui.errors import API, CUT
 
+# The routes that accept uploads. In them, /b/ is a board, /a/ a post and /c/ a comment.
 PATHS = re.compile(r"/v1/(pictures|files)|/pictures|/settings/profile|/mod/site|/b/[^/]+/new|/a/\d+/(edit|comments)|/c/\d+/edit")
 # A file input in which nothing was chosen is sent with an empty name.
 _FILE_PART = re.compile(rb'; filename="[^"]')
@@ -53,7 +55,7 @@ class Uploads:
 
     def __init__(self, threads: RequestThreads) -> None:
         self._threads = threads
-        # An upload passes three bounds: on open connections, on large temporary files, and on request threads.
+        # Three concurrency limits, in total and for each member: on open connections, large temporary files, and request threads.
         self._slots = Slots(total=200, each=40)
         self._receiving = FairQueue(total=16, each=4)
         self._processing = FairQueue(total=3, each=1)
@@ -75,19 +77,19 @@ class Uploads:
             body.seek(0)
             await self._threads.respond(environ, _unfinished(send) if CUT in environ else send)
         if CUT in environ:
-            await _drop(pieces)
+            await _drop(pieces)  # Discard the rest of the request, and only then end the response.
             await send({"type": "http.response.body"})
 
     async def _receive(self, pieces: AsyncIterator[bytes], declared: int, environ: Environ, stack: AsyncExitStack) -> IO[bytes]:
         """Return the whole body, or its beginning after setting CUT in `environ`. Raises TimeoutError or ConnectionError."""
         beginning = io.BytesIO()
-        # An API client has no form text to preserve, so it is rejected without reading anything.
+        # An API client has no form text to preserve, so an oversized upload is rejected without reading anything.
         if declared > REQUEST_BYTES_MAX and environ["PATH_INFO"].startswith(API):
             environ[CUT] = "too_large"
             return beginning
         is_whole = await _copy(pieces, beginning, BEGINNING_BYTES)
         if is_whole and not environ["PATH_INFO"].startswith(API) and not _FILE_PART.search(beginning.getvalue()):
-            return beginning
+            return beginning  # A small form without files is not an upload, and need not queue.
         try:
             if declared > REQUEST_BYTES_MAX:
                 raise NotTaken("too_large")

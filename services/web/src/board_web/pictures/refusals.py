@@ -24,9 +24,9 @@ class NotTaken(BadInput):
     """The upload was rejected, and nothing was stored. `retry_after` is in seconds, if waiting would help."""
 
     def __init__(self, code: str, retry_after: int | None = None) -> None:
-        super().__init__("file", _reason(code), code)
+        super().__init__("file", _reason(code), code)  # The field, the message (`self.problem`) and the code.
         self.retry_after = retry_after
-        self.answer = STATUSES.get(code, HTTPStatus.BAD_REQUEST), code, self.problem
+        self.answer = STATUSES.get(code, HTTPStatus.BAD_REQUEST), code, self.problem  # What the REST API responds with.
 
 
 def _reason(code: str) -> str:

@@ -1,7 +1,8 @@
-"""Removes pictures that no text of their owner uses, and files without a row: hourly in the worker, and in each purge.
+"""Removes pictures that no text (post or comment) of their owner uses, and stray files, which have no `Picture` row.
 
-Invariant: the files of a picture in a reported text stay until the report's copy is erased, even without their row. The functions
-raise OSError if the storage fails, and Refused or Unavailable if a service does.
+It runs hourly in the worker, and in each purge, the job that erases deleted content from all files. Invariant: when a text is
+reported to staff, its pictures' files stay as evidence (`ReportedPicture`) until the report's copy is erased, even without their
+row. The functions raise OSError if the storage fails, and Refused or Unavailable if the article or comment service does.
 """
 
 import threading
@@ -29,9 +30,8 @@ from board_web.uploads.operations import hidden, listed, walk
 
 # The grace period for drafts, and for a picture that is moved between texts. Pages and the docs mention this duration.
 UNUSED_RETENTION = timedelta(days=2)
-# A younger file may be about to get its row.
-STRAY_RETENTION = timedelta(minutes=10)
-FIRST_SECONDS, INTERVAL_SECONDS = 60.0, 3600.0
+STRAY_RETENTION = timedelta(minutes=10)  # A younger stray file may be an upload that is about to get its row.
+FIRST_SECONDS, INTERVAL_SECONDS = 60.0, 3600.0  # The delay of the first sweep, and the time between sweeps.
 
 
 def remove(picture: Picture) -> None:
@@ -64,7 +64,7 @@ def _is_due(picture: Picture, *, at_once: bool) -> bool:
 def _require_whole_databases() -> None:
     """Raise Unavailable if a service may have lost its database, because all pictures would then seem unused."""
     for kind in uses.KINDS:
-        state = board.outbox(uses.service_url(kind)).get("log")
+        state = board.outbox(uses.service_url(kind)).get("log")  # How that service's database compares with its Kafka log.
         if state in (Fault.LOST_DATABASE, Fault.OLDER_DATABASE, NOT_EXAMINED):
             raise Unavailable(f"the database of {kind} may be incomplete ({state}), so no picture is removed")
 
@@ -89,12 +89,12 @@ def remove_released(owner_id: int, picture_ids: set[str]) -> None:
     }
     gone = picture_ids - kept
     for name in listed(default_storage, directory)[1]:
-        if name[:ID_LENGTH] in gone:
+        if name[:ID_LENGTH] in gone:  # A file's name begins with its picture's id.
             default_storage.delete(f"{directory}/{name}")
 
 
 def _remove_strays() -> None:
-    """Delete files without a row, as a crash leaves them. Those of unknown users stay: their database may have been lost."""
+    """Delete the stray files that a crash leaves. Those of unknown users stay, because the accounts' database may be lost."""
     for owner_id in (int(name) for name in listed(default_storage, DIRECTORY)[0] if name.isdecimal()):
         if _is_known(owner_id):
             kept = Picture.objects.filter(owner_id=owner_id).values_list("id", flat=True)
@@ -103,6 +103,7 @@ def _remove_strays() -> None:
 
 def sweep(*, at_once: bool = False, stop: threading.Event | None = None) -> None:
     """Remove the unused pictures of all users, and then the files without a row."""
+    # Without `at_once`, skip the owners all of whose pictures were recently seen in a text (`seen_at`).
     unsure = Q() if at_once else Q(seen_at=None) | Q(seen_at__lt=now() - uses.SEEN_PRECISION)
     for owner in User.objects.filter(id__in=Picture.objects.filter(unsure).values("owner_id")):
         if stop is not None and stop.is_set():
@@ -117,9 +118,9 @@ def erase_unused(began: datetime) -> None:
         sweep(at_once=True)
     except (Refused, Unavailable) as error:
         raise NotErased(f"the pictures of deleted texts were not removed: {error}") from error
-    for name in filter(_is_stray, hidden(default_storage, DIRECTORY)):
+    for name in filter(_is_stray, hidden(default_storage, DIRECTORY)):  # Old versions that a versioned S3 bucket keeps.
         default_storage.delete(name)
-    # A deletion that the storage has refused leaves a file without a row, which the sweep spares while it is young.
+    # A failed deletion leaves a stray file, which the sweep spares while it is young. The purge must not report success then.
     known = set(Picture.objects.values_list("id", flat=True))
     for name in walk(default_storage, [DIRECTORY]):
         with suppress(FileNotFoundError):
@@ -132,7 +133,7 @@ def erase_unused(began: datetime) -> None:
 
 
 def _is_stray(name: str) -> bool:
-    """Return whether a file belongs to a known user, but to no picture or report."""
+    """Return whether a file belongs to an existing or deleted account (`Departure`), but to no picture or report."""
     _, owner_id, file = name.split("/")
     picture_id = file[:ID_LENGTH]
     if Picture.objects.filter(id=picture_id).exists() or ReportedPicture.objects.filter(picture_id=picture_id).exists():

@@ -9,7 +9,7 @@ from weakref import WeakValueDictionary
 
 from board_web.pictures.refusals import NotTaken
 
-RETRY_SECONDS = 5
+RETRY_SECONDS = 5  # The Retry-After of a rejected upload.
 QUEUE_SECONDS = 120.0
 
 
@@ -32,7 +32,7 @@ class Slots:
             yield
         finally:
             with self._lock:
-                self._taken -= Counter([user_id])
+                self._taken -= Counter([user_id])  # Counter's subtraction also drops the entries that reach zero.
 
 
 class FairQueue:

@@ -20,10 +20,8 @@ from board_web.pictures.refusals import NotTaken
 
 log = logging.getLogger(__name__)
 CROP_SECONDS = 60.0
-# A request waits this long for its turn, and holds a thread meanwhile.
-WAIT_SECONDS = 1.0
-# One process at a time bounds the memory.
-_cropping = threading.Lock()
+WAIT_SECONDS = 1.0  # How long a request for a thumbnail waits for `_cropping`, holding a thread meanwhile.
+_cropping = threading.Lock()  # Running one cropping subprocess at a time bounds the memory.
 
 
 def thumbnail_of(picture: Picture) -> bytes | None:
@@ -41,15 +39,15 @@ def thumbnail_of(picture: Picture) -> bytes | None:
         return None
     finally:
         _cropping.release()
-    with write_lock():
+    with write_lock():  # Queues for SQLite's single write lock.
         row.update(thumbnail=content)
     return content
 
 
 def square_of(user: User, upload: IO[bytes], *, whole: bool = False) -> bytes:
-    """Return a WebP file without metadata, within the formats and limits of all pictures. Raises NotTaken if it is refused."""
+    """Turn an upload into a square avatar, or with `whole` an uncropped logo, as WebP. Raises NotTaken if it is rejected."""
     try:
-        limits.count_picture(user)
+        limits.count_picture(user)  # The rate limit on uploads.
         with converting.converted(upload, converting.kind_of(upload), user.id) as made, _cropping:
             made.whole.seek(0)
             return crop(made.whole.read(), whole=whole)

@@ -1,4 +1,7 @@
-"""URL routes of pictures and attachments. `declare` attaches the rule for who may access each route."""
+"""URL routes of pictures and attachments. `accepts_tokens` lets programs use a page route with an API token.
+
+`declare` attaches each route's access rule: OWN is for a logged-in member's own data, POSTS for readers of the site's posts.
+"""
 
 from board_rules.reading.routes import Rule, declare
 from django.urls import path

@@ -1,6 +1,7 @@
-"""Decides who may see a picture, by asking the article and comment services which texts use it.
+"""Decides who may see a picture, by asking the article and comment services which texts (posts and comments) use it.
 
 Invariant: only the texts of the picture's owner count. A link by anybody else neither publishes it nor keeps it from deletion.
+A text's `kind` names its service, whose HTTP client is `board`. `Picture.seen_at` is None until a text has used the picture.
 """
 
 import threading
@@ -24,7 +25,7 @@ from board_web.pictures.models import Picture
 
 ARTICLES, COMMENTS = KINDS = ("articles", "comments")
 PAGE_SIZE = 25
-# For the warnings of one page, at most this many files of other members are looked up. Each takes up to four requests.
+# `Visibility` looks up at most this many files of other members for one page. Each takes up to four requests.
 LOOKUPS_MAX = 10
 # `Picture.seen_at` is updated at most this often, to save writes.
 SEEN_PRECISION = timedelta(days=1)
@@ -41,6 +42,7 @@ def may_see(picture: Picture, reader: User | None) -> bool:
     with _lock:
         known = _shown_in.get(picture.id)
     failure = None
+    # The service of the cached text is asked first.
     for kind in sorted(KINDS, key=lambda candidate: known is not None and known[0] != candidate):
         try:
             if known is not None and known[0] == kind and _shows(*known, picture, reader):
@@ -79,12 +81,11 @@ def _shows(kind: str, text_id: int, picture: Picture, reader: User | None) -> bo
 
 
 class Visibility:
-    """Predicts what `may_see` will tell the readers in `scope`, once a text of `writer` links a picture or an attachment."""
+    """Finds the links in a text of `writer` that readers could not open, to warn the writer. `scope` is what readers may read."""
 
     def __init__(self, writer: User, scope: Scope) -> None:
         self._writer, self._scope, self._lookups = writer, scope, 0
-        # By the ids of the owner and of the picture.
-        self._is_open: dict[tuple[int, str], bool] = {}
+        self._is_open: dict[tuple[int, str], bool] = {}  # Whether they may see a picture, by owner id and picture id.
 
     def closed_among(self, addresses: Collection[picture_addresses.Address]) -> list[picture_addresses.Address]:
         """Return the addresses at which those readers would get 404. Raises Refused or Unavailable if a service fails."""
@@ -108,6 +109,7 @@ class Visibility:
         return self._is_open.get(key, False)
 
     def _readable_texts(self, picture: Picture) -> Iterator[str]:
+        """Yield the content of the owner's newest texts that use the picture, if they are on a board in the readers' scope."""
         for kind in KINDS:
             texts = [text for text in next(_pages(kind, picture.owner, picture.id)) if not text.get("hidden_reason")]
             post_ids = [str(text.get("article_id", text["id"])) for text in texts]

@@ -16,7 +16,7 @@ from board_web.pictures.refusals import NotTaken
 from board_web.ui.reading import reader_of
 from board_web.ui.signed_in import user_of
 
-PIECE_BYTES = 1 << 17
+PIECE_BYTES = 1 << 17  # The chunk size for streaming a file.
 BROWSER_CACHE_SECONDS = 3600
 
 
@@ -49,7 +49,7 @@ def _cached_by_browser(response: HttpResponseBase) -> HttpResponseBase:
 @require_safe
 def download(request: HttpRequest, name: str) -> HttpResponseBase:
     """Serve an attachment, always as a download, because nothing has checked its content."""
-    # A report keeps a deleted attachment for staff, but not its name.
+    # Staff can still download a deleted attachment that was reported. It has no row then, so the name in the URL is used.
     stored = Picture.objects.filter(id=address.id).first() if (address := picture_addresses.parse_file(request.path)) else None
     response = _serve(request, address, name)
     response["Content-Disposition"] = file_names.content_disposition(stored.name if stored else name)
@@ -57,9 +57,10 @@ def download(request: HttpRequest, name: str) -> HttpResponseBase:
 
 
 def _serve(request: HttpRequest, address: picture_addresses.Address | None, name: str) -> HttpResponseBase:
+    """Respond with the file at the parsed URL `address`, or with 404 if it is missing or the reader may not see it."""
     if address is None or (owner_id := _owner_if_visible(address, reader_of(request))) is None:
         raise Http404
-    tag = f'"{name}"'
+    tag = f'"{name}"'  # A stored file never changes, so its name serves as the ETag.
     response: HttpResponseBase | None = get_conditional_response(request, tag)
     if response is None:
         try:
@@ -87,7 +88,7 @@ def add(request: HttpRequest) -> JsonResponse:
     try:
         if user is None:
             raise NotTaken("logged_out")
-        receiving.require_whole(request)
+        receiving.require_whole(request)  # Fails if the upload middleware has rejected and truncated the body.
         if upload is None:
             raise NotTaken("no_picture")
         added = attaching.upload_add(user, upload, name=request.POST.get("name"))

@@ -35,9 +35,10 @@ def saved_by(user: User, *, before_id: int | None, limit: int) -> list[SavedPost
 
 
 def saved_and_blocked(user: User | None, article_id: int) -> tuple[bool, frozenset[str]]:
-    """Return whether the user has saved this post, and whom they have blocked. One query serves both, to keep the page fast."""
+    """Return whether the user has saved this post, and the ids of the members they have blocked. One query is faster."""
     if user is None:
         return False, frozenset()
+    # One row for each blocked member, and one NULL row if the post is saved.
     sql = """SELECT blocked_id FROM block WHERE user_id = %s
              UNION ALL SELECT NULL FROM saved_post WHERE user_id = %s AND article_id = %s"""
     found = [blocked_id for (blocked_id,) in rows(sql, user.id, user.id, article_id)]

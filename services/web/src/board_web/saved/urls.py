@@ -1,4 +1,4 @@
-"""URL routes of saved posts (bookmarks). `declare` attaches the rule for who may access each route."""
+"""URL routes of saved posts (bookmarks). `declare` attaches the access rule: OWN means a logged-in member's own data."""
 
 from board_rules.reading.routes import Rule, declare
 from django.urls import path

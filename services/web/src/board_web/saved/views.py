@@ -17,7 +17,7 @@ from board_web.ui.own_writes import OwnWrites
 from board_web.ui.responses import see_other
 from board_web.ui.signed_in import signed_in
 
-ROWS = 40
+ROWS = 40  # Posts per page.
 
 
 @require_http_methods(["GET", "HEAD", "POST"])
@@ -27,13 +27,13 @@ def save(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
     if request.method == "POST" and request.POST.get("saved") == "0":
         posts.remove(user, article_id)
     elif request.method == "POST":
-        # This raises Refused if the post does not exist for this reader.
+        # Ask the article service for the post. That raises Refused if the post does not exist or this user may not read it.
         board.article(article_id, user=user)
         try:
             posts.save(user, article_id)
         except posts.TooManySaved:
             return _list(request, user, None, is_full=True)
-    if "before" in request.POST:
+    if "before" in request.POST:  # The form is on the list, whose page cursor is `before`. Return to that page.
         before_id = parse_id(request.POST["before"])
         return see_other(reverse("saved:list", query={"before": before_id} if before_id else None))
     return see_other(reverse("pages:article", args=[article_id], fragment="like"))
@@ -49,11 +49,12 @@ def show(request: HttpRequest, user: User) -> HttpResponse:
 
 
 def _list(request: HttpRequest, user: User, before_id: int | None, *, is_full: bool = False) -> HttpResponse:
-    """Render the list. A deleted, hidden or blocked post keeps a row without a title, so that it can return or be removed."""
+    """Render the list. A deleted, hidden or blocked post keeps an untitled row, as it may come back, and so it can be removed."""
     saved = posts.saved_by(user, before_id=before_id, limit=ROWS + 1)
     if before_id is not None and not saved:
         return see_other(reverse("saved:list"))
     ids = [str(bookmark.article_id) for bookmark in saved[:ROWS]]
+    # The fetched posts may lag behind, so `OwnWrites` merges in this user's own latest changes.
     found, blocked = OwnWrites(request.session).complete_items(board.articles_by_id(ids) if ids else []), ids_blocked_by(user)
     shown = {
         post["id"]: post | {"board": board.boards.by_id(post["board_id"])} for post in found if post["writer_id"] not in blocked
@@ -63,7 +64,7 @@ def _list(request: HttpRequest, user: User, before_id: int | None, *, is_full: b
         "rows": [(article_id, shown.get(article_id)) for article_id in ids],
         "before": before_id or "",
         "older": saved[ROWS - 1].id if len(saved) > ROWS else None,
-        "is_full": is_full,
+        "is_full": is_full,  # Whether saving has just failed at the limit.
         "most": f"{posts.SAVED_MAX:,}",
     }
     return render(request, "saved/saved.html", context, status=HTTPStatus.CONFLICT if is_full else HTTPStatus.OK)

@@ -33,7 +33,7 @@ from board_web.site.current import current
 
 log = logging.getLogger(__name__)
 CONNECTIONS_MAX = 800
-# Of those connections, this many may be streams of post updates, and this many streams of console pages.
+# Of those connections, this many may be streams of post updates, and this many streams of the Kafka console's live pages.
 VIEWERS_MAX, PAGE_VIEWERS_MAX = 300, 250
 # Live console pages are rendered in their own threads, so that waiting for a hung broker does not delay visitors.
 PAGE_THREADS = 8
@@ -41,14 +41,13 @@ BACKLOG = 512
 # A client that acknowledges nothing for this long is disconnected. Linux's default is a quarter of an hour.
 GONE_MS = 60_000
 STOP_TIMEOUT_SECONDS = 6
-# How often the Date header is refreshed.
-TICK_SECONDS = 1.0
-# The manifest storage writes the hash of a file into its name.
+TICK_SECONDS = 1.0  # How often the Date header is refreshed.
+# Matches static files with a content hash in their name, which browsers may cache forever.
 HASHED_NAME = r"\.[0-9a-f]{12}\."
 
 
 class _Server(uvicorn.Server):
-    """Uvicorn with background tasks for live updates. On shutdown it ends the streams before it waits for open responses."""
+    """Uvicorn that also runs the `followers`, the tasks behind live updates. On shutdown it ends their streams first."""
 
     def __init__(self, config: uvicorn.Config, *followers: Feed | Pages | Presence) -> None:
         super().__init__(config)
@@ -56,7 +55,7 @@ class _Server(uvicorn.Server):
         self._on_exit: Callable[[], object] = lambda: None
 
     async def main_loop(self) -> None:
-        """Wait for a signal on an event. Uvicorn's own loop polls for it ten times a second."""
+        """Sleep until a stop signal sets an asyncio event. Uvicorn's own loop polls for the signal ten times a second."""
         signalled, loop = asyncio.Event(), asyncio.get_running_loop()
         self._on_exit = lambda: loop.call_soon_threadsafe(signalled.set)
         while not await self.on_tick(0):
@@ -107,13 +106,13 @@ def serve(host: str, port: int) -> None:
     try:
         # DRF's static files are for its browsable API, which is turned off.
         call_command("collectstatic", interactive=False, verbosity=0, ignore_patterns=["rest_framework"])
-        application = headers.bounded(get_wsgi_application())
-        current.follow()
-        pages = Pages(RequestThreads(application, PAGE_THREADS).render, PAGE_VIEWERS_MAX)
-        feed = Feed(VIEWERS_MAX, pages.wake_up)
+        application = headers.bounded(get_wsgi_application())  # Rejects overlong headers.
+        current.follow()  # Loads the site's settings, and reloads them periodically.
+        pages = Pages(RequestThreads(application, PAGE_THREADS).render, PAGE_VIEWERS_MAX)  # Re-renders open console pages.
+        feed = Feed(VIEWERS_MAX, pages.wake_up)  # Broadcasts post updates from Valkey to the open pages.
         config = uvicorn.Config(
             ServeStaticASGI(
-                Streams(Uploads(RequestThreads(application)), feed, pages),
+                Streams(Uploads(RequestThreads(application)), feed, pages),  # Each layer passes on what is not its own.
                 root=settings.STATIC_ROOT,
                 prefix=settings.STATIC_URL,
                 immutable_file_test=HASHED_NAME,
@@ -131,6 +130,6 @@ def serve(host: str, port: int) -> None:
             timeout_graceful_shutdown=STOP_TIMEOUT_SECONDS,
         )
         log.info("%s serves http://%s:%d", settings.SERVICE, host, listener.getsockname()[1])
-        _Server(config, feed, Presence(feed), pages).run(sockets=[listener])
+        _Server(config, feed, Presence(feed), pages).run(sockets=[listener])  # `Presence` tells the worker that pages are open.
     finally:
         shutil.rmtree(settings.STATIC_ROOT, ignore_errors=True)

@@ -16,7 +16,7 @@ HEAD_BYTES_MAX = 64 * 1024
 class BoundedHeadProtocol(HttpToolsProtocol):
     """Uvicorn's protocol for one connection, which is closed if a head exceeds HEAD_SECONDS or HEAD_BYTES_MAX."""
 
-    _head_end: asyncio.TimerHandle | None = None
+    _head_end: asyncio.TimerHandle | None = None  # The timer that closes the connection; set only while a head is awaited.
     _head_bytes = 0
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
@@ -37,7 +37,7 @@ class BoundedHeadProtocol(HttpToolsProtocol):
     def on_headers_complete(self) -> None:
         self._end_head()
         limit = self.limit_concurrency
-        is_refused = limit is not None and max(len(self.connections), len(self.tasks)) >= limit
+        is_refused = limit is not None and max(len(self.connections), len(self.tasks)) >= limit  # Uvicorn's own test.
         super().on_headers_complete()
         if is_refused:
             count_request(self.scope["method"], 503)

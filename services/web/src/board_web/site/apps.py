@@ -1,4 +1,4 @@
-"""Django app configuration of the site's settings. It stores a new board's mode after the first migration."""
+"""Django app configuration of the site's settings. After the first migration it stores the mode, "club" or "learner"."""
 
 from django.apps import AppConfig
 from django.db.models.signals import post_migrate

@@ -45,12 +45,13 @@ class Current:
         self.load()
 
     def mark_saved(self, step: Step) -> None:
+        """Record that staff have saved this step of the set-up checklist. `saved_steps` is a space-separated list."""
         Site.objects.get_or_create(id=ONLY_ID)
         Site.objects.exclude(saved_steps__contains=step).update(saved_steps=Concat("saved_steps", Value(f" {step}")))
         self.load()
 
     def follow(self) -> None:
-        """Load the site and the mail server now and periodically. While the database is down, the last values stay."""
+        """Reload the site's and the SMTP settings now and periodically. While the database is down, the last values stay."""
         try:
             self.load()
             smtp.load()

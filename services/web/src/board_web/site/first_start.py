@@ -1,4 +1,4 @@
-"""Stores the mode ("club" or "learner") of a new board when its database is first migrated."""
+"""Stores the mode of a new site when its database is first migrated: "club" hides Kafka from members, and "learner" shows it."""
 
 from typing import Any
 
@@ -9,6 +9,6 @@ from board_web.site.models import ONLY_ID, Site
 
 
 def store_mode(*, using: str, plan: Any = None, **signal: Any) -> None:
-    """post_migrate handler, run at every start. An existing board keeps its mode, or its lack of one."""
+    """Handle post_migrate, which fires at every start. An existing site is left unchanged, even if it has no mode."""
     if (mode := board_mode.of_new_board()) and is_first_migration(using, plan):
         Site.objects.update_or_create(id=ONLY_ID, defaults={"mode": mode})

@@ -1,9 +1,9 @@
 """The site's mode, which decides who sees that the board runs on Kafka.
 
-- In learner mode, everybody sees the brokers, the offsets of events, the lessons and the console.
+- In learner mode, everybody sees the brokers, the offsets of events, the lessons and the console (the cluster's live pages).
 - In club mode, the pages show none of them. Staff reach the console from their own area.
-- A board that began without a public URL, or before modes existed, has no mode until somebody chooses one. With a public URL only
-  its staff see these things, and otherwise everybody does.
+- A site has no mode, until somebody chooses one, if it began without a public URL or before modes existed. Then only staff see
+  these things if the site has a public URL now, and otherwise everybody does.
 """
 
 from django.conf import settings
@@ -32,5 +32,5 @@ def opens_console() -> bool:
 
 
 def kafka_is_for_staff() -> bool:
-    """Return whether the console, the lessons and the drills are hidden from members and guests."""
+    """Return whether the console, the lessons and the drills (failure experiments) are hidden from members and guests."""
     return is_club() if current_mode() else bool(settings.KAFKA_IS_FOR_STAFF)

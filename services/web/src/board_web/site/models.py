@@ -7,7 +7,7 @@ ONLY_ID = 1
 
 
 class Mode(models.TextChoices):
-    """The board's purpose. `site.mode` describes what each mode shows."""
+    """The site's purpose: CLUB hides Kafka from members, and LEARNER shows it to everybody (see `site.mode`)."""
 
     CLUB = "club"
     LEARNER = "learner"
@@ -26,7 +26,7 @@ class Accent(models.TextChoices):
 
 
 class Step(models.TextChoices):
-    """The steps of the set-up checklist that count as done once their form is saved, because keeping the defaults is valid."""
+    """The steps of the staff's set-up checklist that count as done once their form is saved, even with the default values."""
 
     LOOK = "look"
     ACCESS = "access"
@@ -44,10 +44,10 @@ class Site(models.Model):
     # Empty on a board from before there were modes, until staff choose one.
     mode = models.CharField(max_length=10, default="", db_default="")
     accent = models.CharField(max_length=10, default=Accent.INDIGO.value, db_default=Accent.INDIGO.value)
-    # A small WebP file, and the part of its URL by which browsers notice a new one. Both are empty without a logo.
+    # A small WebP file, and its hash, which is in its URL so that browsers notice a new logo. Both are empty without a logo.
     logo = models.BinaryField(default=b"", db_default=b"")
     logo_hash = models.CharField(max_length=16, default="", db_default="")
-    # Values of `Step`, with a space before each.
+    # The completed values of `Step`, with a space before each.
     saved_steps = models.CharField(max_length=100, default="", db_default="")
     hides_checklist = models.BooleanField(default=False, db_default=False)
     # Whether the board had accounts before there was a settings page.

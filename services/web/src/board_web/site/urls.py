@@ -1,4 +1,4 @@
-"""URL routes of the site's REST API and logo. `declare` attaches the rule for who may access each route."""
+"""URL routes of the site's REST API and logo. `declare` attaches each route's access rule: OPEN means everybody."""
 
 from board_rules.reading.routes import Rule, declare
 from django.urls import path

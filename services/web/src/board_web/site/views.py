@@ -9,7 +9,7 @@ from board_web.site.current import current
 @require_safe
 def show_logo(request: HttpRequest, logo_hash: str) -> HttpResponse:
     """Serve the logo to everybody, because it is also on the log-in page of a members-only site."""
-    # Another web process may have stored a logo that this one does not know yet.
+    # `current.site` is this process's cached copy. Reload it for an unknown hash: another process may have stored a new logo.
     site = current.site if current.site.logo_hash == logo_hash else current.load()
     if site.logo_hash != logo_hash:
         raise Http404

@@ -13,7 +13,7 @@ from board_web.site.models import Site, Step
 class Item(NamedTuple):
     title: str
     hint: str
-    address: str
+    address: str  # The URL of the page on which the step is done.
     is_done: bool
 
 
@@ -21,8 +21,8 @@ def items(site: Site) -> list[Item]:
     def section(name: str) -> str:
         return reverse("staff:settings", query={"at": name}, fragment=name)
 
-    saved = site.saved_steps.split()
-    has_invited = Step.INVITED in saved or admission.unused().filter(makes_staff=False).exists()
+    saved = site.saved_steps.split()  # The steps whose form staff have saved.
+    has_invited = Step.INVITED in saved or admission.unused().filter(makes_staff=False).exists()  # Or an open invitation.
     mail_hint = _("For password resets and notifications.")
     if smtp.is_configured() and not smtp.is_tested():
         mail_hint = _("Send a test message to see that it works.")

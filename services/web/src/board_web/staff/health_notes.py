@@ -1,6 +1,7 @@
 """Health checks for the staff's system page: the last backup, the last purge of deleted content, and free disk space.
 
-The backup and purge commands record their results as JSON notes (`board_cli.clients.notes`), in the data directory or in Valkey.
+The backup and purge commands record their results as small JSON "notes" (`board_cli.clients.notes`): in the data directory, or
+under Kubernetes (HELM_RELEASE) in Valkey. Each check returns a `Finding`: a state, a text, advice, and a shell command to run.
 """
 
 import json
@@ -24,7 +25,7 @@ KEY_PREFIX = "board:note:"
 TIMEOUT_SECONDS = 1.0
 # Two days allow a nightly backup to fail once. The message mentions this duration.
 BACKUP_AGE_MAX_SECONDS = 2 * 24 * 3600
-# A disk is nearly full when less than both of these is free.
+# A disk is nearly full when the free space is below both 10 % and 5 GiB.
 FREE_SHARE_MIN, FREE_BYTES_MIN = 0.1, 5 << 30
 
 
@@ -48,7 +49,7 @@ def _shown(moment: float) -> dict[str, str]:
 
 def backup() -> Finding:
     command = f"{board_command()} backup ~/board-$(date +%F).zip"
-    if settings.HELM_RELEASE or settings.COMPOSE_BROKERS:
+    if settings.HELM_RELEASE or settings.COMPOSE_BROKERS:  # In a container, stream the archive out; -T turns the terminal off.
         command = f"(umask 077; {board_command().replace(' --rm ', ' --rm -T ')} backup - > board-$(date +%F).zip)"
     advice = _("Make one with this command, and keep the file on another machine. The manual shows how to do that every night.")
     if (note := _read("backup", "at", "is_complete")) is None:
@@ -70,7 +71,7 @@ def purge() -> Finding:
     advice, command = _("This command erases it now, or says why it cannot:"), f"{board_command()} purge"
     if (note := _read("purge", "erased_until", "failed_at", "overdue_at")) is None:
         return Finding(State.UNKNOWN, _("It is not known when deleted content was last erased."), advice, command)
-    erased_until, failed_at, overdue_at = note
+    erased_until, failed_at, overdue_at = note  # Unix times; 0 where there is none.
     if failed_at:
         text = _("The purge failed at %(time)s, so deleted content may still be on the disk.") % _shown(failed_at)
     elif not overdue_at:

@@ -1,6 +1,7 @@
 """The health check for the staff's system page that tests whether the services, workers, brokers and Valkey respond.
 
-All are queried concurrently, with one deadline. Workers have no known address, so their consumer groups and outboxes are checked.
+All are queried concurrently, with one deadline: `http.part` runs a call in a thread and returns its future. Workers have no known
+address, so they are judged by the members of their consumer groups, and by the age of the unsent events in the outbox tables.
 """
 
 from concurrent.futures import Future, wait
@@ -49,7 +50,7 @@ def parts() -> Finding:
     snapshot = _result(sampled)
     silent = {name for name, future in ready.items() if _result(future) is None} | _without_workers(snapshot)
     names = [str(label) for name, label in SERVICES.items() if name in silent]
-    if _result(valkey) != {}:
+    if _result(valkey) != {}:  # `check_valkey` returns its problems, so an empty dict means that Valkey responds.
         names.append(_("Live updates"))
     if snapshot is not None and not (
         snapshot.cluster.alive and all(broker.alive for broker in snapshot.cluster.brokers.values())
@@ -73,7 +74,7 @@ def _result(future: Future[T]) -> T | None:
 
 
 def _snapshot() -> snapshots.Snapshot:
-    """Return a cluster snapshot. It tries twice, because the first request may only wake the sampler. Raises Unavailable."""
+    """Return the worker's latest view of the Kafka cluster. A first request may only wake its polling. Raises Unavailable."""
     with suppress(Unavailable):
         if (first := snapshots.shown(HttpRequest())).is_current:
             return first
@@ -85,6 +86,7 @@ def _without_workers(snapshot: snapshots.Snapshot | None) -> set[str]:
     if snapshot is None or not snapshot.is_current or not snapshot.cluster.groups_complete:
         return set()
     groups = snapshot.cluster.groups
+    # REPLAYING maps each consumer group to its key in SERVICES.
     return {name for group, name in settings.REPLAYING.items() if group not in groups or groups[group].member_count == 0}
 
 
@@ -93,6 +95,7 @@ def _delivery_problems(outboxes: list[Outbox]) -> list[str]:
     texts = []
     if any(at is not None and timezone.now() - at > UNSENT_MAX for at in oldest):
         texts.append(_("New posts and other changes are saved, but have waited for over a minute to be shown everywhere."))
+    # `log` tells whether a service's database agrees with its events in Kafka.
     if any(outbox.get("log", faults.AGREES) not in (faults.AGREES, faults.NOT_EXAMINED) for outbox in outboxes):
         texts.append(_("Some of the board's data needs repair."))
     return texts

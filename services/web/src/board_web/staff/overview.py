@@ -15,13 +15,13 @@ from board_web.staff import checklist
 from board_web.ui.responses import form_page, see_other
 from board_web.ui.signed_in import for_staff
 
-CASES = 2
+CASES = 2  # How many reported posts or comments are shown. A case is all open reports about one of them.
 
 
 @require_http_methods(["GET", "HEAD", "POST"])
 @for_staff
 def show(request: HttpRequest, user: User) -> HttpResponse:
-    """A POST hides or shows the checklist for all staff, or accepts the boards as they are."""
+    """Show the page. A POST hides or shows the checklist for all staff, or ticks off its step "boards" without changing them."""
     if request.method == "POST":
         action = request.POST.get("action")
         if action == "keep_boards":
@@ -29,7 +29,7 @@ def show(request: HttpRequest, user: User) -> HttpResponse:
         elif action in ("hide", "show"):
             current.change(hides_checklist=action == "hide")
         return see_other(reverse("staff:overview"))
-    site = current.load()
+    site = current.load()  # The site's settings, fresh from the database.
     steps = [] if site.hides_checklist else checklist.items(site)
     context = {
         "steps": steps,
@@ -37,6 +37,6 @@ def show(request: HttpRequest, user: User) -> HttpResponse:
         "next_step": next((step for step in steps if not step.is_done), None),
         "entries": cards_of(reports.cases(skip=0, limit=CASES), user),
         "count": reports.count_cases(),
-        "is_closed": admission.mode() == admission.CLOSED,
+        "is_closed": admission.mode() == admission.CLOSED,  # Whether sign-up is closed.
     }
     return form_page(request, "staff/overview.html", InvitationForm(), **context)

@@ -1,4 +1,4 @@
-"""The staff's settings page. It saves only the site's mode; every other section submits to the view that owns its form."""
+"""The staff's settings page. This view saves only the site's mode; the page's other forms submit to their own views."""
 
 from django.core.exceptions import ValidationError
 from django.http import HttpRequest, HttpResponse
@@ -28,8 +28,8 @@ class ModeForm(Form):
     )
 
     def clean_mode(self) -> str:
-        if fixed := mode.fixed_mode():
-            self.data = {"mode": fixed}
+        if fixed := mode.fixed_mode():  # The environment variable BOARD_MODE overrides the choice of staff.
+            self.data = {"mode": fixed}  # So that the form shows the mode that is in force.
             raise ValidationError(_("This cannot be changed here."))
         return str(self.cleaned_data["mode"])
 
@@ -42,7 +42,7 @@ def show(request: HttpRequest, user: User) -> HttpResponse:
     if form.is_valid():
         current.change(mode=form.cleaned_data["mode"])
         return see_other(reverse("staff:settings", query={"saved": "mode"}, fragment="mode"))
-    board.boards.reload()
+    board.boards.reload()  # Refreshes the cached list of boards from the article service.
     context = {
         "site_form": site_form,
         "access_form": reading.AccessForm(),

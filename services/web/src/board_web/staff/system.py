@@ -1,4 +1,7 @@
-"""The staff's system page, which reports the board's health in plain words: services, backup, mail, purge, disk, reports."""
+"""The staff's system page, which reports the board's health in plain words.
+
+Each row is a `Finding` about the services, backup, mail, purge (erasing deleted content), disk, or posts reported by members.
+"""
 
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
@@ -38,7 +41,7 @@ def _mail() -> Finding:
         text = _("The mail server does not take the board's mail: %(problem)s") % {"problem": problem}
         advice = _("The mail is kept, and tried again. Check the mail settings, and send a test message.")
         return Finding(State.NEEDS_ATTENTION, text, advice, link=link)
-    if (in_use := smtp.load()) is None and smtp.stored() is not None:
+    if (in_use := smtp.load()) is None and smtp.stored() is not None:  # A server is stored, but paused.
         text = _("Mail is paused: this board was restored or has a new address. Save to resume, unless it is a copy.")
         return Finding(State.NEEDS_ATTENTION, text, link=link)
     if in_use is None:

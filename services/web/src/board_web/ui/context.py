@@ -31,16 +31,16 @@ def page(request: HttpRequest) -> dict[str, Any]:
     return {
         "request": request,
         "user": request.user,
-        "unseen": lambda: badges.of(request.user.pk or 0),
+        "unseen": lambda: badges.of(request.user.pk or 0),  # The number of new notifications.
         "boards": boards.for_people(),
-        # The base template. A live update needs only the page's parts.
+        # The base template. A re-rendering for a live update (PARTS_ALONE) needs only the page's changing fragments.
         "frame": "pages/parts.html" if request.META.get(PARTS_ALONE) else "pages/base.html",
         # The menu entry to highlight.
         "section": request.path.split("/")[1],
         "language": get_language(),
         "languages": settings.LANGUAGES,
         "sends_mail": smtp.is_configured(),
-        "in_compose": bool(settings.COMPOSE_BROKERS),
+        "in_compose": bool(settings.COMPOSE_BROKERS),  # Whether the board runs under Docker Compose.
         "chosen": choices_of(request),
         # Where the visitor returns to after choosing a language or logging in. Some paths accept only POST.
         "here": request.get_full_path() if request.method == "GET" else request.GET.get("next", cached_reverse("pages:home")),

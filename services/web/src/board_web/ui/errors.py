@@ -1,4 +1,8 @@
-"""Error pages and Django's error handlers. If the failed request carried a user's text, the page gives it back."""
+"""Error pages and Django's error handlers. If the failed request carried a user's text, the page gives it back.
+
+`Refused` is a 4xx response of another service. `sender_of` tells whether a form was submitted from this site. With `alone`, a
+page is rendered without the context processors, and so without the database or service that may have failed.
+"""
 
 import logging
 import sys
@@ -26,7 +30,7 @@ log = logging.getLogger(__name__)
 API = "/v1/"
 # The comment service's error code for any request about a hidden post.
 HIDDEN = "article_hidden"
-# Its error code for changes to a locked post and its comments.
+# The error code for changes to a locked post and its comments.
 LOCKED = "article_locked"
 # Form fields with these prefixes are secret, and are never sent back.
 NOT_TEXT = ("csrfmiddlewaretoken", "password", "new_password", "login-")
@@ -47,10 +51,7 @@ def _page(request: HttpRequest, status: int, title: str, text: str, *, alone: bo
 
 
 def _render(request: HttpRequest, template: str, context: dict[str, Any], status: int, *, alone: bool) -> HttpResponse:
-    """Render a page. With `alone` it skips the context processors, whose database or service may be what failed.
-
-    They are also skipped for a form that may come from another site, because the menu contains a CSRF token.
-    """
+    """Render a page. A form that may come from another site is answered as with `alone`, as the menu has a CSRF token."""
     if alone or sender_of(request) != Sender.THIS_BOARD:
         page = render_to_string(template, context | {"language": get_language()})
     else:
@@ -73,7 +74,7 @@ def refused(request: HttpRequest, refusal: Refused) -> HttpResponse:
     if refusal.problem.get("code") == LOCKED:
         return _page(request, 403, _("This post is locked."), _("It takes no new comments or edits."))
     if refusal.status == HTTPStatus.FORBIDDEN and (request.method != "POST" or is_about_the_post(refusal)):
-        # A private post gives 404, so this one is hidden.
+        # A post that the reader may not access gives 404, so a 403 means that a moderator has hidden it.
         return _page(request, 403, _("This post was hidden by a moderator."), _("Its author can still read it."))
     if refusal.status == HTTPStatus.FORBIDDEN:
         return _not_allowed(request)
@@ -113,7 +114,7 @@ def unavailable(request: HttpRequest) -> HttpResponse:
 
 
 def _is_database_outage(error: BaseException | None) -> bool:
-    """For errors in middleware. Django reports a session that it cannot save as a bad request, with the cause as its context."""
+    """Look for a database error in the exception chain. Django reports a session that it cannot save as a bad request."""
     return error is not None and (isinstance(error, OperationalError) or _is_database_outage(error.__context__))
 
 
@@ -184,7 +185,7 @@ def resend_page(
 ) -> HttpResponse:
     """Render the submitted form so that one click sends it again, with the `login` fields if the user was logged out.
 
-    With `is_final` the text can only be copied, because it would be rejected again. So it is for a form from another site.
+    With `is_final` the text is only shown for copying, because it would be rejected again. A form from another site is too.
     """
     is_final = is_final or sender_of(request) != Sender.THIS_BOARD
     context = {

@@ -16,7 +16,7 @@ from board_web.accounts.models import EMAIL_MAX
 from board_web.clients.http import Refused
 from board_web.markup.direction import one_line
 
-REQUIRED = {
+REQUIRED = {  # By field name: the message for an empty field.
     "name": _("Enter a name."),
     "password": _("Enter your password."),
     "new_password": _("Enter a new password."),
@@ -41,8 +41,8 @@ class Form(forms.Form):
                 field.error_messages["required"] = REQUIRED[name]
 
     def add_refusal(self, refusal: Refused | Unavailable) -> None:
-        """Add a service's errors to their fields, translated. Errors without a field go above the form."""
-        self.is_valid()  # so that there are errors to add to
+        """Show another service's 4xx response (Refused) or outage, translated. Errors without a field go above the form."""
+        self.is_valid()  # Runs the validation, which `add_error` needs first.
         if isinstance(refusal, Unavailable):
             self.add_error(None, gettext("Your text cannot be saved right now. It has been kept; please try again in a moment."))
             return
@@ -65,7 +65,7 @@ class Form(forms.Form):
         self.add_error(None, text % {"time": time, "reason": one_line(error.reason)})
 
     def add_too_many(self, error: TooMany) -> None:
-        minutes = -(-error.seconds // 60)
+        minutes = -(-error.seconds // 60)  # Rounded up.
         text = ngettext(
             "Too many attempts. Please try again in %(count)d minute.",
             "Too many attempts. Please try again in %(count)d minutes.",

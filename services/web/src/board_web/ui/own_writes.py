@@ -20,15 +20,16 @@ from board_web.clients.schemas import Article, Likes
 from board_web.ui.people import EMPTY_TITLE
 
 Json = dict[str, Any]
-KEY = "writes"
+KEY = "writes"  # The session entry with the writes, by post id.
 TTL_SECONDS = 60
-COMMENT = "comment"
+COMMENT = "comment"  # The session entry with the last comment's hash and idempotency key.
 # The same comment in the same place within this time is treated as an accidental duplicate.
 SAME_COMMENT_SECONDS = 600
 # After this time the author is told that their event is delayed.
 LATE_SECONDS = 5
 WRITES_MAX = 20
 LIKES = ("like_count", "like_version", "liked")
+# A post (`Article` in the code) as a list shows it is called a row. These are its fields.
 ROW = ("id", "board_id", *POST_HEADINGS, "writer_id", "created_at", "version", "like_count", "like_version")
 # The fields that moderation changes without a new version of the post.
 MODERATION = ("locked", "pinned", "moderation_version")
@@ -68,6 +69,7 @@ class OwnWrites:
         self._note(article["id"], row=_row(article), is_decision=True)
 
     def removed_all_of(self, writer_id: int) -> None:
+        """Record that this member of staff has removed all posts of a writer."""
         self._note(_all_of(writer_id), is_deleted=True)
 
     def deleted(self, article_id: int) -> None:
@@ -112,7 +114,7 @@ class OwnWrites:
         return write is not None and not write.get("is_decision") and time.time() - write["at"] > LATE_SECONDS
 
     def is_old(self, article_id: int) -> bool:
-        """Return whether the visitor changed this post long enough ago for its event to have arrived."""
+        """Like `is_late`, but moderation counts too: the change is old enough for its event to have arrived."""
         write = self._writes.get(str(article_id))
         return write is not None and time.time() - write["at"] > LATE_SECONDS
 
@@ -122,12 +124,12 @@ class OwnWrites:
         row, likes = write.get("row"), write.get("likes")
         if row and row["version"] > item["version"]:
             item = item | cast("Article", {name: row.get(name) for name in (*POST_HEADINGS, "board_id", "version", "is_hidden")})
-            if row["title"] == EMPTY_TITLE and "excerpt" in item:
+            if row["title"] == EMPTY_TITLE and "excerpt" in item:  # The post's text was deleted.
                 item["excerpt"] = ""
         if row and row.get("moderation_version", 0) > item.get("moderation_version", 0):
             item = item | cast("Article", {name: row[name] for name in MODERATION})
-        if row and item.get("event", row) is None:
-            # The read-view service has fetched it from the article service, and still waits for its event.
+        if row and item.get("event", row) is None:  # True only if the key is present and None.
+            # The service that builds the lists has fetched this post directly, and has not yet received its Kafka event.
             item = item | {"on_its_way": True}
         if likes and likes["like_version"] > item["like_version"]:
             item = item | likes
@@ -151,7 +153,7 @@ class OwnWrites:
         """Return the posts that this visitor changed and the list lacks, most recently changed first."""
         known = {item["id"] for item in items}
         rows = [write["row"] for write in reversed(self._writes.values()) if write.get("row")]
-        missing = reader.scope().readable(row["id"] for row in rows if row["id"] not in known)
+        missing = reader.scope().readable(row["id"] for row in rows if row["id"] not in known)  # If they are still readable.
         return [row | {"comment_count": 0, "on_its_way": True} for row in rows if row["id"] in missing]
 
     def complete_items(self, items: list[Article], board_id: str | None = None) -> list[Article]:
@@ -160,7 +162,7 @@ class OwnWrites:
         return [item for item in left if not item.get("is_hidden") and board_id in (None, item["board_id"])]
 
     def _was_removed(self, item: Article) -> bool:
-        """A removal of all posts of a writer does not cover those written after the suspension was lifted."""
+        """Return whether `removed_all_of` covers this post. It does not cover posts that were written after the removal."""
         removal = self._writes.get(_all_of(item["writer_id"]))
         return removal is not None and datetime.fromisoformat(item["created_at"]).timestamp() <= removal["at"]
 

@@ -15,17 +15,16 @@ from board_web.ui.reversing import cached_reverse
 
 # The title that the article service gives to a post whose text was deleted while its comments stay.
 EMPTY_TITLE = "[deleted]"
-# As in _tokens.css.
-COLOURS = 8
-AVATARS_MAX = 1024
+COLOURS = 8  # The number of avatar colours, the classes c0 to c7 in _tokens.css.
+AVATARS_MAX = 1024  # The size of the cache of rendered avatars.
 
 
 def add_names(items: Iterable[Mapping[str, Any]], reader: User | None = None) -> None:
     """Set `writer`, `has_page`, `by_staff` and `picture_hash` on each item that has a `writer_id`.
 
     Authors from before accounts existed are shown by number. The texts of a deleted account are blanked, even while a service
-    still has them. A post without its text gets `is_emptied` and a translated title. The same query caches the avatar of
-    `reader`.
+    still has them. A post whose text was deleted gets `is_emptied` and a translated title. `reader` is the logged-in user, whose
+    avatar the same query caches for the menu.
     """
     # The items are TypedDicts of several kinds, and mypy has no writable type that covers them all.
     listed = cast("list[dict[str, Any]]", [item for item in items if item.get("writer_id")])
@@ -34,19 +33,19 @@ def add_names(items: Iterable[Mapping[str, Any]], reader: User | None = None) ->
         name, item["by_staff"], item["picture_hash"] = names[int(item["writer_id"])]
         item["writer"] = name or _("user %(id)s") % {"id": item["writer_id"]}
         item["has_page"] = bool(name)
-        if name == selectors.LEFT:
-            _empty(item)
+        if name == selectors.LEFT:  # The account was deleted.
+            _blank_out(item)
         elif item.get("title") == EMPTY_TITLE and not (item.get("content") or item.get("excerpt")):
             item |= {"title": _("Post deleted by its author"), "is_emptied": True, "modified_at": item.get("created_at")}
 
 
-def _empty(item: dict[str, Any]) -> None:
+def _blank_out(item: dict[str, Any]) -> None:
     item |= {"writer": _("former member"), "content": "", "excerpt": "", "picture": None}
     item |= dict.fromkeys(OPTIONAL_POST_TEXTS + COMMENT_TEXTS, "")
     if "title" in item:
         item |= {"title": _("Post of a member who has left"), "is_emptied": True, "modified_at": item.get("created_at")}
     else:
-        item["deleted"] = True
+        item["deleted"] = True  # An item without a title is a comment.
 
 
 def link(item: dict[str, Any]) -> SafeString:

@@ -1,7 +1,8 @@
 """Middleware that enforces the access rule that each route declares in its urls.py (docs/private.md).
 
 It rejects routes without a rule, and sends guests of a members-only site to the log-in page. Access to individual posts is
-checked by the services, which get the reader's token (`clients.reader`).
+checked by the services, which get the token of the *reader*: the user who sent the request, kept in a context variable
+(`clients.reader`). The reader's *scope* says which boards they may read.
 """
 
 from collections.abc import Callable
@@ -39,7 +40,7 @@ def reader_of(request: HttpRequest) -> User | None:
         found = TokenAuthentication().authenticate(Request(request))
     except AuthenticationFailed:
         found = None
-    # Checking the account also catches a revocation that Valkey has not passed on.
+    # Revoking tokens raises the account's `token_generation`. This check catches a revocation that Valkey has not passed on.
     user = User.objects.filter(id=found[0].id, token_generation__lte=found[0].generation).first() if found else user_of(request)
     return user if user is not None and user.is_active else None
 
@@ -75,8 +76,9 @@ class ReadingMiddleware:
             return None
         is_api = request.path.startswith(errors.API)
         try:
-            # Load the session now, because the threads that fetch the parts of a page must not use the database.
+            # Load the session now, because the threads that later call other services for the page must not use the database.
             reader.scope()
+            # Views with the rules OWN and STAFF check the log-in themselves.
             if rule in (Rule.OWN, Rule.STAFF) or reader.require_scope().may_enter:
                 return None
         except (problems.Unavailable, OperationalError, InterfaceError) as error:

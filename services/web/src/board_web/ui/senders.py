@@ -33,6 +33,7 @@ def sender_of(request: HttpRequest) -> Sender:
     ours = (f"{request.scheme}://{request.get_host()}", *settings.CSRF_TRUSTED_ORIGINS)
     if origin in ours or (origin is None and site == "same-origin"):
         return Sender.THIS_BOARD
+    # The origin is missing, or a proxy that changes the host or ends HTTPS may be the reason why it differs from ours.
     if site == "same-origin" or origin in (None, f"https://{request.get_host()}"):
         return Sender.UNKNOWN
     return Sender.ANOTHER_SITE

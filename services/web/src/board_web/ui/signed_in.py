@@ -16,7 +16,7 @@ from board_web.ui.errors import resend_page, staff_only
 from board_web.ui.forms import LogInForm
 
 P = ParamSpec("P")
-PREFIX = "login"
+PREFIX = "login"  # The prefix of the log-in fields that are added to a guest's submitted form.
 
 
 def user_of(request: HttpRequest) -> User | None:

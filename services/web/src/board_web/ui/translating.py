@@ -29,7 +29,7 @@ class CachedTranslateNode(template.Node):
 
 @register.tag
 def translate(parser: Parser, token: Token) -> template.Node:
-    """A tag with a variable, a filter or an option is left to Django, without the cache."""
+    """Compile `{% translate %}`. A tag with a variable, a filter or an option is left to Django, without the cache."""
     node, (_name, text, *options) = i18n.do_translate(parser, token), token.split_contents()
     is_literal = text[0] in "\"'" and not options and not node.filter_expression.filters
     return CachedTranslateNode(node) if is_literal else node

@@ -30,7 +30,7 @@ BREAKER_OPEN_SECONDS = 10.0
 CONNECTIONS_MAX = 32
 # A larger download goes to a temporary file.
 MEMORY_BYTES_MAX = 1 << 20
-# This is above the size of any file, because an interrupted multipart upload would leave parts that no purge finds.
+# Above the size of any file, to rule out multipart uploads: an interrupted one leaves parts that erasing a file would miss.
 MULTIPART_THRESHOLD_BYTES = 1 << 30
 _CHECKSUM_SETTINGS = ("request_checksum_calculation", "response_checksum_validation")
 _CREDENTIALS = "check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
@@ -49,7 +49,7 @@ class BucketUnavailable(OSError, Unavailable):
 
 
 def _is_unsupported(error: Any) -> bool:
-    """Some servers have no versioning, and a bucket without it needs no permission to list versions."""
+    """Return whether the error means that versions cannot be listed. A bucket without versioning needs no such permission."""
     return error.response["Error"].get("Code") in ("NotImplemented", "MethodNotAllowed", "AccessDenied")
 
 
@@ -68,12 +68,12 @@ class BucketStorage(S3Storage):  # type: ignore[misc] # django-storages has no t
         )
         transfer = TransferConfig(multipart_threshold=MULTIPART_THRESHOLD_BYTES, use_threads=False)
         super().__init__(client_config=client, transfer_config=transfer, **options)
-        # The base class builds a boto3 session for each thread, which takes megabytes. The client in it is thread-safe.
+        # The base class keeps a boto3 session per thread, each taking megabytes. Share one: its client is thread-safe.
         self._connections = SimpleNamespace()
-        self._breaker = CircuitBreaker(1, BREAKER_OPEN_SECONDS, half_open=False)
+        self._breaker = CircuitBreaker(1, BREAKER_OPEN_SECONDS, half_open=False)  # Opens after one failure.
 
     def _create_session(self) -> Any:
-        """Turn off boto3's checksums for a server other than Amazon's, unless the operator has chosen.
+        """Turn off boto3's checksums for a server other than Amazon's, unless the operator has configured them.
 
         Over HTTPS they are trailers of a chunked upload, which many servers refuse or store as part of the file. Without them the
         signature covers the content's SHA-256.
@@ -123,7 +123,7 @@ class BucketStorage(S3Storage):  # type: ignore[misc] # django-storages has no t
             if not _is_unsupported(error) or (super().exists(name) and self._has_version(name)):
                 raise
             return []
-        # The latest goes last, so that the sweeper still finds the file after an interruption.
+        # The latest version is deleted last, so that after an interruption the file is still listed, and is deleted again later.
         return [entry["VersionId"] for entry in sorted(found, key=lambda entry: entry["IsLatest"]) if entry.get("VersionId")]
 
     def _has_version(self, name: str) -> bool:

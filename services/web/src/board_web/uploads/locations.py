@@ -7,6 +7,7 @@ from typing import Any
 from django.core.exceptions import ImproperlyConfigured
 
 DIRECTORY_BACKEND = "board_web.pictures.files.DurableStorage"
+# s3://bucket/optional/prefix. No segment of the prefix may be `.` or `..`, or contain a backslash, `?`, `#` or `@`.
 _BUCKET_URL = re.compile(r"s3://(?P<bucket>[a-z0-9][a-z0-9.-]{1,61}[a-z0-9])(?P<prefix>(/(?!\.\.?(/|$))[^/\\?#@]+)*)/*")
 
 
@@ -18,7 +19,7 @@ def is_url(location: str) -> bool:
 def bucket_settings(location: str) -> dict[str, Any]:
     """Return the STORAGES entry for a bucket's URL. Raises ImproperlyConfigured if it is invalid or boto3 is missing."""
     if (found := _BUCKET_URL.fullmatch(location)) is None:
-        shown = re.sub(r"//.*@", "//…@", location)
+        shown = re.sub(r"//.*@", "//…@", location)  # Hides any credentials in the URL.
         raise ImproperlyConfigured(
             f"BOARD_UPLOADS={shown!r} is not allowed; a directory or s3://bucket/prefix is. "
             "The server belongs in AWS_ENDPOINT_URL, and the credentials in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"

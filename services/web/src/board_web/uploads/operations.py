@@ -38,13 +38,13 @@ def walk(storage: Storage, directories: Iterable[str] = names.PATTERNS) -> Itera
     for directory in directories:
         below, files = listed(storage, directory)
         yield from filter(names.is_ours, (f"{directory}/{file}" for file in sorted(files)))
-        # A key with two slashes in a row appears as a directory named ".", which would never end.
+        # An S3 key with two slashes in a row appears as a directory named ".", which would make the recursion endless.
         yield from walk(storage, (f"{directory}/{name}" for name in sorted(below) if name.isalnum()))
 
 
 def replace(storage: Storage, name: str, content: "File[Any]") -> None:
     """Store a file under exactly this name."""
-    # A bucket overwrites atomically. A directory would choose another name beside what an interrupted attempt has left.
+    # A bucket overwrites atomically. FileSystemStorage would pick another name if an interrupted attempt has left a file.
     if isinstance(storage, FileSystemStorage):
         storage.delete(name)
     storage.save(name, content)
@@ -64,7 +64,7 @@ def is_same(source: Storage, target: Storage) -> bool:
 
 @contextmanager
 def _test_file(storage: Storage) -> Iterator[str]:
-    # It is named like an export, so the sweeper removes one that a crash leaves.
+    # The file is named like a data export, so that the periodic cleanup of old exports removes it if a crash leaves it behind.
     name = storage.save(f"exports/{secrets.token_hex(16)}.json", ContentFile(b"{}"))
     try:
         yield name
@@ -73,7 +73,7 @@ def _test_file(storage: Storage) -> Iterator[str]:
 
 
 def copy(source: Storage, target: Storage, name: str) -> None:
-    """Copy a file unless the target has the same bytes, and read the copy back. One that was just deleted is skipped."""
+    """Copy a file unless the target has the same bytes, and verify the copy. A file that was just deleted is skipped."""
     try:
         original = source.open(name)
     except FileNotFoundError:

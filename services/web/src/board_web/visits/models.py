@@ -6,14 +6,14 @@ from board_web.accounts.models import User
 
 
 class Visit(models.Model):
-    """A thread as a member last saw it."""
+    """A member's last visit to a post's comments. Pages compare it with the present comments to mark the new ones."""
 
     user = models.ForeignKey(User, on_delete=models.CASCADE, db_index=False, related_name="+")
     article_id = models.BigIntegerField()
     comment_count = models.PositiveBigIntegerField()
     # The time of the newest comment seen, in the services' format, which sorts chronologically as text.
     until = models.CharField(max_length=24)
-    noted_at = models.DateTimeField(db_index=True)
+    noted_at = models.DateTimeField(db_index=True)  # When the row was last written; old rows are pruned.
 
     class Meta:
         db_table = "visit"

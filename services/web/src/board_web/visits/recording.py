@@ -1,4 +1,4 @@
-"""Records how far members have read each thread. Visits are buffered in memory, and a background thread writes them.
+"""Records how far members have read each post's comments. Visits are buffered in memory, and a background thread writes them.
 
 Pages also read the buffer. A killed process loses the visits of its last second, whose comments then appear as new again.
 """
@@ -18,15 +18,14 @@ from board_web.accounts.models import User
 from board_web.visits.models import Visit
 
 log = logging.getLogger(__name__)
-# After this long without a visit, a thread counts as never opened.
-RETENTION = timedelta(days=180)
-WAITING_MAX = 10_000
+RETENTION = timedelta(days=180)  # After this long without a visit, a post counts as never opened.
+WAITING_MAX = 10_000  # The size of the buffer. Further visits are dropped.
 # The pause between writes, which batches visits.
 PAUSE_SECONDS = 1.0
 
 
 class Seen(NamedTuple):
-    """How many comments a thread had at a member's last visit, and up to what time they have seen it."""
+    """How many comments a post had at a member's last visit, and the timestamp of the newest comment that they saw."""
 
     comment_count: int
     until: str
@@ -38,8 +37,7 @@ class Visits:
     def __init__(self) -> None:
         self._changed = threading.Condition()
         self._writing = threading.Lock()
-        # By user id and article id.
-        self._waiting: dict[tuple[int, int], Seen] = {}
+        self._waiting: dict[tuple[int, int], Seen] = {}  # The buffer, by user id and article id.
         self._pruning = Pruning(RETENTION, {Visit: "noted_at"})
 
     def note(self, user_id: int, article_id: int, seen: Seen) -> None:
@@ -71,7 +69,7 @@ class Visits:
                 connection.close()
                 return
             with self._changed:
-                self._waiting = dict(self._waiting.items() - taken.items())
+                self._waiting = dict(self._waiting.items() - taken.items())  # Keeps what has changed meanwhile.
 
     def follow(self) -> None:
         """Start the thread that writes visits as they arrive."""
@@ -91,7 +89,7 @@ def _write(taken: dict[tuple[int, int], Seen]) -> None:
         rows = [
             Visit(user_id=user_id, article_id=article_id, noted_at=timezone.now(), **seen._asdict())
             for (user_id, article_id), seen in taken.items()
-            if user_id in present
+            if user_id in present  # The account may have been deleted since the visit.
         ]
         changed = [*Seen._fields, "noted_at"]
         Visit.objects.bulk_create(rows, update_conflicts=True, unique_fields=["user", "article_id"], update_fields=changed)

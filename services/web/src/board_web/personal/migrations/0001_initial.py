@@ -1,4 +1,4 @@
-"""Creates the tables of pending password reset mails and of data exports."""
+"""Creates the tables of pending password reset mails and of data exports. A row has the arguments of one Celery task."""
 
 import django.db.models.deletion
 from django.conf import settings
@@ -17,10 +17,10 @@ class Migration(migrations.Migration):
                 ("id", models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name="ID")),
                 ("task_id", models.UUIDField(unique=True)),
                 ("created_at", models.DateTimeField()),
-                ("due_at", models.DateTimeField(null=True)),
-                ("user_ids", models.JSONField()),
+                ("due_at", models.DateTimeField(null=True)),  # When the task runs next; null once it has ended.
+                ("user_ids", models.JSONField()),  # The accounts that have not got their mail yet.
                 ("language", models.CharField(max_length=16)),
-                ("is_counted", models.BooleanField(default=False)),
+                ("is_counted", models.BooleanField(default=False)),  # Whether the rate limit has counted this request.
             ],
             options={"db_table": "reset_mail"},
         ),
@@ -31,7 +31,7 @@ class Migration(migrations.Migration):
                 ("task_id", models.UUIDField(unique=True)),
                 ("created_at", models.DateTimeField()),
                 ("due_at", models.DateTimeField(null=True)),
-                ("file_name", models.CharField(default="", max_length=100)),
+                ("file_name", models.CharField(default="", max_length=100)),  # Empty until the file is complete.
                 (
                     "user",
                     models.OneToOneField(

@@ -1,4 +1,8 @@
-"""The tables for notifications by mail."""
+"""Creates the tables for sending members their notifications by mail.
+
+A `Subscription` is a member's choice of such mail, and a `MailItem` is one notification to be mailed. A `MailBatch` (send the due
+items) or `ConfirmationMail` (confirm an address) is a pending Celery task. `due_at` is the next attempt, or null when finished.
+"""
 
 import django.db.models.deletion
 from django.conf import settings
@@ -19,11 +23,9 @@ class Migration(migrations.Migration):
                 ("task_id", models.UUIDField(unique=True)),
                 ("created_at", models.DateTimeField()),
                 ("due_at", models.DateTimeField(null=True)),
-                ("is_bulk", models.BooleanField(unique=True)),
+                ("is_bulk", models.BooleanField(unique=True)),  # One task for bulk mail, and one for personal mail.
             ],
-            options={
-                "db_table": "mail_batch",
-            },
+            options={"db_table": "mail_batch"},
         ),
         migrations.CreateModel(
             name="Subscription",
@@ -45,11 +47,9 @@ class Migration(migrations.Migration):
                 ("language", models.CharField(max_length=16)),
                 ("confirmed_email", models.CharField(default="", max_length=254)),
                 ("unsubscribe_key", models.CharField(max_length=32, unique=True)),
-                ("since", models.DateTimeField()),
+                ("since", models.DateTimeField()),  # Earlier notifications are not mailed.
             ],
-            options={
-                "db_table": "mail_subscription",
-            },
+            options={"db_table": "mail_subscription"},
         ),
         migrations.CreateModel(
             name="ConfirmationMail",
@@ -63,17 +63,15 @@ class Migration(migrations.Migration):
                     models.ForeignKey(on_delete=django.db.models.deletion.CASCADE, related_name="+", to="personal.subscription"),
                 ),
             ],
-            options={
-                "db_table": "confirmation_mail",
-            },
+            options={"db_table": "confirmation_mail"},
         ),
         migrations.CreateModel(
             name="MailItem",
             fields=[
                 ("id", models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name="ID")),
-                ("cause", models.CharField(max_length=40)),
-                ("at", models.DateTimeField(db_index=True)),
-                ("is_bulk", models.BooleanField()),
+                ("cause", models.CharField(max_length=40)),  # The notification service's key for the event.
+                ("at", models.DateTimeField(db_index=True)),  # The time of that event.
+                ("is_bulk", models.BooleanField()),  # True for daily digests and for events with many recipients.
                 ("due_at", models.DateTimeField(null=True)),
                 (
                     "subscription",

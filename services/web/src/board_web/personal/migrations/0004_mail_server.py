@@ -1,4 +1,4 @@
-"""The mail server that staff set on a page."""
+"""Creates the table for the SMTP settings that staff enter on the settings page. It has at most one row."""
 
 from django.db import migrations, models
 
@@ -17,13 +17,11 @@ class Migration(migrations.Migration):
                 ("port", models.IntegerField(default=0)),
                 ("encryption", models.TextField(default="")),
                 ("username", models.TextField(default="")),
-                ("password", models.TextField(default="")),
+                ("password", models.TextField(default="")),  # Encrypted with Fernet.
                 ("sender", models.TextField(default="")),
-                ("place", models.TextField(default="")),
-                ("tested", models.TextField(default="")),
+                ("place", models.TextField(default="")),  # The deployment that saved the row; a copy of it sends no mail.
+                ("tested", models.TextField(default="")),  # A hash of the settings that last sent a test message.
             ],
-            options={
-                "db_table": "mail_server",
-            },
+            options={"db_table": "mail_server"},
         ),
     ]

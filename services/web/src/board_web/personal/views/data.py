@@ -31,10 +31,10 @@ def change_email(request: HttpRequest, user: User) -> HttpResponse:
     if form.is_confirmed_by(user, request.META["REMOTE_ADDR"]):
         services.email_change(user, form.cleaned_data["email"])
         try:
-            if subscriptions.address_changed(user):
+            if subscriptions.address_changed(user):  # True if a confirmation mail is on its way to the new address.
                 return see_other(reverse("personal:mail", query={"sent": 1}))
         except limits.TooMany:
-            # That page says that the address still needs a confirmation.
+            # Too many confirmation mails were sent. The mail settings page says that the address is still unconfirmed.
             return see_other(reverse("personal:mail"))
         return see_other(_account_settings())
     return form_page(request, "personal/email.html", form)
@@ -43,6 +43,7 @@ def change_email(request: HttpRequest, user: User) -> HttpResponse:
 @require_http_methods(["GET", "HEAD", "POST"])
 @signed_in
 def download(request: HttpRequest, user: User) -> HttpResponse:
+    """On POST, respond with a file of all the user's data, which is collected from the other services during the request."""
     if request.method != "POST":
         return see_other(_account_settings())
     try:
@@ -72,8 +73,7 @@ def delete(request: HttpRequest, user: User) -> HttpResponse:
     form = ConfirmForm(request.POST or None)
     if form.is_confirmed_by(user, request.META["REMOTE_ADDR"]):
         try:
-            # A second click finds no account.
-            with suppress(NotFound):
+            with suppress(NotFound):  # After a double click, the account is already gone.
                 leaving.account_delete(user, by=user)
         except standing.LastStaff:
             form.add_error(None, _("You are the last member of staff. Make somebody else staff first."))
@@ -90,7 +90,7 @@ def delete_for(request: HttpRequest, user: User, name: str) -> HttpResponse:
     """Let staff delete the account of a user who cannot log in, such as a suspended member who asks for it."""
     person = user_by_name(name)
     if person is None:
-        return nobody(request)
+        return nobody(request)  # The 404 page for an unknown user.
     if person.is_staff:
         text = _("Staff delete their own accounts in the settings. To do it for them, take their staff status away first.")
         return notice(request, _("This account belongs to staff."), text, (_account_settings(), _("Settings")), 403)

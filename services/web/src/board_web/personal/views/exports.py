@@ -1,4 +1,7 @@
-"""Views for requesting a data export, waiting for it, and downloading it. The file is found by user, never by URL."""
+"""Views for requesting an export of a user's own data, waiting while a background task writes it, and downloading it.
+
+The file is looked up by the logged-in user and has no id in its URL, so nobody can fetch another user's export.
+"""
 
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
@@ -16,7 +19,7 @@ from board_web.ui.responses import see_other
 from board_web.ui.signed_in import signed_in
 
 PATH = reverse_lazy("personal:export")
-# The page refreshes itself only at first, when most exports finish, because refreshing interrupts a screen reader.
+# The page reloads every 2 s, but only in the first 10 s, when most exports finish, because reloading interrupts screen readers.
 REFRESH_SECONDS, REFRESHING_SECONDS = 2, 10
 
 
@@ -32,6 +35,7 @@ def export(request: HttpRequest, user: User) -> HttpResponse:
         return see_other(PATH)
     found = export_files.latest(user)
     response = render(request, "personal/export.html", {"export": found})
+    # `due_at` is set while the export is unfinished.
     if found is not None and found.due_at and (now() - found.created_at).total_seconds() < REFRESHING_SECONDS:
         response["Refresh"] = str(REFRESH_SECONDS)
     return response
@@ -41,4 +45,4 @@ def export(request: HttpRequest, user: User) -> HttpResponse:
 @signed_in
 def file(request: HttpRequest, user: User) -> HttpResponse:
     stored = export_files.open_file(user)
-    return see_other(PATH) if stored is None else response_with(user, stored)  # type: ignore[return-value]  # as in `data`
+    return see_other(PATH) if stored is None else response_with(user, stored)  # type: ignore[return-value]  # only passed on

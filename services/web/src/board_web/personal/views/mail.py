@@ -28,6 +28,7 @@ from board_web.ui.signed_in import signed_in
 @require_http_methods(["GET", "HEAD", "POST"])
 @signed_in
 def choose(request: HttpRequest, user: User) -> HttpResponse:
+    """The form for the frequency and language of mail. Saving it sends a confirmation link if the address is unconfirmed."""
     current = subscriptions.subscription_of(user) or Subscription(frequency=Frequency.NEVER, language=get_language())
     form = SubscriptionForm(request.POST or None, initial={"frequency": current.frequency, "language": current.language})
     if form.is_valid():

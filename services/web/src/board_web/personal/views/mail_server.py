@@ -1,4 +1,4 @@
-"""The staff's page for the mail server. Its form is also a section of the page with all settings."""
+"""The page on which staff set, test or turn off the SMTP server. Its form is also a section of the page with all settings."""
 
 from django.http import HttpRequest, HttpResponse
 from django.views.decorators.cache import never_cache
@@ -17,6 +17,6 @@ from board_web.ui.signed_in import for_staff
 @for_staff
 def change(request: HttpRequest, user: User) -> HttpResponse:
     form = ServerForm(request.POST if request.method == "POST" else None, user)
-    if form.apply(user, request.META["REMOTE_ADDR"]):
+    if form.apply(user, request.META["REMOTE_ADDR"]):  # Sends a test message and stores the server, or turns mail off.
         return see_other(f"{request.path}?{'off' if form.turns_off else 'sent'}=1")
     return form_page(request, "personal/mail_server.html", form)

@@ -23,20 +23,20 @@ from board_web.ui.errors import nobody
 from board_web.ui.responses import form_page, see_other
 from board_web.ui.signed_in import for_staff, user_of
 
-KEY = "reset_key"
+KEY = "reset_key"  # The session entry that holds the key of the opened reset link.
 
 
 @require_http_methods(["GET", "HEAD", "POST"])
 def forgot(request: HttpRequest) -> HttpResponse:
     """Accept a request for a reset link. The response is the same whether or not the account exists."""
     form = ForgotForm(request.POST or None)
-    if form.is_bound and smtp.load() is not None and form.is_valid():
+    if form.is_bound and smtp.load() is not None and form.is_valid():  # Without a mail server, no link can be sent.
         try:
             limits.count_reset_request(request.META["REMOTE_ADDR"])
         except limits.TooMany as error:
             form.add_too_many(error)
         else:
-            mail.sender.add(mail.Wish(form.cleaned_data["name_or_email"], get_language()))
+            mail.sender.add(mail.Wish(form.cleaned_data["name_or_email"], get_language()))  # Enqueues the mail.
             return see_other(reverse("personal:forgot-sent"))
     return form_page(request, "personal/forgot.html", form, here=reverse("pages:home"))
 
@@ -62,7 +62,7 @@ def reset(request: HttpRequest) -> HttpResponse:
         if "key" in request.GET:
             # Mail and chat programs may take a full stop or a bracket for a part of the link.
             key = request.GET["key"].strip(" .,)>")
-            resetting.owner_of(key)
+            resetting.owner_of(key)  # Raises LinkEnded if the key is used, expired or invalid.
             # Django flushes an invalid session when it first loads its user, so do that before storing the key.
             user_of(request)
             request.session[KEY] = key
@@ -107,7 +107,7 @@ def hand_out(request: HttpRequest, user: User, name: str) -> HttpResponse:
     """Let staff create a reset link for a member, after confirmation. The link is shown only in this response."""
     person = user_by_name(name)
     if person is None:
-        return nobody(request)
+        return nobody(request)  # The 404 page for an unknown user.
     link = resetting.link_hand_out(person, by=user) if request.method == "POST" and not person.is_staff else None
     status = HTTPStatus.FORBIDDEN if person.is_staff else HTTPStatus.OK
     return render(request, "personal/hand_out.html", {"person": person, "link": link}, status=status)

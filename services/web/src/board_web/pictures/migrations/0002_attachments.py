@@ -1,4 +1,4 @@
-"""Attachments share the table of pictures, and have a name."""
+"""Adds `name`, so that the picture table can also hold attached files. It is the file name, and empty for a picture."""
 
 from django.db import migrations, models
 

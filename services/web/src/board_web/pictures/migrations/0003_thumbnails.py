@@ -1,4 +1,4 @@
-"""The thumbnails of pictures."""
+"""Adds `thumbnail` to pictures: a small WebP file for lists of posts, which stays empty until a list first needs it."""
 
 from django.db import migrations, models
 

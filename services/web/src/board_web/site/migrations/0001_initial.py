@@ -1,4 +1,4 @@
-"""The name, the tagline and the rules of the board."""
+"""Creates the single-row table of the site's settings: its name, its tagline and its rules for members."""
 
 from django.db import migrations, models
 

@@ -1,4 +1,4 @@
-"""The board's mode, its accent colour, its logo and the state of its checklist."""
+"""Adds to the site's settings: the mode ("club" or "learner"), accent colour, logo, and progress of the set-up checklist."""
 
 from typing import Any
 
@@ -6,7 +6,7 @@ from django.db import migrations, models
 
 
 def mark_upgraded(apps: Any, editor: Any) -> None:
-    """A board that has accounts was set up without the checklist."""
+    """Hide the set-up checklist on a site that already has accounts, and mark the site as upgraded from an earlier release."""
     database = editor.connection.alias
     if apps.get_model("accounts", "User").objects.using(database).exists():
         sites = apps.get_model("site", "Site").objects.using(database)
@@ -21,6 +21,7 @@ class Migration(migrations.Migration):
         migrations.AddField("site", "accent", models.CharField(db_default="indigo", default="indigo", max_length=10)),
         migrations.AddField("site", "logo", models.BinaryField(db_default=b"", default=b"")),
         migrations.AddField("site", "logo_hash", models.CharField(db_default="", default="", max_length=16)),
+        # The completed steps of the checklist, separated by spaces.
         migrations.AddField("site", "saved_steps", models.CharField(db_default="", default="", max_length=100)),
         migrations.AddField("site", "hides_checklist", models.BooleanField(db_default=False, default=False)),
         migrations.AddField("site", "is_upgraded", models.BooleanField(db_default=False, default=False)),

@@ -11,9 +11,9 @@ register = template.Library()
 
 @register.simple_tag
 def current_site() -> Site:
-    return current.site
+    return current.site  # From the in-process cache, without a query.
 
 
 @register.simple_tag
 def kafka_is_for_staff() -> bool:
-    return mode.kafka_is_for_staff()
+    return mode.kafka_is_for_staff()  # Whether the pages about Kafka are hidden from members and guests.

@@ -1,4 +1,4 @@
-"""The table of visits."""
+"""Creates the table that records how far each member has read each post's comments, so that pages can mark the new ones."""
 
 import django.db.models.deletion
 from django.conf import settings
@@ -8,9 +8,7 @@ from django.db import migrations, models
 class Migration(migrations.Migration):
     initial = True
 
-    dependencies = [
-        migrations.swappable_dependency(settings.AUTH_USER_MODEL),
-    ]
+    dependencies = [migrations.swappable_dependency(settings.AUTH_USER_MODEL)]
 
     operations = [
         migrations.CreateModel(
@@ -18,9 +16,9 @@ class Migration(migrations.Migration):
             fields=[
                 ("id", models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name="ID")),
                 ("article_id", models.BigIntegerField()),
-                ("comment_count", models.PositiveBigIntegerField()),
-                ("until", models.CharField(max_length=24)),
-                ("noted_at", models.DateTimeField(db_index=True)),
+                ("comment_count", models.PositiveBigIntegerField()),  # The number of comments at the last visit.
+                ("until", models.CharField(max_length=24)),  # The timestamp of the newest comment seen, as text.
+                ("noted_at", models.DateTimeField(db_index=True)),  # When the row was written; old rows are pruned.
                 (
                     "user",
                     models.ForeignKey(

@@ -19,4 +19,4 @@ class Command(BaseCommand):
         user = selectors.user_by_name(options["name"])
         if user is None:
             raise CommandError(f"nobody has signed up as {options['name']!r}")
-        self.stdout.write(resetting.link_hand_out(user, by=None))
+        self.stdout.write(resetting.link_hand_out(user, by=None))  # `by=None` logs it as the operator's decision.

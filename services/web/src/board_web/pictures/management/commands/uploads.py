@@ -61,6 +61,7 @@ class Command(BaseCommand):
 
 
 def _compare(*, forget: bool) -> None:
+    """Print the names of the missing files. With `forget`, also delete the pictures that they belong to."""
     missing = inventory.missing(default_storage)
     for picture_id in set(missing.values()) if forget else ():
         if picture := Picture.objects.filter(id=picture_id).first():

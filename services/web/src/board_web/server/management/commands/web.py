@@ -25,18 +25,18 @@ class Command(BaseCommand):
         parser.add_argument("--port", type=port_number, required=True)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        use_pools()
-        keys.require()
-        revocations.known.follow()
-        lease.follow()
-        # Apps name in `beside_pages` the functions that start their background threads.
+        use_pools()  # Database connection pools.
+        keys.require()  # Exits if the signing key or the secret key is missing.
+        revocations.known.follow()  # Starts a thread that keeps the list of revoked tokens up to date.
+        lease.follow()  # Starts a thread that keeps the cached policy of who may read which board up to date.
+        # An AppConfig's `beside_pages` lists the functions that start that app's background threads in the web process.
         for path in (path for app in apps.get_app_configs() for path in getattr(app, "beside_pages", ())):
             import_string(path)()
-        visits.follow()
+        visits.follow()  # Starts the thread that stores which threads of comments members have read.
         try:
-            with observed("server"):
+            with observed("server"):  # Metrics and tracing.
                 serve(options["host"], options["port"])
         except CannotListen as error:
             raise CommandError(str(error)) from error
         finally:
-            visits.write()
+            visits.write()  # Flushes the visits that are still buffered.
