@@ -1,4 +1,4 @@
-"""Reads articles from the projection, and falls back to the owning services for what it lacks.
+"""Reads articles for the API from the projection, a read model in Valkey, and asks the owning services for what it lacks.
 
 The projection is eventually consistent, so every result says where it came from and how far the projection is behind
 (`Provenance`). A caller who has just written can ask for a minimum version, and so read their own write. Every public function
@@ -7,6 +7,8 @@ raises Unavailable, which becomes a 503, if Valkey is down.
 The owning services are article and comment (see `owners`). A document consists of parts, each with its own version, and a
 tombstone is the part that a deletion leaves (see `projection`). To save memory, `tasks.prune` drops the texts of old articles.
 When Valkey is nearly full, old articles leave it altogether (see `eviction`), and lists continue from the article service.
+A read's `cutoff` says how far that eviction has gone. Its `is_full` says that Valkey has no room left, so the projection may have
+stopped updating. An index is a list of article ids, sorted by score: by age (NEW), last comment (ACTIVE) or likes (LIKED).
 """
 
 import logging
@@ -32,8 +34,7 @@ from read_view.owners import Listed, OwningServices
 from read_view.projection import ACTIVE, ALL_BOARDS, ARTICLE, LIKED, NEW, USER
 
 log = logging.getLogger(__name__)
-# The values of the header X-Source.
-PROJECTION, OWNER = "projection", "origin"
+PROJECTION, OWNER = "projection", "origin"  # The values of the header X-Source.
 ARTICLE_PARTITIONS = [(ARTICLE_TOPIC, number) for number in range(PARTITIONS)]
 ALL_PARTITIONS = configured_projection().partitions
 # Makes a read also return the user's document that each article's `writer_id` names, in the same round trip.
@@ -83,9 +84,8 @@ class Page:
     size: int
     number: int = 1
     behind: Position | None = None
-    # Whether the items have their `content`.
-    whole: bool = False
-    # What the reader may read, and the credentials for which the article service lists the same.
+    whole: bool = False  # Whether the items have their full text, `content`, and not only an excerpt.
+    # The boards that the reader may read, and the reader's Authorization header for requests to the article service.
     scope: Scope = UNRESTRICTED
     authorization: str | None = None
 
@@ -132,7 +132,7 @@ def _owners() -> OwningServices:
 
 
 @contextmanager
-def _needing_the_store() -> Iterator[None]:
+def _unavailable_if_valkey_is_down() -> Iterator[None]:
     try:
         yield
     except DependencyDown as error:
@@ -141,9 +141,6 @@ def _needing_the_store() -> Iterator[None]:
 
 def _provenance(source: str, read: ReadResult) -> Provenance:
     return Provenance(source, read.age_ms(), read.lag_ms(ALL_PARTITIONS), read.cutoff.id if read.cutoff else None)
-
-
-# One article.
 
 
 def article_get(
@@ -170,10 +167,10 @@ def article_get(
     # This request runs in another thread while the projection is read.
     liked = _owners().request_liked(article_id, authorization) if authorization is not None and liked_known_at is None else None
     versions = {"content": at_least, projection.MODERATION: moderation_at_least}
-    with _needing_the_store():
+    with _unavailable_if_valkey_is_down():
         read = _store().read(ARTICLE, [article_id], reference=WRITER, whole=True)
         found, source = read.found[0], PROJECTION
-        if read.is_full or not _is_enough(found.document, versions):
+        if read.is_full or not _can_serve(found.document, versions):
             found, source = _fetch(found, versions)
     provenance = _provenance(source, read)
     # An evicted article leaves no tombstone when it is deleted or hidden.
@@ -195,8 +192,8 @@ def _has_versions(document: Document, versions: dict[str, int]) -> bool:
     return all(projection.version(document.get(part)) >= version for part, version in versions.items())
 
 
-def _is_enough(document: Document | None, versions: dict[str, int]) -> bool:
-    """Whether the projection alone can serve the request: it has the versions, and the text or a tombstone."""
+def _can_serve(document: Document | None, versions: dict[str, int]) -> bool:
+    """Whether the projection alone can serve the request: the document has the versions, and its text or a tombstone."""
     if document is None or not projection.is_known(document):
         return False
     return _has_versions(document, versions) and (projection.is_deleted(document) or projection.text(document) is not None)
@@ -222,7 +219,7 @@ def _fetch(found: Found, versions: dict[str, int]) -> tuple[Found, str]:
     if document is None and known is not None:
         document = GONE
     # If the projection lacked the article, the first read could not know its writer.
-    writer = found.other
+    writer = found.other  # `other` is the user's document that WRITER refers to.
     if document is not None and writer is None and not projection.is_deleted(document):
         writer = _store().documents(USER, [document["content"]["writer_id"]])[0]
     return Found(found.id, document, writer, found.event), OWNER
@@ -233,15 +230,12 @@ def _summary(found: Found, document: Document) -> dict[str, Any]:
     return {**projection.summary(found.id, document, found.other), "event": event}
 
 
-# Lists of articles.
-
-
 def articles_by_id(article_ids: Sequence[str], *, whole: bool = False) -> Result:
     """Return those of the articles that exist, in the order of the ids, and the ids of the deleted or hidden ones.
 
     Articles that the projection lacks are fetched from the owning services, and are left out if those are down.
     """
-    with _needing_the_store():
+    with _unavailable_if_valkey_is_down():
         read, source = _store().read(ARTICLE, article_ids, reference=WRITER, whole=whole), PROJECTION
         missing = [found.id for found in read.found if read.is_full or not projection.is_known(found.document)]
         if missing:
@@ -256,11 +250,11 @@ def articles_by_id(article_ids: Sequence[str], *, whole: bool = False) -> Result
 
 
 def _with_fetched(read: ReadResult, missing: Sequence[str]) -> ReadResult:
-    """Return `read` with these articles from the owning services. A second read could miss them, if Valkey has no room."""
+    """Fetch the `missing` articles and put them into `read`. Reading Valkey again would miss them if it has no room for them."""
     fetched = dict(zip(missing, _owners().articles(missing), strict=True))
     writer_ids = {article_id: document["content"]["writer_id"] for article_id, document in fetched.items() if _is_shown(document)}
     writers = dict(zip(writer_ids, _store().documents(USER, list(writer_ids.values())), strict=True))
-    # A purge deletes the comments of what is reported as deleted, so it is not enough that the owner lacks an article.
+    # The owner must confirm each deletion, because a purge (data erasure) deletes the comments of articles reported as deleted.
     absent = [article_id for article_id in missing if not fetched[article_id]]
     gone = _owners().gone([article_id for article_id in absent if read.is_full or may_be_evicted(article_id, read.cutoff)])
 
@@ -280,7 +274,7 @@ def article_list(board_id: str | None, page: Page, sort: str = NEW) -> Result:
     """
     pinned = projection.pinned_index(board_id) if board_id is not None and page.is_first else None
     names, filters = _list_names(board_id, page.scope), {"board_id": board_id} if board_id is not None else {}
-    with _needing_the_store():
+    with _unavailable_if_valkey_is_down():
         read = _read_page(_indexes(names, sort), page, pinned)
         # After an upgrade, the projection in the older document format is read until its rebuild ends. The only lists that every
         # older format has are those of single boards, newest first.
@@ -299,7 +293,7 @@ def article_list(board_id: str | None, page: Page, sort: str = NEW) -> Result:
 
 
 def _list_names(board_id: str | None, scope: Scope) -> list[str]:
-    """Return the lists to merge. Filtering the list of all boards would cost more with every private article."""
+    """Name the lists to merge: one per board for a restricted reader. Filtering ALL_BOARDS is slow with many private articles."""
     if board_id is not None:
         return [f"board:{board_id}"] if scope.may_read_board(board_id) else []
     return [ALL_BOARDS] if scope.board_ids is None else [f"board:{board_id}" for board_id in scope.board_ids]
@@ -313,7 +307,8 @@ def _indexes(names: Sequence[str], sort: str) -> str | tuple[str, ...]:
 def only_readable(result: Result, scope: Scope) -> Result:
     """Remove from a list what the reader may not read now. The event of a move to a private board may not have arrived yet.
 
-    The board in the projection counts too: a text that was edited and then moved to a public board must not show as it was.
+    Both an article's current board and its board in the projection must be readable. Otherwise an article that was edited and
+    then moved to a public board could be shown with its old, private text.
     """
     if scope.sees_all:
         return result
@@ -335,7 +330,7 @@ def articles_of_writer(writer_id: str, page: Page) -> Result:
     A projection that has not yet read the whole log returns the articles that it has so far. Raises Unavailable if that is
     nothing, or if the projection still has an older document format.
     """
-    with _needing_the_store():
+    with _unavailable_if_valkey_is_down():
         read = _read_page(f"writer:{writer_id}", page)
         partial = _PartialList([f"writer:{writer_id}"], {"writer_id": writer_id}, read, page)
         # A writer's index mixes all boards, so only the article service can page through some of them.
@@ -421,6 +416,7 @@ class _PartialList:
         return Result(body, replace(_provenance(OWNER, read), lag_ms=0))
 
     def _needs_owner(self, sort: str) -> bool:
+        """Whether the projection's page may lack articles, because Valkey is full or the page reaches the evicted range."""
         read, cutoff = self.read, self.read.cutoff
         # The article service cannot continue a list by activity, so it serves one only from the top, and newest first.
         if read.is_full and (sort != ACTIVE or self.page.behind is None):
@@ -432,7 +428,7 @@ class _PartialList:
             return True
         return read.found[-1].score <= cutoff.score if sort == ACTIVE else may_be_evicted(read.found[-1].id, cutoff)
 
-    def _total(self) -> int:
+    def _total(self) -> int:  # The owner counts below the cutoff, and the projection counts the rest.
         cutoff = self.read.cutoff
         if cutoff is None:
             return self.read.total
@@ -440,6 +436,7 @@ class _PartialList:
         return max(self.read.total, old + sum(_store().count_from(name, cutoff.id) for name in self.names))
 
     def from_owner(self, sort: str) -> dict[str, Any]:
+        """Fetch the page from the article service, by likes or newest first, and return the fields of the response body."""
         page = self.page
         query: dict[str, Any] = {"by_likes": sort == LIKED, "skip": (page.number - 1) * page.size, "limit": page.size}
         if page.behind is not None:
@@ -464,6 +461,7 @@ class _PartialList:
         listed, has_more = _owners().slice(
             whole=page.whole, authorization=page.authorization, before_id=before_id, skip=skip, limit=limit, **self.filters
         )
+        # Each pair is an article and its comment counts. Keep only the articles that are not in the first, active part.
         others = [pair for pair in listed if projection.score(projection.take_responses(None, *pair), ACTIVE) <= cutoff.score]
         items = _items(_with_texts(active, OWNER)[0] if page.whole else active, whole=page.whole)
         shown = {item["id"] for item in items}
@@ -496,7 +494,7 @@ def _with_texts(found: Sequence[Found], source: str) -> tuple[Sequence[Found], s
     if not missing:
         return found, source
     try:
-        with _needing_the_store():
+        with _unavailable_if_valkey_is_down():
             fetched = dict(zip(missing, _owners().articles(missing), strict=True))
     except Unavailable as error:
         log.warning("some articles are listed without their content: %s", error)

@@ -5,17 +5,16 @@ from servicekit.settings import *
 
 SERVICE = "read_view"
 INSTALLED_APPS = [*COMMON_APPS, "servicekit.consuming", "read_view"]
-# The Kafka consumer group of the worker.
-GROUP = "read-view"
+GROUP = "read-view"  # The Kafka consumer group of the worker.
 # The periodic Celery tasks, each with its interval in seconds.
 JOBS = {
     "read_view.tasks.compare": environment.whole_number("BOARD_COMPARE_SECONDS", 600, smallest=1, largest=86_400),
     "read_view.tasks.prune": 3600,
 }
-PROJECTION = "read_view.projection.make_projection"
+PROJECTION = "read_view.projection.make_projection"  # Builds the read model that the worker fills from Kafka events.
 ARTICLE_URL = environment.url("ARTICLE_URL", ("http", "https"), "http://127.0.0.1:8001")
 COMMENT_URL = environment.url("COMMENT_URL", ("http", "https"), "http://127.0.0.1:8002")
-# A purge of deleted texts republishes all other data to Kafka. The worker has applied those events before, and skips the copies.
+# To erase deleted texts from Kafka, a purge publishes all remaining data again. The worker has that data, and skips the copies.
 SKIPS_REDUNDANT_EVENTS = True
-MIDDLEWARE = [*MIDDLEWARE, "board_rules.reading.routes.ReadingMiddleware"]
-SERVER_HOOKS = ["board_rules.reading.lease.follow"]
+MIDDLEWARE = [*MIDDLEWARE, "board_rules.reading.routes.ReadingMiddleware"]  # Enforces who may read which board.
+SERVER_HOOKS = ["board_rules.reading.lease.follow"]  # Run at server start: keeps the cached read permissions current.

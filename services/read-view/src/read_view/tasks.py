@@ -1,4 +1,4 @@
-"""The periodic Celery tasks of read-view. The setting JOBS has their intervals."""
+"""Periodic Celery tasks that maintain read-view's projection: the copy of the articles that it builds in Valkey from events."""
 
 import logging
 from functools import partial
@@ -19,15 +19,16 @@ TEXTS_MAX = 10_000
 
 @shared_task
 def compare() -> None:
-    """Compare the projection with the owning services, and repair what differs (reconciliation).
+    """Compare the projection with the article and comment services, which own the data, and repair what differs.
 
-    This corrects what an event that became a dead letter, or a faulty handler, has left wrong.
+    Differences come from faulty handlers, and from events that could not be processed (dead letters).
     """
     owners = [
         OwnerEndpoint("article", f"{settings.ARTICLE_URL}/v1/articles/states", "id"),
         OwnerEndpoint("comments", f"{settings.COMMENT_URL}/v1/comment-counts", "article_id"),
     ]
     store = live_store()
+    # A function that tells whether the projection has caught up with Kafka, so that mere lag is not taken for a difference.
     log_is_read = partial(is_read, settings.KAFKA_BOOTSTRAP_SERVERS, configured_projection().topics, store)
     Comparison(store, projection.ARTICLE, projection, owners, log_is_read).run()
 
@@ -37,7 +38,7 @@ def prune() -> None:
     """Drop the whole texts of all but the newest articles, so that Valkey does not hold everything that was ever written."""
     store = live_store()
     try:
-        if store.is_current():
+        if store.is_current():  # False while the stored data has an older format and awaits its rebuild.
             dropped = store.drop_parts(projection.TEXT, projection.ARTICLE, projection.ALL_BOARDS, TEXTS_MAX)
             log.info("dropped the texts of %d older articles", dropped)
     except DependencyDown as error:

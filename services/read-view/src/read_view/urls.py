@@ -1,4 +1,8 @@
-"""The URL patterns of read-view. `declare` sets who may use a route, and the converter `id` accepts a 64-bit id."""
+"""The URL patterns of read-view, the service that lists posts (articles). `declare` sets who may use a route.
+
+Rule.POSTS admits whoever may read the site, to their boards only. "comparison" reports the last check of this service's data
+against its sources, and "replays" processes a failed Kafka record again.
+"""
 
 from board_rules.reading.routes import Rule, declare
 from django.urls import path, register_converter
@@ -8,7 +12,7 @@ from servicekit.rest.fields import IdConverter
 
 from read_view import api
 
-register_converter(IdConverter, "id")
+register_converter(IdConverter, "id")  # Accepts a 64-bit id.
 
 urlpatterns = [
     path("v1/articles", declare(Rule.POSTS, api.ArticlesView.as_view())),

@@ -4,4 +4,4 @@ from tinykraft_wire import aliases
 
 from search._aliases import ALIASES
 
-aliases.install(ALIASES)
+aliases.install(ALIASES)  # Keeps the former import paths of renamed modules and names working.

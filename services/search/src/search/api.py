@@ -28,7 +28,7 @@ from search.ranking import BLOCK, Cursor
 from search.tables import LIVE
 
 KINDS = ("article", "comment")
-# A cursor's suffix if the results are for the stems. The next page then keeps them, even if the typed query matches by now.
+# Ends the cursor if the results are for the stems, so later pages use the stems too, even if the typed query matches by then.
 BY_STEMS = "-s"
 _RFC_3339 = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:[0-5]\d)", re.ASCII)
 
@@ -58,7 +58,7 @@ class SearchQuery(PageQuery):
     since = MomentField(default=None, help_text="Written at this time or later.")
     until = MomentField(default=None, help_text="Written before this time.")
     sort = serializers.ChoiceField(selectors.SORTS, default=selectors.RELEVANCE)
-    cursor = CursorField(f"[012]-(0|{ID})-[0-9]{{1,2}}({BY_STEMS})?")
+    cursor = CursorField(f"[012]-(0|{ID})-[0-9]{{1,2}}({BY_STEMS})?")  # TIER-PLACE-SKIPPED: a `ranking.Cursor`.
 
 
 class MarkedOutput(serializers.Serializer[Any]):
@@ -117,7 +117,7 @@ class EntriesOutput(serializers.Serializer[Any]):
 
 
 def _fields(entry: Entry) -> dict[str, Any]:
-    """Return the fields of `EntryFields`. The serializer itself would take longer than the search."""
+    """Serialize an indexed article or comment as `EntryFields` by hand, because DRF would take longer than the search."""
     return {
         "article_id": str(entry.article_id),
         "comment_id": None if entry.comment_id == ARTICLE else str(entry.comment_id),
@@ -160,7 +160,8 @@ class EntriesView(APIView):
         if not scope_of(request).sees_all:
             raise PermissionDenied("only those who may read all boards may list the index")
         query = query_of(request, EntriesQuery)
-        is_readable = IndexPositions(LIVE).has_current_shape()
+        is_readable = IndexPositions(LIVE).has_current_shape()  # LIVE is the index in use; its shape is its format version.
         found = Entries(LIVE).below(query["cursor"] or PLACE_MAX, query["page_size"] + 1) if is_readable else []
+        # The cursor is an entry's `place`: its number in the index, which sorts by creation time.
         items, next_cursor = page(found, query["page_size"], lambda entry: str(entry.place))
         return Response(listed([{**_fields(entry), "digest": _digest(entry)} for entry in items], next_cursor))

@@ -8,7 +8,8 @@ from search.projection import Indexing
 
 
 def make_consumer() -> GroupConsumer:
-    indexing = Indexing()
+    indexing = Indexing()  # Applies the events to the index.
     # The first start reads the whole log, and librdkafka would by default prefetch 64 MB of it into memory.
+    # The short backoff refills the smaller prefetch queue promptly.
     limits = {"queued.max.messages.kbytes": READ_AHEAD_KB, "fetch.queue.backoff.ms": 10}
     return GroupConsumer(settings.KAFKA_BOOTSTRAP_SERVERS, settings.GROUP, indexing.topics, indexing, limits)

@@ -1,7 +1,8 @@
 """One interface to the full-text indexes of SQLite (FTS5) and PostgreSQL (GIN).
 
 An index stores a list of terms under a document number, which grows with time, and finds numbers by phrases, highest first. The
-engines neither tokenize (`text` does) nor rank, because their ranking would read every match (ADR 0057).
+engines neither tokenize (`text` does) nor rank, because their ranking would read every match (ADR 0057). A phrase is a sequence
+of adjacent terms. A candidate is a document that has all terms of a query, but perhaps not in the order of its phrases.
 """
 
 import fcntl
@@ -23,8 +24,7 @@ from search.text import SYMBOLS
 RESERVED = ":^|"
 # How many pages or rows one transaction of a long task handles, so that the consumer gets the write lock in between.
 STEP_PAGES = 500
-# FTS5's distance for terms that may stand anywhere in a text.
-ANYWHERE = 100_000_000
+ANYWHERE = 100_000_000  # A distance for FTS5's NEAR() that allows the terms to stand anywhere in a text.
 NO_LIMIT = -1
 # A phrase query may take STEPS_FACTOR times the SQLite steps that finding its candidates took, plus STEPS_SPARE.
 STEPS_FACTOR, STEPS_SPARE = 2, 100
@@ -32,13 +32,12 @@ STEPS_FACTOR, STEPS_SPARE = 2, 100
 SAMPLE_ROWS, WINDOW_GROWTH_MAX = 300, 32
 # A time bucket is a document number shifted right by these bits. It spans about two minutes, half an hour, and up to four years.
 BUCKET_SHIFTS, BUCKETS_MAX = (29, 33, 37, 41, 45, 49), 32
-# The last two digits tell buckets of different sizes apart.
+# SQL for the array of a row's buckets, one of each size. The last two decimal digits are the shift, which tells the sizes apart.
 _BUCKETS = f"(ARRAY[{', '.join(f'(number >> {shift}) * 100 + {shift}' for shift in BUCKET_SHIFTS)}])"
-# Every query reads the whole list of rows that GIN has not yet indexed.
+# GIN's pending list (the rows that it has not yet indexed) is kept small, because every query reads all of it.
 PENDING_LIST_KB = 256
 Terms = Sequence[str]
-# SQL, and the values of its parameters.
-Condition = tuple[str, list[str]]
+Condition = tuple[str, list[str]]  # SQL, and the values of its parameters.
 
 
 @dataclass(frozen=True)
@@ -91,7 +90,7 @@ class Engine(ABC):
 
     @contextmanager
     def writing_rows(self) -> Iterator[None]:
-        """Open a transaction that excludes `writing`, but may run beside others of its kind. The caller locks what it changes."""
+        """Open a transaction that excludes `writing`, but not other `writing_rows`. The caller locks the rows that it changes."""
         with self.writing():
             yield
 
@@ -128,10 +127,11 @@ class Fts5(Engine):
         return [number for (number,) in run(f"{statement} ORDER BY 1 DESC LIMIT {limit:d}", [query, match.lowest, match.highest])]
 
     def candidates(self, match: Match, limit: int) -> list[tuple[int, bool]]:
-        """FTS5 tests a bound on the rowid only at a match, so a phrase without one would be looked for in the whole index.
+        """Query the candidates, and then query the phrases with a budget of SQLite steps (calls of its progress handler).
 
-        A NEAR group reads the same index pages whether its terms form phrases or not. So when the query for the phrases has
-        taken more steps than the query for the candidates, it has passed the last of them, and is interrupted.
+        FTS5 checks a bound on the rowid only at a match, so without a budget it would search the whole index for a phrase that
+        never matches. A NEAR group reads the same index pages whether its terms form phrases or not. So once the second query has
+        taken more steps than the first, it has passed the last candidate, and can be interrupted.
         """
         numbers, steps = self._near(replace(match, phrases=[[term] for terms in match.phrases for term in terms]), limit)
         if not numbers:
@@ -151,7 +151,7 @@ class Fts5(Engine):
         statement = f"SELECT count(kept) FROM ({rows} ORDER BY rowid DESC LIMIT {limit:d})"  # noqa: S608 - fixed names
 
         def counted(query: str) -> str:
-            # A handler that is set while a statement runs sees only the nested statements, with which FTS5 reads its pages.
+            # Set from inside the running statement, the handler counts only the nested statements with which FTS5 reads pages.
             connection.connection.set_progress_handler(lambda: next(steps) > steps_max, 1)
             return query
 
@@ -188,7 +188,7 @@ class Fts5(Engine):
             yield is_acquired
 
     def forget_removed(self) -> None:
-        """Merge all segments, since FTS5 only marks a removal until then. A negative page count starts that merge."""
+        """Merge all segments, because FTS5 keeps removed terms until then. A negative page count starts such a full merge."""
         pages = -STEP_PAGES
         while self._merge(pages):
             pages = STEP_PAGES
@@ -198,7 +198,7 @@ class Fts5(Engine):
         with self.writing():
             ((before,),) = run("SELECT total_changes()")
             run(f"INSERT INTO {self._name} ({self._name}, rank) VALUES ('merge', %s)", [pages])  # noqa: S608 - fixed names
-            return bool(run("SELECT total_changes()")[0][0] - before >= 2)
+            return bool(run("SELECT total_changes()")[0][0] - before >= 2)  # FTS5 documents fewer than two changes as no work.
 
     def shrink(self) -> None:
         """Delete the data in batches, because each freed page is overwritten. Rows up to 10 are metadata that DROP needs."""
@@ -252,8 +252,8 @@ class Gin(Engine):
         found: list[tuple[int, bool]] = []
         if newest is None:
             return found
-        # OFFSET 0 keeps the planner from choosing between the two indexes. It takes terms for independent, which those of a
-        # phrase or of a Korean word are not, and after a wrong guess it would read the whole table.
+        # OFFSET 0 keeps the planner from choosing between the two indexes. The planner assumes that terms occur
+        # independently, which is false for a phrase or a Korean word, and after a wrong estimate it would read the whole table.
         window = f"(SELECT * FROM {self._name} WHERE number BETWEEN {low} AND {newest} OFFSET 0) AS texts WHERE TRUE"  # noqa: S608 - only numbers
         while True:
             matches = f"SELECT number, terms, lexemes FROM {window} AND {where[0]} OFFSET 0"  # noqa: S608 - values are parameters
@@ -261,14 +261,14 @@ class Gin(Engine):
             found += run(f"SELECT number, {check[0]} FROM ({highest}) AS highest ORDER BY number DESC", check[1] + where[1])  # noqa: S608 - as above
             if len(found) == limit or low <= oldest:
                 return found
-            # At the rate of matches so far, the next window has somewhat more than the missing ones.
+            # Size the next, older window so that, at the rate of matches so far, it has somewhat more than are needed.
             growth = min(WINDOW_GROWTH_MAX, max(1.5, 1.25 * limit / (len(found) + 1)))
             low, high = max(oldest, newest - int((newest - low + 1) * growth)), low - 1
             window = f"{self._name} WHERE {self._between(low, high)}"
 
     @staticmethod
     def _between(low: int, high: int) -> str:
-        """Return a condition for a range of numbers that GIN can use. Adding 0 hides it from the primary key's index."""
+        """Return a condition for a range of numbers that GIN can use. `+ 0` keeps the planner off the primary key."""
         exact = f"number + 0 BETWEEN {low} AND {high}"
         for shift in BUCKET_SHIFTS:
             buckets = range(low >> shift, (high >> shift) + 1)

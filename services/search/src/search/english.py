@@ -1,4 +1,4 @@
-"""Stems English words for the search index with Snowball. An upgrade that changes stems needs a new `tables.SHAPE`."""
+"""Stems English words for the search index with Snowball. If stems change, raise the index's format version, `tables.SHAPE`."""
 
 import sys
 from functools import lru_cache
@@ -6,7 +6,7 @@ from importlib import import_module
 from importlib.util import find_spec, module_from_spec
 from typing import Any
 
-SINGULAR_MIN = 3
+SINGULAR_MIN = 3  # Words of up to this length keep a final `s`.
 CACHED_MAX = 4096
 # Abbreviations, which stemmers do not know. A search for the short form also finds the words that begin with the long form.
 _CLIPPED = {
@@ -33,7 +33,7 @@ _Stemmer = _stemmer_class()
 
 
 def singular(word: str) -> str:
-    """Remove a plural's `s`. Snowball leaves that of `menus` and `GPUs`."""
+    """Remove a plural's `s`. Snowball itself would keep the `s` of `menus` and `GPUs`."""
     return word[:-1] if len(word) > SINGULAR_MIN and word[-1] == "s" and word[-2] != "s" else word
 
 
@@ -44,12 +44,12 @@ def stem(word: str) -> str:
         return singular(word)
     # A stemmer holds the word that it works on, so threads cannot share one.
     found: str = _Stemmer().stemWord(word if word.endswith("ies") else singular(word))
-    # `focused` must lose the `s` that `focus` has lost.
+    # `singular` turns `focus` into `focu`. Snowball turns `focused` into `focus`, which must become `focu` too.
     return singular(found) if found.endswith("us") else found
 
 
 def clipped(word: str) -> str | None:
-    """Return the clipped form of a word, if it has one: `photo` for `photography`."""
+    """Return the abbreviation (clipped form) of a word, if it has one: `photo` for `photography`."""
     if not word.startswith(_LONG_FORMS):
         return None
     return next(short for long, short in _CLIPPED.items() if word.startswith(long))

@@ -1,7 +1,8 @@
 """The table of entries, which has the search index's copy of each article and comment.
 
 An entry's `place` is its document number in the full-text engine (see `engines`), and sorts by creation time. Invariant: an entry
-has terms in the engine if and only if it has a `board_id`. Hidden and deleted texts have neither.
+has terms in the engine if and only if it has a `board_id`. Hidden and deleted texts have neither. `plain_sql.places` is unrelated
+to an entry's place: it makes SQL placeholders.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -16,13 +17,12 @@ from search import text
 from search.engines import run
 from search.tables import Generation
 
-# The `comment_id` of an article.
-ARTICLE = 0
+ARTICLE = 0  # The `comment_id` of an article.
 # A place is the creation time in milliseconds, followed by these bits for a sequence number. Ids cannot be used, because an
 # article and a comment may have the same id.
 SEQUENCE_BITS = 12
 PLACE_MAX = 2**63 - 1
-CHECKED_TOGETHER = 100
+CHECKED_TOGETHER = 100  # The batch size of the permission checks in `Entries.within`.
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
@@ -50,6 +50,7 @@ class Entry(NamedTuple):
 
 
 _COLUMNS = ", ".join(Entry._fields)
+# The SET clause of the upsert: all columns but the two of the primary key.
 _REPLACED = ", ".join(f"{name} = excluded.{name}" for name in Entry._fields[2:])
 
 
@@ -59,7 +60,7 @@ def first_place(time: datetime) -> int:
 
 
 def filter_terms(kind: str | None, board_id: int | None, writer_id: int | None) -> list[str]:
-    """Return the terms that encode these filters, so that the engine applies them. Each term costs a seek per candidate."""
+    """Encode the filters as index terms, `:KIND` and `:BOARD:WRITER`. The two ids share a term, since each term costs seeks."""
     where = [f":{board_id or ''}:{writer_id or ''}"] if board_id or writer_id else []
     return [f":{kind}", *where] if kind else where
 
@@ -70,6 +71,7 @@ def in_title(terms: Sequence[str]) -> list[str]:
 
 
 def _terms(entry: Entry) -> list[str]:
+    """Return what the engine indexes: a term for each filter that selects the entry, and then its normalized words."""
     title = text.terms(text.fold(text.composed(entry.title or "")))
     kind = "article" if entry.comment_id == ARTICLE else "comment"
     filters = filter_terms(kind, entry.board_id, entry.writer_id)
@@ -117,7 +119,7 @@ class Entries:
         return [found[place] for place in places if place in found]
 
     def within(self, scope: Scope, places: Sequence[int]) -> Iterator[int]:
-        """Yield the places whose texts the scope may read, both on their board in the index and on their current one."""
+        """Yield the places that a reader with this scope may read. Both the indexed and the current board must be readable."""
         for first in range(0, len(places), CHECKED_TOGETHER):
             batch = places[first : first + CHECKED_TOGETHER]
             rows = run(f"SELECT place, article_id, board_id FROM {self._table} WHERE place IN ({plain_sql.places(batch)})", batch)  # noqa: S608 - fixed names
@@ -141,6 +143,7 @@ class Entries:
         return {article_id: (title, writer_id) for article_id, title, writer_id in found}
 
     def new_place(self, created_at: str) -> int:
+        """Return the next free place in this millisecond, or in a later one if all its sequence numbers are taken."""
         place, size = first_place(datetime.fromisoformat(created_at)), 1 << SEQUENCE_BITS
         while True:
             ((taken,),) = run(f"SELECT max(place) FROM {self._table} WHERE place BETWEEN %s AND %s", [place, place + size - 1])  # noqa: S608 - fixed names
@@ -149,7 +152,7 @@ class Entries:
             place += size
 
     def replace(self, before: Entry, after: Entry) -> None:
-        """Store `after` in place of `before`. The terms are left alone if only the version differs, as after a republish."""
+        """Store `after` in place of `before`. The terms are left alone if only the version differs, as in a republished event."""
         if before == after:
             return
         insert = f"INSERT INTO {self._table} ({_COLUMNS}) VALUES ({plain_sql.places(after)})"  # noqa: S608 - fixed names

@@ -1,4 +1,4 @@
-"""The search service's step of a purge: erases the terms of deleted texts from the index, and the tables of a killed rebuild."""
+"""The search service's step of `manage.py purge`, the command that erases deleted texts from every file."""
 
 from datetime import datetime
 
@@ -11,11 +11,11 @@ from search.rebuilding import rebuild_lock
 from search.tables import LIVE
 
 
-def forget_words(began: datetime) -> None:
-    """Erase the terms of deleted texts. Raises NotErased if a running rebuild does not end in time, or the database is down."""
+def forget_words(began: datetime) -> None:  # Every purge hook gets the purge's start time.
+    """Erase deleted texts' words from the index. Raises NotErased if a rebuild does not end in time, or the database is down."""
     try:
-        with rebuild_lock(REBUILD_SECONDS):
-            LIVE.engine.forget_removed()
+        with rebuild_lock(REBUILD_SECONDS):  # Taking the lock also drops the tables that a killed index rebuild has left.
+            LIVE.engine.forget_removed()  # LIVE is the index in use.
     except RebuildFailed as error:
         raise NotErased("the index is being rebuilt; purge when that has ended") from error
     except DependencyDown as error:

@@ -12,8 +12,7 @@ from search.queries import Phrase
 from search.text import FOLDING, fold
 
 __all__ = ["ELLIPSIS", "LEAD", "MATCHES_MAX", "STARTS_MAX", "STEMMED_MAX", "WORK_MAX", "Marked", "Marker", "Span"]
-# The most characters that an excerpt has before its first match.
-LEAD = 40
+LEAD = 40  # The most characters that an excerpt has before its first match.
 # The most matches of one phrase that are highlighted in a text.
 MATCHES_MAX = 50
 # The most matches, of all phrases together, that are tried as the start of an excerpt. Each is compared with every phrase.
@@ -33,28 +32,28 @@ class Marked(NamedTuple):
 
 
 class Marker:
-    """Highlights the phrases of one query. Texts must be normalized by `text.composed`."""
+    """Highlights the phrases of one query. Texts must be in Unicode NFC (`text.composed`)."""
 
     def __init__(self, phrases: Sequence[Phrase]) -> None:
         self._patterns = {phrase: re.compile(phrase.pattern) for phrase in phrases}
         # A long run of unspaced script, such as Korean, counts as one token for every four syllables.
         pieces = max(1, sum(max(len(phrase.terms) // 4, len(phrase.tokens)) for phrase in phrases))
-        self._read_max, self._tries_max = WORK_MAX // pieces, max(1, STEMMED_MAX // pieces)
+        self._read_max, self._tries_max = WORK_MAX // pieces, max(1, STEMMED_MAX // pieces)  # Characters; regex searches.
 
     def whole(self, text: str) -> Marked:
         return Marked(text, _merged(self._find(text)))
 
     def excerpt(self, text: str) -> Marked:
-        """Return the first part of a one-line text that has the most phrases, or its beginning if it has none."""
+        """Return the earliest window of LENGTH_MAX characters that shows the most phrases, or the beginning if none match."""
         found = self._find(text)
         starts = sorted(start for spans in found for start, _ in spans[: STARTS_MAX // len(found)])
         first = max(starts, key=lambda start: sum(_has_one_near(spans, start) for spans in found), default=0)
         begin = 0
         if first > LEAD and len(text) > LENGTH_MAX:
-            begin = boundary(text, text.find(" ", first - LEAD, first) + 1 or first - LEAD)
-            # The match is shown even if it lies deep inside a URL.
+            begin = boundary(text, text.find(" ", first - LEAD, first) + 1 or first - LEAD)  # Do not start inside a word.
+            # Skip a leading space. If the word began too far back, as a long URL may, start inside it so that the match shows.
             begin = begin + (text[begin] == " ") if first - begin <= LENGTH_MAX - LEAD else first - LEAD
-        before, part, after = window(text, begin)
+        before, part, after = window(text, begin)  # `before` and `after` mark the cuts, as with an ellipsis.
         end = begin + len(part)
         shift = len(before) - begin
         marks = [
@@ -68,7 +67,7 @@ class Marker:
             if not (match := self._patterns[phrase].search(folded, position)):
                 return
             position = match.start() + 1
-            if phrase.accepts(match):
+            if phrase.accepts(match):  # The pattern also finds similar words, which this check rejects.
                 yield match.span()
                 position = match.end()
 
@@ -83,12 +82,12 @@ class Marker:
         return [[(bisect_right(ends, start), bisect_left(ends, stop) + 1) for start, stop in spans] for spans in found]
 
 
-def _has_one_near(spans: Sequence[Span], start: int) -> bool:
+def _has_one_near(spans: Sequence[Span], start: int) -> bool:  # Whether an excerpt from `start` would show a span.
     following = bisect_left(spans, (start, 0))
     return following < len(spans) and spans[following][1] <= start + LENGTH_MAX - LEAD
 
 
-def _merged(found: Sequence[Sequence[Span]]) -> list[Span]:
+def _merged(found: Sequence[Sequence[Span]]) -> list[Span]:  # Joins ranges that overlap or touch.
     merged: list[Span] = []
     for start, stop in sorted(span for spans in found for span in spans):
         if merged and start <= merged[-1][1]:

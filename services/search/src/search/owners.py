@@ -17,7 +17,7 @@ _neighbours = Neighbours(WEB_THREADS, TIMEOUT_SECONDS, as_service=True)
 
 
 def confirm(found: Sequence[Entry]) -> tuple[list[Entry], dict[int, tuple[str, int]]]:
-    """Return the entries that are unchanged and not hidden, and the current title and writer of their articles.
+    """Return the entries (indexed texts) that are unchanged and visible, and each article's current title and writer, by id.
 
     Raises Unavailable if a service does not respond.
     """
@@ -29,7 +29,7 @@ def confirm(found: Sequence[Entry]) -> tuple[list[Entry], dict[int, tuple[str, i
         article = articles.get(entry.article_id)
         if article is None or int(article["board_id"]) != entry.board_id:
             return False
-        if entry.comment_id == ARTICLE:
+        if entry.comment_id == ARTICLE:  # The entry is an article, not a comment.
             return post_texts(article) == post_texts(entry._asdict())
         return entry.comment_id in comments and comment_texts(comments[entry.comment_id]) == comment_texts(entry._asdict())
 
@@ -38,6 +38,7 @@ def confirm(found: Sequence[Entry]) -> tuple[list[Entry], dict[int, tuple[str, i
 
 
 def _states(url: str, ids: Iterable[int]) -> dict[int, dict[str, Any]]:
+    """Fetch the current articles or comments by id. Deleted ones are missing from the result."""
     wanted = ",".join(map(str, sorted(set(ids))))
     if not wanted:
         return {}

@@ -1,7 +1,8 @@
 """Stores the Kafka offsets (positions) of the search index in its database, so that both change in one transaction.
 
-`IndexPositions` implements `Positions`, `PositionsWithIds`, `StartsOver` and `KeepsProgress` of `servicekit.consuming`. A
-generation is one copy of the index, and its shape is the version of its format (see `tables`).
+The consumer calls `IndexPositions` through the protocols `Positions`, `PositionsWithIds`, `StartsOver` and `KeepsProgress` of
+`servicekit.consuming`. A generation is one copy of the index, and its shape is the version of its format (see `tables`). A `Step`
+is a compare-and-set of one partition's offset, from `expected` to `next`. `guarded()` turns database outages into DependencyDown.
 """
 
 import logging
@@ -78,6 +79,7 @@ class IndexPositions:
             return [dict(zip(names, row, strict=True)) for row in cursor.fetchall()]
 
     def with_ids(self, partitions: Sequence[Partition]) -> dict[Partition, tuple[int, str]]:
+        """Return each partition's next offset and its Kafka topic id, which reveals a topic that was recreated."""
         with guarded():
             rows = run(f"SELECT topic, number, next_offset, topic_id FROM {self._table}")  # noqa: S608 - fixed names
         return {(topic, number): (offset, topic_id) for topic, number, offset, topic_id in rows if (topic, number) in partitions}
@@ -86,7 +88,7 @@ class IndexPositions:
         found = self.with_ids(partitions)
         return {partition: found[partition][0] if partition in found else None for partition in partitions}
 
-    def begin(self, partitions: Iterable[Partition]) -> dict[Partition, int]:
+    def begin(self, partitions: Iterable[Partition]) -> dict[Partition, int]:  # Stores offset 0 for new partitions.
         wanted = sorted(partitions)
         with self.writing():
             for partition in wanted:
@@ -103,11 +105,12 @@ class IndexPositions:
         statement = f"UPDATE {self._table} SET {changes} WHERE topic = %s AND number = %s AND next_offset = %s RETURNING 1"  # noqa: S608 - callers pass literal SQL
         return bool(run(statement, [*values, *partition, expected]))
 
-    def skip(self, step: Step) -> None:
+    def skip(self, step: Step) -> None:  # Advances the position without changing the index.
         with self.writing():
             self.take(step)
 
     def bind(self, step: Step, topic_id: str) -> None:
+        """Advance the position and store the topic's id. The percentage in `freshness` counts from this offset on."""
         with self.writing():
             self.take(step)
             self._set((step.topic, step.partition), step.next, "topic_id = %s, first_offset = next_offset", topic_id)
@@ -118,10 +121,10 @@ class IndexPositions:
             self._generation.create()
 
     def mark_ends(self, partitions: Iterable[Partition]) -> None:
-        """Do nothing, because `note_progress` records the ends, at most once a second."""
+        """Ignore that the consumer has reached these partitions' ends: `note_progress` records that, at most once a second."""
 
     def note_progress(self, progress: Mapping[Partition, Progress], at_ms: int | None = None) -> None:
-        """Store each partition's end offset, and the time (`at_ms`, or now) if the consumer has reached it."""
+        """Store each partition's end offset, and as `current_ms` the time (`at_ms`, or now) if the consumer is at that end."""
         with self.writing():
             for partition, (position, end, is_at_end) in sorted(progress.items()):
                 current_ms = (at_ms or now_ms()) if is_at_end else None

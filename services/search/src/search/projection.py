@@ -1,7 +1,10 @@
 """Applies the Kafka events of articles and comments to the search index, which has an `Entry` for each text.
 
 Only a higher version is applied, so duplicates and late events are harmless. The two topics have no common order, so a comment
-may be stored before its article is known. It is searchable only while its article is visible.
+may be stored before its article is known. A comment is searchable only while its article is visible.
+
+An entry is searchable only if it has a `board_id`. Its `place` is its number in the full-text index, which sorts by creation
+time, and its `comment_id` is ARTICLE if it is an article. A `Step` advances the stored Kafka offset of one partition.
 """
 
 from collections.abc import Callable, Container, Sequence
@@ -27,7 +30,7 @@ def article_written(entries: Entries, data: Data) -> None:
     texts: Data = {name: data.get(name) for name in ("created_at", *POST_TEXTS)}
     after = Entry(
         before.article_id, ARTICLE, data["version"], False, place, int(data["board_id"]), int(data["writer_id"]), **texts
-    )
+    )  # False is `is_deleted`.
     _replace_article(entries, before, after)
 
 
@@ -52,7 +55,7 @@ def _replace_article(entries: Entries, before: Entry, after: Entry) -> None:
 
 
 def comment_written(entries: Entries, data: Data) -> None:
-    """Index a new, edited or restored comment. An edit's event has no writer or time, and may precede the one that has."""
+    """Index a new, edited or restored comment. An edit's event lacks the writer and time, and may precede the creation's."""
     before = after = entries.get(int(data["article_id"]), int(data["comment_id"]))
     if data["comment_version"] > before.version:
         texts: Data = {name: data.get(name) for name in COMMENT_TEXTS}
@@ -71,7 +74,7 @@ def comment_deleted(entries: Entries, data: Data) -> None:
 
 
 def _with_article_state(comment: Entry, board_id: int | None, is_article_deleted: bool) -> Entry:
-    """Return the comment with its article's board, which is None if that is hidden or unknown. Erase it if that is deleted."""
+    """Give the comment its article's board (None for a hidden or unknown article), or erase it if the article is deleted."""
     if is_article_deleted:
         return Entry(comment.article_id, comment.comment_id, comment.version, is_deleted=True)
     return comment._replace(board_id=board_id if comment.place is not None else None)
@@ -99,12 +102,12 @@ class Indexing:
         self._entries = Entries(generation)
 
     def apply(self, step: Step, envelope: Envelope) -> None:
-        self.apply_all([] if step.is_repeated else [step], [envelope])
+        self.apply_all([] if step.is_repeated else [step], [envelope])  # The replay of a failed record moves no offset.
 
     def apply_all(self, steps: Sequence[Step], envelopes: Sequence[Envelope]) -> None:
         with self.store.writing():
-            for step in sorted(steps, key=lambda step: (step.topic, step.partition)):
-                self.store.take(step)
+            for step in sorted(steps, key=lambda step: (step.topic, step.partition)):  # A fixed order prevents deadlocks.
+                self.store.take(step)  # Stores the new offset in the same transaction as the entries.
             self._entries.lock(
                 (int(envelope.data["article_id"]) for envelope in envelopes),
                 (envelope.data["created_at"] for envelope in envelopes if "created_at" in envelope.data),

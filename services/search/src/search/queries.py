@@ -1,7 +1,8 @@
 """Parses a search query into phrases that must all occur. The only syntax is quotes; there are no operators.
 
-"Folded" text is normalized by `text.fold`. A "run" is text in a script that is indexed by syllable pairs, such as Korean, and a
-particle is a Korean grammatical suffix.
+"Folded" text has no case, accents or punctuation (`text.fold`). A token is a word, a number, a symbol or a "run": text in a
+script such as Korean, whose spaces are ignored. Terms are what the index stores: a word's stem, or a run's first syllable, its
+syllable pairs and its last syllable. A particle is a Korean grammatical suffix. A phrase's `pattern` serves to highlight it.
 """
 
 import re
@@ -14,8 +15,8 @@ from search import english, korean, text
 LENGTH_MAX = 200
 # Phones and word processors make curly quotes. One that is not closed is punctuation.
 _QUOTES = '"\u201c\u201d\u201e\uff02'
-_PHRASE = re.compile(rf"[{_QUOTES}]([^{_QUOTES}]*)[{_QUOTES}]|([^\s{_QUOTES}]+)")
-# A stem keeps at least two syllables, since a single one occurs in too many words. A single Latin letter is allowed: C를.
+_PHRASE = re.compile(rf"[{_QUOTES}]([^{_QUOTES}]*)[{_QUOTES}]|([^\s{_QUOTES}]+)")  # Group 1 is quoted text, 2 a bare word.
+# A stem and its particle. The stem has one Latin letter (C를) or at least two syllables, since one occurs in too many words.
 _WITH_PARTICLE = re.compile(rf"(\W*+(?:[A-Za-z]|\w.+?))(?:{korean.PARTICLE})\W*")
 
 
@@ -23,7 +24,7 @@ _WITH_PARTICLE = re.compile(rf"(\W*+(?:[A-Za-z]|\w.+?))(?:{korean.PARTICLE})\W*"
 class Phrase:
     """One word, or several in quotes; `folded` has at least one term.
 
-    `is_whole` says that it is a syllable which must be a word by itself, with any particle or none.
+    `is_whole` says that the phrase is one syllable, which matches only as a word by itself, with or without a particle.
     """
 
     folded: str
@@ -31,7 +32,7 @@ class Phrase:
 
     @cached_property
     def tokens(self) -> list[text.Token]:
-        """The tokens. A number loses its separators, unless the phrase has more context than the index keeps with it."""
+        """The tokens. `1,000` becomes `1000` if at most one short token is on each side, as the index stores no more with it."""
         found = text.tokenize(self.folded)
         for first, stop, number in text.grouped_numbers(self.folded, found):
             before, after = found[:first], found[stop:]
@@ -41,12 +42,12 @@ class Phrase:
         return found
 
     @property
-    def _is_short(self) -> bool:
+    def _is_short(self) -> bool:  # Whether it is one run of a few syllables, for which the index has a single term.
         return self.tokens[0].is_run and self.tokens[0].text == self.folded and len(self.folded) <= korean.SHORT_MAX
 
     @property
     def terms(self) -> list[str]:
-        """The terms to look up. A run's first and last single syllable are dropped, because it may continue in the text."""
+        """The terms to look up. A run's first and last single syllable are dropped, as the text's run may be longer."""
         if self._is_short:
             return [text.short_term(self.folded, is_whole=self.is_whole)]
         found = [term for token in self.tokens for term in token.terms]
@@ -58,8 +59,8 @@ class Phrase:
         if not self._is_short:
             return "[ ,]*+".join(f"({_token_pattern(token)})" for token in self.tokens)
         first, rest = self.folded[0], self.folded[1:]
-        spaced = " *+".join([f"(?<!{text.UNSPACED}.)", *rest])
-        if len(self.folded) < korean.SHORT_MAX:
+        spaced = " *+".join([f"(?<!{text.UNSPACED}.)", *rest])  # Across spaces, a match must start a word.
+        if len(self.folded) < korean.SHORT_MAX:  # One or two syllables must also end a word, apart from a particle.
             spaced += f"(?=(?:{korean.PARTICLE})?(?!{text.UNSPACED}))"
         return f"({first}{spaced})" if self.is_whole else f"({first}(?:{rest}|{spaced}))"
 
@@ -74,18 +75,19 @@ def _token_pattern(token: text.Token) -> str:
     if token.is_run:
         return " *+".join(word)
     if word.isdecimal():
-        return "[ ,]{0,3}+".join([rf"{word[0]}(?<!\d.)", *word[1:]]) + r"(?!\d)"
+        return "[ ,]{0,3}+".join([rf"{word[0]}(?<!\d.)", *word[1:]]) + r"(?!\d)"  # The digits, with any separators.
     if not word.isalnum():
         return re.escape(word)
     if len(word) == 1:
         return f"{word}(?<!{text.LETTER}.)(?!{text.LETTER})"
-    # Stemming changes only these letters at the end of what it keeps: `hiking` is `hike`, and `battery` is `batteri`.
+    # Match every word that begins with the stem, less the final letters that stemming changes (hiking: hike, battery: batteri).
     root = text.stem(word).rstrip("eily") or word[0]
     letter = text.ALPHABETIC if word.isalpha() else text.LETTER
     return f"{root}(?<!{letter}{root}){letter}*+"
 
 
 def _is_spelling(token: text.Token, found: str) -> bool:
+    """Whether the matched text is a form of the token: the same number, the same stem, or the long form of an abbreviation."""
     if token.is_run or found == token.text:
         return True
     if token.text.isdecimal():
@@ -100,7 +102,7 @@ def parse(typed: str) -> list[Phrase]:
 
 
 def without_particles(typed: str) -> str:
-    """Return the query with the particles of its Korean words removed: `자전거를` becomes `자전거`. Quoted phrases stay."""
+    """Return the query with the particles of its Korean words removed: 자전거를 becomes 자전거. Quoted phrases stay."""
 
     def stem(phrase: re.Match[str]) -> str:
         found = _WITH_PARTICLE.fullmatch(phrase[2] or "")
@@ -112,7 +114,7 @@ def without_particles(typed: str) -> str:
 def fallbacks(typed: str) -> Iterator[tuple[str, list[Phrase]]]:
     """Yield the queries to try in turn when the typed one finds nothing, each with its phrases.
 
-    Stems of one syllable come last, because many words only look like a syllable with a particle, such as 회의.
+    Stems of one syllable come last, because many words only look like a syllable with a particle, such as 회의 (meeting).
     """
     shorter = without_particles(typed)
     if (phrases := parse(shorter)) and phrases != parse(typed):

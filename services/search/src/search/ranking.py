@@ -2,7 +2,8 @@
 
 By relevance there are two tiers: articles with all phrases in their titles, and then everything else. Each tier is read newest
 first in blocks, and a block is sorted by term frequency, so paging reaches every match. Matches that fit into one block need no
-tiers. A scan that hits its limit (see `scanning`) ends its block and the page. A "place" is a text's number in the index.
+tiers. A scan that hits its limit (see `scanning`) ends its block and the page. A "place" is a text's number in the index;
+newer texts have higher places. A `Match` is a query over a range of places, and a `Scan` is its result, newest first.
 """
 
 from collections.abc import Iterator, Sequence
@@ -20,9 +21,8 @@ from search.tables import LIVE
 from search.text import fold, stem
 
 BLOCK = PAGE_SIZE_MAX
-TITLES, OTHERS, ALL = range(3)
-# Only the beginning of a long text counts.
-READ_MAX = 2000
+TITLES, OTHERS, ALL = range(3)  # The two tiers, and ALL for results that are not divided into tiers.
+READ_MAX = 2000  # Only this many characters at the beginning of a text count for its score.
 # As in BM25, further occurrences add less and less, and count less in a text that is longer than usual.
 SATURATION, LENGTH_WEIGHT, USUAL_LENGTH = 1.2, 0.75, 300
 TITLE_WEIGHT = 3
@@ -60,7 +60,7 @@ def by_relevance(match: Match, phrases: Sequence[Phrase], first: Scan, start: Cu
     if start is None and len(first.places) <= BLOCK:
         yield from _sorted(first, ALL, words)
         return
-    titled = [in_title(terms) for terms in match.phrases[: len(phrases)]]
+    titled = [in_title(terms) for terms in match.phrases[: len(phrases)]]  # The same terms, restricted to titles.
     tiers = {
         TITLES: replace(match, phrases=[*titled, *match.phrases[len(phrases) :]]),
         OTHERS: replace(match, without=titled),
@@ -81,10 +81,10 @@ def by_relevance(match: Match, phrases: Sequence[Phrase], first: Scan, start: Cu
             if len(block.places) < BLOCK:
                 break
             highest, skipped = block.places[-1] - 1, 0
-        highest, skipped = PLACE_MAX, 0
+        highest, skipped = PLACE_MAX, 0  # The next tier starts at the newest text again.
 
 
-def _sorted(block: Scan, tier: int, words: Sequence[str], skipped: int = 0) -> Ranked:
+def _sorted(block: Scan, tier: int, words: Sequence[str], skipped: int = 0) -> Ranked:  # Yields a block by score.
     found = Entries(LIVE).beginnings(block.places, READ_MAX) if block.places else []
     scored = sorted(((_score(fold(title), content.lower(), words), place) for place, title, content in found), reverse=True)
     for rank, (_, place) in islice(enumerate(scored), skipped, None):
@@ -99,6 +99,7 @@ def _score(title: str, content: str, words: Sequence[str]) -> float:
     score, unspaced = 0.0, title.replace(" ", "").replace(",", "")
     for word in words:
         count = content.count(word) or 1
+        # A word of a script without case, such as Korean, and a number may be spaced differently in the title.
         is_in_title = word in title or (len(word) > 2 and not word.islower() and word in unspaced)
         score += count / (count + damping) + TITLE_WEIGHT * is_in_title
     return score

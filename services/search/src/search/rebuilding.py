@@ -1,6 +1,7 @@
 """`manage.py rebuild`: builds a new search index from Kafka's whole log, and swaps it in. It fails if the log is incomplete.
 
 The live index is searched and updated meanwhile. After the swap, the consumer finds the new index's offsets and continues there.
+LIVE, NEXT and FORMER are sets of tables: the index in use, the one being built, and the replaced one until it is dropped.
 """
 
 import time
@@ -33,7 +34,7 @@ def rebuild_lock(wait_seconds: float) -> Iterator[None]:
     """
     deadline = time.monotonic() + wait_seconds
     while True:
-        with guarded(), NEXT.engine.claimed() as is_acquired:
+        with guarded(), NEXT.engine.claimed() as is_acquired:  # `claimed` tries to take a lock that all processes share.
             if is_acquired:
                 _clear()
                 try:
@@ -52,7 +53,7 @@ def _clear() -> None:
 
 
 def rebuild(*, is_republished: bool, progress: Callable[[int, int], None]) -> Rebuilt:
-    """Build and swap the index. The setting REBUILD names this; `servicekit.consuming.rebuild.Rebuild` has its contract."""
+    """Build and swap the index. `is_republished`: all data was just sent to Kafka again, so the old offsets are not checked."""
     with rebuild_lock(WAIT_SECONDS if is_republished else 0):
         with NEXT.engine.writing():
             NEXT.create()
@@ -67,10 +68,11 @@ def rebuild(*, is_republished: bool, progress: Callable[[int, int], None]) -> Re
 
 
 def _fill(progress: Callable[[int, int], None], live: IndexPositions | None) -> Rebuilt:
+    """Read the log into NEXT, and store the offsets reached. Fail if the log lacks data, or ends before `live`'s offsets."""
     servers, indexing = settings.KAFKA_BOOTSTRAP_SERVERS, Indexing(NEXT)
     # The topic ids are fetched first, so that the consumer notices if a topic is replaced during the rebuild.
     topics = Topics(servers, "rebuild").describe(TOPICS)
-    filling = Filling(indexing, progress)
+    filling = Filling(indexing, progress)  # Reads without a consumer group. Its `coverages` say which partitions are complete.
     found = filling.run(servers, TOPICS)
     require_complete(servers, filling.coverages, live)
     for _ in range(PASSES_MAX):
@@ -80,6 +82,6 @@ def _fill(progress: Callable[[int, int], None], live: IndexPositions | None) -> 
             break
     positions = indexing.store.begin(filling.coverages)
     for partition, offset in positions.items():
-        indexing.store.bind(Step(*partition, offset, offset), topics[partition[0]].id)
+        indexing.store.bind(Step(*partition, offset, offset), topics[partition[0]].id)  # Stores the topic id; the offset stays.
     indexing.store.note_progress({key: Progress(offset, offset, True) for key, offset in positions.items()}, began_ms)
     return found

@@ -12,7 +12,7 @@ from typing import NamedTuple
 from search.engines import Engine, Match
 
 CANDIDATES_MAX = 5000
-# Nearly every candidate of a Korean word is a match, so the first batch is small. Each further one grows by this factor.
+# Candidates are read in batches that grow by this factor. The first is small, as nearly all candidates of a Korean word match.
 BATCH_GROWTH = 4
 
 
@@ -33,14 +33,14 @@ class Scan(NamedTuple):
 
 
 def scan(engine: Engine, match: Match, limit: int) -> Scan:
-    """Return the newest `limit` matches. There are fewer only if no more exist, or if the scan was cut."""
-    is_exact = all(len(terms) == 1 for terms in match.phrases)
-    if is_exact and match.keep is None:
+    """Return the newest `limit` matches. There are fewer only if no more exist, or if the scan was cut off."""
+    is_exact = all(len(terms) == 1 for terms in match.phrases)  # Single terms have no order, so every candidate matches.
+    if is_exact and match.keep is None:  # `keep` drops the texts that the reader may not see.
         places = engine.find(match, limit)
         return Scan(places, max(places, default=0))
     places, start, left, size = [], 0, CANDIDATES_MAX, limit + limit // 4
     while left:
-        size = min(size, left)
+        size = min(size, left)  # One more than `size` is fetched, to learn where the next batch begins.
         batch = [(place, True) for place in engine.find(match, size + 1)] if is_exact else engine.candidates(match, size + 1)
         matches = [place for place, is_match in batch[:size] if is_match]
         places += matches if match.keep is None else islice(match.keep(matches), limit - len(places))

@@ -2,6 +2,8 @@
 
 Invariant: no result is stale by more than a moment, compared with Kafka's log. Either the index had no lag just now, or the
 article and comment services have confirmed the page. Changes that still wait in their outboxes are not known here.
+
+An entry is an indexed article or comment, and its "place" is its number in the index, which sorts by creation time.
 """
 
 from collections.abc import Sequence
@@ -44,8 +46,8 @@ class Hit:
 class Page:
     """A page of results. `count` is the total, or only this page's while the index lags, and `has_more` says that more exist.
 
-    `stems` is the query without its Korean particles, if only that had matches. `is_partial` says that a scan hit its limit, so
-    there may be more than `count`, and a short page may have a `next_cursor`.
+    `stems` is the query without its Korean particles (suffixes), if only that form had matches. `is_partial` says that the search
+    stopped at its limit of texts to check, so there may be more than `count`, and a short page may have a `next_cursor`.
     """
 
     hits: list[Hit]
@@ -75,16 +77,16 @@ def search(
     by_stems: bool = False,
     scope: Scope = UNRESTRICTED,
 ) -> Page:
-    """Return a page of results. `filters` come from `entries.filter_terms`. `by_stems` says that the page before had `stems`.
+    """Return a page of results. `filters` come from `entries.filter_terms`. `by_stems`: the previous page had `stems`.
 
     Raises Unavailable if the index is behind and the owning services cannot confirm the results.
     """
     positions = IndexPositions(LIVE)
     freshness, phrases = positions.freshness(), queries.parse(typed)
     if not phrases or (state_of(freshness) == BUILDING and not positions.has_current_shape()):
-        return Page([], None, 0, False, freshness)
+        return Page([], None, 0, False, freshness)  # No words to search for, or an index in an older format.
     match, stems = _match(phrases, filters, since, until, scope), None
-    first = Scan([]) if by_stems else ranking.newest(match)
+    first = Scan([]) if by_stems else ranking.newest(match)  # The newest matches, which also give the count.
     if by_stems or (first.has_no_match and cursor is None):
         for shorter, others in queries.fallbacks(typed):
             phrases, match = others, _match(others, filters, since, until, scope)
@@ -93,7 +95,7 @@ def search(
                 stems = shorter
                 break
     ordered = ranking.by_date(match, first, cursor) if sort == NEWEST else ranking.by_relevance(match, phrases, first, cursor)
-    ranked = list(islice(ordered, size + 1))
+    ranked = list(islice(ordered, size + 1))  # Pairs of place and cursor. A place of None marks a scan that was cut off.
     places = [place for place, _ in ranked[:size] if place is not None]
     next_cursor = ranked[-1][1] if len(ranked) > len(places) else None
     is_partial = first.resume_at is not None or any(place is None for place, _ in ranked)
@@ -132,7 +134,7 @@ def _excerpt(entry: Entry, marker: Marker) -> Marked:
     """Return a highlighted excerpt. Quotations are shortened, unless only they have the matches."""
     before, content = [*map(text.composed, entry.optional_texts())], entry.content or ""
     found = marker.excerpt(" ".join([*before, text.shown(content, shortens_quotations=True)]))
-    if found.marks or ">" not in content:
+    if found.marks or ">" not in content:  # `>` begins a quotation in Markdown.
         return found
     with_quotations = marker.excerpt(" ".join([*before, text.shown(content)]))
     return with_quotations if with_quotations.marks else found

@@ -6,14 +6,14 @@ from servicekit.settings import *
 SERVICE = "search"
 INSTALLED_APPS = [*COMMON_APPS, "search"]
 DATABASES = {"default": environment.database()}
-if "init_command" in DATABASES["default"]["OPTIONS"]:
+if "init_command" in DATABASES["default"]["OPTIONS"]:  # Only SQLite has this option.
     # SQLite need not fsync each commit, because commits that a power failure loses are read from Kafka again.
     DATABASES["default"]["OPTIONS"]["init_command"] += " PRAGMA synchronous=NORMAL;"
-GROUP = "search"
-REBUILD = "search.rebuilding.rebuild"
+GROUP = "search"  # The Kafka consumer group of the worker.
+REBUILD = "search.rebuilding.rebuild"  # What `manage.py rebuild` calls to build the index anew from Kafka.
 ARTICLE_URL = environment.url("ARTICLE_URL", ("http", "https"), "http://127.0.0.1:8001")
 COMMENT_URL = environment.url("COMMENT_URL", ("http", "https"), "http://127.0.0.1:8002")
-# A purge of deleted texts republishes all other data to Kafka. The worker has applied those events before, and skips the copies.
+# To erase deleted texts from Kafka, a purge publishes all remaining data again. The worker has that data, and skips the copies.
 SKIPS_REDUNDANT_EVENTS = True
-MIDDLEWARE = [*MIDDLEWARE, "board_rules.reading.routes.ReadingMiddleware"]
-SERVER_HOOKS = ["board_rules.reading.lease.follow"]
+MIDDLEWARE = [*MIDDLEWARE, "board_rules.reading.routes.ReadingMiddleware"]  # Enforces who may read which board.
+SERVER_HOOKS = ["board_rules.reading.lease.follow"]  # Run at server start: keeps the cached read permissions current.

@@ -1,6 +1,8 @@
 """Creates, renames and drops the tables of the search index: its entries, their terms, and its Kafka offsets.
 
 One set of these tables is a generation. Readers and the consumer always use LIVE. A rebuild fills NEXT, and renames it.
+The replaced generation is FORMER until it is dropped. An entry is the copy of an article or comment, and its `place` is its
+number in the full-text index of terms. A position row has the offsets of one partition (`number`), and when it last had no lag.
 """
 
 from dataclasses import dataclass
@@ -12,13 +14,12 @@ from django.db import connection
 from search.engines import STEP_PAGES, Engine, engine, run
 
 TOPICS = [ARTICLE_TOPIC, COMMENT_TOPIC]
-# The version of the index's format. Raise the first number when you change the tables, or the terms that a text gets; a new text
-# of a post or a comment raises the sum by itself. The worker empties an index of an older shape and reads the log again.
+# The shape is the version of the index's format. Raise the 2 when you change the tables or the tokenization. A new text field of
+# posts or comments raises the sum by itself. The worker empties an index of an older shape and reads the Kafka log again.
 SHAPE = 2 + len(OPTIONAL_POST_TEXTS) + len(OPTIONAL_COMMENT_TEXTS)
 # An index whose position table has no column `shape` has this one. Migration 0001 creates such an index.
 OLDEST_SHAPE = 1
-# The columns with what people wrote. Articles and comments share them.
-TEXTS = tuple(dict.fromkeys(POST_TEXTS + COMMENT_TEXTS))
+TEXTS = tuple(dict.fromkeys(POST_TEXTS + COMMENT_TEXTS))  # The columns with what people wrote. Articles and comments share them.
 # Constraints are unnamed, because a name would survive renaming the table. Texts come last, so that reads can stop before them.
 _ENTRY = f"""
     article_id bigint NOT NULL, comment_id bigint NOT NULL, version bigint NOT NULL, is_deleted boolean NOT NULL,

@@ -2,7 +2,8 @@
 
 Korean spacing varies, so a run of syllables is read without its spaces. Its terms are its first syllable, its bigrams, and then
 its last syllable: `정기 모임` is `정 정기 기모 모임 임`. Chinese, Japanese and Thai are read the same way. Other words are one
-term each, and so is a symbol: `C++` is `c + +`. Then come variants: short words, and other spellings (ADR 0103).
+term each, and so is a symbol: `C++` is `c + +`. After a text's terms come its variants: extra terms for Korean words of up to
+three syllables, for abbreviations, and for numbers without their separators (ADR 0103).
 
 A change of the terms needs a new format version (`tables.SHAPE`), because SQLite removes a text by the terms it was added with.
 """
@@ -28,11 +29,11 @@ UNSPACED = f"[{_UNSPACED}]"
 PIECE = re.compile(rf"({UNSPACED}++(?: ++{UNSPACED}++)*)|({LETTER}+)|([^\s,])")
 # `iphone15pro` and `10km` are several words. `s3` and a hash are one.
 _WORDS_AND_NUMBER = re.compile(r"([a-z]{2,})?([0-9]+)([a-z]{2,})?")
-_OTHER_COMMA = re.compile(r",(?:(?<![0-9],)|(?![0-9]{3}(?![0-9])))")
+_OTHER_COMMA = re.compile(r",(?:(?<![0-9],)|(?![0-9]{3}(?![0-9])))")  # A comma that is not a thousands separator.
 # An amount, or at least seven digits in groups, as in a phone number or a date. `3.5` and `12:30` are neither.
 GROUPED_NUMBER = re.compile(r"(?<!,)[0-9]{1,3}(?:,[0-9]{3}| 000)+|(?=(?: *[0-9]){7})(?<!,)[0-9]{1,12}(?: {1,3}[0-9]{2,12})+")
-GROUPS_MAX = 5
-# A number without its separators is indexed with up to this many syllables of its neighbours.
+GROUPS_MAX = 5  # The most groups of digits that are joined into one number.
+# The variant of a number includes up to this many terms of the token on each side, so that a phrase with the number matches.
 NEIGHBOUR_MAX = 8
 # This term stands between two variants, so that no phrase spans them. It also begins the term of a short word.
 BREAK = "|"
@@ -42,25 +43,25 @@ VARIANT_BYTES_MAX = 450_000
 _DEFAULT_DESCRIPTIONS = ("Picture", "사진")
 # The only ASCII characters in terms, besides letters and digits. All others are punctuation, or Markdown's.
 SYMBOLS = "#$%&+<=@"
-WORD_MAX = 64
+WORD_MAX = 64  # Longer words are truncated.
 SINGULAR_MIN = english.SINGULAR_MIN
 singular = english.singular
-FOLDED_MAX = 20_000
+FOLDED_MAX = 20_000  # The most characters that the table FOLDING caches.
 # Accents, Hangul's fillers, and the selectors that choose how an emoji looks.
 _IGNORED = re.compile("[\u0300-\u036f\u115f\u1160\ufe00-\ufe0f]")
 _LATIN_OR_GREEK = re.compile("[\u00c0-\u024f\u0386-\u03ce\u1e00-\u1fff]")
 # Unicode does not decompose these.
 _BASE_LETTERS = {"ø": "o", "ł": "l", "đ": "d", "\u0131": "i", "æ": "ae", "œ": "oe"}
 _HALF_WIDTH_KANA = re.compile("[\uff66-\uff9d][\uff9e\uff9f]")
-# Every pattern is bounded, so that a text is read in linear time.
+# The patterns below find Markdown syntax ("marks"). Every pattern is bounded, so that a text is read in linear time.
 _LINK = re.compile(r"(!?)\[([^\[\]\n]{0,1000})\]\(([^()\n]{0,2000})\)")
 _LINE_MARKS = re.compile(r"^ {0,3}(?:#{1,6}|>{1,9}|[-+*]) ", re.MULTILINE)
 _HEADING = re.compile(r"^ {0,3}#{1,6} ", re.MULTILINE)
 _CODE = re.compile(r"(```.*?```|`[^`\n]+`)", re.DOTALL)
 _ESCAPE = re.compile(r"\\([!-/:-@\[-`{-~])")
-# Matches only paired marks around words: not `2**10`, `홍*동` or `안녕~~`. Other marks separate words, like all punctuation.
+# Matches only paired marks around words: not `2**10`, `J*n` or `hello~~`. Other marks separate words, like all punctuation.
 _EMPHASIS = re.compile(r"((?<![*0-9A-Za-z])\*{2,3}|(?<![*\w])\*|(?<![~\w])~~)([^*~\s][^*~\n]{0,500})(?<!\s)\1")
-# Punctuation that pages show literally, besides that of `mask`: >>> 신청, + 추가, - 3,000원, - 끝 -, *^^* and [속보](종합).
+# Looks like Markdown, but pages show it literally: `>>> apply`, `+ extra`, `- 3,000`, `- end -`, `*^^*` and `[News](update)`.
 _NO_MARK = re.compile(
     r"^>>+ |^\+ |^([-*]) (?=[0-9]|.{0,200} \1$)|(?<!\*)\*[^\w\s*`]{1,8}\*|\](?=\([^()./#\n]{0,2000}\))", re.MULTILINE
 )
@@ -77,6 +78,7 @@ class _Folding(dict[int, str]):
 
 
 def _kept(character: str) -> str:
+    """Fold one character: a letter loses its accent, punctuation becomes a space, and an invisible character vanishes."""
     category = unicodedata.category(character)
     if character.isascii():
         return character if character.isalnum() or character in f"{SYMBOLS}," else " "
@@ -100,13 +102,14 @@ def composed(text: str) -> str:
 
 def plain(markdown: str) -> str:
     """Convert Markdown roughly to one line of plain text. A picture becomes its alt text, and a link keeps its URL."""
-    parts = _CODE.split(_LINE_MARKS.sub("", markdown))
+    parts = _CODE.split(_LINE_MARKS.sub("", markdown))  # Even parts are prose, and odd parts are code.
     parts[::2], parts[1::2] = map(_prose, parts[::2]), (code.strip("`") for code in parts[1::2])
     return composed(" ".join("".join(parts).split()))
 
 
 def shown(markdown: str, *, shortens_quotations: bool = False) -> str:
     """Convert Markdown to one line for an excerpt. Unlike `plain`, it keeps marks that carry meaning, such as quotations."""
+    # `mask` and `masked` hide literal punctuation from the patterns, and `unmask` restores it.
     parts = _CODE.split(_NO_MARK.sub(lambda found: masked(found[0]), mask(markdown)))
     parts[::2] = map(_shown_prose, parts[::2])
     parts[1::2] = (code if code.startswith("```") else masked(code[1:-1]) for code in parts[1::2])
@@ -123,7 +126,7 @@ def _shown_prose(markdown: str) -> str:
 
 
 def _link_text(link: re.Match[str]) -> str:
-    if not link[1]:
+    if not link[1]:  # Without a leading `!`, it is a link and not a picture.
         # The URL of an attachment has no words worth searching.
         return f" {link[2]} " if link[3].startswith("/files/") else f"{link[2]} ({link[3]})"
     return " " if link[2] in _DEFAULT_DESCRIPTIONS else f" {link[2]} "

@@ -1,10 +1,12 @@
-"""Former import paths of this package, and where each leads today. `tinykraft_wire.aliases` explains the rows."""
+"""Maps the former names in this package to today's, so that old imports keep working. `tinykraft_wire.aliases` applies it.
+
+A key is "module", "module:name", "module:Class.attribute" or "module:function(parameter)". The last two map to a bare new name.
+"""
 
 ALIASES = {
     "board_web.personal.mail:PERMANENT": "board_web.personal.mailer:PERMANENT",
     "board_web.console.contents:Json": "board_web.clients.board:Json",
     "board_web.console.contents:Texts": "board_web.clients.board:Json",
-    # Modules.
     "board_web.console.chronicle": "board_web.console.history",
     "board_web.console.kept": "board_web.console.snapshot_store",
     "board_web.console.letter_pages": "board_web.console.dead_letter_pages",
@@ -45,7 +47,6 @@ ALIASES = {
     "board_web.pictures.places": "board_web.pictures.slots",
     "board_web.pictures.sizes": "board_web.picture_sizes",
     "board_web.visits.noting": "board_web.visits.recording",
-    # Names.
     "board_web.pictures.thumbnails:portrait_of": "board_web.pictures.thumbnails:square_of",
     "board_web.accounts.management.commands.signup:SAYS": "board_web.accounts.management.commands.signup:DESCRIPTIONS",
     "board_web.caching.guest_pages:KEPT_SECONDS": "board_web.caching.guest_pages:TTL_SECONDS",

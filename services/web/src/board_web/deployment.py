@@ -16,7 +16,7 @@ from servicekit.runtime import environment
 
 SECRET_KEY_VARIABLE = "DJANGO_SECRET_KEY_FILE"  # noqa: S105 - the name of a variable
 PROXY_VARIABLE = "BOARD_PROXY"
-PUBLISHED_VARIABLE = "BOARD_COMPOSE_ADDRESS"
+PUBLISHED_VARIABLE = "BOARD_COMPOSE_ADDRESS"  # The host address on which Docker Compose publishes the web port.
 CONTROL_VARIABLE = "BOARD_CONTROL_URL"
 CONTROL_TOKEN_VARIABLE = "BOARD_CONTROL_TOKEN_FILE"  # noqa: S105 - the name of a variable
 ROUTES = Path("/proc/net/route")
@@ -24,10 +24,10 @@ ROUTES = Path("/proc/net/route")
 
 @dataclass(frozen=True)
 class Control:
-    """The control port of the process supervisor. Its token changes at each start, so the file is read for each request."""
+    """The HTTP port through which failure drills command the process supervisor. Its token file changes at each start."""
 
     url: str
-    token_file: Path
+    token_file: Path  # Read again for each request.
 
 
 def absolute(request: HttpRequest | None, path: str) -> str:
@@ -98,7 +98,7 @@ def is_loopback(host: str) -> bool:
 
 
 def is_published_on_loopback() -> bool:
-    """Return whether Docker Compose publishes the port on the loopback interface only, which a container cannot detect."""
+    """Return whether Compose publishes the port on loopback only. A container cannot detect that, so a variable says it."""
     return is_loopback(os.environ.get(PUBLISHED_VARIABLE, ""))
 
 

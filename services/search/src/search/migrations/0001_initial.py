@@ -1,7 +1,10 @@
-"""Creates the search index in its first format (shape 1), without models: a rebuild replaces it, and a backup omits it.
+"""Creates the tables of the search index. They have no Django models, because a rebuild replaces them and a backup omits them.
 
-The SQL is frozen here, so that this migration does the same in every release. A later shape needs no migration, because the
-worker replaces an index of an older shape (`search.positions.IndexPositions.adopt`).
+live_entry has a copy of each article (comment_id 0) and comment. live_terms is the full-text index; its row number is the entry's
+`place`. live_position has the consumer's offsets for each Kafka partition (`number`), and when it last had no lag (`current_ms`).
+
+The SQL is frozen here, so that this migration does the same in every release. A later format needs no migration, because the
+worker replaces an index of an older format (`search.positions.IndexPositions.adopt`).
 """
 
 from django.apps.registry import Apps
@@ -23,7 +26,7 @@ TABLES = [
         ('article-topic', 0), ('article-topic', 1), ('article-topic', 2),
         ('comment-topic', 0), ('comment-topic', 1), ('comment-topic', 2)""",
 ]
-SQLITE_TERMS = [
+SQLITE_TERMS = [  # A contentless FTS5 table. The service makes the terms itself, and `tokenchars` keeps their symbols.
     """CREATE VIRTUAL TABLE live_terms USING fts5(terms, content='', columnsize=0, tokenize="ascii tokenchars '#$%&+<=@:^|'")"""
 ]
 POSTGRESQL_TERMS = [

@@ -1,7 +1,7 @@
 """Converts a small search index in place from format version (shape) 1 to 2, so that search works right after an upgrade.
 
-The two shapes differ only in their terms, which are made again from the stored texts. This needs today's code, so it applies only
-while that has shape 2. In all other cases the worker builds the index from the log.
+The two shapes differ only in their search terms, which are made again from the stored texts. The migration uses the current code,
+so it runs only while that code's SHAPE is 2. In all other cases the worker builds the index from the Kafka log.
 """
 
 from django.apps.registry import Apps
@@ -15,7 +15,7 @@ from search.tables import LIVE, NEXT, SHAPE
 
 # Converting more entries would delay the start of the board for too long.
 ENTRIES_MAX, BATCH = 20_000, 200
-POSITION = "topic, number, topic_id, first_offset, next_offset, end_offset, current_ms"
+POSITION = "topic, number, topic_id, first_offset, next_offset, end_offset, current_ms"  # The columns of the Kafka offsets.
 
 
 def reindex(apps: Apps, editor: BaseDatabaseSchemaEditor) -> None:
@@ -23,14 +23,14 @@ def reindex(apps: Apps, editor: BaseDatabaseSchemaEditor) -> None:
         ((count,),) = run("SELECT count(*) FROM live_entry")
         if SHAPE != 2 or not 0 < count <= ENTRIES_MAX or IndexPositions(LIVE).has_current_shape():
             return
-        NEXT.drop()
+        NEXT.drop()  # NEXT is a second set of the index's tables (next_*), which replaces LIVE (live_*) at the end.
         NEXT.create()
         run("DELETE FROM next_position")
         run(f"INSERT INTO next_position ({POSITION}) SELECT {POSITION} FROM live_position")  # noqa: S608 - fixed names
         for offset in range(0, count, BATCH):
             for row in run("SELECT * FROM live_entry ORDER BY article_id, comment_id LIMIT %s OFFSET %s", [BATCH, offset]):
                 entry = Entry(*row)
-                Entries(NEXT).replace(Entry(entry.article_id, entry.comment_id), entry)
+                Entries(NEXT).replace(Entry(entry.article_id, entry.comment_id), entry)  # Replacing an empty entry inserts.
         LIVE.drop()
         NEXT.rename(LIVE)
 

@@ -1,7 +1,7 @@
 """The sign-up policy (open, by invitation or closed), and invitations.
 
-An invitation is a link that a limited number of people can use. The operator's invitation for a member of staff also works while
-sign-up is closed, so that a board can be closed from the start.
+An invitation is a link that a limited number of people can use. The operator (who runs the server) can invite staff even while
+sign-up is closed, so that a board can be closed from the start. `SignUpMode` has a single row, whose key is `only=1`.
 """
 
 import re
@@ -61,11 +61,14 @@ def set_approval(is_needed: bool) -> None:
 
 
 def take_variable(*, apps: Any = None, **signal: Any) -> None:
-    """post_migrate handler, run at every start: a changed BOARD_SIGN_UP sets the mode, so the latest choice wins."""
+    """Apply the environment variable BOARD_SIGN_UP (settings.SIGN_UP). This is a post_migrate handler, run at every start.
+
+    The variable sets the mode only if it differs from its value at the last start, so it does not undo a later choice by staff.
+    """
     if apps is not None and not any(
         model._meta.db_table == SignUpMode._meta.db_table and hasattr(model, "needs_approval") for model in apps.get_models()
     ):
-        return  # `migrate` was told to stop earlier
+        return  # `migrate` stopped at an earlier migration, so the table lacks columns.
     if not settings.SIGN_UP:
         SignUpMode.objects.update(variable="")
     elif not SignUpMode.objects.filter(variable=settings.SIGN_UP).exists():
@@ -73,7 +76,7 @@ def take_variable(*, apps: Any = None, **signal: Any) -> None:
 
 
 def invite(*, by: User | None, days: int = DAYS_DEFAULT, note: str = "", makes_staff: bool = False, uses: int = 1) -> str:
-    """Create an invitation and return its path, which cannot be recovered later. `by` is None for the operator.
+    """Create an invitation and return its link's path, of which only a hash is stored. `by` is None for the operator.
 
     Raises BadInput if an argument is out of range, or too many invitations are unused.
     """

@@ -21,7 +21,8 @@ from board_web.accounts.models import EMAIL_MAX, User
 from board_web.accounts.names import NAME_MAX, NAME_MIN, SHAPE
 
 LIFETIME = timedelta(hours=1)
-# A published pattern may only gain alternatives, so that tests/promises can prove that it still accepts what it did.
+# These patterns only document names in the OpenAPI schema; `names.parse_name` validates them. A published pattern may only gain
+# alternatives, so that the compatibility tests (tests/promises) can prove that it still accepts every name that it accepted.
 NAME_PATTERN = f"^[A-Za-z가-힣][A-Za-z가-힣0-9_-]*$|^{SHAPE.pattern}$"
 # No pattern can express all that `names.parse_name` accepts, so the sign-up pattern covers the usual names in Cyrillic, Greek,
 # Hebrew, Arabic, Chinese with Japanese, and Devanagari and Thai with their vowel signs. Each entry matches one letter.
@@ -30,7 +31,7 @@ SCRIPT_LETTERS = (
     *("[अ-ह][\u093e-\u094d]?[\u0901-\u0903]?", "[ก-ฮะาเ-ไ][\u0e31\u0e34-\u0e39]?[\u0e47-\u0e4c]?"),
 )
 _NEW_NAME = "|".join((NAME_PATTERN, *(f"^{letter}(?: ?{letter})*$" for letter in SCRIPT_LETTERS)))
-_ANY_SCRIPT = "[^ -~]"
+_ANY_SCRIPT = "[^ -~]"  # Any character that is not printable ASCII.
 
 
 @extend_schema_field({"type": "string", "minLength": NAME_MIN, "maxLength": NAME_MAX, "pattern": _NEW_NAME})
@@ -123,7 +124,7 @@ class TokensView(APIView):
 
     def get_authenticate_header(self, request: Request) -> str:
         """Name the scheme for a 401. The view itself ignores tokens, so that an expired one cannot block a log-in."""
-        return KEYWORD
+        return KEYWORD  # "Bearer"
 
 
 def _token(user: User) -> Response:

@@ -1,4 +1,4 @@
-"""Builds the Kafka events about user accounts from their database rows."""
+"""Builds the Kafka events about user accounts. An event's `aggregate` has the version by which consumers spot outdated ones."""
 
 from board_events import user as types
 from servicekit.envelope import format_time
@@ -18,18 +18,18 @@ def created(user: User) -> NewEvent:
 
 
 def deleted(user_id: int, version: int) -> NewEvent:
-    """`version` must be higher than that of every other event of this account."""
+    """Build the event of a deletion. `version` must be higher than that of every other event of this account."""
     data = {"user_id": str(user_id), "version": version}
     return NewEvent(types.DELETED, user_id, data, source=types.SOURCE, aggregate=(types.USER, version))
 
 
 def state(user: User) -> list[NewEvent]:
-    """Return the events that fully describe the account at its current version."""
+    """Return the events that recreate the account's current state. `created` lacks the staff and suspension status."""
     return [created(user), updated(user)] if user.is_staff or user.version > 1 else [created(user)]
 
 
 def updated(user: User, *, staff_id: int | None = None) -> NewEvent:
-    """Build the event with the account's staff and suspension status. `staff_id` made the change; None is the operator."""
+    """Build the event with the account's staff and suspension status. `staff_id` is the deciding member of staff, if any."""
     until = user.suspended_until if user.is_suspended else None
     data = {
         "user_id": str(user.id),

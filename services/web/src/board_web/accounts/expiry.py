@@ -14,7 +14,7 @@ INTERVAL_SECONDS = 3600.0
 
 
 class Sweeper(LeaderPeriodic):
-    """Deletes expired rows once an hour. Until then they are harmless, because nobody can use them."""
+    """Deletes expired rows once an hour, in the leading worker only. Until then they are harmless, as nobody can use them."""
 
     name = "sweeper"
 

@@ -25,7 +25,7 @@ from board_web import deployment
 from board_web.accounts.models import User
 
 PRIVATE_KEY_VARIABLE = "TOKEN_PRIVATE_KEY_FILE"
-REUSED_SECONDS, REUSED_MAX = 10, 512
+REUSED_SECONDS, REUSED_MAX = 10, 512  # How long a signed token is reused, and how many are cached.
 
 
 @cache
@@ -51,7 +51,7 @@ def token_for(user: User, lifetime: timedelta, *, is_limited: bool = True) -> st
 
 def recent_token_for(user: User, lifetime: timedelta) -> str:
     """Like `token_for`, but reuse a token for up to REUSED_SECONDS, because services cache signature checks by token."""
-    return _signed(_caller(user, True), lifetime, int(time.time()) // REUSED_SECONDS)
+    return _signed(_caller(user, is_limited=True), lifetime, int(time.time()) // REUSED_SECONDS)
 
 
 def _caller(user: User, is_limited: bool) -> Caller:
@@ -59,12 +59,12 @@ def _caller(user: User, is_limited: bool) -> Caller:
 
 
 @lru_cache(REUSED_MAX)
-def _signed(caller: Caller, lifetime: timedelta, period: int) -> str:
+def _signed(caller: Caller, lifetime: timedelta, period: int) -> str:  # `period` only makes the cache key expire.
     return sign(caller, private_key(), lifetime)
 
 
 def require() -> None:
-    """Exit the process with a message that names the variable if a key is missing."""
+    """Check that both keys exist. If one is missing, exit the process with a message that names its environment variable."""
     private_key()
     if not deployment.read_secret_key():
         allowed = "the path of a file with a secret text; manage.py keys makes one"

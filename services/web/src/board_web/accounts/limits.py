@@ -22,8 +22,7 @@ from board_web.accounts.names import fold
 LOG_IN_WINDOW = timedelta(minutes=5)
 PER_NAME_AND_NETWORK = 10
 PER_NAME = 100
-# All customers of a mobile provider may share one address.
-PER_NETWORK = 200
+PER_NETWORK = 200  # All customers of a mobile provider may share one address.
 SIGN_UP_WINDOW = timedelta(hours=1)
 SIGN_UPS_PER_NETWORK = 100
 HOUR = timedelta(hours=1)
@@ -31,8 +30,7 @@ RESET_REQUESTS_PER_NETWORK = 20
 MAILS_PER_ADDRESS = 5
 DOWNLOADS_PER_ACCOUNT = 10
 PICTURES_PER_ACCOUNT = 300
-# One customer usually has a whole IPv6 network of this size.
-IPV6_PREFIX = 64
+IPV6_PREFIX = 64  # One customer usually has a whole IPv6 network of this size.
 
 
 class TooMany(Exception):
@@ -76,7 +74,7 @@ def count_reset_request(address: str) -> None:
 
 
 def count_mail(user: User) -> None:
-    """Count by e-mail address: it is unconfirmed, so many accounts may name the same stranger's address."""
+    """Count a mail by its recipient's address. Addresses are unconfirmed, so many accounts could name the same victim's."""
     _count({f"mail:{_digest(user.email.lower())}": MAILS_PER_ADDRESS}, HOUR)
 
 

@@ -13,8 +13,7 @@ from board_web.accounts.names import KEY_MAX, NAME_MAX, fold
 
 NOTE_MAX = 60
 ABOUT_MAX = 300
-# RFC 5321.
-EMAIL_MAX = 254
+EMAIL_MAX = 254  # RFC 5321.
 
 
 class UserManager(BaseUserManager["User"]):
@@ -25,7 +24,7 @@ class UserManager(BaseUserManager["User"]):
 
 
 class User(AbstractBaseUser):
-    """An account. Its snowflake id cannot collide with the id of an author from before accounts were introduced."""
+    """An account. Its snowflake (time-based) id cannot collide with the author ids of posts that predate accounts."""
 
     id = models.BigIntegerField(primary_key=True)
     name = models.CharField(max_length=NAME_MAX)
@@ -39,7 +38,7 @@ class User(AbstractBaseUser):
     email = models.CharField(max_length=EMAIL_MAX, default="", db_default="")
     is_staff = models.BooleanField(default=False)
     created_at = models.DateTimeField()
-    version = models.PositiveBigIntegerField(default=1)
+    version = models.PositiveBigIntegerField(default=1)  # Grows with each change, and is sent in the account's Kafka events.
     # When the latest suspension began. It is kept after the suspension is lifted, because the session hash includes it.
     suspended_at = models.DateTimeField(null=True)
     # Empty unless there is a suspension. A suspension without an end is permanent.
@@ -51,8 +50,7 @@ class User(AbstractBaseUser):
     is_waiting = models.BooleanField(default=False, db_default=False)
     # The note of the invitation that this person used, which tells staff who they are.
     invitation_note = models.CharField(max_length=NOTE_MAX, default="", db_default="")
-    # Disabled, so that logging in does not write to this table.
-    last_login = None
+    last_login = None  # Disabled, so that logging in does not write to this table.
 
     USERNAME_FIELD = "folded_name"
     objects: ClassVar[UserManager] = UserManager()
@@ -114,7 +112,7 @@ class Departure(models.Model):
     left_at = models.DateTimeField()
     # Whether the worker has removed all posts, comments and likes at least once.
     is_done = models.BooleanField(default=False)
-    # When the account eraser next runs for this user, or None after its last run.
+    # When the worker next removes what this user wrote, or None after its last pass.
     due_at = models.DateTimeField(null=True, db_index=True)
 
     class Meta:
@@ -125,8 +123,8 @@ class SignUpMode(models.Model):
     """Who may sign up, as set by staff or the operator. There is at most one row."""
 
     only = models.PositiveSmallIntegerField(primary_key=True, default=1)
-    mode = models.CharField(max_length=20)
-    # BOARD_SIGN_UP at the last start.
+    mode = models.CharField(max_length=20)  # "open", "invitation" or "closed".
+    # The environment variable BOARD_SIGN_UP at the last start. It sets `mode` only when it changes.
     variable = models.CharField(max_length=20, default="")
     needs_approval = models.BooleanField(default=False, db_default=False)
 
@@ -138,13 +136,10 @@ class Invitation(models.Model):
     """An invitation link with uses left. Only the SHA-256 of its code is stored."""
 
     digest = models.CharField(max_length=64, unique=True)
-    # For staff to tell their invitations apart.
-    note = models.CharField(max_length=NOTE_MAX)
+    note = models.CharField(max_length=NOTE_MAX)  # For staff to tell their invitations apart.
     uses_left = models.PositiveIntegerField(default=1, db_default=1)
-    # Only the operator can create such invitations.
-    makes_staff = models.BooleanField(default=False)
-    # None for the operator.
-    created_by = models.ForeignKey(User, null=True, on_delete=models.CASCADE)
+    makes_staff = models.BooleanField(default=False)  # Only the operator can create such invitations.
+    created_by = models.ForeignKey(User, null=True, on_delete=models.CASCADE)  # None if made on the command line.
     expires_at = models.DateTimeField()
 
     class Meta:

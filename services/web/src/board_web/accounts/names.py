@@ -1,6 +1,7 @@
 """Validates and normalizes user names, and detects equal and look-alike ones (Unicode UTS #39, ADR 0116).
 
-`fold` and `skeleton` are stored and unique, and `plain` is stored for searching. Changing any of them needs a migration.
+Three keys are stored with each name: `fold` ignores case and width, `skeleton` is equal for look-alike names, and `plain`
+drops accents, for searching. The first two are unique. Changing any of them needs a migration. A "mark" is a combining character.
 """
 
 import re
@@ -17,8 +18,8 @@ TYPED_MAX = 100
 # The length of a stored `skeleton` or `plain`, in which one character may become several.
 KEY_MAX = 200
 _LETTERS = f"{mentions.LATIN_LETTERS}가-힣"
-# A letter must follow each space, so no name can be `user 7`, which pages show for an author without an account. The letters and
-# digits of other scripts are checked as if they were `a` and `0` (`_outline`).
+# Words that begin with a letter, and an optional suffix in brackets. So no name can be `user 7`, which pages show for an author
+# without an account. The letters and digits of other scripts are checked as if they were `a` and `0` (`_outline`).
 SHAPE = re.compile(rf"[{_LETTERS}](?:[{_LETTERS}0-9_.'-]| [{_LETTERS}])*(?: ?\([{_LETTERS}0-9](?: ?[{_LETTERS}0-9])*\))?")
 # Marks and letters that draw nothing (Default_Ignorable_Code_Point), strokes laid over a letter, and half syllables of Hangul.
 # The second line has the marks for symbols, tones and ligatures, and the letters among the symbols, which would end a mention.
@@ -28,10 +29,10 @@ _FORBIDDEN = re.compile(
 )
 # Letters that several scripts share: the long vowel of kana, and the okina of Hawaiian and Uzbek.
 _SHARED_LETTERS = "ー\u02bb"
-_JOINERS = _ZWNJ, _ZWJ = "\u200c", "\u200d"
+_JOINERS = _ZWNJ, _ZWJ = "\u200c", "\u200d"  # The zero-width non-joiner and joiner.
 # Behind these Arabic letters there is a gap anyway, so a non-joiner would be invisible.
 _NEVER_JOINING = "ءآأؤإاةدذرزژوۀ"
-_VIRAMA_CLASS = 9
+_VIRAMA_CLASS = 9  # The combining class of the virama, the sign that suppresses a vowel in Indic scripts.
 _MARKS_MAX = 4
 # "Highly restrictive" in UTS #39: a name has one script, or one of these sets.
 _MIXABLE = {"LATIN", "HAN", "HIRAGANA", "KATAKANA"}, {"LATIN", "HAN", "BOPOMOFO"}, {"LATIN", "HAN", "HANGUL"}
@@ -39,14 +40,13 @@ _MIXABLE = {"LATIN", "HAN", "HIRAGANA", "KATAKANA"}, {"LATIN", "HAN", "BOPOMOFO"
 _OPTIONAL = f" .'\u02bb{mentions.NAME_PUNCTUATION}{_ZWNJ}{_ZWJ}\u0591-\u05c7\u064b-\u0652\u0670"
 _ACCENTS = "\u0300-\u036f\u1ab0-\u1aff\u1dc0-\u1dff\u20d0-\u20ff\ufe20-\ufe2f"
 _NOT_PLAIN = re.compile(f"[{_OPTIONAL}{_ACCENTS}]")
-# Circumflex, tilde, breve, diaeresis, hook, ring, double acute, caron, horn, comma, cedilla and ogonek are easy to see.
+# What readers overlook, and `skeleton` drops. The lookahead exempts the accents that are easy to see: circumflex, tilde, breve,
+# diaeresis, hook, ring, double acute, caron, horn, comma, cedilla and ogonek.
 _OVERLOOKED = re.compile(f"(?![\u0302\u0303\u0306\u0308-\u030c\u031b\u0326-\u0328])[{_OPTIONAL}{_ACCENTS}]")
-# Unicode does not decompose these.
-_BASE_LETTERS = str.maketrans("ıłøđðħŧĸŋþ", "iloddhtknp")
+_BASE_LETTERS = str.maketrans("ıłøđðħŧĸŋþ", "iloddhtknp")  # Unicode does not decompose these.
 _SMALL_STROKES = str.maketrans("łŁ", "lL")
 _LOOK_ALIKES = str.maketrans("I10ĸ", "llok")
-# Pages show these in place of a name.
-_PLACEHOLDERS = ("former member", "탈퇴한 회원")
+_PLACEHOLDERS = ("former member", "탈퇴한 회원")  # Pages show these for a deleted account, in English and Korean.
 # Readers would mistake a user with such a word in their name for staff.
 RESERVED_WORDS = {
     "admin",
@@ -56,9 +56,9 @@ RESERVED_WORDS = {
     "root",
     "staff",
     "system",
-    "관리자",
-    "운영자",
-    "운영진",
+    "관리자",  # administrator
+    "운영자",  # operator
+    "운영진",  # staff
 }
 
 
@@ -116,6 +116,7 @@ def _has_piled_marks(name: str) -> bool:
 
 def _mixes_scripts(name: str) -> bool:
     scripts = {script_of(character) for character in name if character not in mentions.NAME_PUNCTUATION} - {"COMMON", "INHERITED"}
+    # Each numeral system has its own zero, so several zeros mean that the digits are mixed.
     zeros = {ord(character) - int(character) for character in name if character.isdecimal()}
     return len(zeros) > 1 or (len(scripts) > 1 and not any(scripts <= mixable for mixable in _MIXABLE))
 
@@ -135,7 +136,7 @@ def is_reserved(name: str) -> bool:
 
 
 def _rough(word: str) -> str:
-    """Normalize more coarsely than `skeleton`, because no real name is lost by rejecting `adrnin` or `admln`."""
+    """Normalize more coarsely than `skeleton`, so that `adrnin` and `admln` count as `admin`. That rejects no real name."""
     return skeleton(plain(word)).replace("i", "l").replace("rn", "m")
 
 
@@ -156,7 +157,7 @@ def skeleton(name: str) -> str:
     shapes = "".join(map(prototype_of, letters)).translate(_LOOK_ALIKES)
     # A capital I looks like a small l, but a capital L looks like neither.
     shapes = "".join(shape if shape == "L" else shape.lower() for shape in shapes)
-    # No word begins with vv, but Savva is not Sawa.
+    # Only a leading vv counts as w: no real word begins with vv, but Savva and Sawa are different names.
     return unicodedata.normalize("NFC", re.sub("^vv", "w", shapes))[:KEY_MAX]
 
 
@@ -164,5 +165,5 @@ def look_alike(name: str, other: str) -> bool:
     """Return whether a reader could confuse the two names. If so, they have the same `skeleton` or the same `plain`."""
     if skeleton(name) == skeleton(other):
         return True
-    # The skeleton keeps some of the case, so it tells Lisa Lee from lisalee.
+    # The skeleton keeps a capital L, so Lisa Lee and lisalee have different ones. Compare them without case too.
     return plain(name) == plain(other) and skeleton(fold(name)) == skeleton(fold(other))

@@ -1,4 +1,7 @@
-"""Changes and clears member profiles. Events never contain a profile; they only tell the purge to erase the old one."""
+"""Changes and clears member profiles: a short description and a picture.
+
+Kafka events never contain a profile. They only tell `manage.py purge` that there is an old one to erase from disk.
+"""
 
 import hashlib
 
@@ -9,8 +12,8 @@ from board_web.accounts.models import Profile, User
 
 
 def change(user: User, *, about: str, picture: bytes | None) -> None:
-    """`picture` is a WebP file, empty to remove it, or None to keep it. Raises NotFound if the account is deleted."""
-    with standing.deciding(user, None):
+    """Save a profile. `picture` is WebP, empty to remove it, or None to keep it. Raises NotFound for a deleted account."""
+    with standing.deciding(user, by=None):  # Opens a transaction, and locks and reloads the account.
         profile = Profile.objects.filter(user=user).first() or Profile(user=user)
         if picture is None and about == profile.about:
             return
@@ -21,13 +24,13 @@ def change(user: User, *, about: str, picture: bytes | None) -> None:
         user.version += 1
         user.save(update_fields=["version"])
         publish(events.updated(user))
-    selectors.forget_names()
+    selectors.forget_names()  # The cache of names also holds the picture's hash.
 
 
 def clear(user: User, *, by: User | None, reason: str = "") -> None:
-    """Remove a profile's text and picture, and log that as a staff decision. Raises the errors of `standing.unsuspend`."""
-    decision = standing.draft("clear_profile", user, by, reason)
+    """Remove a profile as a moderation decision of `by` (None: the command line). Raises the errors that `standing` lists."""
+    decision = standing.draft("clear_profile", user, by, reason)  # An unsaved entry of the moderation log.
     with standing.deciding(user, by):
         deleted, _ = Profile.objects.filter(user=user).delete()
         if deleted:
-            standing.record(user, decision)
+            standing.record(user, decision)  # Saves the entry, and publishes the event.

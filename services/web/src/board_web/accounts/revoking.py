@@ -1,7 +1,8 @@
 """Revokes a user's tokens: it stores the revocation, and publishes the list in Valkey for all services (ADR 0051).
 
-The database is the source of truth. The list is written after each revocation, and a worker component rewrites it whenever it
-differs, as after Valkey was down, emptied or restored.
+Every token carries its user's generation, a counter. A revocation increments it, which invalidates all tokens with a lower one.
+The database is the source of truth. The list is written ("announced") after each revocation, and the background worker rewrites
+it whenever it differs, as after Valkey was down, emptied or restored.
 """
 
 import logging
@@ -20,8 +21,7 @@ from servicekit.runtime.periodic import Periodic
 from board_web.accounts.models import Revocation, User
 
 log = logging.getLogger(__name__)
-# The longest lifetime of any token.
-LIFETIME_MAX = timedelta(days=7)
+LIFETIME_MAX = timedelta(days=7)  # The longest lifetime of any token.
 
 
 def revoke_tokens(user: User) -> None:
@@ -39,7 +39,7 @@ def revoke_tokens(user: User) -> None:
 
 
 def generation_of(user_id: int) -> int:
-    """Return the generation for a new token of a user who may have no account."""
+    """Return the generation to put into a new token. It is read from the revocations, because the user may have no account."""
     return Revocation.objects.filter(user_id=user_id).values_list("generation", flat=True).first() or 0
 
 

@@ -12,9 +12,8 @@ from django.utils import timezone
 from board_web.accounts.models import Departure, User
 from board_web.accounts.names import TYPED_MAX, could_be_stored, fold, plain, skeleton
 
-# The name that `names_of` returns for a deleted account.
-LEFT = ""
-KNOWN_MAX = 10_000
+LEFT = ""  # The name that `names_of` returns for a member who has left: a deleted account, which has a `Departure` row.
+KNOWN_MAX = 10_000  # The size of each cache.
 # A process may show a name for this long after another process has deleted it.
 KNOWN_SECONDS = 2.0
 
@@ -45,11 +44,11 @@ def user_by_name(name: str) -> User | None:
 
 
 def names_near(typed: str) -> list[str]:
-    """Return the names that have the skeleton or the plain spelling of this text."""
+    """Return the names that look like this text (the same `skeleton`), or equal it without accents and spaces (`plain`)."""
     if not could_be_stored(typed):
         return []
     shape, letters = skeleton(typed.strip()[:TYPED_MAX]), plain(typed)
-    # An account without a plain name also has an outdated skeleton, so the stored ones only narrow the search.
+    # Accounts made by an older release have no plain name and an outdated skeleton. So fetch those too, and recompute both keys.
     names = User.objects.filter(Q(skeleton=shape) | Q(plain_name__in=[letters, ""])).values_list("name", flat=True)
     return [name for name in names if skeleton(name) == shape or plain(name) == letters]
 
@@ -62,7 +61,7 @@ def names_of(user_ids: Iterable[int]) -> dict[int, str | None]:
 def people_of(user_ids: Iterable[int]) -> dict[int, Person]:
     """Return what pages show of these people, in one query at most."""
     wanted = set(user_ids)
-    with _lock, _known.timer:
+    with _lock, _known.timer:  # The timer freezes the cache's clock, so no entry expires between the test and the read.
         names = {user_id: _known[user_id] for user_id in wanted if user_id in _known}
     if missing := wanted - names.keys():
         found = dict.fromkeys(missing, Person(None))
@@ -81,6 +80,7 @@ def mentioned_by(words: Iterable[str]) -> dict[str, str | None]:
     wanted = set(words)
     with _lock, _mentioned.timer:
         meant = {word: _mentioned[word] for word in wanted if word in _mentioned}
+    # A word may be a name with a suffix attached, so `names_in` lists the names that it could mean. The first that exists wins.
     if missing := {word: mentions.names_in(mentions.fold(word)) for word in wanted - meant.keys()}:
         users = User.objects.filter(folded_name__in={name for names in missing.values() for name in names})
         rows = users.values_list("folded_name", "name", "is_waiting")

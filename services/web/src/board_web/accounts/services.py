@@ -16,8 +16,7 @@ from board_web.accounts.models import FirstStaff, Invitation, User
 from board_web.accounts.names import fold, is_reserved, look_alike, parse_name, plain, skeleton
 
 log = logging.getLogger(__name__)
-# Bounds the time for hashing.
-PASSWORD_MAX = 128
+PASSWORD_MAX = 128  # Bounds the time for hashing.
 SAMPLE_NAMES_MAX = 99
 # A family may share an e-mail address. Each account that is tried costs one password hash.
 ACCOUNTS_PER_EMAIL = 5
@@ -43,10 +42,10 @@ def check_new_name(name: str) -> None:
     """Raise BadInput if the name is invalid, reserved or taken."""
     if is_reserved(name):
         raise FieldForbidden("name", f"{name} is reserved for staff", "name_reserved")
-    _free_name(name)
+    _require_free_name(name)
 
 
-def _free_name(name: str) -> str:
+def _require_free_name(name: str) -> str:
     """Return the normalized name. Raises BadInput if it is invalid, taken, or looks like a name that is taken."""
     shown = parse_name(name)
     if User.objects.filter(folded_name=fold(shown)).exists():
@@ -60,7 +59,7 @@ def _free_name(name: str) -> str:
 def sign_up(
     *, name: str, password: str, address: str, first_is_staff: bool = False, invitation: str = "", email: str = ""
 ) -> User:
-    """Create the account of a visitor who signs up from the IP address `address`.
+    """Create the account of a visitor who signs up from the IP `address`. With `first_is_staff`, the first one becomes staff.
 
     Raises admission.NotAdmitted if the visitor may not sign up, BadInput for a bad name, ValidationError for a weak password, and
     limits.TooMany at a rate limit.
@@ -76,12 +75,12 @@ def sign_up(
     elif first_is_staff:
         _make_staff_if_first(user)
     if user.is_waiting:
-        standing.applied.send(User, user=user)
+        standing.applied.send(User, user=user)  # A Django signal: the account is waiting for approval.
     return user
 
 
 def _make_staff_if_first(user: User) -> None:
-    """Make the user staff, unless staff with a password exist or a concurrent sign-up wins the `FirstStaff` row."""
+    """Make the user staff, unless staff with a password exist or another sign-up has taken the single `FirstStaff` row."""
     with suppress(IntegrityError), unit_of_work():
         if set_up.has_staff():
             return
@@ -101,11 +100,11 @@ def account_create(
     is_waiting: bool = False,
     set_up_digest: str | None = None,
 ) -> User:
-    """Create an account. Without a password nobody can log in to it.
+    """Create an account. Without a password nobody can log in to it. `set_up_digest` is the hash of a first-staff link's key.
 
     Raises BadInput for a bad name, ValidationError for a weak password, and set_up.InvalidLink if `set_up_digest` is not valid.
     """
-    shown = _free_name(name)
+    shown = _require_free_name(name)
     user = User(id=next_id(), name=shown, folded_name=fold(shown), skeleton=skeleton(shown), is_staff=is_staff, created_at=now())
     user.plain_name = plain(shown)
     user.email, user.is_waiting, user.invitation_note = email, is_waiting, invitation.note if invitation else ""
@@ -144,7 +143,7 @@ def log_in(*, name: str, password: str, address: str) -> User:
     """
     owners = User.objects.filter(email__iexact=name.strip()) if "@" in name else User.objects.none()
     refusal: Exception = WrongPassword()
-    # Attempts count against the account's name, so its address and other spellings give no further guesses.
+    # The rate limit counts by account name, so an attacker gains no guesses by using the e-mail address or another spelling.
     for account_name in owners.order_by("id").values_list("name", flat=True)[:ACCOUNTS_PER_EMAIL] or [_account_name(name)]:
         try:
             if (user := _authenticate(account_name, password, address)) is not None:
@@ -155,7 +154,7 @@ def log_in(*, name: str, password: str, address: str) -> User:
 
 
 def _account_name(typed: str) -> str:
-    """Return the name of the only account that `typed` may mean. An exact match comes first."""
+    """Return `typed` if it names an account, or else the only similar name. If there is none or several, return `typed`."""
     if selectors.user_by_name(typed) is not None:
         return typed
     similar = selectors.names_near(typed)
@@ -198,9 +197,9 @@ def password_change(user: User, *, password: str, new_password: str, address: st
 def email_change(user: User, email: str) -> None:
     """Set the e-mail address, or remove it if `email` is empty. Raises NotFound if the account is deleted.
 
-    The event does not contain the address. It only tells the purge that there is an old one to erase.
+    The event does not contain the address. It only tells `manage.py purge` that there is an old one to erase from disk.
     """
-    with standing.deciding(user, None):
+    with standing.deciding(user, by=None):  # Opens a transaction, and locks and reloads the account.
         if user.email != email:
             user.email, user.version = email, user.version + 1
             user.save(update_fields=["email", "version"])
@@ -225,7 +224,7 @@ def sample_account_ensure(*, name: str, is_staff: bool) -> User:
 def account_ensure(*, name: str, is_staff: bool, is_known: bool = False) -> User:
     """Get the account with this name or create it without a password, and make it staff if `is_staff`.
 
-    Raises BadInput for a bad name, and NotOurs if an account with a password would become staff without `is_known`.
+    Raises BadInput for a bad name, and NotOurs if an account with a password would become staff, unless `is_known` confirms that.
     """
     user = User.objects.filter(folded_name=fold(name)).first()
     if user is None:

@@ -1,6 +1,6 @@
 """The one-time set-up link that creates a board's first staff account (ADR 0124).
 
-Invariant: the `SetUp` row is deleted as soon as a user with a password is staff, so no link works after that.
+Invariant: the single `SetUp` row (key `only=1`) is deleted as soon as a user with a password is staff, so no link works later.
 """
 
 import hashlib
@@ -15,8 +15,7 @@ from servicekit.outbox.publishing import now, unit_of_work
 
 from board_web.accounts.models import SetUp, User
 
-# The commands and the page mention this duration.
-LIFETIME = timedelta(hours=24)
+LIFETIME = timedelta(hours=24)  # The commands' output and the set-up page state this duration; change them together.
 KEY_BYTES = 16
 
 

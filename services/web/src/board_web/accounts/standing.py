@@ -110,9 +110,9 @@ def draft(action: str, user: User, by: User | None, reason: str) -> Decision:
 
 @contextmanager
 def deciding(user: User, by: User | None) -> Iterator[bool]:
-    """Open a transaction and refresh `user`. Yield whether they are the last staff, whom `by` may not remove.
+    """Open a transaction, check `by`'s rights and reload `user`. Yield whether `user` is protected as the last staff.
 
-    All staff rows are locked, so if two members of staff remove each other concurrently, the second is refused.
+    That protection does not bind the operator. All staff rows are locked, so two members of staff cannot remove each other.
     """
     with unit_of_work():
         locked = list(User.objects.select_for_update().filter(Q(id=user.id) | Q(is_staff=True)).order_by("id"))

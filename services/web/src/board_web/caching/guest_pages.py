@@ -1,6 +1,7 @@
-"""A cache of whole list pages for guests. It is invalidated by each update from read-view, the list service (ADR 0024).
+"""A cache of whole pages of post lists, for guests (ADR 0024).
 
-Visitors with a session bypass it, because their lists include what they have just written.
+The read-view service, which builds the lists, announces each change. `updates.mark` counts these updates, and each one
+invalidates the cache. Visitors with a session bypass the cache, because their lists include what they have just written.
 """
 
 import time
@@ -26,7 +27,7 @@ View = Callable[..., HttpResponse]
 
 
 class PageCache:
-    """The pages rendered since the latest update. The argument `news` is that update's number, used as the cache version."""
+    """The pages rendered since the latest update. The argument `news` is the cache version: the value of `updates.mark`."""
 
     def __init__(self) -> None:
         self._version: int | None = None
@@ -49,8 +50,8 @@ _cache = PageCache()
 def cache_key(request: HttpRequest) -> tuple[Any, ...]:
     """Return a key that is equal for guests who get the same page, as long as the posts on it stay the same."""
     address = origin_of(request) + request.get_full_path()
-    revisions = current.revision, board.boards.revision, reader.scope().cache_key
-    return address, get_language(), revisions, *choices_of(request).items()
+    revisions = current.revision, board.boards.revision, reader.scope().cache_key  # Site settings, boards, permissions.
+    return address, get_language(), revisions, *choices_of(request).items()  # The choices are preference cookies.
 
 
 def cached_for_guests(view: View) -> View:
@@ -58,7 +59,7 @@ def cached_for_guests(view: View) -> View:
 
     @wraps(view)
     def show(request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponse:
-        version = updates.mark
+        version = updates.mark  # None while this process is not subscribed, and would miss updates.
         if version is None or settings.SESSION_COOKIE_NAME in request.COOKIES:
             return view(request, *args, **kwargs)
         key = cache_key(request)

@@ -2,7 +2,7 @@
 
 Before a service acknowledges a change to a post or its comments, it sets a short-lived marker in Valkey
 (`servicekit.outbox.changes`). The cache is bypassed while that marker exists or Valkey is down. Only readers with the same
-permissions share an entry. Names, blocks and a reader's rights are added for each view.
+permissions share an entry. Authors' names, the reader's blocked users and their rights are not cached, but added for each view.
 """
 
 import threading
@@ -27,10 +27,10 @@ PAGES_MAX = 16
 
 @dataclass
 class _Page:
-    """The views of a page within one TTL_SECONDS. `responses` holds the article and its comments."""
+    """The cache entry of a page for one TTL_SECONDS. `responses` holds the post (article) and its comments."""
 
     until: float
-    is_hot: bool
+    is_hot: bool  # Whether the previous period had HOT_VIEWS, so that caching starts with the first view.
     views: int = 0
     responses: tuple[Article, ThreadPage] | None = None
     # The last page rendered for a guest, with the cache key of its other inputs.
@@ -49,21 +49,21 @@ class PageView:
         with _lock:
             page, now = _pages.get(key), time.monotonic()
             if page is None or now >= page.until:
-                goes_on = page is not None and page.views >= HOT_VIEWS and now < page.until + TTL_SECONDS
-                page = _pages[key] = _Page(now + TTL_SECONDS, is_hot=goes_on)
+                was_hot = page is not None and page.views >= HOT_VIEWS and now < page.until + TTL_SECONDS
+                page = _pages[key] = _Page(now + TTL_SECONDS, is_hot=was_hot)
             page.views += 1
         self._page, self._is_staff = page, is_staff
-        self._is_shared = (page.is_hot or page.views >= HOT_VIEWS) and changes.is_quiet(str(article_id))
+        self._is_shared = (page.is_hot or page.views >= HOT_VIEWS) and changes.is_quiet(str(article_id))  # Quiet: no marker.
         self._responses = page.responses if self._is_shared and time.monotonic() < page.until else None
 
     def article(self, user: User | None) -> Article | None:
-        """Return the cached post, or None if it must be fetched, also if it is unknown whether this member likes it."""
+        """Return the cached post, or None if it is not cached or if `like_cache` cannot tell whether this member likes it."""
         if self._responses is None:
             return None
         article = self._responses[0]
         if user is None:
             return article | {"liked": None}
-        known = like_cache.find(user.id, int(article["id"]))
+        known = like_cache.find(user.id, int(article["id"]))  # (like_version, liked), or None.
         return article | {"liked": known[1]} if known is not None and known[0] == article["like_version"] else None
 
     def comments(self) -> ThreadPage | None:
@@ -72,10 +72,11 @@ class PageView:
 
     def share(self, article: Article, comments: ThreadPage, user: User | None) -> None:
         """Cache the services' responses if other readers may see them. Call it before anything is added to them."""
+        # A post without `event` was not built from Kafka events by the read-view service, but fetched from the article service.
         if not self._is_shared or self._page.responses is not None or article.get("event") is None:
             return
-        # Staff and the author get the comments of a hidden post. While the read-view service lags, only the comment service's
-        # refusal keeps other readers out, so these responses must not reach them.
+        # The post may be hidden although a lagging read-view still serves it. The comment service then refuses everybody but
+        # staff and the author, and only that refusal keeps others out. So do not share these users' responses with others.
         if user is not None and (user.is_staff or str(user.id) == article["writer_id"]) and not self._is_staff:
             return
         if not any(text.get("hidden_reason") for text in (article, *comments["items"])):

@@ -1,4 +1,4 @@
-"""The web service's client for the REST APIs of the other services: boards, posts (articles), comments and likes.
+"""The web service's client for the other services' REST APIs: boards, posts (called articles there), comments and likes.
 
 Most functions send one request and return the service's JSON. They raise Refused for a 4xx response, and Unavailable if the
 service is down. `user` is on whose behalf the request is sent, by default the current visitor (`reader.py`). "read-view" is the
@@ -42,13 +42,11 @@ from board_web.clients.schemas import (
 log = logging.getLogger(__name__)
 Json = dict[str, Any]
 T = TypeVar("T")
-# Lists show excerpts, so they do not request whole texts.
-SHORT_VIEW = {"view": "short"}
-# The default sort order.
-NEWEST = "new"
-BOARDS_SECONDS = 60.0
+SHORT_VIEW = {"view": "short"}  # Lists show excerpts, so they do not request whole texts.
+NEWEST = "new"  # The default sort order.
+BOARDS_SECONDS = 60.0  # How long the list of boards is cached.
 BOARDS_RETRY_SECONDS = 2.0
-# The boards that `./board drill` and `./board load` write to. Menus do not list them.
+# The slugs of the boards that failure drills and load tests write to. Menus do not list them.
 MACHINES = ("drills", "load")
 
 
@@ -64,7 +62,7 @@ def search(query: Json) -> SearchPage:
 
 
 def _from_read_view(question: Callable[[], T], instead: Callable[[], T]) -> T:
-    """Call read-view. While it is down, fall back to the article service, which has posts but no comment counts."""
+    """Call `question` at read-view. While that is down, call `instead` at the article service, which has no comment counts."""
     try:
         return question()
     except Unavailable:
@@ -110,7 +108,7 @@ def articles_by(writer_id: int, *, page_size: int, cursor: str | None) -> Articl
 
 
 def hidden_articles_by(writer_id: int, user: User, *, among: int) -> list[Article]:
-    """Return the hidden posts `among` an author's newest ones. Only that author and staff may call this."""
+    """Return the hidden posts among an author's `among` newest ones. Only that author and staff may call this."""
     url = f"{settings.ARTICLE_URL}/v1/writers/{writer_id}/articles"
     written = ask("GET", url, user=user, query={"page_size": among}).body["items"]
     # That route also serves the data export, so it includes the boards that the writer may no longer read.
@@ -138,13 +136,13 @@ def comment_states(comment_ids: list[str], user: User | None = None) -> list[Com
 
 
 def outbox(service_url: str, key: int | None = None) -> Outbox:
-    """Return the state of a service's outbox. With `key`, it includes the latest events of that key."""
+    """Return the state of a service's outbox, its table of events for Kafka. `key` adds the latest events of that key."""
     found: Outbox = ask("GET", f"{service_url}/v1/outbox", query={"key": key}).body
     return found
 
 
 def replay(service_url: str, user: User, *, topic: str, partition: int, offset: int) -> None:
-    """Ask a service to process a record again. Only staff may. Raises Refused with 409 if it fails again."""
+    """Ask a service to process a Kafka record again. Only staff may. Raises Refused with 409 if it fails again."""
     body = {"topic": topic, "partition": partition, "offset": offset}
     ask("POST", f"{service_url}/v1/replays", user=user, body=body)
 
@@ -169,10 +167,11 @@ def article(
         except (Refused, Unavailable) as error:
             if isinstance(error, Refused) and error.status == HTTPStatus.FORBIDDEN:
                 raise
-        raise
+        raise  # read-view's original refusal.
 
 
 def _projected(article_id: int, user: User | None, query: Json) -> Article:
+    """Fetch a post from read-view. If the cached (like_version, liked) is still current, read-view skips looking up `liked`."""
     known = like_cache.find(user.id, article_id) if user is not None else None
     url = f"{settings.READ_VIEW_URL}/v1/articles/{article_id}"
     found: Article = ask("GET", url, user=user, query=query | {"liked_known_at": known and known[0]}).body
@@ -190,7 +189,7 @@ def article_source(article_id: int, user: User | None) -> Article:
 
 
 def article_write(user: User, *, board_id: str, title: str, content: str, key: str, **optional_texts: str) -> Article:
-    """Create a post. `key` is the form's idempotency key, and `optional_texts` are further `board_events.fields`."""
+    """Create a post. `key` is the form's idempotency key, and `optional_texts` are a post's further text fields."""
     body = {"board_id": board_id, "title": title, "content": content, **optional_texts}
     written: Article = _write_once(f"{settings.ARTICLE_URL}/v1/articles", user, body, key)
     return written
@@ -307,8 +306,7 @@ class Boards:
         self._lock = threading.Lock()
         self._items: list[Board] = []
         self._ask_at = 0.0
-        # Incremented by every refresh, for use in cache keys.
-        self.revision = 0
+        self.revision = 0  # Incremented by every refresh, for use in cache keys.
         self._policy_revision = ""
 
     def all(self) -> list[Board]:
@@ -317,10 +315,10 @@ class Boards:
         return [board for board in self._known() if scope.sees_all or scope.may_read_board(board["id"])]
 
     def _known(self) -> list[Board]:
-        # A new revision of the reading policy may mean that another process has added or changed a board.
+        # A new revision of the reading policy (who may read which board) may mean that another process has changed a board.
         if (revision := reader.scope().policy.revision) and revision != self._policy_revision:
             self._policy_revision, self._ask_at = revision, 0.0
-        if time.monotonic() >= self._ask_at and self._lock.acquire(blocking=not self._items):
+        if time.monotonic() >= self._ask_at and self._lock.acquire(blocking=not self._items):  # Wait only if nothing is cached.
             try:
                 self._refresh()
             finally:
@@ -366,7 +364,7 @@ boards = Boards()
 def board_create(user: User, fields: Json) -> None:
     """Create a board, and refresh the caches. Only staff may."""
     ask("POST", f"{settings.ARTICLE_URL}/v1/boards", user=user, body=fields)
-    lease.expire()
+    lease.expire()  # Drops this process's cached copy of who may read which board.
     boards.reload()
 
 
@@ -378,7 +376,7 @@ def board_change(user: User, board_id: str, fields: Json) -> None:
 
 
 def site_reading() -> Json:
-    """Return who may read the site (`site`), and whether BOARD_READING fixes that (`site_is_fixed`)."""
+    """Return who may read the site (`site`), and whether the environment variable BOARD_READING fixes that (`site_is_fixed`)."""
     found: Json = ask("GET", f"{settings.ARTICLE_URL}/v1/reading").body
     return found
 

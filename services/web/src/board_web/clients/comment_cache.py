@@ -15,8 +15,7 @@ from board_web.clients.http import ask
 from board_web.clients.schemas import ThreadPage
 
 CACHE_BYTES = 4 << 20
-# Parsed JSON takes about this many times the memory of its text.
-GROWTH = 4
+GROWTH = 4  # Parsed JSON takes about this many times the memory of its text.
 
 
 @dataclass(frozen=True)
@@ -36,7 +35,7 @@ def fetch_page(url: str, user: User | None, query: dict[str, Any]) -> ThreadPage
     with _lock:
         cached = _cache.get(key)
     response = ask("GET", url, user=user, query=query, headers={"If-None-Match": cached.tag} if cached else None)
-    if cached is None or response.body is not None:
+    if cached is None or response.body is not None:  # A 304 has no body.
         size = GROWTH * int(response.headers.get("Content-Length", CACHE_BYTES))
         cached = _Entry(response.headers.get("ETag", ""), response.body, size)
         with _lock:

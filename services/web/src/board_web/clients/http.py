@@ -29,13 +29,10 @@ from board_web.clients import reader
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")
-# The timeouts for connecting, and for each read.
-TIMEOUT = urllib3.Timeout(connect=1.0, read=2.5)
-# How long a page waits for the result of a concurrent request.
-PAGE_TIMEOUT_SECONDS = 3.0
+TIMEOUT = urllib3.Timeout(connect=1.0, read=2.5)  # The timeouts for connecting, and for each read.
+PAGE_TIMEOUT_SECONDS = 3.0  # How long a page waits for the result of a concurrent request.
 CONNECTIONS = 32
-# Long enough for one request on machines whose clocks differ a little.
-TOKEN_LIFETIME = timedelta(minutes=1)
+TOKEN_LIFETIME = timedelta(minutes=1)  # Long enough for one request on machines whose clocks differ a little.
 REFUSALS = range(400, 500)
 # After this many consecutive requests without a response, the circuit breaker opens for OPEN_SECONDS.
 FAILURES_MAX = 3
@@ -86,7 +83,7 @@ def ask(
     service = url.partition("/v1/")[0]
     if method == "GET" and _breaker.is_open(service):
         raise Unavailable(f"{service} has not answered lately")
-    sent = {HEADER: require_id(), **(headers or {})}
+    sent = {HEADER: require_id(), **(headers or {})}  # The correlation id, which ties together the logs of one request.
     if user is None and method == "GET" and "Authorization" not in sent:
         user = reader.user()
     if user is not None:

@@ -1,6 +1,7 @@
 """A cache of whether a member likes a post, together with the post's `like_version` at that time.
 
-While the read-view service reports the same `like_version`, no like has changed, so it need not ask the article service.
+`like_version` grows with every like and unlike of the post. While it is unchanged, the cached answer is still right, so the
+read-view service, which serves posts, need not ask the article service whether this member likes the post.
 """
 
 import threading
@@ -12,7 +13,7 @@ from board_web.clients.schemas import Article, Likes
 ENTRIES_MAX = 5000
 # A like sent through the REST API while events are delayed shows up after this time at the latest.
 TTL_SECONDS = 60.0
-# User and article -> `like_version` and `liked`.
+# (user id, post id) -> (like_version, liked). Posts are called articles in the code.
 _cache = TTLCache[tuple[int, int], tuple[int, bool]](ENTRIES_MAX, TTL_SECONDS)
 _lock = threading.Lock()
 

@@ -2,6 +2,7 @@
 
 The reader is a context variable, so that service requests, the menu and cache keys can use it without views passing it on.
 `ui.reading.ReadingMiddleware` sets it. A background worker has no reader, and must name a user or send the service key.
+The policy says which audience (everybody, members or staff) may read each board. `lease` is this process's expiring copy of it.
 """
 
 from collections.abc import Callable
@@ -13,7 +14,7 @@ from servicekit.rest.problems import Unavailable
 
 from board_web.accounts.models import User
 
-# The scope of a reader whose permissions cannot be determined.
+# The scope of a reader whose permissions cannot be determined: that of a guest on a site that only staff may read.
 NOTHING = Scope(Policy(STAFF))
 
 
@@ -27,7 +28,7 @@ class Reader:
     def resolve(self) -> tuple[User | None, Scope]:
         """Return the user and scope. While nothing is private, everybody reads as a guest, which needs no session or token."""
         if self._found is None:
-            user = None if lease.scope(STAFF).policy.is_public else self._find_user()
+            user = None if lease.scope(STAFF).policy.is_public else self._find_user()  # Asking as STAFF never raises.
             try:
                 self._found = user, lease.scope(audience_of(user))
             except Unavailable:

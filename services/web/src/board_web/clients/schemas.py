@@ -15,21 +15,20 @@ class Board(TypedDict):
     slug: str
     name_ko: str
     name_en: str
-    staff_only: bool
-    listed: bool
-    reading: str
+    staff_only: bool  # Only staff may post.
+    listed: bool  # Shown in the menu.
+    reading: str  # Who may read it: everybody, members or staff.
 
 
 class AddedByPages(TypedDict, total=False):
     """The keys that views add to any item that has an author."""
 
-    writer: str
-    has_page: bool
+    writer: str  # The author's name.
+    has_page: bool  # Whether the author has a profile page to link to.
     picture_hash: str
-    is_emptied: bool
-    is_blocked: bool
-    # HTML that only the writer sees.
-    warning: str
+    is_emptied: bool  # The author has deleted the post's title and text, or has left.
+    is_blocked: bool  # The reader has blocked the author.
+    warning: str  # HTML that only the writer sees.
     board: Board | None
 
 
@@ -44,20 +43,19 @@ class Article(fields.PostSummary, AddedByPages, total=False):
 
     content: str
     excerpt: str
-    # Only the article service has this.
-    hidden_reason: str
+    hidden_reason: str  # Only the article service has this.
     # Only read-view has these.
     comment_count: int
     last_comment_at: str | None
     picture: str | None
-    event: RecordAddress | None
+    event: RecordAddress | None  # The Kafka record of the last event that was applied to the post.
     liked: bool | None
     # Views add these. `seen` is a `visits.recording.Seen`, and `on_its_way` means that read-view lacks the post's event.
     view_count: int
     seen: Any
     new_comments: int
     is_unread: bool
-    is_on_top: bool
+    is_on_top: bool  # Shown among the pinned posts.
     is_hidden: bool
     on_its_way: bool
 
@@ -130,8 +128,7 @@ class PopularArticle(AddedByPages):
     like_count: int
     comment_count: int
     view_count: int
-    # The view adds the score's terms, such as "6+2+40".
-    sum: NotRequired[str]
+    sum: NotRequired[str]  # The view adds the score's terms, such as "6+2+40".
 
 
 class MarkedText(TypedDict):
@@ -153,7 +150,7 @@ class SearchHit(AddedByPages):
     excerpt: MarkedText
 
 
-class IndexState(TypedDict):
+class IndexState(TypedDict):  # The search index: whether it is current, how much of the log it has read, its lag.
     state: str
     percent: int
     age_ms: int | None
@@ -170,19 +167,17 @@ class SearchPage(TypedDict):
 class OutboxEvent(TypedDict):
     created_at: str
     sent_at: str | None
-    # The console sets this on an event that the outbox no longer has.
-    is_forgotten: NotRequired[bool]
+    is_forgotten: NotRequired[bool]  # The console sets this on an event that the outbox no longer has.
 
 
-class Outbox(TypedDict):
+class Outbox(TypedDict):  # A service's table of events for Kafka.
     unsent: int
     oldest_at: str | None
     events: list[OutboxEvent]
-    # Whether the Kafka log is consistent with the service's database.
-    log: NotRequired[str]
+    log: NotRequired[str]  # Whether the Kafka log is consistent with the service's database.
 
 
-class Decision(TypedDict):
+class Decision(TypedDict):  # An entry of the moderation log. `kind` and `subject_id` say what it is about.
     id: str
     action: str
     kind: str
@@ -212,7 +207,7 @@ class Notification(Mute):
 
     id: str
     kind: str
-    cause: str
+    cause: str  # The key of what happened, such as "comment:17".
     comment_id: str | None
     first_comment_id: str | None
     actor_id: str | None
@@ -223,12 +218,12 @@ class Notification(Mute):
 
 
 class NotificationCounts(TypedDict):
-    unseen: int
-    unread: int
-    up_to: str | None
+    unseen: int  # Not yet shown in a list.
+    unread: int  # Not yet opened.
+    up_to: str | None  # The highest notification id.
 
 
 class NotificationPage(NotificationCounts):
     items: list[Notification]
     next_cursor: str | None
-    delayed: bool
+    delayed: bool  # Whether the notification service's consumer lags.

@@ -45,11 +45,11 @@ def remove_in_batches(kinds: tuple[str, ...], writer_id: int, *, by: User, reaso
 
     The caller may stop after any step. A service that fails is reported in `errors` and skipped from then on.
     """
-    left = {kind: settings.COMMENT_URL if kind == "comments" else settings.ARTICLE_URL for kind in kinds}
+    left = {kind: settings.COMMENT_URL if kind == "comments" else settings.ARTICLE_URL for kind in kinds}  # Unfinished kinds.
     while left:
         removed, errors = {}, {}
         for kind, url in list(left.items()):
-            if kind not in left:
+            if kind not in left:  # Its service has failed earlier in this step.
                 continue
             try:
                 batch = ask("DELETE", f"{url}/v1/writers/{writer_id}/{kind}", user=by, query={"reason": reason}).body

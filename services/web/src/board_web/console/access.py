@@ -1,11 +1,11 @@
-"""Access control for the Kafka console, the lessons and the drills (failure experiments on the running cluster).
+"""Access control for the Kafka console (pages about the cluster), the Kafka lessons and the drills (failure experiments).
 
 - Everybody may read the console if BOARD_CONSOLE=everybody, as in the embedded demo, or if Docker Compose publishes the port on
   the loopback interface only. Otherwise, and while the site or any board is private, only staff may.
 - Only staff may change anything, by POST. Drills may also be started by any member on the machine that runs the board.
 - On a board with a public URL, pages for staff answer 404 to others. That includes the lessons and drills.
-- The site's mode (`site.mode`) changes the default: in club mode the console is for staff, and in learner mode for everybody
-  unless BOARD_CONSOLE=staff.
+- The site's mode (`site.mode`) changes the default. In club mode (a plain community site) the console is for staff. In learner
+  mode (a site that teaches Kafka) it is for everybody, unless BOARD_CONSOLE=staff.
 """
 
 from collections.abc import Callable
@@ -46,7 +46,7 @@ def shows_kafka(request: HttpRequest) -> bool:
 
 
 def _offers_console(request: HttpRequest) -> bool:
-    """Return whether menus link to the console. Without a public URL, its 403 page tells the owner how to become staff."""
+    """Return whether menus link to the console. A local site links it for all, as its 403 page explains how to become staff."""
     return may_read(request) or (not settings.PUBLIC_URL and reader.scope().policy.is_public)
 
 
@@ -56,12 +56,12 @@ def may_start_drills(request: HttpRequest) -> bool:
 
 
 def _is_at_this_machine(request: HttpRequest) -> bool:
-    """A client can forge the Host header, so the connection's address is checked too."""
+    """Whether the visitor is on the server itself. The Host header can be forged, so the peer address is checked too."""
     return not settings.PROXIES and is_loopback(request.META.get("REMOTE_ADDR", "")) and not _is_from_elsewhere(request)
 
 
 def _is_public(request: HttpRequest) -> bool:
-    # Even without their texts, the records reveal what happens to private posts, and when.
+    # No public console if any board is private: even without texts, the records reveal what happens to private posts, and when.
     if not reader.scope().policy.is_public or mode.is_club():
         return False
     if mode.opens_console():

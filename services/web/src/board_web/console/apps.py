@@ -1,4 +1,4 @@
-"""Django app configuration of the console, with its background worker component and its purge hook."""
+"""Django app configuration of the console, the pages that show the Kafka cluster."""
 
 from django.apps import AppConfig
 
@@ -6,5 +6,5 @@ from django.apps import AppConfig
 class ConsoleConfig(AppConfig):
     name = "board_web.console"
     label = "console"
-    worker_components = ("board_web.console.sampler.make_sampler",)
-    after_purge = ("board_web.console.erasing.forget_decisions",)
+    worker_components = ("board_web.console.sampler.make_sampler",)  # Run by the background worker: polls the cluster.
+    after_purge = ("board_web.console.erasing.forget_decisions",)  # Run by `manage.py purge`, which erases deleted data.

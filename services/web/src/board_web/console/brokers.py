@@ -1,4 +1,4 @@
-"""Sends a console page's requests to the Kafka brokers, for data that snapshots lack: records, configs and sizes.
+"""Sends a console page's requests to the Kafka brokers, for what the periodic cluster snapshots lack: records, configs, sizes.
 
 The requests run in the page's thread, and each round of them times out after TIMEOUT_SECONDS. If a broker does not respond, only
 its part of the page is missing.
@@ -21,12 +21,12 @@ T = TypeVar("T")
 
 
 def security() -> ClientSecurity:
-    """Return the security settings of BOARD_KAFKA_CONFIG. If only librdkafka supports them, the console stays empty."""
+    """Return the TLS and SASL settings of the file BOARD_KAFKA_CONFIG, or PLAINTEXT if this client cannot use them."""
     try:
         return file.security if (file := client_file()) else PLAINTEXT
     except ClientFileError as error:
         log.warning("the console cannot log in: %s", error)
-        return PLAINTEXT
+        return PLAINTEXT  # Secured brokers then refuse the console, which stays empty.
 
 
 def ask_leader(cluster: Cluster, partition: Partition, question: Query[T]) -> T | None:

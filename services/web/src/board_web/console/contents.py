@@ -26,8 +26,7 @@ from board_web.clients.schemas import Article, Comment
 from board_web.markup.direction import with_visible_controls
 
 T = TypeVar("T", Article, Comment)
-# Longer keys and values are truncated to this many characters.
-SHOWN_MAX = 2000
+SHOWN_MAX = 2000  # Longer keys and values are truncated to this many characters.
 BYTES_SHOWN_MAX = 64
 HEADERS_SHOWN_MAX = 32
 
@@ -118,7 +117,7 @@ def _event(topic: str, record: Record) -> Envelope | None:
 
 def _readable(events: Sequence[Envelope]) -> Readable:
     """Fetch the events' posts and comments concurrently. Whatever a service does not return counts as unreadable."""
-    articles = part(lambda: _by_id(board.article_states, _ids(events, "article_id")))
+    articles = part(lambda: _by_id(board.article_states, _ids(events, "article_id")))  # `part` runs it in a thread.
     comments = part(lambda: _by_id(board.comment_states, _ids(events, "comment_id")))
     return Readable(_result_or_empty(articles), _result_or_empty(comments))
 
@@ -158,7 +157,7 @@ def _entry(record: Record, event: Envelope | None, readable: Readable, *, for_st
 
 
 def _public_text(event: Envelope, article: Article | None, comment: Comment | None) -> str | None:
-    """Return the public fields of an event as JSON, or None if nothing of it is public."""
+    """Return an event's public fields as JSON, or None if its type is not public or its text is not on the board now."""
     source = comment if event.type in (comment_types.CREATED, comment_types.UPDATED) else article
     if event.type not in PUBLIC or article is None or source is None:
         return None
@@ -185,13 +184,10 @@ def _indented(value: Any) -> str:
     return _truncated(text)
 
 
-# Formatting of raw keys and values, which only staff see.
-
-
 def _pretty(value: bytes | None) -> str | None:
     """Indent the value if it is JSON, and otherwise return it as text."""
     try:
-        return _indented(json.loads(value or b"")).encode("utf-8").decode()
+        return _indented(json.loads(value or b"")).encode("utf-8").decode()  # Encoding rejects lone surrogates.
     except (ValueError, RecursionError):
         return _text(value)
 
@@ -203,7 +199,7 @@ def _text(value: bytes | None) -> str | None:
     try:
         text = value.decode("utf-8")
     except UnicodeDecodeError:
-        text = "\0"
+        text = "\0"  # Makes the test below treat the value as binary.
     if any(character < " " and character not in "\t\r\n" for character in text[:SHOWN_MAX]):
         more = " …" if len(value) > BYTES_SHOWN_MAX else ""
         return f"0x {value[:BYTES_SHOWN_MAX].hex(' ')}{more}"
@@ -211,4 +207,4 @@ def _text(value: bytes | None) -> str | None:
 
 
 def _truncated(text: str) -> str:
-    return with_visible_controls(text if len(text) <= SHOWN_MAX else f"{text[:SHOWN_MAX]} …")
+    return with_visible_controls(text if len(text) <= SHOWN_MAX else f"{text[:SHOWN_MAX]} …")  # Exposes bidi controls.

@@ -1,4 +1,7 @@
-"""Console pages for dead letters (records that a consumer could not process) and for the unsent events in the outboxes."""
+"""Console pages for dead letters (records that a consumer could not process) and for the unsent events in the outboxes.
+
+`@readable` admits whoever may read the console. `snapshots.shown` returns the polled state of the Kafka cluster.
+"""
 
 from http import HTTPStatus
 
@@ -31,7 +34,7 @@ def _page(
     request: HttpRequest, failed: dead_letters.DeadLetter | None = None, why: str = "", status: int = HTTPStatus.OK
 ) -> HttpResponse:
     """Render the list. After a failed replay, `failed` is the dead letter and `why` the service's error message."""
-    found, is_complete = dead_letters.newest(snapshots.shown(request).cluster)
+    found, is_complete = dead_letters.newest(snapshots.shown(request).cluster)  # Incomplete if a broker is down.
     context = {
         "letters": found,
         "is_complete": is_complete,
@@ -70,14 +73,14 @@ def decide(request: HttpRequest, user: User, topic: str, partition: int, offset:
 @readable
 def show_outbox(request: HttpRequest) -> HttpResponse:
     """Show each service's unsent events, and the services whose database is inconsistent with the Kafka log."""
-    futures = {
+    futures = {  # `part` runs a request in a thread. `part_or_none` waits for it, and gives None if the service is down.
         "article": part(lambda: board.outbox(settings.ARTICLE_URL)),
         "comment": part(lambda: board.outbox(settings.COMMENT_URL)),
     }
-    own = backlog.waiting()
+    own = backlog.waiting()  # The outbox of this service.
     found = {name: part_or_none(future) for name, future in futures.items()}
     found["web"] = {"unsent": own.unsent, "oldest_at": None if own.oldest_at is None else own.oldest_at.isoformat(), "events": []}
     states = {name: outbox.get("log") for name, outbox in found.items() if outbox is not None} | {"web": position_table.state()}
-    faulty = [name for name, state in states.items() if state in list(Fault)]
+    faulty = [name for name, state in states.items() if state in list(Fault)]  # A `Fault` is a kind of inconsistency.
     is_empty = all(outbox is not None and outbox["unsent"] == 0 for outbox in found.values())
     return render(request, "console/outbox.html", {"outboxes": found, "is_empty": is_empty, "faulty": faulty})

@@ -26,14 +26,14 @@ log = logging.getLogger(__name__)
 SUFFIX = ".dlt"
 # The page reads at most this many dead letters from each partition, and at most this many partitions.
 LETTERS_MAX, PARTITIONS_MAX = 25, 30
-Address = tuple[str, int, int]
+Address = tuple[str, int, int]  # Topic, partition and offset.
 # The reason begins with this if the event was decoded and its handler failed (`servicekit.consuming.runner`).
 EFFECT_FAILED = "the effect failed"
 
 
 @dataclass(frozen=True)
 class DeadLetter:
-    """`origin` is the topic, partition and offset of the original record. `reason` may quote it, so only staff see it."""
+    """A dead letter. `origin` is the address of the original record. `reason` may quote that record, so only staff see it."""
 
     topic: str
     topic_id: str
@@ -106,7 +106,7 @@ def _open_partitions(cluster: Cluster) -> list[_PartitionDeadLetters]:
 def newest(cluster: Cluster) -> tuple[list[DeadLetter], bool]:
     """Return the newest open dead letters of all groups, and whether every partition's leader responded."""
     backlogs = _open_partitions(cluster)[:PARTITIONS_MAX]
-    responses = ask_each(
+    responses = ask_each(  # No broker has the id -1, so a partition without a leader gets the response None.
         cluster, [(-1 if backlog.partition.leader is None else backlog.partition.leader, _read(backlog)) for backlog in backlogs]
     )
     found = [
@@ -124,7 +124,7 @@ def newest(cluster: Cluster) -> tuple[list[DeadLetter], bool]:
 
 def _read(backlog: _PartitionDeadLetters) -> Callable[[Connection], Awaitable[Excerpt]]:
     address, end = (backlog.partition.topic, backlog.partition.index), backlog.newest + 1
-    return lambda connection: before(connection, address, end, LETTERS_MAX)
+    return lambda connection: before(connection, address, end, LETTERS_MAX)  # Reads the last records before `end`.
 
 
 def letter_of(partition: Partition, record: Record, groups: Iterable[str]) -> DeadLetter:

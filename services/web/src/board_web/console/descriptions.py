@@ -58,15 +58,15 @@ def _local(at_ms: int) -> datetime:
 
 def lines(snapshot: Snapshot) -> list[Line]:
     """Describe the last LINES_MAX changes, oldest first. The first line always has an absolute time."""
-    described, first_ms, places = [], 0, Counter[int]()
+    described, first_ms, count_at = [], 0, Counter[int]()
     first_shown = len(snapshot.recent_changes) - LINES_MAX
-    for place, timed in enumerate(snapshot.recent_changes):
-        if place == first_shown or timed.at_ms - first_ms > TOGETHER_MS:
+    for index, timed in enumerate(snapshot.recent_changes):
+        if index == first_shown or timed.at_ms - first_ms > TOGETHER_MS:
             first_ms = timed.at_ms
         after = (timed.at_ms - first_ms) / 1000
         time = f"+{after:.1f} s" if after else clock(timed.at_ms, tenths=True)
-        places[timed.at_ms] += 1
-        described.append(Line(f"{timed.at_ms}-{places[timed.at_ms]}", time, sentence(timed), iso(timed.at_ms)))
+        count_at[timed.at_ms] += 1  # Numbers the changes of one millisecond, so that their keys differ.
+        described.append(Line(f"{timed.at_ms}-{count_at[timed.at_ms]}", time, sentence(timed), iso(timed.at_ms)))
     return described[-LINES_MAX:]
 
 
@@ -92,7 +92,7 @@ def sentence(timed_change: TimedChange) -> str:
         case changes.LeaderChanged():
             return _leader(change, timed_change.count)
         case changes.IsrChanged() | changes.PartitionCreated() | changes.PartitionDeleted():
-            return f"{_of_partitions(change)} ({_partitions(timed_change.count)})"
+            return f"{_partition_change(change)} ({_partitions(timed_change.count)})"
         case changes.MemberJoined():
             text = _("%(group)s: consumers joined: %(count)s")
         case changes.MemberLeft():
@@ -102,7 +102,7 @@ def sentence(timed_change: TimedChange) -> str:
     return text % facts
 
 
-def _of_partitions(change: IsrChanged | PartitionCreated | PartitionDeleted) -> str:
+def _partition_change(change: IsrChanged | PartitionCreated | PartitionDeleted) -> str:
     match change:
         case PartitionCreated():
             return _("new: %(topic)s") % vars(change)
@@ -141,14 +141,14 @@ def summary(cluster: Cluster) -> Summary:
 def trouble(snapshot: Snapshot) -> str:
     """Describe the cluster's most serious problem. Return an empty string if it is healthy."""
     cluster = snapshot.cluster
-    if not snapshot.seen_ms:
+    if not snapshot.seen_ms:  # The time of the last response from a broker, or 0.
         return _("No broker has answered yet.")
     if not cluster.alive:
         return _("No broker answers. This is how the cluster looked at %(time)s.") % {"time": clock(snapshot.seen_ms)}
     down = [broker for broker in cluster.brokers.values() if not broker.alive]
     if down:
         found = [sentence(TimedChange(snapshot.at_ms, BrokerStopped(broker.node_id, broker.hangs))) + "." for broker in down]
-        return " ".join([*found, *_leaderless(cluster), *_moved(snapshot, down[-1].node_id)])
+        return " ".join([*found, *_leaderless(cluster), *_failover(snapshot, down[-1].node_id)])
     if leaderless := _leaderless(cluster):
         return leaderless[0]
     return _catching_up(cluster)
@@ -169,7 +169,7 @@ def _leaderless(cluster: Cluster) -> list[str]:
     return [text % {"count": count}] if count else []
 
 
-def _moved(snapshot: Snapshot, node_id: int) -> list[str]:
+def _failover(snapshot: Snapshot, node_id: int) -> list[str]:
     """Describe how quickly other brokers took over a stopped broker's partitions, if the snapshots recorded that."""
     stops = [timed.at_ms for timed in snapshot.recent_changes if timed.change == BrokerStopped(node_id)]
     moves = [

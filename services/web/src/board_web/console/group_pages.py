@@ -1,4 +1,4 @@
-"""Console pages for the consumer groups with their lag, and for the controller quorum."""
+"""Console pages for Kafka's consumer groups and the controller quorum. They show a polled snapshot of the cluster."""
 
 from dataclasses import dataclass
 
@@ -16,7 +16,7 @@ ROWS_MAX = 100
 
 @dataclass(frozen=True)
 class Summary:
-    """A consumer group and its number of open dead letters. A total is None if it is unknown for any partition."""
+    """A consumer group and its number of unresolved dead letters. A lag is None if it is unknown for any partition."""
 
     group: Group
     letters: int
@@ -32,7 +32,7 @@ class Summary:
         return None if None in known else max((seconds or 0.0 for seconds in known), default=None)
 
 
-@readable
+@readable  # Admits whoever may read the console.
 def show_all(request: HttpRequest) -> HttpResponse:
     """List the groups, or with `?group=` those whose names contain that text."""
     snapshot, wanted = snapshots.shown(request), request.GET.get("group", "").strip()
@@ -48,11 +48,11 @@ def show(request: HttpRequest, group: str) -> HttpResponse:
     snapshot = snapshots.shown(request)
     found = snapshot.cluster.groups.get(group) or snapshot.cluster.share_groups.get(group)
     if found is None and not snapshot.cluster.groups_complete:
-        # The group may exist while its coordinator is moving. Open pages retry for a while after this response.
+        # The group may exist while its coordinator is moving. A page that is open in a browser retries after this 503.
         raise Unavailable(f"the coordinator of {group} does not answer")
     if found is None:
         raise Http404
-    if found.type == SHARE:
+    if found.type == SHARE:  # A share group (KIP-932) has no committed offsets to show.
         members = sorted(found.members, key=lambda member: member.member_id)[:ROWS_MAX]
         shared = {"snapshot": snapshot, "group": found, "members": members, "left_out": len(found.members) - len(members)}
         return render(request, "console/share_group.html", shared)
@@ -64,7 +64,7 @@ def show(request: HttpRequest, group: str) -> HttpResponse:
         "left_out": len(found.positions) - len(shown),
         "letters": dead_letters.counts(snapshot.cluster).get(group, 0),
         "is_rebalancing": found.state.endswith("Rebalance"),
-        "is_reconciling": found.state in ("Assigning", "Reconciling"),
+        "is_reconciling": found.state in ("Assigning", "Reconciling"),  # The states of the KIP-848 protocol.
     }
     return render(request, "console/group.html", context)
 

@@ -24,7 +24,7 @@ CHANGES_MAX = 30
 ALIKE_MAX = 2
 # Replicas join the ISR one after another. ISR changes within this time are merged into one entry.
 TOGETHER_MS = 5000
-GAP_MS = 15_000
+GAP_MS = 15_000  # Snapshots that are further apart than this are not compared.
 # Changes are shown for as long as snapshots are stored.
 CHANGES_MS = LAGS_MAX * LAG_SECONDS * 1000
 
@@ -36,13 +36,13 @@ def caught_up_voters(quorum: Quorum, cluster: Cluster) -> tuple[int, ...]:
 
 
 def has_changed(before: Snapshot, after: Snapshot) -> bool:
-    """Compare two snapshots, ignoring what grows by itself: the metadata log and the age of unconsumed records."""
+    """Return whether two snapshots differ, apart from what always grows: the metadata log and the age of unconsumed records."""
     old, new = before.cluster, after.cluster
     same_groups = old.groups is new.groups or _positions(old) == _positions(new)
-    return not same_groups or _compared(old) != _compared(new) or before.recent_changes != after.recent_changes
+    return not same_groups or _comparable_state(old) != _comparable_state(new) or before.recent_changes != after.recent_changes
 
 
-def _compared(cluster: Cluster) -> tuple[object, ...]:
+def _comparable_state(cluster: Cluster) -> tuple[object, ...]:
     quorum = cluster.quorum
     voters = None if quorum is None else (quorum.leader, quorum.epoch, len(quorum.voters), caught_up_voters(quorum, cluster))
     transactions = cluster.transactions, cluster.transactions_complete
@@ -69,9 +69,9 @@ def next_snapshot(last: Snapshot | None, now_ms: int, cluster: Cluster | None, *
     whether the requests timed out.
     """
     before = last.cluster if last is not None else Cluster()
-    if cluster is None:
-        silent = {node_id: replace(broker, answers=False, hangs=hangs) for node_id, broker in before.brokers.items()}
-        found, seen_ms = replace(before, brokers=silent), last.seen_ms if last is not None else 0
+    if cluster is None:  # `seen_ms`, the time of the last response from a broker, then stays as it was.
+        unresponsive = {node_id: replace(broker, answers=False, hangs=hangs) for node_id, broker in before.brokers.items()}
+        found, seen_ms = replace(before, brokers=unresponsive), last.seen_ms if last is not None else 0
     else:
         # The groups of a lost coordinator keep their last state until another coordinator has loaded them.
         groups = cluster.groups if cluster.groups_complete else {**before.groups, **cluster.groups}
@@ -91,7 +91,7 @@ def next_snapshot(last: Snapshot | None, now_ms: int, cluster: Cluster | None, *
 
 
 def _brokers(before: Cluster, after: Cluster) -> dict[int, Broker]:
-    """Keep a broker marked as hanging while it responds again but is still fenced, so that it is not shown as down."""
+    """Return the new brokers. One that hung and responds again keeps `hangs` while it is fenced, or it would show as down."""
     hung = {node_id for node_id, broker in before.brokers.items() if broker.hangs}
     return {
         node_id: replace(broker, hangs=True) if node_id in hung and broker.answers and broker.fenced else broker
@@ -146,14 +146,14 @@ def _add(recent: list[TimedChange], new: TimedChange) -> None:
 def _lags(last: Snapshot | None, now_ms: int, cluster: Cluster) -> dict[str, tuple[int | None, ...]]:
     """Extend each group's lag history, which has the highest lag of each interval of LAG_SECONDS."""
     spans = 0 if last is None else now_ms // 1000 // LAG_SECONDS - last.at_ms // 1000 // LAG_SECONDS
-    earlier = {} if last is None else last.lags
+    earlier = {} if last is None else last.lags  # `spans` is the number of intervals that have begun since `last`.
     found = {}
     # Keep the groups of a coordinator that does not respond.
     for name in cluster.groups if cluster.groups_complete else {**earlier, **cluster.groups}:
         group, known = cluster.groups.get(name), earlier.get(name, ())
         lag = None if group is None else sum(position.lag or 0 for position in group.positions)
-        if known and spans <= 0:
+        if known and spans <= 0:  # Still the same interval: keep its maximum.
             found[name] = (*known[:-1], max((sample for sample in (known[-1], lag) if sample is not None), default=None))
-        else:
+        else:  # A new interval. Skipped intervals get None.
             found[name] = (*known, *(None,) * min(spans - 1, LAGS_MAX), lag)[-LAGS_MAX:]
     return found

@@ -1,4 +1,8 @@
-"""Console page that traces a new post: database commit, outbox, Kafka partition, and then every consumer group."""
+"""Console page that traces a new post: database commit, outbox, Kafka partition, and then every consumer group.
+
+The outbox is the table in which the article service stores its events until its relay thread sends them to Kafka. Snapshots are
+the states of the cluster that the console has polled in the last ten minutes. They show when each group passed the record.
+"""
 
 import json
 import time
@@ -53,7 +57,7 @@ class Step:
 @readable
 def show(request: HttpRequest, article_id: int) -> HttpResponse:
     """Show the trace, or with `?steps` its short form. The article service rejects a post that the reader may not read."""
-    asked = part(lambda: board.outbox(settings.ARTICLE_URL, article_id))
+    asked = part(lambda: board.outbox(settings.ARTICLE_URL, article_id))  # Runs in a thread, while the post is fetched.
     article = board.article_source(article_id, user_of(request))
     people.add_names([article])
     snapshot, outbox = snapshots.shown(request), part_or_none(asked)
@@ -90,7 +94,7 @@ def _ms(time: str) -> int:
 def _partition(cluster: Cluster, article_id: int) -> Partition | None:
     """Return the partition that the outbox relay chooses for this post, or None if the brokers do not respond."""
     count = sum(topic == ARTICLE_TOPIC for topic, _ in cluster.partitions)
-    stored = cluster.partitions.get((HISTORY_TOPIC, 0))
+    stored = cluster.partitions.get((HISTORY_TOPIC, 0))  # Records how the number of partitions has changed over time.
     history = ask_leader(cluster, stored, _history) if stored is not None else []
     if not count or history is None:
         return None
@@ -129,7 +133,7 @@ def _steps(
     if not found:
         if created.get("is_forgotten") or created["sent_at"]:
             # The event was sent. Either no broker responded, a purge has deleted the record, or it is too old to be searched for.
-            is_cut = partition is not None and bool(partition.log_start)
+            is_cut = partition is not None and bool(partition.log_start)  # Whether the log's beginning was deleted.
             yield Step("sent", is_done=None, why="no-answer" if found is None else "cut" if is_cut else "")
         else:
             yield Step("sent", is_done=False, why=_why_unsent(partition))
@@ -163,7 +167,7 @@ def _read_ms(group: str, partition: TopicPartition, offset: int, written_ms: int
 
 @lru_cache(CACHE_ENTRIES)
 def _first_read_ms(group: str, partition: TopicPartition, offset: int, written_ms: int) -> int:
-    """Binary search over the stored snapshots. Raises LookupError, which is not cached, if none shows the moment.
+    """Find the time for `_read_ms` by binary search. Raises LookupError, which is not cached, if no snapshot shows it.
 
     The result is cached because a search decodes a dozen snapshots, and open pages repeat it.
     """
@@ -183,7 +187,7 @@ def _first_read_ms(group: str, partition: TopicPartition, offset: int, written_m
             before, begin_ms = snapshot, middle_ms
         else:
             after, end_ms = snapshot, middle_ms
-    if after is None or after.at_ms - before.at_ms > HELD_MS:
+    if after is None or after.at_ms - before.at_ms > HELD_MS:  # A gap in the snapshots makes the time uncertain.
         raise LookupError
     return after.at_ms
 

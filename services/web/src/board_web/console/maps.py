@@ -17,7 +17,7 @@ from board_web.console.history import caught_up_voters
 PARTITIONS_MAX = 30
 FOUND_PARTITIONS_MAX = 200
 GROUPS_MAX = 4
-INTERNAL = "__"
+INTERNAL = "__"  # The prefix of Kafka's internal topics.
 
 
 @dataclass(frozen=True)
@@ -37,15 +37,15 @@ class Controller:
     node_id: int
     is_active: bool
     is_broker: bool
-    is_following: bool
+    is_following: bool  # Whether it keeps up with the metadata log.
 
 
 @dataclass(frozen=True)
 class Tile:
     """The cell of a replica. `state` is "leader", "in-sync", "behind", "adding", "removing", "silent" or "off".
 
-    `end` is the log end offset, or None if that is unknown or the replica is being reassigned. `place` selects the broker's
-    colour.
+    `end` is the log end offset, or None if that is unknown or the replica is being reassigned. `place` (0 to 2) selects one of
+    the three colours that the brokers take in turn.
     """
 
     place: int
@@ -106,7 +106,7 @@ class Map:
 
 
 def draw(cluster: Cluster, names: Collection[str] = (), about: Collection[str] = ()) -> Map:
-    """Build the map of the topics in `names`, or else of the board's own. Groups in `about` are preferred as columns."""
+    """Build the map of the topics in `names`, or else of the board's own. `about` names the consumer groups to prefer."""
     topics: dict[str, list[Partition]] = defaultdict(list)
     for partition in cluster.partitions.values():
         if not names or partition.topic in names:
@@ -161,7 +161,7 @@ def _fitting(names: Iterable[str], topics: Mapping[str, list[Partition]], room: 
 
 
 def readers(cluster: Cluster, topics: Iterable[str], about: Collection[str] = ()) -> tuple[str, ...]:
-    """Return the groups that consume most of these topics. If any group in `about` consumes them, return only those."""
+    """Choose the group columns: the groups that consume most of these topics, restricted to `about` if any of those qualify."""
     read = {name: len({position.topic for position in group.positions} & set(topics)) for name, group in cluster.groups.items()}
     first = sorted((name for name, count in read.items() if count), key=lambda name: (-read[name], name))
     return tuple(sorted(([name for name in first if name in about] or first)[:GROUPS_MAX]))

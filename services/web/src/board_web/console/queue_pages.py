@@ -7,9 +7,9 @@ from board_web.console import queues, snapshots
 from board_web.console.access import readable
 
 
-@readable
+@readable  # Admits whoever may read the console.
 def show(request: HttpRequest) -> HttpResponse:
-    snapshot = snapshots.shown(request)
-    rows = queues.counted(snapshot.cluster)
+    snapshot = snapshots.shown(request)  # The polled state of the Kafka cluster, which holds the queues as topics.
+    rows = queues.counted(snapshot.cluster)  # One row for each queue. Its `counts` is None if counting failed.
     context = {"snapshot": snapshot, "rows": rows, "is_incomplete": any(row.counts is None for row in rows)}
     return render(request, "console/queues.html", context)

@@ -1,7 +1,8 @@
 """Finds the Celery queues in the Kafka cluster by their topic names, and counts their tasks for the console.
 
-Cluster snapshots lack the counts, so the Celery transport reads them from the queues' records on demand. Concurrent viewers share
-one count, and a page waits at most TIMEOUT_SECONDS for it. Task arguments never leave this module.
+The console's periodic snapshots of the cluster lack the counts, so `tinykraft_celery`, our Celery transport for Kafka, reads them
+from the queues' records on demand. Concurrent viewers share one count, and a page waits at most TIMEOUT_SECONDS for it. Task
+arguments never leave this module.
 """
 
 import logging
@@ -24,13 +25,13 @@ from board_web.console import brokers
 
 log = logging.getLogger(__name__)
 QUEUES_MAX, THREADS = 20, 4
-# The topics of `tinykraft_celery.topics`: namespace, kind and queue.
+# The transport names its topics NAMESPACE.KIND.QUEUE. PLAYGROUND is the namespace of the failure drills.
 _TOPIC = re.compile(rf"({NAMESPACE}|{PLAYGROUND})\.(queue\d?|delayed|dead|exchange)\.(.+)")
 
 
 @dataclass(frozen=True)
 class Row:
-    """A queue. `group` is None until its first worker has started, and `counts` is None if counting failed."""
+    """A queue. `group`, its workers' share group, is None until one has started, and `counts` is None if counting failed."""
 
     topic: str
     group: Group | None
@@ -38,7 +39,7 @@ class Row:
 
     @property
     def scheduled(self) -> int | None:
-        """The number of delayed tasks that have not run yet."""
+        """The number of delayed tasks that are waiting for their first run, and not for a retry."""
         return None if self.counts is None else self.counts.delayed - self.counts.retried
 
 
@@ -57,7 +58,7 @@ class _Counter:
         self._queue: Queue | None = None
         self._counting: Future[Counts | None] | None = None
 
-    def ask(self) -> "Future[Counts | None]":
+    def ask(self) -> "Future[Counts | None]":  # Starts a count, or joins the one that is running.
         if self._counting is None or self._counting.done():
             self._counting = _threads.submit(self._count)
         return self._counting
@@ -77,8 +78,7 @@ class _Counter:
 
 _threads = ThreadPoolExecutor(THREADS, "queues")
 _lock = threading.Lock()
-# By the name and the id of the queue's topic.
-_counters: dict[tuple[str, str], _Counter] = {}
+_counters: dict[tuple[str, str], _Counter] = {}  # By the name and the id of the queue's topic.
 
 
 def counted(cluster: Cluster) -> list[Row]:

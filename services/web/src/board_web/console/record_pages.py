@@ -1,7 +1,8 @@
 """Console page that lists the records and transaction markers of one partition, newest first.
 
 All state is in the query string: `offset` selects the top record, `time` the first record since then, and `live` follows new
-records. A live page is shared by all its viewers, so it shows only what everybody may read.
+records. A live page is shared by all its viewers, so it shows only what everybody may read. An `Excerpt` is a range of records
+with the partition's offsets; `before` reads the one that ends before an offset.
 """
 
 from dataclasses import dataclass, replace
@@ -19,7 +20,7 @@ from board_web.console import contents, queues, snapshots
 from board_web.console.access import is_staff, readable
 from board_web.console.brokers import ask_leader
 
-RECORDS = 25
+RECORDS = 25  # The page size.
 OFFSET_DIGITS_MAX = 18
 # The page links to this many partitions before and after its own.
 NEIGHBOURS = 10
@@ -54,6 +55,7 @@ def show(request: HttpRequest, topic: str, partition: int) -> HttpResponse:
     }
     if read is not None:
         excerpt, nearest = read
+        # Staff see raw keys and values, except for the arguments of Celery tasks.
         for_staff = is_staff(request) and not is_live and not context["has_tasks"]
         entries = [_with_outcome(entry, excerpt) for entry in contents.entries(topic, excerpt.records, for_staff=for_staff)]
         context["held_at"] = excerpt.last_stable if excerpt.last_stable != excerpt.log_end else None
@@ -61,7 +63,7 @@ def show(request: HttpRequest, topic: str, partition: int) -> HttpResponse:
     return render(request, "console/records.html", context)
 
 
-def _with_outcome(entry: contents.Entry, excerpt: Excerpt) -> contents.Entry:
+def _with_outcome(entry: contents.Entry, excerpt: Excerpt) -> contents.Entry:  # Adds its transaction's result.
     if entry.offset not in excerpt.outcomes:
         return entry
     return replace(entry, outcome=excerpt.outcomes[entry.offset], producer_id=excerpt.producers[entry.offset])
@@ -108,6 +110,7 @@ def _adjacent_pages(excerpt: Excerpt) -> dict[str, int | None]:
     """Return the top offsets of the next newer and older pages, or None where there is no such page."""
     if not excerpt.records:
         return {"newer": None, "older": None}
+    # An unreadable batch is one item that covers the offsets up to its `last`.
     first, last = excerpt.records[0].offset, getattr(excerpt.records[-1], "last", excerpt.records[-1].offset)
     return {
         "newer": min(last + RECORDS, excerpt.log_end - 1) if last < excerpt.log_end - 1 else None,

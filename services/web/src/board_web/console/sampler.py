@@ -30,13 +30,13 @@ INTERVAL_SECONDS = 0.5
 QUIET_SECONDS, QUIET_INTERVAL_SECONDS = 5.0, 1.0
 # While a partition has no live leader, poll at this interval, but only for a limited time.
 HURRY_SECONDS, HURRY_SECONDS_MAX = 0.1, 3.0
-IDLE_SECONDS = 1.0
-# The interval while no page is open. The first page that opens starts with the last published state.
+IDLE_SECONDS = 1.0  # The polling interval while pages are open, but none of the console.
+# The polling interval while no page is open. The first page that opens starts with the last published state.
 UNSEEN_SECONDS = 5.0
 
 
 class Sampler:
-    """The polling loop. It never reports a problem: without the cluster or Valkey, pages show the last known state."""
+    """The polling loop. Its health check, `problem`, never fails: in an outage, pages show the last known state."""
 
     name = "cluster sampler"
 
@@ -58,7 +58,7 @@ class Sampler:
 
     async def _run(self, stop: threading.Event) -> None:
         is_wanted = False
-        async with Watch(settings.KAFKA_BOOTSTRAP_SERVERS, security=security()) as watch:
+        async with Watch(settings.KAFKA_BOOTSTRAP_SERVERS, security=security()) as watch:  # The client that polls the brokers.
             while not stop.is_set():
                 if await self._is_standby():
                     # After a takeover, the history continues from the leader's last snapshot.
@@ -73,7 +73,7 @@ class Sampler:
 
     async def _is_standby(self) -> bool:
         """Return whether another replica of the worker samples. If the database is down, every replica does."""
-        if not self._leader_only or lease.is_held_here():
+        if not self._leader_only or lease.is_held_here():  # The replica that holds the lease in the database is the leader.
             return False
         try:
             return await asyncio.to_thread(lease.is_held_elsewhere)
@@ -81,8 +81,8 @@ class Sampler:
             return False
 
     async def _idle(self, watch: Watch) -> bool:
-        """Publish the brokers' state if due, and wait. Return whether a page wants a snapshot, which is then always stored."""
-        self._stored_ms = 0
+        """Publish which brokers are up if that is due, and wait. Return whether a console page wants a snapshot."""
+        self._stored_ms = 0  # Makes `_sample` store its next snapshot even if nothing has changed.
         if time.monotonic() - self._asked_at < UNSEEN_SECONDS and not snapshot_store.has_viewers(self._valkey):
             return snapshot_store.sleep(self._valkey, IDLE_SECONDS, None)
         brokers, self._asked_at = {}, time.monotonic()
@@ -102,7 +102,7 @@ class Sampler:
         snapshot = next_snapshot(self._last, int(time.time() * 1000), cluster, hangs=hangs)
         is_new = self._last is None or has_changed(self._last, snapshot)
         self._changed_at = began if is_new else self._changed_at
-        is_stored = is_new or snapshot.at_ms - self._stored_ms >= snapshot_store.HELD_MS // 2
+        is_stored = is_new or snapshot.at_ms - self._stored_ms >= snapshot_store.HELD_MS // 2  # Also as a heartbeat.
         self._last = snapshot
         brokers = {str(node_id): broker.alive for node_id, broker in snapshot.cluster.brokers.items()}
         is_wanted = snapshot_store.store(self._valkey, encode(snapshot) if is_stored else None, brokers)
@@ -129,7 +129,7 @@ class Sampler:
             interval = INTERVAL_SECONDS if began - self._changed_at < QUIET_SECONDS else QUIET_INTERVAL_SECONDS
             with suppress(TimeoutError):
                 async with asyncio.timeout(max(0.0, began + interval - time.monotonic())):
-                    await watch.disturbed.wait()
+                    await watch.disturbed.wait()  # Set when a broker closes its connection.
 
 
 def make_sampler() -> Sampler:

@@ -1,5 +1,6 @@
 """Stores the Kafka cluster snapshots of the last ten minutes in Valkey, and wakes the sampler when a page needs one.
 
+The sampler is the background loop that polls the cluster. It idles unless a console page has recently set the key _WANTED.
 The snapshots are in one capped stream. An unchanged snapshot is skipped, but at least one is stored every HELD_MS, so the age of
 the newest shows whether the sampler is running. All functions raise RedisError if Valkey fails. In keys and messages, "look"
 means a snapshot.
@@ -16,15 +17,13 @@ from board_web.live import presence
 from board_web.live.feed import CLUSTER_CHANNEL
 
 TIMEOUT_SECONDS = 2.0
-# Ten minutes of two snapshots a second.
-SNAPSHOTS_MAX = 1200
+SNAPSHOTS_MAX = 1200  # Ten minutes of two snapshots a second.
 HELD_MS = 6000
 # How long a page's request keeps the sampler active. Open pages renew it in time (`board_web.live.pages`).
 WANTED_SECONDS = 15
 # The lifetime of the key that marks the sampler as active, which it renews with each snapshot.
 WORKING_MS = 2500
-# How long a page waits for the first snapshot after the sampler was idle.
-WAIT_MS = 1500
+WAIT_MS = 1500  # How long a page waits for the first snapshot after the sampler was idle.
 # The number is the version of the snapshot format, because releases cannot read each other's.
 PREFIX = "board_web:looks:2:"
 _SNAPSHOTS, _WANTED, _WORKING, _WAKE_UP = (f"{PREFIX}{name}" for name in ("kept", "wanted", "working", "bell"))
@@ -42,9 +41,6 @@ def connect(url: str) -> Redis:
     return client_for(url, TIMEOUT_SECONDS)
 
 
-# Functions for pages.
-
-
 def newest(client: Redis) -> Stored | None:
     """Return the current snapshot. If the sampler is idle, wake it and wait for a new one."""
     with client.pipeline(transaction=False) as pipe:
@@ -54,7 +50,7 @@ def newest(client: Redis) -> Stored | None:
         _, is_working, found = pipe.execute()
     if not is_working:
         with client.pipeline(transaction=False) as pipe:
-            pipe.lpush(_WAKE_UP, "")
+            pipe.lpush(_WAKE_UP, "")  # The sampler blocks on this list in `sleep`. One element is enough to wake it.
             pipe.ltrim(_WAKE_UP, 0, 0)
             pipe.execute()
         response: Any = client.xread({_SNAPSHOTS: found[0][0] if found else "0"}, count=1, block=WAIT_MS)
@@ -70,11 +66,8 @@ def at(client: Redis, moment_ms: int) -> Stored | None:
 def _stored(entries: Any) -> Stored | None:
     if not entries:
         return None
-    entry_id, fields = entries[0]
+    entry_id, fields = entries[0]  # A stream entry's id is MILLISECONDS-SEQUENCE.
     return Stored(int(entry_id.partition(b"-")[0]), fields[b"look"])
-
-
-# Functions for the sampler.
 
 
 def last(client: Redis) -> Stored | None:
@@ -83,7 +76,7 @@ def last(client: Redis) -> Stored | None:
 
 
 def store(client: Redis, data: bytes | None, brokers: dict[str, bool]) -> bool:
-    """Store a snapshot (None if nothing changed) and publish the brokers' state. Return whether a page wants another."""
+    """Store a snapshot (None if nothing changed) and publish which brokers are up. Return whether a page wants more."""
     with client.pipeline(transaction=False) as pipe:
         pipe.exists(_WANTED)
         pipe.set(_WORKING, "", px=WORKING_MS)

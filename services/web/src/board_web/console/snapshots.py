@@ -1,6 +1,7 @@
 """Snapshots of the Kafka cluster for the console: their format, and loading the current one or a recent one.
 
-A snapshot is self-contained. It includes the changes that led to it, so a page needs only one.
+A background loop, the sampler, polls the cluster and stores the snapshots in Valkey. Messages call a snapshot a "look". A
+snapshot includes the changes that led to it, so a page needs only one.
 """
 
 import json
@@ -24,9 +25,8 @@ from board_web.console import snapshot_store
 # The lag history has the highest lag of each interval of this length, for the last ten minutes.
 LAG_SECONDS = 5
 LAGS_MAX = 120
-# An older snapshot no longer counts as current.
-CURRENT_MS = 3000
-DECODED = 4
+CURRENT_MS = 3000  # An older snapshot no longer counts as current.
+DECODED = 4  # How many decoded snapshots are cached.
 
 
 @dataclass(frozen=True)
@@ -69,7 +69,7 @@ def encode(snapshot: Snapshot) -> bytes:
 
 @lru_cache(DECODED)
 def decode(data: bytes) -> Snapshot:
-    """Raises ValueError if the data is not a snapshot."""
+    """Decode a snapshot. `at_ms` is not stored, so it is set to `seen_ms`. Raises ValueError if the data is not a snapshot."""
     try:
         seen_ms, cluster, timed_changes, lags = json.loads(zlib.decompress(data))
         found = tuple(TimedChange(at_ms, change_of(change), count) for at_ms, change, count in timed_changes)
@@ -100,7 +100,7 @@ def shown(request: HttpRequest) -> Snapshot:
         raise Unavailable(str(error)) from error
     # Clamp the time to the range between the snapshot and now.
     at_ms = max(now_ms if at_ms is None else min(at_ms, now_ms), found.at_ms)
-    # Unchanged snapshots are not stored, so this one is valid until the next is due.
+    # An unchanged snapshot is stored again only every HELD_MS. So for that long, the stored one still counts as confirmed.
     held_ms = at_ms - found.at_ms
     return replace(snapshot, at_ms=at_ms, seen_ms=snapshot.seen_ms + (held_ms if held_ms <= snapshot_store.HELD_MS else 0))
 

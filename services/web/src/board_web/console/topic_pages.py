@@ -13,14 +13,14 @@ from board_web.console import snapshots
 from board_web.console.access import readable
 from board_web.console.brokers import ask_each
 
-INTERNAL = "__"
+INTERNAL = "__"  # The prefix of Kafka's internal topics.
 # If a topic has more partitions, under-replicated ones come first and the rest is left out.
 ROWS_MAX = 100
 
 
 @dataclass(frozen=True)
 class Topic:
-    """A topic. `offsets` counts the offsets in its logs, also compacted ones, and is None while a leader is down."""
+    """A topic. `offsets` sums its partitions' offset ranges, including compacted records. It is None while a leader is down."""
 
     name: str
     partitions: tuple[Partition, ...]
@@ -46,7 +46,7 @@ def topics_of(cluster: Cluster) -> list[Topic]:
     return [Topic(name, tuple(partitions)) for name, partitions in sorted(found.items())]
 
 
-@readable
+@readable  # Admits whoever may read the console. `snapshots.shown` returns the polled state of the cluster.
 def show_all(request: HttpRequest) -> HttpResponse:
     """List the topics, or with `?topic=` those whose names contain that text."""
     snapshot, wanted = snapshots.shown(request), request.GET.get("topic", "").strip()
@@ -84,7 +84,7 @@ def _lags(cluster: Cluster, topic: str) -> list[tuple[str, int | None]]:
 
 def _details(cluster: Cluster, topic: Topic) -> tuple[tuple[Setting, ...] | None, dict[int, int]]:
     """Fetch the topic's configuration and each partition's size on its leader, as far as the brokers respond."""
-    led: dict[int, list[int]] = defaultdict(list)
+    led: dict[int, list[int]] = defaultdict(list)  # The indexes of the partitions that each broker leads.
     for partition in topic.partitions:
         if partition.leader is not None:
             led[partition.leader].append(partition.index)
@@ -98,4 +98,4 @@ def _details(cluster: Cluster, topic: Topic) -> tuple[tuple[Setting, ...] | None
     ]
     responses = [response for response in ask_each(cluster, requests) if response is not None]
     sizes = {index: size for _, found in responses for index, size in found.items()}
-    return (responses[0][0] if responses else None), sizes
+    return (responses[0][0] if responses else None), sizes  # The configuration is that of the first response.

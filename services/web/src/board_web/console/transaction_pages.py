@@ -18,7 +18,7 @@ class Row:
     """A transaction at the moment of a snapshot."""
 
     transaction: Transaction
-    seen_ms: int
+    seen_ms: int  # When the cluster was polled.
 
     @property
     def age_seconds(self) -> float | None:
@@ -39,13 +39,13 @@ class Row:
         return len(self.transaction.partitions) - len(self.partitions)
 
 
-@readable
+@readable  # Admits whoever may read the console.
 def show(request: HttpRequest) -> HttpResponse:
     snapshot = snapshots.shown(request)
     cluster = snapshot.cluster
     oldest = sorted(cluster.transactions.values(), key=lambda transaction: transaction.began_ms or snapshot.seen_ms)[:ROWS_MAX]
     held = [partition for partition in cluster.partitions.values() if partition.held_back]
-    held.sort(key=lambda partition: -partition.held_back)
+    held.sort(key=lambda partition: -partition.held_back)  # `held_back` is the log end offset minus the last stable offset.
     context = {
         "snapshot": snapshot,
         "rows": [Row(transaction, snapshot.seen_ms) for transaction in oldest],

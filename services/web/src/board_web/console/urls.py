@@ -1,4 +1,4 @@
-"""URL routes of the Kafka console. `declare` attaches the rule for who may access each route."""
+"""URL routes of the Kafka console. With Rule.SITE, a visitor must be allowed to read the site; the views check the rest."""
 
 from board_rules.reading.routes import Rule, declare
 from django.urls import path

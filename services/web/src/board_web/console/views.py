@@ -8,22 +8,22 @@ from board_web.console import descriptions, maps, snapshots
 from board_web.console.access import readable
 
 
-@readable
+@readable  # Admits whoever may read the console.
 def show_map(request: HttpRequest) -> HttpResponse:
     """Show the map, with `?topic=` only for the topics whose names contain that text."""
     snapshot, wanted = snapshots.shown(request), request.GET.get("topic", "").strip()
-    topics = maps.matching(snapshot.cluster, wanted) if wanted else ()
+    topics = maps.matching(snapshot.cluster, wanted) if wanted else ()  # Empty means the default topics.
     context = {
         "snapshot": snapshot,
         "wanted": wanted,
         "topics": topics,
         "is_missing": bool(wanted) and not any(topic in topics for topic, _ in snapshot.cluster.partitions),
-        "past_ms": snapshot.at_ms if "at" in request.GET else None,
+        "past_ms": snapshot.at_ms if "at" in request.GET else None,  # `?at=` selects an earlier snapshot of the cluster.
         "summary": descriptions.summary(snapshot.cluster),
         "controllers": maps.controllers(snapshot.cluster),
-        "trouble": descriptions.trouble(snapshot),
-        # Lazy, because the template needs it only after a new change.
+        "trouble": descriptions.trouble(snapshot),  # A sentence about the most serious problem, or empty.
+        # The recent changes as sentences. Lazy, because the template caches this part until there is a new change.
         "lines": lambda: descriptions.lines(snapshot),
-        "groups": maps.readers(snapshot.cluster, TOPICS),
+        "groups": maps.readers(snapshot.cluster, TOPICS),  # The consumer groups of the board's own topics.
     }
     return render(request, "console/map.html", context)

@@ -1,7 +1,7 @@
-"""Builds the Kafka event with a post's view count from its database row."""
+"""Builds the Kafka event with a post's (article's) view count. `aggregate` has the version by which consumers order counts."""
 
 from board_events import article as types
-from board_events.user import SOURCE
+from board_events.user import SOURCE  # The name of the web service, which also publishes the user events.
 from servicekit.outbox.publishing import NewEvent
 
 from board_web.counting.models import Views

@@ -22,17 +22,17 @@ class ViewsInput(serializers.Serializer[Any]):
 def views_import(records: Iterable[dict[str, Any]]) -> int:
     """Import the counts in one transaction, and return their number.
 
-    Raises ValidationError if a record is not valid, and IntegrityError if a post already has views on this board.
+    Raises ValidationError if a record is not valid, and IntegrityError if a post already has a view count here.
     """
     counted: dict[int, Views] = {}
     count = 0
-    with unit_of_work():
+    with unit_of_work():  # A transaction. `publish` stores the events in it, for Kafka.
         for count, record in enumerate(records, start=1):  # noqa: B007 - the last one is how many there are
             given = ViewsInput(data=record)
             given.is_valid(raise_exception=True)
             fields = given.validated_data
             views = counted.setdefault(fields["article_id"], Views(article_id=fields["article_id"]))
-            views.change(fields["view_count"], fields["counted_at"])
+            views.change(fields["view_count"], fields["counted_at"])  # Sets the total, and increments the version.
             publish(events.viewed(views), time=fields["counted_at"])
         Views.objects.bulk_create(counted.values())
     return count

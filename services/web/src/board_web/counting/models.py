@@ -12,7 +12,8 @@ class Views(models.Model):
     article_id = models.BigIntegerField(primary_key=True)
     view_count = models.PositiveBigIntegerField(default=0)
     view_version = models.PositiveBigIntegerField(default=0)
-    # The last count and version of the first day with a view. Popular posts are ranked by them, also after Kafka lost its log.
+    # The count, version and time of the last change on the first day that the post was viewed. Popular posts are ranked by that
+    # count. It is stored so that its event can be published again if Kafka loses its log.
     first_day_count = models.PositiveBigIntegerField(default=0, db_default=0)
     first_day_version = models.PositiveBigIntegerField(default=0, db_default=0)
     first_day_at = models.DateTimeField(null=True)
@@ -21,7 +22,7 @@ class Views(models.Model):
         db_table = "article_views"
 
     def change(self, count: int, time: datetime) -> None:
-        """Set a new count and increment the version."""
+        """Set a new count and increment the version. During the first day, update the `first_day_*` fields too."""
         self.view_count, self.view_version = count, self.view_version + 1
         if self.view_version == 1 or (self.first_day_at is not None and localdate(self.first_day_at) == localdate(time)):
             self.first_day_count, self.first_day_version, self.first_day_at = count, self.view_version, time

@@ -14,10 +14,8 @@ from board_web.counting import valkey
 
 log = logging.getLogger(__name__)
 QUEUE_MAX = 1000
-# How long counting pauses after a failure.
-BACKOFF_SECONDS = 2.0
-# Matches the User-Agent of crawlers.
-BOT = re.compile(r"bot\b|crawl|spider|slurp", re.IGNORECASE)
+BACKOFF_SECONDS = 2.0  # How long counting pauses after a failure.
+BOT = re.compile(r"bot\b|crawl|spider|slurp", re.IGNORECASE)  # Matches the User-Agent of crawlers.
 
 
 class Readers:
@@ -33,7 +31,7 @@ class Readers:
         headers = request.headers
         if BOT.search(headers.get("User-Agent", "")) or "prefetch" in headers.get("Sec-Purpose", ""):
             return
-        if headers.get("Sec-Fetch-Dest") == "empty":
+        if headers.get("Sec-Fetch-Dest") == "empty":  # Browsers send this for fetch() calls.
             return
         with self._lock:
             if self._thread is None:
@@ -49,7 +47,7 @@ class Readers:
         while True:
             article_id, reader = self._queue.get()
             try:
-                valkey.see(client, article_id, reader)
+                valkey.see(client, article_id, reader)  # Counts the view, unless this reader was counted recently.
             except RedisError as error:
                 log.warning("views are not counted: %s", error)
                 time.sleep(BACKOFF_SECONDS)

@@ -1,4 +1,4 @@
-"""Reads the view counts of posts from the database."""
+"""Reads the view counts of posts (articles) from the database, in raw SQL. `places` makes one `%s` placeholder for each id."""
 
 from collections.abc import Iterable
 

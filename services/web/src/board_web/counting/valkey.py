@@ -19,6 +19,8 @@ TIMEOUT_SECONDS = 1.0
 SEEN_SECONDS = 600
 BATCH_ARTICLES = 500
 
+# A batch is a hash of post id -> views, plus the field `id`. A full batch moves to a list, as JSON.
+# KEYS: the reader's marker, _NEW, _FULL. ARGV: the marker's lifetime, the post id, an id for a new batch, the batch size.
 _SEE = """
 if not redis.call('SET', KEYS[1], '', 'NX', 'EX', ARGV[1]) then return end
 if redis.call('HLEN', KEYS[2]) > tonumber(ARGV[4]) and redis.call('HEXISTS', KEYS[2], ARGV[2]) == 0 then
@@ -28,7 +30,8 @@ end
 redis.call('HSETNX', KEYS[2], 'id', ARGV[3])
 redis.call('HINCRBY', KEYS[2], ARGV[2], 1)
 """
-# Views left by an earlier release have no batch id.
+# Unless _BATCH exists, moves the oldest full batch there, or else _NEW. Returns _BATCH.
+# KEYS: _NEW, _BATCH, _FULL. ARGV: an id, used only if the batch has none because an earlier release has left it.
 _TAKE = """
 if redis.call('EXISTS', KEYS[2]) == 0 then
   local full = redis.call('LPOP', KEYS[3])
@@ -49,8 +52,7 @@ if redis.call('HGET', KEYS[1], 'id') == ARGV[1] then redis.call('DEL', KEYS[1]) 
 """
 # The keys of the batch that is being filled, the list of full batches, and the batch that is being written.
 _NEW, _FULL, _BATCH = "board_web:views:new", "board_web:views:full", "board_web:views:batch"
-# The channel that sends new totals to open pages.
-UPDATES_CHANNEL = "board_web:news"
+UPDATES_CHANNEL = "board_web:news"  # The pub/sub channel that sends new totals to the pages that are open in browsers.
 
 
 @dataclass(frozen=True)
@@ -88,7 +90,7 @@ def drop(client: Redis, batch: Batch) -> None:
 
 
 def publish_counts(client: Redis, sums: Mapping[int, int]) -> None:
-    """Publish the new totals of these posts to open pages."""
+    """Publish `sums`, the new total of each post by its id, to the pages that are open in browsers."""
     pipe = client.pipeline(transaction=False)
     for article_id, count in sums.items():
         pipe.publish(UPDATES_CHANNEL, json.dumps({"id": str(article_id), "view_count": count}))

@@ -17,7 +17,7 @@ from board_web.counting.models import CountedBatch, Views
 
 log = logging.getLogger(__name__)
 INTERVAL_SECONDS = 1.0
-# A batch is dropped right after it is written, so only a Valkey that was down for longer than this could bring it back.
+# How long markers are kept. A written batch leaves Valkey at once, so only a longer Valkey outage could count it twice.
 BATCH_RETENTION = timedelta(days=1)
 COUNTS = ("view_count", "view_version", "first_day_count", "first_day_version", "first_day_at")
 
@@ -50,12 +50,12 @@ class ViewCounter:
 
     def write_batch(self) -> bool:
         """Store the next batch, and return whether there was one. Raises RedisError or DatabaseError if either fails."""
-        batch = valkey.take(self._client)
+        batch = valkey.take(self._client)  # The batch stays in Valkey until `drop`.
         if batch is None:
             return False
         sums = write(batch)
         valkey.drop(self._client, batch)
-        valkey.publish_counts(self._client, sums)
+        valkey.publish_counts(self._client, sums)  # Updates the pages that are open in browsers.
         return True
 
 

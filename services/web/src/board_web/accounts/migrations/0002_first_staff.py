@@ -14,6 +14,7 @@ class Migration(migrations.Migration):
         migrations.CreateModel(
             name="FirstStaff",
             fields=[
+                # The key is always 1, so the table has at most one row, and only one of two concurrent sign-ups can be first.
                 ("only", models.PositiveSmallIntegerField(default=1, primary_key=True, serialize=False)),
                 ("user", models.OneToOneField(on_delete=django.db.models.deletion.CASCADE, to=settings.AUTH_USER_MODEL)),
             ],

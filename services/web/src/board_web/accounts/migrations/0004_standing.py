@@ -15,7 +15,7 @@ class Migration(migrations.Migration):
             name="Revocation",
             fields=[
                 ("user_id", models.BigIntegerField(primary_key=True, serialize=False)),
-                ("generation", models.PositiveIntegerField()),
+                ("generation", models.PositiveIntegerField()),  # The user's tokens with a lower number are revoked.
                 ("revoked_at", models.DateTimeField()),
             ],
             options={
@@ -25,8 +25,8 @@ class Migration(migrations.Migration):
         migrations.CreateModel(
             name="SignUpMode",
             fields=[
-                ("only", models.PositiveSmallIntegerField(default=1, primary_key=True, serialize=False)),
-                ("mode", models.CharField(max_length=20)),
+                ("only", models.PositiveSmallIntegerField(default=1, primary_key=True, serialize=False)),  # Always 1: one row.
+                ("mode", models.CharField(max_length=20)),  # "open", "invitation" or "closed".
             ],
             options={
                 "db_table": "account_sign_up_mode",
@@ -49,11 +49,11 @@ class Migration(migrations.Migration):
         ),
         migrations.AddField(
             model_name="user",
-            name="token_generation",
+            name="token_generation",  # Every token carries this number. Incrementing it revokes them.
             field=models.PositiveIntegerField(db_default=0, default=0),
         ),
         migrations.AlterField(
-            model_name="firststaff",
+            model_name="firststaff",  # Records who became staff by signing up first. The row now outlives that account.
             name="user",
             field=models.OneToOneField(null=True, on_delete=django.db.models.deletion.SET_NULL, to=settings.AUTH_USER_MODEL),
         ),
@@ -61,7 +61,7 @@ class Migration(migrations.Migration):
             name="Invitation",
             fields=[
                 ("id", models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name="ID")),
-                ("digest", models.CharField(max_length=64, unique=True)),
+                ("digest", models.CharField(max_length=64, unique=True)),  # The SHA-256 of the code in the invitation's link.
                 ("note", models.CharField(max_length=60)),
                 ("makes_staff", models.BooleanField(default=False)),
                 ("expires_at", models.DateTimeField()),

@@ -1,4 +1,4 @@
-"""An optional e-mail address, and the ids of deleted accounts."""
+"""Adds an optional e-mail address to accounts, and `Departure`, a row for each deleted account."""
 
 from django.db import migrations, models
 
@@ -13,8 +13,8 @@ class Migration(migrations.Migration):
             fields=[
                 ("user_id", models.BigIntegerField(primary_key=True, serialize=False)),
                 ("left_at", models.DateTimeField()),
-                ("is_done", models.BooleanField(default=False)),
-                ("due_at", models.DateTimeField(db_index=True, null=True)),
+                ("is_done", models.BooleanField(default=False)),  # Whether the worker has removed the user's posts.
+                ("due_at", models.DateTimeField(db_index=True, null=True)),  # When the worker next cleans up after the user.
             ],
             options={"db_table": "account_departure"},
         ),

@@ -1,4 +1,4 @@
-"""Adds the column that remembers the last value of BOARD_SIGN_UP."""
+"""Stores the last value of the environment variable BOARD_SIGN_UP (who may sign up), so that a start can detect a change."""
 
 from django.db import migrations, models
 

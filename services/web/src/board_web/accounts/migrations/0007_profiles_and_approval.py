@@ -1,4 +1,4 @@
-"""Profiles, approval of new members, and invitations for several people."""
+"""Adds member profiles, the approval of new accounts by staff (`is_waiting` until then), and invitations for several people."""
 
 from django.db import migrations, models
 
@@ -17,7 +17,7 @@ class Migration(migrations.Migration):
                 ("user", models.OneToOneField(on_delete=models.CASCADE, primary_key=True, serialize=False, to="accounts.user")),
                 ("about", models.CharField(default="", max_length=300)),
                 ("picture", models.BinaryField(default=b"")),
-                ("picture_hash", models.CharField(default="", max_length=16)),
+                ("picture_hash", models.CharField(default="", max_length=16)),  # Part of the picture's URL, to bypass caches.
             ],
             options={"db_table": "account_profile"},
         ),

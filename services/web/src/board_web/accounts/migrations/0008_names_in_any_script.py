@@ -1,4 +1,7 @@
-"""Skeletons for names in any script, and the plain spelling of each name."""
+"""Prepares user names in any script: recomputes `skeleton`, and adds `plain_name`.
+
+A skeleton is a unique key that is equal for look-alike names (Unicode UTS #39). A plain name has no case, accents or spaces.
+"""
 
 from typing import Any
 
@@ -8,15 +11,15 @@ from board_web.accounts.names import plain, skeleton
 
 
 def fill(apps: Any, schema_editor: Any) -> None:
-    """Of accounts whose names look alike, the oldest gets the skeleton. All keep their names."""
+    """Set both columns. Among look-alike names, only the oldest account gets the skeleton, and the others get NULL."""
     users = apps.get_model("accounts", "User").objects.using(schema_editor.connection.alias)
-    # A new skeleton may equal the old one of another account.
+    # Clear the unique column first, because a new skeleton may equal the old one of another account.
     users.update(skeleton=None)
     taken = set()
     for user_id, name in list(users.order_by("id").values_list("id", "name")):
-        shape = skeleton(name)
-        users.filter(id=user_id).update(skeleton=None if shape in taken else shape, plain_name=plain(name))
-        taken.add(shape)
+        key = skeleton(name)
+        users.filter(id=user_id).update(skeleton=None if key in taken else key, plain_name=plain(name))
+        taken.add(key)
 
 
 class Migration(migrations.Migration):

@@ -1,6 +1,7 @@
 """Template tags of the Kafka console: the table of partitions and brokers, lag charts, and a snapshot's time.
 
 The table's rows are built in Python: they change with every snapshot, and as a template they cost a third of the page's time.
+The table is called the map, a tile is the cell of one replica, and folded topics have no rows but only a summary (see `maps`).
 """
 
 import shlex
@@ -23,13 +24,11 @@ from board_web.ui.reversing import cached_reverse
 
 register = template.Library()
 CACHE_ENTRIES = 2048
-# Most topic names end with this, which is hidden on phones.
-SUFFIX = "-topic"
+SUFFIX = "-topic"  # Most topic names end with this, which is hidden on phones.
 # At most this many folded topics are named below the map. The filter finds the others.
 FOLDED_MAX = 40
-STEP_MS = 10_000
-# The label of each replica state.
-STATES = {
+STEP_MS = 10_000  # How far the links to earlier and later snapshots jump.
+STATES = {  # The label of each replica state.
     "leader": gettext_lazy("Leader"),
     "in-sync": gettext_lazy("In sync"),
     "behind": gettext_lazy("Behind"),
@@ -41,14 +40,14 @@ STATES = {
 
 
 def listed(folded: Collection[maps.Folded]) -> list[maps.Folded]:
-    """Choose the folded topics to name, under-replicated ones first. Sort them by name, so that no line moves later."""
+    """Choose the folded topics to name, under-replicated ones first. Sort by name, so live updates move no line."""
     chosen = sorted(folded, key=lambda line: (not line.under_replicated, line.topic))[:FOLDED_MAX]
     return sorted(chosen, key=lambda line: line.topic)
 
 
 @register.inclusion_tag("console/_map.html", takes_context=True)
 def cluster_map(context: template.Context, snapshot: Snapshot, topics: Collection[str] = (), about: str = "") -> dict[str, Any]:
-    """Render the table of partitions and brokers. `topics` and the groups in `about` are passed to `maps.draw`."""
+    """Render the table of partitions and brokers. `about` has the groups to prefer as columns, separated by spaces."""
     request, drawn, language = context["request"], maps.draw(snapshot.cluster, topics, about.split()), get_language() or ""
     return {
         "request": request,
@@ -56,7 +55,7 @@ def cluster_map(context: template.Context, snapshot: Snapshot, topics: Collectio
         "rows": mark_safe("".join(_row(row, language) for row in drawn.rows)),  # noqa: S308 - _row escapes the topic
         "listed": listed(drawn.folded),
         "is_current": snapshot.is_current,
-        "name": f"map{sum(name.startswith('map') for name in noted(request))}",
+        "name": f"map{sum(name.startswith('map') for name in noted(request))}",  # Numbers the maps of a page for live updates.
     }
 
 
@@ -108,11 +107,11 @@ def lag_line(snapshot: Snapshot, group: str, seconds: int = 60) -> SafeString:
 
 @lru_cache(CACHE_ENTRIES)
 def _lag(group: str, known: tuple[int | None, ...], now: int, spans: int, language: str) -> SafeString:
-    """`language` is only a part of the cache key."""
-    most, wide = max((lag or 0 for lag in known), default=0), 300 / (spans - 1)
+    """Render `spans` intervals of lag as a line in an SVG of 300 by 40. `now` is the current lag; `language` is a cache key."""
+    most, x_step = max((lag or 0 for lag in known), default=0), 300 / (spans - 1)
     places = range(spans - len(known), spans)
     points = [
-        f"{place * wide:.0f},{38 - 36 * lag / most:.0f}"
+        f"{place * x_step:.0f},{38 - 36 * lag / most:.0f}"
         for place, lag in zip(places, known, strict=True)
         if most and lag is not None
     ]

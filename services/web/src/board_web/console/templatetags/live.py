@@ -1,7 +1,8 @@
 """Template tags for pages that update while they are open: `live` and `memoized`.
 
 `{% live "tbody" "map" %}…{% endlive %}` renders an element with `data-live`, and records its content in the request, so that the
-event stream can send changed parts without parsing the page. Content that is specific to one reader must be outside it.
+server-sent event stream can send changed parts without parsing the page. The arguments are the HTML element and the part's name.
+Readers share these parts, so content that is specific to one reader must be outside the tag.
 
 `{% memoized a b %}…{% endmemoized %}` caches its content by these values and the language, because an open page is rendered twice
 a second. The values must be hashable and determine the content, which must have no `live` tag. Django's `cache` tag would convert
@@ -35,7 +36,7 @@ class LiveNode(template.Node):
         content = self._content.render(context)
         request = context["request"]
         empty = Parts(get_language() or "", request.user.is_staff, may_read_console=may_read(request))
-        parts: Parts = request.META.setdefault(KEY, empty)
+        parts: Parts = request.META.setdefault(KEY, empty)  # The page's live parts so far, and the audience that they are for.
         parts.html[name] = content
         return format_html('<{0} data-live="{1}">{2}</{0}>', element, name, content)
 

@@ -1,4 +1,4 @@
-"""Creates the tables of view counts and of the batches already counted."""
+"""Creates the table of posts' view counts, and one that marks each stored batch of views, so that none is counted twice."""
 
 from django.db import migrations, models
 
@@ -24,7 +24,7 @@ class Migration(migrations.Migration):
             fields=[
                 ("article_id", models.BigIntegerField(primary_key=True, serialize=False)),
                 ("view_count", models.PositiveBigIntegerField(default=0)),
-                ("view_version", models.PositiveBigIntegerField(default=0)),
+                ("view_version", models.PositiveBigIntegerField(default=0)),  # Grows with each change; sent in Kafka events.
             ],
             options={
                 "db_table": "article_views",

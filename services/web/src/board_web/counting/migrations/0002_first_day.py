@@ -1,4 +1,4 @@
-"""Adds the columns for a post's view count on its first day."""
+"""Adds a post's last view count, version and time on the first day that it was viewed. Popular posts are ranked by these."""
 
 from django.db import migrations, models
 

@@ -27,5 +27,5 @@ class Command(BaseCommand):
                 by=None, days=options["days"], note=options["note"], makes_staff=options["staff"], uses=options["uses"]
             )
         except BadInput as error:
-            raise CommandError(f"--{error}") from error
-        self.stdout.write(absolute(None, path))
+            raise CommandError(f"--{error}") from error  # The error begins with the field's name, which is also the option's.
+        self.stdout.write(absolute(None, path))  # None: there is no request, so the site's URL comes from the settings.

@@ -14,4 +14,4 @@ class Command(BaseCommand):
 
     def handle(self, *args: Any, **options: Any) -> None:
         if (path := set_up.new_link()) is not None:
-            self.stdout.write(absolute(None, path))
+            self.stdout.write(absolute(None, path))  # None: there is no request, so the site's URL comes from the settings.

@@ -19,4 +19,4 @@ class Command(BaseCommand):
         user = selectors.user_by_name(options["name"])
         if user is None:
             raise CommandError(f"nobody has signed up as {options['name']!r}")
-        standing.set_staff(user, not options["revoke"], by=None)
+        standing.set_staff(user, not options["revoke"], by=None)  # `by=None` logs the change as made on the command line.

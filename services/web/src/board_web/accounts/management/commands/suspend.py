@@ -1,4 +1,4 @@
-"""`manage.py suspend NAME --reason TEXT [--days N]`, and `--lift` to end a suspension."""
+"""`manage.py suspend NAME --reason TEXT [--days N]`: suspend an account, or end its suspension with `--lift`."""
 
 from datetime import timedelta
 from typing import Any
@@ -31,10 +31,10 @@ class Command(BaseCommand):
             raise CommandError(f"--days: 1 to {DAYS_MAX} are allowed; without it the suspension is for good")
         try:
             if options["lift"]:
-                standing.unsuspend(user, by=None, reason=options["reason"])
+                standing.unsuspend(user, by=None, reason=options["reason"])  # `by=None`: decided on the command line.
             else:
                 until = None if days is None else now() + timedelta(days=days)
                 standing.suspend(user, by=None, reason=options["reason"], until=until)
         except BadInput as error:
-            raise CommandError(f"--{error}") from error
+            raise CommandError(f"--{error}") from error  # The error begins with the field's name, which is also the option's.
         self.stdout.write(f"{user.name} is {user.suspension() if user.is_suspended else 'not suspended'}")

@@ -21,7 +21,7 @@ MINUTES_MAX = revoking.LIFETIME_MAX // timedelta(minutes=1)
 
 def minutes(text: str) -> int:
     """Parse the value of `--minutes`."""
-    if not (text.isascii() and text.isdigit()) or not 1 <= int(text[:9]) <= MINUTES_MAX:
+    if not (text.isascii() and text.isdigit()) or not 1 <= int(text[:9]) <= MINUTES_MAX:  # The slice bounds the cost of `int`.
         raise ValueError(text)
     return int(text)
 
@@ -46,17 +46,17 @@ class Command(BaseCommand):
         for name in options["names"]:
             if options["ids"]:
                 found[name] = {"id": name, "token": _token_of_id(name, lifetime)}
-                if Departure.objects.filter(user_id=int(name)).exists():
+                if Departure.objects.filter(user_id=int(name)).exists():  # A `Departure` is the record of a deleted account.
                     found[name]["left"] = True
                 continue
             try:
-                if options["sample"]:
+                if options["sample"]:  # For sample data: uses NAME_2 if a real member has the name.
                     user = services.sample_account_ensure(name=name, is_staff=options["staff"])
                 else:
                     user = services.account_ensure(name=name, is_staff=options["staff"], is_known=options["existing"])
             except BadInput as error:
                 raise CommandError(f"{name!r}: {error.problem}") from error
-            except services.NotOurs as error:
+            except services.NotOurs as error:  # An account with a password would have become staff.
                 text = f"{name!r} has a password, so a stranger may have signed up with this name; --existing makes them staff"
                 raise CommandError(text) from error
             if user.is_waiting and not options["suspended"]:

@@ -8,4 +8,4 @@ from board_web.counting.importing import views_import
 class Command(ImportCommand):
     help = "Import how often articles were read elsewhere, and when; counting/importing.py has the fields."
     noun = "counts of views"
-    take = views_import
+    take = views_import  # The base class passes this function the JSON lines from stdin, and prints its count with `noun`.
