@@ -6,4 +6,4 @@ from board_cli._aliases import ALIASES
 
 __version__ = "0.15.0"
 
-install(ALIASES)
+install(ALIASES)  # Keeps the former import paths of renamed modules and names working.

@@ -44,7 +44,7 @@ COMMAND_GROUPS = {
 
 
 def port_base(text: str) -> int:
-    """argparse type: a port base whose derived ports all exist."""
+    """argparse type: the port from which all of the board's ports are counted. They must all be valid port numbers."""
     try:
         value = int(text)
     except ValueError:
@@ -55,7 +55,7 @@ def port_base(text: str) -> int:
 
 
 def directory(text: str) -> Path:
-    """argparse type: a path that is not empty, which would be the current directory."""
+    """argparse type: a path. An empty one is rejected, because it would silently mean the current directory."""
     if not text:
         raise argparse.ArgumentTypeError("it is empty; the name of a directory is needed")
     return Path(text)
@@ -239,7 +239,7 @@ def _add_upkeep_commands(add: Callable[[str, str], argparse.ArgumentParser]) -> 
         command.add_argument("--reuse-bucket", action="store_true", help="accept a prefix that has pictures already")
     purge = add("purge", "Erase what was deleted or edited away from every file of the running board, and cut the log.")
     purge.add_argument("--job", action="store_true", help="as the periodic job: only if anything was deleted or edited")
-    purge.add_argument("--watch", action="store_true", help=argparse.SUPPRESS)  # the container of that job
+    purge.add_argument("--watch", action="store_true", help=argparse.SUPPRESS)  # for the periodic purge under Compose
 
 
 def _add_drill_command(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
@@ -273,7 +273,7 @@ def main(argv: list[str] | None = None) -> int:
             sys.stderr.write(f"board: {error}\n")
         return 1
     except KeyboardInterrupt:
-        return 130
+        return 130  # 128 + SIGINT, as shells report it.
 
 
 def _run(words: list[str]) -> int:
@@ -283,8 +283,8 @@ def _run(words: list[str]) -> int:
             f"{name} needs a checkout, and this is an installed board; git clone the repository, and run ./board {name} in it"
         )
     # These commands parse their own arguments.
-    if name in SCRIPTS and (name != "check" or len(words) == 1):  # check has none: the parser answers its --help
-        os.environ.pop("BOARD_COMMAND", None)  # they belong to the checkout, and say ./board
+    if name in SCRIPTS and (name != "check" or len(words) == 1):  # check takes no arguments; argparse gives its help
+        os.environ.pop("BOARD_COMMAND", None)  # so that the scripts' messages name ./board, not an installed command
         os.execv(sys.executable, [sys.executable, str(ROOT / SCRIPTS[name]), *words[1:]])
     if name == "broker":
         os.execv(tinykraft(), [tinykraft(), *words[1:]])
@@ -294,7 +294,7 @@ def _run(words: list[str]) -> int:
         hint = f"did you mean {similar[0]!r}?" if similar else f"{PROGRAM} --help lists the commands"
         parser.error(f"argument COMMAND: invalid choice: {name!r}; {hint}")
     arguments = parser.parse_args(words)
-    require_offered(arguments.command)
+    require_offered(arguments.command)  # Refuses the commands that cannot work inside a container.
     if "data" in arguments:
         arguments.data = arguments.data.expanduser().resolve()
     return int(importlib.import_module(f"board_cli.commands.{arguments.command.replace('-', '_')}").run(arguments))

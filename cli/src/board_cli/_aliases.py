@@ -1,4 +1,7 @@
-"""Former import paths of this package, and their current ones. `tinykraft_wire.aliases` explains the rows."""
+"""Maps former names of this package to their current ones, so that old imports and calls keep working (`tinykraft_wire.aliases`).
+
+A key is "module:name" for a global name, "module:Class.name" for a method, or "module:function(name)" for a parameter.
+"""
 
 ALIASES = {
     "board_cli.drills.drill:Drill.__init__(turn)": "lock",

@@ -1,8 +1,8 @@
 """Simulates a full disk for a broker process: the real storage, with a switch that a test sets from outside (docs/adr/0013).
 
 As on a full ext4 file system, a file can grow only to the end of its last block (then ENOSPC), new files stay empty, and no
-directory can be created. Reading, fsync, truncate, rename and remove still work, but free no space until the switch is reset.
-Only space cut off the broker's reserve file can be reused, so that the broker goes on following the metadata, as on a real disk.
+directory can be created. Reading, fsync, truncate, rename and remove still work, but free no space while the switch is set.
+The exception is the reserve file, which the broker keeps in order to shrink it when it must write metadata to a full disk.
 
 `BrokerProcess.fill_disk` sets the switch, one byte in a file that the broker has memory-mapped. So checking it costs almost
 nothing, and it applies from the next write on and survives a restart.
@@ -101,4 +101,4 @@ class FillableStorage(RealStorage):
 
 
 def _blocks(size: int) -> int:
-    return -(-size // BLOCK_BYTES)
+    return -(-size // BLOCK_BYTES)  # Rounds up.

@@ -21,11 +21,11 @@ def format_node(
     settings: Mapping[str, str], cluster_id: str | None, scram_users: Sequence[str], voters: VoterSet | None = None
 ) -> None:
     """Format the directory, unless it is formatted already. `scram_users` are values of `--add-scram`."""
-    config, loop = BrokerConfig(SHIPPED | dict(settings)), asyncio.new_event_loop()
+    config, loop = BrokerConfig(SHIPPED | dict(settings)), asyncio.new_event_loop()  # SHIPPED: default settings.
     storage = RealStorage(loop.call_soon_threadsafe)
     logs = LogManager(storage, RealClock(loop), config.log_directory, lambda failure: None)
     try:
-        logs.claim()
+        logs.claim()  # Creates and locks the directory, and reads meta.properties into `logs.meta`.
         if logs.meta is None:
             users = [record_of(parse_add_scram(option)) for option in scram_users]
             cluster_id = cluster_id or uuid_to_base64(Randomness().uuid4())

@@ -21,7 +21,7 @@ FIRST_PORT = 15_000
 # Linux publishes its ephemeral range. On other systems, IANA's dynamic range is assumed.
 OUTGOING = Path("/proc/sys/net/ipv4/ip_local_port_range")
 OUTGOING_BY_DEFAULT = 49_152
-# How many ports are tried. If there are fewer below the ephemeral range, the kernel chooses instead.
+# How many random ports are tried. If fewer than this lie below the ephemeral range, the kernel chooses the ports instead.
 TRIED = 300
 # The ports that this process has reserved. The lock only excludes other processes, and a server may not be listening yet.
 _own: set[int] = set()
@@ -46,7 +46,7 @@ def claim(port: int) -> int:
         probe.bind((HOST, port))
         probe.listen()
         chosen = int(probe.getsockname()[1])
-        fcntl.lockf(_claims(), fcntl.LOCK_EX | fcntl.LOCK_NB, 1, chosen)
+        fcntl.lockf(_lock_file(), fcntl.LOCK_EX | fcntl.LOCK_NB, 1, chosen)  # Locks the one byte whose offset is the port number.
     if chosen in _own:
         raise OSError(errno.EADDRINUSE, f"port {chosen} was given away before")
     _own.add(chosen)
@@ -62,12 +62,12 @@ def claim_all(ports: Iterable[int]) -> ExitStack:
 
 
 def _release(port: int) -> None:
-    fcntl.lockf(_claims(), fcntl.LOCK_UN, 1, port)
+    fcntl.lockf(_lock_file(), fcntl.LOCK_UN, 1, port)
     _own.discard(port)
 
 
 @cache
-def _claims() -> int:
+def _lock_file() -> int:
     """Return the lock file, in which each port has one byte. It is never closed, since that would release all our locks."""
     return os.open(Path(tempfile.gettempdir()) / f"tinykraft-ports-{os.getuid()}", os.O_RDWR | os.O_CREAT, 0o600)
 

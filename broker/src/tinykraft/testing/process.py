@@ -32,7 +32,7 @@ LOG_LINES_SHOWN = 40
 
 
 class NotRunningError(AssertionError):
-    """The broker was not started, or was stopped or killed. It is an AssertionError because programs already catch that."""
+    """The broker was not started, or was stopped or killed. It extends AssertionError for callers that catch that."""
 
 
 class BrokerProcess(Access):
@@ -58,8 +58,8 @@ class BrokerProcess(Access):
         faults_directory: Path | None = None,
         security: Security | Credentials | None = None,
     ) -> None:
-        if faults_directory is None:  # A cluster warns once for all its nodes.
-            show_ignored(overrides or ())
+        if faults_directory is None:  # Only a cluster passes this directory, and it warns once for all its nodes.
+            show_ignored(overrides or ())  # Warns about settings that tinykraft ignores.
         self._temporary: tempfile.TemporaryDirectory[str] | None = None
         if directory is None:
             self._temporary = tempfile.TemporaryDirectory(prefix="broker-")
@@ -68,7 +68,7 @@ class BrokerProcess(Access):
         super().__init__(security, self.directory)
         self.data = self.directory / "data"
         self.log_path = self.directory / "broker.log"
-        self._disk_switch = self.directory / "disk-is-full"
+        self._disk_switch = self.directory / "disk-is-full"  # A one-byte flag file that the broker checks before writes.
         self._faults_directory = faults_directory or self.directory / "faults"
         self._overrides = overrides
         self._cluster_id = cluster_id
@@ -135,7 +135,7 @@ class BrokerProcess(Access):
             self._process = process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=output, env=environment, text=True)
         self.port = self._ready_port(process)
         try:
-            self._grant_first_rights()
+            self._grant_first_rights()  # Creates the ACLs that `security` asks for, at the first start only.
         except BaseException:
             self.kill()
             raise
@@ -153,7 +153,7 @@ class BrokerProcess(Access):
             process.wait()
             process.stdout.close()
             raise RuntimeError(f"the broker did not start; the end of its log:\n{self.log_tail()}")
-        return int(line.split()[1].split(",")[0].rpartition(":")[2])
+        return int(line.split()[1].split(",")[0].rpartition(":")[2])  # The line begins "ready HOST:PORT[,HOST:PORT...]".
 
     def log_tail(self) -> str:
         """Return the last lines of the broker's log output."""
@@ -169,7 +169,7 @@ class BrokerProcess(Access):
 
     def pause(self) -> None:
         """Freeze the broker with SIGSTOP. It does nothing until `resume`, but its connections stay open."""
-        # A broker that froze with the lock of the fault table would block all others, so hold that lock until it has stopped.
+        # Hold the file lock of fault injection (`rules()`) until the broker has stopped: frozen with it, it would block others.
         with self._pausing, FaultTable(self._faults_directory).rules():
             process, was_paused = self._started_process(), self.paused
             process.send_signal(signal.SIGSTOP)

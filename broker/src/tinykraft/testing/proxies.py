@@ -25,8 +25,7 @@ class _Route:
     target: int
     target_port: int
     listening: socket.socket
-    # Cleared while the route is cut.
-    open: asyncio.Event = field(default_factory=asyncio.Event)
+    open: asyncio.Event = field(default_factory=asyncio.Event)  # Cleared while the route is cut.
 
 
 class Proxies:

@@ -48,7 +48,7 @@ def _acls(principal: str, right: str) -> list[Acl]:
     kind = _one_of(found["type"], TYPES, "type of resource")
     known = (*OPERATIONS[kind], AclOperation.ALL)
     operations = [_one_of(word, known, f"operation on a {kind.name.lower()}") for word in found["operations"].split(",")]
-    if (kind is ResourceType.CLUSTER) == bool(found["name"]):
+    if (kind is ResourceType.CLUSTER) == bool(found["name"]):  # A cluster with a name, or another type without one.
         raise ValueError(f"every resource but the cluster has a name; {FORM}")
     permission = AclPermissionType.DENY if found["deny"] else AclPermissionType.ALLOW
     patterns = [_pattern(kind, name.strip()) for name in (found["name"] or CLUSTER_NAME).split(",")]

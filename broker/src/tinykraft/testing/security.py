@@ -1,7 +1,7 @@
 """Secures test brokers with TLS, SASL and ACLs. `Security` says what is wanted, and `Credentials` turns it into settings.
 
 Every listener uses the same protocol, including those between brokers. The quorum logs in with PLAIN even if the other listeners
-use SCRAM, because SCRAM users are stored in the quorum's own log. `access` creates the ACLs, once the broker runs.
+use SCRAM, because SCRAM users are stored in the quorum's own log. The module `access` creates the ACLs later.
 """
 
 import base64
@@ -54,10 +54,10 @@ class Security:
         users: Mapping[str, Rights] | None = None,
         passwords: Mapping[str, str] | None = None,
     ) -> None:
-        self.protocol = SecurityProtocol(_chosen(protocol, PROTOCOLS, "protocol"))
+        self.protocol = SecurityProtocol(_checked_choice(protocol, PROTOCOLS, "protocol"))
         if not self.protocol.uses_sasl and (mechanism or passwords):
             raise ValueError("SSL knows users by their certificates; a mechanism or passwords need SASL_SSL or SASL_PLAINTEXT")
-        self.mechanism = _chosen(mechanism or MECHANISMS[0], MECHANISMS, "mechanism") if self.protocol.uses_sasl else None
+        self.mechanism = _checked_choice(mechanism or MECHANISMS[0], MECHANISMS, "mechanism") if self.protocol.uses_sasl else None
         if self.mechanism == OAUTHBEARER and passwords:
             raise ValueError(_NO_PASSWORDS)
         users = USERS_BY_DEFAULT if users is None else users
@@ -77,7 +77,7 @@ class Security:
 
 
 class Credentials:
-    """A `Security` with its certificates, which are created in `directory`. Many nodes can share it, also Apache Kafka's."""
+    """A `Security` with its certificates, which are created in `directory`. Nodes of tinykraft or Apache Kafka can share it."""
 
     def __init__(self, security: Security, directory: Path | str) -> None:
         if not isinstance(security, Security):
@@ -87,7 +87,7 @@ class Credentials:
         self.directory.mkdir(parents=True, exist_ok=True)
         self._certificates: dict[str, Certificate] = {}
         if security.protocol.uses_tls:
-            from tinykraft.testing.certificates import CertificateAuthority  # noqa: PLC0415 - it needs an extra
+            from tinykraft.testing.certificates import CertificateAuthority  # noqa: PLC0415 - optional dependency
 
             authority = CertificateAuthority(self.directory / "certificates")
             self._certificates[NODE] = authority.issue(NODE)
@@ -120,10 +120,11 @@ class Credentials:
         if "security.inter.broker.protocol" not in given:  # Kafka refuses the two together.
             given.setdefault("inter.broker.listener.name", "PLAINTEXT")
         for name in {"listeners", "advertised.listeners", "inter.broker.listener.name"} & given.keys():
+            # Replace PLAINTEXT only where it is a whole listener name, so not within SASL_PLAINTEXT.
             given[name] = re.sub(r"(?<![^,\s])PLAINTEXT(?=://|$)", protocol, given[name])
         listeners = [listener.partition("://")[0].strip() for listener in given["listeners"].split(",")]
         controllers = (SHIPPED | given)["controller.listener.names"].replace(" ", "").split(",")
-        # A node of one role also names a listener of the other role, on which it does not listen.
+        # A broker-only node must also map the controller listener, and a controller-only node the inter-broker listener.
         listeners += [name for name in controllers if name not in listeners]
         mapped = dict.fromkeys([*listeners, given.get("inter.broker.listener.name") or listeners[0]])
         found = {
@@ -133,6 +134,7 @@ class Credentials:
         if self._certificates:
             found |= self._certificates[NODE].settings
         if self.security.mechanism is None:
+            # The rule makes the certificate's common name the user's name.
             found |= {"ssl.client.auth": "required", "ssl.principal.mapping.rules": "RULE:^CN=([^,]*)$/$1/,DEFAULT"}
         else:
             found |= self._sasl(self.security.mechanism, listeners, controllers)
@@ -157,7 +159,7 @@ class Credentials:
         return found
 
     def scram_users(self) -> list[str]:
-        """Return the `--add-scram` values for `kafka-storage.sh format`, salted because it takes no comma in a password."""
+        """Return `--add-scram` values for `kafka-storage.sh format`. Passwords are pre-hashed, as that option allows no comma."""
         if (scram := SCRAMS.get(self.security.mechanism or "")) is None:
             return []
         options = []
@@ -176,7 +178,7 @@ class Credentials:
             format_node(settings, cluster_id, self.scram_users())
 
 
-def _chosen(value: str, known: tuple[str, ...], what: str) -> str:
+def _checked_choice(value: str, known: tuple[str, ...], what: str) -> str:
     if (name := str(value).strip().upper()) not in known:
         raise ValueError(f"the {what} is one of {', '.join(known)}; not {value!r}")
     return name

@@ -6,8 +6,7 @@ from pathlib import Path
 HOST = "127.0.0.1"
 # Passes the settings to a broker process, as JSON. A command line would show the passwords to every user of the machine.
 SETTINGS_VARIABLE = "TINYKRAFT_TESTING_SETTINGS"
-# The client id of the requests that this package sends itself.
-CLIENT_ID = "tinykraft.testing"
+CLIENT_ID = "tinykraft.testing"  # The client id of the requests that this package sends itself.
 
 
 def test_settings(directory: Path, port: int, overrides: Mapping[str, str] | None) -> dict[str, str]:

@@ -1,7 +1,8 @@
-"""The program that `BrokerProcess` runs: `tinykraft start` with a fillable disk and fault injection, which ends with its parent.
+"""The program that `BrokerProcess` runs: `tinykraft start` with fault injection and a disk that a test can declare full.
 
-Its arguments are the file of the disk's switch, the parent's process id, optionally the faults directory, and then those of
-`tinykraft start`. Further `--override` values come from the environment variable `SETTINGS_VARIABLE`.
+Its arguments are the flag file that says whether the disk is full (`Switch`), the parent's process id, optionally the directory
+of the injected faults, and then the arguments of `tinykraft start`. Further `--override` values come from the environment
+variable `SETTINGS_VARIABLE`. The program exits when its parent does.
 """
 
 import asyncio
@@ -15,7 +16,7 @@ from pathlib import Path
 
 from tinykraft.cli.fast_imports import fast_imports
 
-with fast_imports():
+with fast_imports():  # Pauses garbage collection, to start faster.
     from tinykraft.cli.commands.node import start
     from tinykraft.clock.randomness import Randomness
     from tinykraft.clock.real import RealClock
@@ -33,10 +34,10 @@ def main(argv: list[str]) -> int:
     switch, parent = Switch(argv[0]), int(argv[1])
     faults, arguments = Path(argv[0]).with_name("faults"), argv[2:]
     if arguments and not arguments[0].startswith("-") and not Path(arguments[0]).is_file():
-        faults = Path(arguments.pop(0))
+        faults = Path(arguments.pop(0))  # Neither an option nor a properties file, so it is the faults directory.
     threading.Thread(target=_end_with, args=(parent,), name="parent", daemon=True).start()
 
-    def world(loop: asyncio.AbstractEventLoop) -> World:
+    def world(loop: asyncio.AbstractEventLoop) -> World:  # The broker's clock, randomness, disk, network and request hook.
         storage = FillableStorage(loop.call_soon_threadsafe, switch)
         return World(RealClock(loop), Randomness(), storage, RealNetwork(loop), Interceptor(faults))
 

@@ -38,7 +38,7 @@ class BrokerThread(Access):
     def __init__(
         self, overrides: Mapping[str, str] | None = None, directory: Path | str | None = None, *, security: Security | None = None
     ) -> None:
-        show_ignored(overrides or ())
+        show_ignored(overrides or ())  # Warns about settings that tinykraft ignores.
         self._temporary: tempfile.TemporaryDirectory[str] | None = None
         if directory is None:
             self._temporary = tempfile.TemporaryDirectory(prefix="broker-")
@@ -46,7 +46,7 @@ class BrokerThread(Access):
         super().__init__(security, Path(directory))
         settings = test_settings(Path(directory) / "data", 0, overrides)
         self._settings = settings if self.credentials is None else self.credentials.secure(settings)
-        self._config = BrokerConfig(SHIPPED | self._settings)
+        self._config = BrokerConfig(SHIPPED | self._settings)  # SHIPPED: the values of Kafka's own server.properties.
         self._faults_directory = Path(directory) / "faults"
         self._thread = threading.Thread(target=self._run, name="broker", daemon=True)
         self._ready = threading.Event()
@@ -62,14 +62,14 @@ class BrokerThread(Access):
 
     def __enter__(self) -> "BrokerThread":
         if self.credentials is not None:
-            self.credentials.format(self._settings)
+            self.credentials.format(self._settings)  # Formats the log directory with the SCRAM users, if there are any.
         self._thread.start()
         if not self._ready.wait(START_TIMEOUT_S):
             raise RuntimeError(f"the broker did not start within {START_TIMEOUT_S} s")
         if self._error is not None:
             raise self._error
         try:
-            self._grant_first_rights()
+            self._grant_first_rights()  # Creates the ACLs that `security` asks for.
         except BaseException as error:
             self.__exit__(type(error), error, None)
             raise
@@ -91,6 +91,7 @@ class BrokerThread(Access):
         return Faults(self._faults_directory)
 
     def _world(self, loop: asyncio.AbstractEventLoop) -> World:
+        """Return the broker's real clock, disk and network, with the hook that injects faults into requests."""
         return replace(real_world(loop), intercept=Interceptor(self._faults_directory))
 
     def _run(self) -> None:

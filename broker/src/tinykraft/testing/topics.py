@@ -18,10 +18,10 @@ from tinykraft.cli.failures import check
 from tinykraft.testing.settings import CLIENT_ID
 
 TIMEOUT_MS = 30_000
-BY_DEFAULT = -1
+BY_DEFAULT = -1  # As a replication factor: use the broker's default.
 # This many random bytes keep the topics apart when one test runs repeatedly on the same broker.
 SUFFIX_BYTES = 4
-# A client that is still running may auto-create the topic between its deletion and our creation.
+# Replacing a topic is retried, because a running client may auto-create it between our deletion and our creation.
 TRIES = 5
 
 

@@ -1,7 +1,7 @@
-"""Chooses the first voters of a test cluster's dynamic quorum, and adds and removes voters (KIP-853).
+"""Chooses the first voters of a test cluster's dynamic controller quorum, and adds and removes voters (KIP-853).
 
-`try_add` and `try_remove` return whether the quorum is as wanted, and otherwise ask for the change. They can be repeated until
-then, whatever became of an earlier request. They raise KafkaError if the quorum refuses.
+`try_add` and `try_remove` return True if the change is already in effect, and otherwise request it and return False. Callers poll
+them until they return True; repeating a request is safe. They raise KafkaError if the quorum refuses.
 """
 
 from collections.abc import Mapping
@@ -31,6 +31,7 @@ def try_add(connections: Connections, node_id: int, port: int) -> bool:
     quorum, _ = quorum_of(connections, controllers=False)
     if any(voter.replica_id == node_id for voter in quorum.current_voters):
         return True
+    # The node must first follow the log as an observer, which tells us its directory id.
     if observer := next((replica for replica in quorum.observers if replica.replica_id == node_id), None):
         request = AddRaftVoterRequest(
             cluster_id=None,

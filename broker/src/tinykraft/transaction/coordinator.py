@@ -1,6 +1,8 @@
 """Runs a node's transaction coordinator: routes each transactional id to its shard, and runs the shards' background work.
 
-The shards' code is imported and the timers start with the first election, so it costs nothing on a node without transactions.
+A shard is the state machine of one partition of `__transaction_state` that this node leads (`runtime.machines` has them all).
+Background work is a generator, which `Slices` advances in short steps between requests. The shards' code is imported and the
+timers start only when the first shard is created, so a node without transactions pays nothing.
 """
 
 from collections.abc import Callable, Iterator
@@ -33,7 +35,7 @@ class TransactionCoordinator:
         self._node = node
         self._timers: dict[Work, Timer] = {}
         self._is_closed = False
-        # This grows with each change of leaders, which cancels the work that the previous change began.
+        # Counts the metadata changes that started `_hurry_markers`, so that an older run stops when a newer one has begun.
         self._changes = 0
 
     def leader_of(self, transactional_id: str) -> int:
@@ -47,7 +49,7 @@ class TransactionCoordinator:
         return self.runtime.find(transactional_id)
 
     def follow(self, before: MetadataImage, after: MetadataImage, *, may_lead: bool = True) -> None:
-        """Coordinate the partitions that this node leads, and send waiting markers to new leaders."""
+        """Apply a metadata change: load or unload shards, and retry unsent commit and abort markers, whose leaders may be new."""
         self.runtime.follow(before, after, may_lead=may_lead)
         if after.topics is not before.topics and any(shard.endings for shard in self.runtime.machines.values()):
             self._changes += 1
@@ -92,5 +94,5 @@ class TransactionCoordinator:
     def _in_each_shard(self, work: Work) -> Iterator[None]:
         for shard in list(self.runtime.machines.values()):
             yield from work(shard)
-            if shard.transactions:
+            if shard.transactions:  # An empty shard took no time, so the step need not end.
                 yield

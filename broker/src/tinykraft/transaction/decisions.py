@@ -1,7 +1,9 @@
 """Decides what a request does to one transactional id, as pure functions from its metadata to a response and new metadata.
 
 They reject a request with KafkaError, and check in Kafka's order, since the error code tells a client whether to retry, abort or
-stop. `shard` does the writing, the waiting and the markers. Source: ``TransactionCoordinator``.
+stop. The module `shard` stores the new metadata, and sends the commit or abort markers while the state is PREPARED. "Version" is
+the transaction protocol: 0 is the classic one, and 2 bumps the epoch with each transaction (KIP-890). A producer id is
+"exhausted" when its 16-bit epoch has run out, and is then replaced. Source: Kafka's ``TransactionCoordinator``.
 """
 
 from collections.abc import Callable
@@ -50,11 +52,9 @@ class StillEnding(Exception):
 class Situation(NamedTuple):
     """All that a decision depends on, beside its request."""
 
-    # None for an id that is not known.
-    current: TransactionMetadata | None
+    current: TransactionMetadata | None  # None for an id that is not known.
     now_ms: int
-    # The cluster's `transaction.version`.
-    level: int
+    level: int  # The cluster's `transaction.version`.
     spare_producer_id: int = NO_PRODUCER_ID
 
     def new_producer_id(self) -> int:
@@ -80,7 +80,7 @@ OnResponse = Callable[[ResponseData], None]
 
 
 def init_producer_id(situation: Situation, timeout_ms: int, expected: Producer) -> Decision:
-    """Give the id to a new producer and fence the previous one, or bump the epoch of the same producer, `expected`."""
+    """Decide InitProducerId. `expected` is the caller's id and epoch, or NO_PRODUCER for a new one, which fences the old."""
     if situation.current is None:
         current = TransactionMetadata(situation.new_producer_id())
     else:
@@ -89,13 +89,13 @@ def init_producer_id(situation: Situation, timeout_ms: int, expected: Producer) 
         if expected != NO_PRODUCER and expected.producer_id != current.producer_id and not was_replaced:
             raise KafkaError(ErrorCode.PRODUCER_FENCED)
     if current.state is State.ONGOING:
-        # The producer gets its epoch when it retries, after these markers are written.
+        # Abort the open transaction first. The producer retries, and gets its epoch once the abort markers are written.
         return Result(ResponseData(ErrorCode.CONCURRENT_TRANSACTIONS), [_fenced(situation, current)])
     producer_id, epoch, last_epoch = current.producer_id, current.producer_epoch, current.last_epoch
     if expected == NO_PRODUCER or epoch in (NO_PRODUCER_EPOCH, expected.epoch):
         last_epoch = NO_PRODUCER_EPOCH if expected == NO_PRODUCER else epoch
         producer_id, epoch = (situation.new_producer_id(), 0) if current.is_exhausted else (producer_id, epoch + 1)
-    elif expected.epoch != last_epoch:
+    elif expected.epoch != last_epoch:  # If they are equal, this is a retry, which gets the same response again.
         raise KafkaError(ErrorCode.PRODUCER_FENCED)
     initialised = current.initialised(producer_id, epoch, last_epoch, timeout_ms, situation.now_ms)
     return Result(ResponseData(producer=Producer(producer_id, epoch)), [initialised])
@@ -110,7 +110,7 @@ def add_partitions(situation: Situation, producer: Producer, partitions: frozens
 
 
 def verify_partitions(situation: Situation, producer: Producer, partitions: frozenset[TopicPartition]) -> Decision:
-    """Verify a transaction's first batch for a leader. A batch that no marker follows would stay open for ever (KIP-890)."""
+    """Tell a leader which partitions are not in the transaction. A batch there would get no marker and stay open (KIP-890)."""
     current = situation.known()
     _check_producer(current, producer)
     if current.state in PREPARED:
@@ -119,13 +119,13 @@ def verify_partitions(situation: Situation, producer: Producer, partitions: froz
 
 
 def end_in_version_0(situation: Situation, producer: Producer, *, commit: bool) -> Decision:
-    """Decide EndTxn where all transactions of a producer have the same epoch, so a retry shows only by its outcome."""
+    """Decide EndTxn in version 0. The epoch stays the same, so a retry is recognised only by asking for the same outcome."""
     current = situation.known()
     _check_producer(current, producer)
     if current.state is State.ONGOING:
         return Result(ResponseData(), [current.prepared(VERSION_0, NO_PRODUCER_ID, situation.now_ms, commit=commit)])
     if current.state in PREPARED:
-        # Not `StillEnding`: a retry that waited could come after the start of the next transaction, and end that.
+        # Not `StillEnding`: a retry that waited could run after the next transaction has begun, and would end that transaction.
         raise KafkaError(ErrorCode.CONCURRENT_TRANSACTIONS)
     _check_outcome(current, commit=commit)
     return Result(ResponseData())

@@ -1,7 +1,8 @@
-"""Sends one transaction's commit or abort markers to its partitions' leaders, until each has committed one or is deleted.
+"""Sends one transaction's commit or abort markers to its partitions' leaders, until each partition has one or is deleted.
 
-A partition is in at most one request at a time. Nothing is sent once the journal is closed, since the next coordinator starts
-over. Source: ``TransactionMarkerChannelManager``, ``TransactionMarkerRequestCompletionHandler``.
+A partition is in at most one request at a time. `Journal` is the coordinator's log, and closes when this node stops being the
+coordinator. Nothing is sent after that, since the next coordinator starts over. Source: Kafka's
+``TransactionMarkerChannelManager`` and ``TransactionMarkerRequestCompletionHandler``.
 """
 
 import logging
@@ -37,14 +38,14 @@ class MarkerDelivery:
         self._journal = journal
         self._prepared = prepared
         self._on_written = on_written
-        # The partitions without a committed marker, and those of them that are in no request.
+        # `remaining` are the partitions without a committed marker; `unsent` are those of them that wait for a retry.
         self.remaining = set(prepared.partitions)
         self.unsent: list[TopicPartition] = []
         self._retry: Timer | None = None
         self._retry_ms = RETRY_MS_MIN
 
     def start(self) -> None:
-        """Send the markers once the outcome is committed. One that a failover can still undo must not reach any partition."""
+        """Send the markers once the decision is committed in the coordinator's log. Until then, a failover could undo it."""
         self._journal.on_commit(partial(self._send, sorted(self.remaining)))
 
     def hurry(self) -> None:
@@ -71,7 +72,7 @@ class MarkerDelivery:
                 by_leader.setdefault(partition.leader, []).append((name, index))
         for leader, led in by_leader.items():
             self._node.send(leader, self._request(led), partial(self._on_response, led))
-        self._go_on()
+        self._finish_or_retry()
 
     def _request(self, partitions: list[TopicPartition]) -> WriteTxnMarkersRequest:
         prepared = self._prepared
@@ -88,7 +89,7 @@ class MarkerDelivery:
         return WriteTxnMarkersRequest(markers=[marker])
 
     def _on_response(self, asked: list[TopicPartition], outcome: Outcome) -> None:
-        """Retry all errors but `NEEDS_NO_MARKER`, even TRANSACTION_COORDINATOR_FENCED until this node learns of the new one."""
+        """Retry all errors but `NEEDS_NO_MARKER`. Even a fenced coordinator retries, until it learns of its successor."""
         if not self._journal.is_open:
             return
         results = outcome.markers if isinstance(outcome, WriteTxnMarkersResponse) else []
@@ -107,9 +108,9 @@ class MarkerDelivery:
                 self.unsent.append(key)
                 continue
             self.remaining.remove(key)
-        self._go_on()
+        self._finish_or_retry()
 
-    def _go_on(self) -> None:
+    def _finish_or_retry(self) -> None:
         if not self.remaining:
             self._on_written()
         elif self.unsent and self._retry is None:

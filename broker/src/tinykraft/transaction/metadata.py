@@ -1,6 +1,6 @@
 """Defines the coordinator's immutable state of one transactional id, and its transitions.
 
-`decisions` decides which transition a request may cause. Source: ``TransactionMetadata``, ``TransactionState``.
+The module `decisions` chooses the transition for a request. Source: Kafka's ``TransactionMetadata`` and ``TransactionState``.
 """
 
 from collections.abc import Iterable
@@ -58,11 +58,10 @@ class TransactionMetadata(NamedTuple):
     partitions: frozenset[TopicPartition] = NO_PARTITIONS
     started_ms: int = NO_TIMESTAMP
     updated_ms: int = NO_TIMESTAMP
-    client_version: int = VERSION_0
-    # The producer id before the last step, and the one that replaces an exhausted one when the transaction is complete.
-    previous_producer_id: int = NO_PRODUCER_ID
-    next_producer_id: int = NO_PRODUCER_ID
-    # The epoch that the same producer had before, by which its retry is known (KIP-360). Only in memory, as in Kafka.
+    client_version: int = VERSION_0  # The transaction protocol that the producer uses.
+    previous_producer_id: int = NO_PRODUCER_ID  # The producer id before the last transition.
+    next_producer_id: int = NO_PRODUCER_ID  # Replaces a producer id whose epochs are exhausted, when the transaction completes.
+    # The epoch before the last bump, by which a retried request is recognised (KIP-360). Only in memory, as in Kafka.
     last_epoch: int = NO_PRODUCER_EPOCH
 
     @property
@@ -103,7 +102,7 @@ class TransactionMetadata(NamedTuple):
         )
 
     def prepared(self, client_version: int, next_producer_id: int, now_ms: int, *, commit: bool) -> "TransactionMetadata":
-        """Decide the outcome. In version 2 the markers get a new epoch, which fences late requests."""
+        """Return the state once commit or abort is decided. Version 2 bumps the epoch, which fences late requests."""
         bumps = client_version >= VERSION_2
         return self._replace(
             state=State.PREPARE_COMMIT if commit else State.PREPARE_ABORT,

@@ -9,7 +9,7 @@ from tinykraft_wire.protocol.messages.transaction_records import PartitionsSchem
 
 from tinykraft.transaction.metadata import NO_PARTITIONS, State, TransactionMetadata, by_topic
 
-# A key begins with its type, and a value with its version.
+# A key begins with its type, and a value with its schema version: 0 (plain) or 1 (flexible, with tagged fields), as an int16.
 PREFIX_BYTES = 2
 KEY_TYPE, PLAIN_VALUE, FLEXIBLE_VALUE = b"\0\0", b"\0\0", b"\0\1"
 
@@ -39,7 +39,7 @@ def encode_value(metadata: TransactionMetadata, level: int) -> bytes:
 
 
 def check_known(key: bytes, value: bytes | None) -> None:
-    """Raises MalformedMessage for a record of a later release."""
+    """Raise MalformedMessage if the key type or the value's version is unknown, as in a record that a newer release wrote."""
     if not key.startswith(KEY_TYPE):
         raise MalformedMessage(f"the key has type {int.from_bytes(key[:PREFIX_BYTES])}, and only 0 is known")
     if value is not None and not value.startswith((PLAIN_VALUE, FLEXIBLE_VALUE)):

@@ -1,7 +1,8 @@
-"""The transaction coordinator's state machine for one partition of `__transaction_state`. Source: ``TransactionStateManager``.
+"""The transaction coordinator's state machine for one partition of `__transaction_state`, like Kafka's TransactionStateManager.
 
-It writes what `decisions` decides, and completes every prepared transaction: first the markers, then the Complete record. No
-response is sent before everything that it depends on is committed. An id is in `endings` exactly while it is prepared.
+It appends the states that the module `decisions` chooses to `journal`, that partition's log, and responds only once they are
+committed. A transaction is "prepared" when commit or abort is decided. It then has an entry in `endings` until its markers, and
+after them its Complete record, are written. Generators are background work, and yield to let the event loop serve requests.
 """
 
 import logging
@@ -24,11 +25,11 @@ from tinykraft.transaction.metadata import PREPARED, State, TransactionMetadata
 from tinykraft.transaction.ports import Node
 
 log = logging.getLogger("tinykraft.transaction")
-# A client that gets CONCURRENT_TRANSACTIONS backs off far longer than markers take. So requests wait for them, but only until
-# this long after the outcome was decided, so that a stuck transaction blocks nobody (docs/adr/0054).
+# A client that gets CONCURRENT_TRANSACTIONS backs off far longer than markers take. So up to HELD_MAX requests wait for the
+# markers, but only until HOLD_MS after the outcome was decided, so that a stuck transaction blocks nobody (docs/adr/0054).
 HOLD_MS, HELD_MAX = 200, 1000
 COMPLETE_RETRY_MS = 100
-# For the whole node: the memory of ids, each counted as its name and `BYTES_PER_ID`; and the partitions of open transactions.
+# Limits for the whole node: the memory of ids (each is its name plus `BYTES_PER_ID`), and the partitions of open transactions.
 ID_BYTES_MAX, BYTES_PER_ID = 256 * 1024 * 1024, 350
 OPEN_PARTITIONS_MAX = 1_000_000
 WARNING_INTERVAL_MS = 60_000
@@ -77,8 +78,6 @@ class TransactionShard:
         """How many transactional ids are in memory, also during a load."""
         return len(self.transactions) + len(self._loaded)
 
-    # Loading.
-
     def replay(self, record: Record, producer_id: int) -> None:
         key = record.key or b""
         records.check_known(key, record.value)
@@ -88,7 +87,7 @@ class TransactionShard:
             self._loaded[key] = record.value
 
     def replay_marker(self, producer_id: int, *, committed: bool) -> None:
-        """Do nothing, since this topic has no transactions."""
+        """Do nothing: the loader requires this method, but `__transaction_state` itself is never written transactionally."""
 
     def on_loaded(self) -> Iterator[None]:
         while self._loaded:
@@ -107,14 +106,12 @@ class TransactionShard:
         metrics.load_ms_max = max(metrics.load_ms_max, self._node.clock.monotonic_ms() - self._elected_ms)
 
     def on_unloaded(self) -> None:
-        self._count(-self._id_bytes, -self._open_partitions)
+        self._add_usage(-self._id_bytes, -self._open_partitions)
         for ending in list(self.endings.values()):
             ending.refuse(ErrorCode.NOT_COORDINATOR)
 
-    # Requests.
-
     def submit(self, transactional_id: str, decide: Decide, on_answer: OnResponse, spare_id: int = NO_PRODUCER_ID) -> None:
-        """Decide, write, and call `on_answer` once, when that is committed."""
+        """Run `decide` on the id's state, write the new state, and call `on_answer` once, when that write is committed."""
         level = transaction_version(self._node.image())
         try:
             decision = decide(Situation(self.transactions.get(transactional_id), self._node.clock.wall_ms(), level, spare_id))
@@ -149,8 +146,6 @@ class TransactionShard:
         if ending.hold_timer is None:
             ending.hold_timer = self.journal.after(left_ms, partial(ending.refuse, ErrorCode.CONCURRENT_TRANSACTIONS))
 
-    # Writing.
-
     def _write(self, transactional_id: str, metadata: TransactionMetadata) -> None:
         """Write and apply a new state. Raises KafkaError, with nothing changed, if the log rejects it."""
         record = records.encode_key(transactional_id), records.encode_value(metadata, transaction_version(self._node.image()))
@@ -164,9 +159,9 @@ class TransactionShard:
         before = self.transactions.get(transactional_id)
         self.transactions[transactional_id] = metadata
         if before is None:
-            self._count(_bytes_of(transactional_id), len(metadata.partitions))
+            self._add_usage(_bytes_of(transactional_id), len(metadata.partitions))
         else:
-            self._count(0, len(metadata.partitions) - len(before.partitions))
+            self._add_usage(0, len(metadata.partitions) - len(before.partitions))
         if metadata.state is State.ONGOING:
             self.ongoing[transactional_id] = None
         else:
@@ -178,7 +173,7 @@ class TransactionShard:
             self.endings.pop(transactional_id, None)
 
     def _complete(self, transactional_id: str) -> None:
-        """Write the Complete record and resume the held requests. They write after it, and share its commit."""
+        """Write the Complete record and resume the held requests, whose records follow it and are committed along with it."""
         ending, completed = (
             self.endings[transactional_id],
             self.transactions[transactional_id].completed(self._node.clock.wall_ms()),
@@ -195,9 +190,7 @@ class TransactionShard:
         for decide, on_answer in ending.release():
             self.submit(transactional_id, decide, on_answer)
 
-    # Bounds.
-
-    def _count(self, id_bytes: int, open_partitions: int) -> None:
+    def _add_usage(self, id_bytes: int, open_partitions: int) -> None:
         self._id_bytes += id_bytes
         self._open_partitions += open_partitions
         self._node.figures.id_bytes += id_bytes
@@ -211,22 +204,20 @@ class TransactionShard:
                 f"refused the new transactional id {transactional_id[:100]!r}: those of this broker fill "
                 f"{ID_BYTES_MAX >> 20} MiB; let producers reuse their ids, or lower transactional.id.expiration.ms"
             )
-            # This is the only error for an id on which every client stops.
+            # Not about authorization: it is the only error code on which every client gives up instead of retrying.
             raise KafkaError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
         added = len(metadata.partitions) - len(before.partitions) if before is not None else 0
         if added > 0 and metrics.open_partitions + added > OPEN_PARTITIONS_MAX:
             self._warn(
                 f"open transactions have {OPEN_PARTITIONS_MAX} partitions: {transactional_id[:100]!r} waits until some end"
             )
-            raise KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
+            raise KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)  # Clients retry after this error.
 
     def _warn(self, text: str) -> None:
         metrics, now_ms = self._node.figures, self._node.clock.monotonic_ms()
         if metrics.warned_ms is None or now_ms - metrics.warned_ms >= WARNING_INTERVAL_MS:
             metrics.warned_ms = now_ms
             log.warning("%s", text)
-
-    # Background work, in steps.
 
     def scan(self, ids: list[str]) -> Iterator[tuple[str, TransactionMetadata] | None]:
         """Yield each of `ids` that is still known when it is reached, and None wherever a step should end."""
@@ -273,11 +264,12 @@ class TransactionShard:
         def apply() -> None:
             for transactional_id in keys:
                 del self.transactions[transactional_id]
-                self._count(-_bytes_of(transactional_id), 0)
+                self._add_usage(-_bytes_of(transactional_id), 0)
 
         self.journal.write([(key, None) for key in keys.values()], apply=apply)
 
     def hurry_markers(self) -> Iterator[None]:
+        """Retry all unsent markers now, without their backoff, because partition leaders may have changed."""
         for number, ending in enumerate(list(self.endings.values()), start=1):
             is_waiting = bool(ending.markers.unsent)
             ending.markers.hurry()

@@ -31,7 +31,7 @@ class NoResponse(Exception):
 
 
 class Board:
-    """An HTTP session with the services of one board."""
+    """An HTTP session with the services of one installation. (In `boards` and `create_board`, a board is one of its forums.)"""
 
     def __init__(
         self,
@@ -75,7 +75,7 @@ class Board:
         return response
 
     def _read(self, send: Callable[..., requests.Response], headers: dict[str, str]) -> requests.Response:
-        """Send a GET with the service key. It is empty until a service demands it (401), and may become outdated (503)."""
+        """Send a GET with the cached service key. After 401 (no key yet) or 503 (outdated key), fetch the key and retry once."""
         if self._find_key is None:
             return send(headers=headers)
         response = send(headers=headers | {SERVICE_KEY_HEADER: self._key})

@@ -10,10 +10,10 @@ import requests
 from board_cli.deployment.loopback import probe
 
 TIMEOUT_SECONDS = 3.0
-SAMPLE = re.compile(r"(\w+(?:\{.*\})?) (\S+)")
+SAMPLE = re.compile(r"(\w+(?:\{.*\})?) (\S+)")  # One line of the text format: `name{labels} value`.
 UNDER_REPLICATED = "kafka_server_replicamanager_underreplicatedpartitions"
 OFFLINE = "kafka_controller_kafkacontroller_offlinepartitionscount"
-# The label is a broker id. A follower leaves the ISR after replica.lag.time.max.ms, which is 30 s.
+# The label is a broker id. LAG_MS_MAX warns well before a follower leaves the ISR, after replica.lag.time.max.ms (30 s).
 FOLLOWER_LAG_MS = re.compile(r'tinykraft_follower_lag_ms\{follower="(\d+)"\}')
 LAG_MS_MAX = 5_000
 # The longest delay of the event loop within the last two minutes.

@@ -11,15 +11,15 @@ from board_cli.errors import CliError
 from board_cli.waiting import attempts
 
 TIMEOUT_SECONDS = 10.0
-# For each broker; a machine that has just started a whole board is slow.
+# The timeout for each broker. It is generous, because a machine that has just started all services is slow.
 REQUEST_TIMEOUT_SECONDS = 3.0
 POLL_SECONDS = 0.1
-# One snapshot may miss records that are sent while it is taken; the next one has them.
+# How many snapshots in a row must show no lag: one alone may miss records that are sent while it is taken.
 SNAPSHOTS_WITHOUT_LAG = 2
 
 
 class BrokerSilent(CliError):
-    """No broker responds, or one that coordinates a group or leads one of its partitions does not."""
+    """The lag is unknown: no broker responds, or a group's coordinator or the leader of one of its partitions does not."""
 
 
 def cluster_snapshot(servers: str, timeout_seconds: float = REQUEST_TIMEOUT_SECONDS, *, with_seconds: bool = False) -> Cluster:
@@ -29,13 +29,13 @@ def cluster_snapshot(servers: str, timeout_seconds: float = REQUEST_TIMEOUT_SECO
 
 
 def group_positions(bootstrap_servers: str, *, with_seconds: bool = False) -> list[Position]:
-    """Return the sorted positions of all groups, including assigned partitions without a commit. Raises BrokerSilent."""
+    """Return each group's offsets and lag per assigned or committed partition. `with_seconds` adds the lag in time."""
     for _ in attempts(TIMEOUT_SECONDS, POLL_SECONDS):
         try:
             found = cluster_snapshot(bootstrap_servers, with_seconds=with_seconds)
         except NoResponse as error:
             raise BrokerSilent(f"no broker answers: {error}") from error
-        if found.lag_is_known:
+        if found.lag_is_known:  # Otherwise retry, and raise BrokerSilent at the timeout.
             return [position for group in found.groups.values() for position in group.positions]
     raise BrokerSilent("some groups or the ends of their partitions cannot be read now; try again in a moment")
 
@@ -64,7 +64,7 @@ def wait_for_groups(bootstrap_servers: str, group_ids: Sequence[str], timeout_se
 def what_is_behind(positions: Sequence[Position], group_ids: Sequence[str]) -> list[str]:
     """Describe the groups that have no partition, and the partitions with unread records."""
     missing = [group_id for group_id in group_ids if not any(position.group == group_id for position in positions)]
-    # A partition without a record has no committed offset, and needs none.
+    # `lag` is None without a committed offset. The group is then behind only if the partition has records.
     behind = [row for row in positions if row.group in group_ids and (row.log_end if row.lag is None else row.lag)]
     return [f"group {group_id} has no partition" for group_id in missing] + [
         f"group {row.group} is behind on {row.topic}-{row.partition}: committed {row.committed}, log end {row.log_end}"

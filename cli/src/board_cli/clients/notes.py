@@ -1,4 +1,4 @@
-"""Notes of the last backup and purge, for the staff's page about the board's health (`board_web.staff.health_notes`).
+"""Writes notes on the last backup and purge (erasure of deleted data) for the health page (`board_web.staff.health_notes`).
 
 A note is a JSON file in the data directory. In Kubernetes it is a key of Valkey, because web's pods may not have that volume.
 Times are seconds since the epoch. No command fails because its note cannot be written.
@@ -18,7 +18,7 @@ from board_cli.deployment.purge_record import OVERDUE_SECONDS, Record, write_jso
 from board_cli.terminal import Terminal
 
 KEY_PREFIX = "board:note:"
-# The schedule of a CronJob is not known here. This is the limit of its alert in deploy/monitoring/alerts.yml.
+# In Kubernetes a CronJob purges, on a schedule unknown here. It is overdue after this time, as in deploy/monitoring/alerts.yml.
 CRON_JOB_SECONDS = 30 * 3600
 
 

@@ -1,4 +1,4 @@
-"""Issues tokens and manages staff through the accounts service's `manage.py`, with the private key in the data directory."""
+"""Issues tokens and manages staff by running `manage.py` of the service that owns the accounts and the private signing key."""
 
 import json
 import subprocess
@@ -29,7 +29,7 @@ def log_in(
 
     Missing accounts are created without a password. `staff` makes the accounts staff (those with a password only with
     `existing`). `suspended` includes suspended accounts, so that moderating the sample users stops no seed, load or drill.
-    `sample` marks generated names: if a member has such a name, another account is used.
+    `sample` is for generated users: if a real member has such a name, a separate account is used instead of the member's.
     """
     options = [*(["--staff"] if staff else []), *(["--existing"] if existing else []), *(["--suspended"] if suspended else [])]
     return _tokens(layout, *names, *options, *(["--sample"] if sample else []), "--minutes", str(minutes))
@@ -63,7 +63,7 @@ def ensure_board(layout: Layout, slug: str, name_ko: str, name_en: str) -> str:
                 return str(found["id"])
             tokens = log_in(layout, STAFF, staff=True, sample=True)
             with closing(Board.of(layout, tokens)) as staff:
-                return staff.create_board(slug, name_ko, name_en, *tokens)
+                return staff.create_board(slug, name_ko, name_en, *tokens)  # The only key of `tokens` is the staff's id.
         except (Refused, NoResponse) as error:
             raise CliError(f"failed to create board {slug}: {error}") from error
 
@@ -89,7 +89,7 @@ def _tokens(layout: Layout, *arguments: str) -> dict[str, str]:
 
 def manage(layout: Layout, command: str, *arguments: str) -> str:
     """Run `manage.py` of the service that owns the accounts, and return its output. Raises CliError if it fails or times out."""
-    service = next(service for service in SERVICES.values() if service.keys)
+    service = next(service for service in SERVICES.values() if service.keys)  # The one with the signing keys.
     try:
         done = subprocess.run(
             layout.manage(command, *arguments),

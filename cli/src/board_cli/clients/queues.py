@@ -1,4 +1,7 @@
-"""The board's Celery queues on its cluster: their names, as in `servicekit.tasks.queues`, and whether the board can use them."""
+"""Names the topics, groups and ACLs of the board's Celery queues, and checks whether the Kafka cluster can host such queues.
+
+A queue needs a share group (KIP-932); without one, periodic jobs use a "classic" topic. Names match `servicekit.tasks.queues`.
+"""
 
 from tinykraft_wire.client.client_file import ClientFile
 from tinykraft_wire.client.exchange import ConnectionFailed
@@ -52,7 +55,7 @@ def is_usable(bootstrap_servers: str, queue: str) -> bool:
         file, security = kafka_clients.file_of(bootstrap_servers), kafka_clients.security(bootstrap_servers)
         if not offers_share_groups(bootstrap_servers, security, ASK_SECONDS):
             return False
-        if file.properties and not _can_create(bootstrap_servers, file, queue):
+        if file.properties and not _can_create(bootstrap_servers, file, queue):  # A cluster with logins needs properties.
             return False
         return not missing_rights(bootstrap_servers, security, rights_to_use(queue))
     except (CliError, ConnectionFailed):
@@ -60,7 +63,7 @@ def is_usable(bootstrap_servers: str, queue: str) -> bool:
 
 
 def _can_create(bootstrap_servers: str, file: ClientFile, queue: str) -> bool:
-    # The supervisor would keep kombu in its memory, and needs it only on a cluster with logins.
+    # Imported late: it loads kombu, which would stay in the memory of the long-running `./board up`.
     from tinykraft_celery import admin, errors, options  # noqa: PLC0415
 
     try:

@@ -1,4 +1,4 @@
-"""Reads ranges of offsets from the log, without a consumer group."""
+"""Reads given ranges of offsets from Kafka partitions, without joining a consumer group."""
 
 import time
 from collections.abc import Iterator, Mapping
@@ -12,7 +12,7 @@ from board_cli.errors import CliError
 TIMEOUT_SECONDS = 30.0
 POLL_SECONDS = 0.5
 QUEUE_KILOBYTES = 4096
-Ranges = Mapping[tuple[str, int], range]
+Ranges = Mapping[tuple[str, int], range]  # The offsets to read, by (topic, partition).
 
 
 def records(bootstrap_servers: str, ranges: Ranges) -> Iterator[Message]:
@@ -38,5 +38,5 @@ def records(bootstrap_servers: str, ranges: Ranges) -> Iterator[Message]:
                 yield message
             if key in left:
                 progress_at = time.monotonic()
-                if (offset + 1 if error is None else offset) >= left[key].stop:
+                if (offset + 1 if error is None else offset) >= left[key].stop:  # An EOF event already has the next offset.
                     del left[key]

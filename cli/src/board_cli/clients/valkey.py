@@ -1,4 +1,4 @@
-"""Finds the board's Valkey, and reads the service key from it (`servicekit.rest.service_key`)."""
+"""Connects to the board's Valkey, also through Sentinel, and reads the service key: the secret for reading private boards."""
 
 import secrets
 from contextlib import ExitStack
@@ -14,6 +14,7 @@ from board_cli.services import SERVICES
 TIMEOUT_SECONDS = 2.0
 SENTINEL_PORT = 26379
 SERVICE_KEY = "servicekit:service-key"
+# Returns the stored key, or else stores and returns ARGV[1], even when Valkey is out of memory (`servicekit.rest.service_key`).
 _GET_OR_CREATE = """#!lua flags=allow-oom
 return redis.call('SET', KEYS[1], ARGV[1], 'NX', 'GET') or ARGV[1]
 """
@@ -57,7 +58,7 @@ def server_urls(url: str, *, with_dead: bool = False) -> list[str]:
     `servicekit.runtime.valkey.SentinelUrl`, which this package may not import; that module's tests check that both agree.
     """
     parts = urlsplit(url)
-    scheme, _, kind = parts.scheme.partition("+")
+    scheme, _, kind = parts.scheme.partition("+")  # redis+sentinel://login@host1,host2/name/database?options
     if kind != "sentinel":
         return [url]
     login, at, hosts = parts.netloc.rpartition("@")

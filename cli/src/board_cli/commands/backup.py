@@ -1,4 +1,7 @@
-"""`./board backup FILE`: write a consistent archive of the databases, keys and uploads, whether the board runs or not."""
+"""`./board backup FILE`: write a consistent archive of the databases, keys and uploads, whether the board runs or not.
+
+Subprocesses of `manage.py` supply the data: one "reader" per service dumps its database, and the "dumper" lists the uploads.
+"""
 
 import argparse
 import os
@@ -22,11 +25,11 @@ from board_cli.terminal import Terminal
 from board_cli.upkeep import uploads
 from board_cli.upkeep.backups import archive, databases, output, places
 
-# Members' downloads, which are kept for a day, and which no purge could erase from a backup.
+# Users' data exports are left out: they are kept for only a day, and could not be erased from a backup afterwards.
 EXPORTS = f"{archive.UPLOADS}/exports/"
 # The exit status when the archive was written and can be restored, but the storage has lost files.
 INCOMPLETE = 3
-Members = Iterator[tuple[str, Iterator[bytes]]]
+Members = Iterator[tuple[str, Iterator[bytes]]]  # The files of the ZIP archive: (name, chunks of content).
 
 
 def run(arguments: argparse.Namespace) -> int:
@@ -40,6 +43,7 @@ def run(arguments: argparse.Namespace) -> int:
             dumper = stack.enter_context(uploads.started(layout, uploads.bucket_of(layout), "dump"))
             progress, missing = stack.enter_context(terminal.progress()), set[str]()
             archive.write(write, _members(layout, readers, dumper, missing, progress), missing)
+            # A missing file that the database still refers to is lost. Other missing files were deleted during the backup.
             is_lost = bool(missing and missing & uploads.required(dumper))
     except OSError as error:
         place = error.filename if error.filename and output.DRAFT_PREFIX not in str(error.filename) else path
@@ -58,7 +62,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def _owners(layout: Layout) -> list[Service]:
-    """Return the services with a database. A newly added consumer has none before its first start, and needs only the log."""
+    """Return the services with a database, except new consumers that have never started: those rebuild theirs from Kafka."""
     owners = [service for service in SERVICES.values() if service.database]
     if containers.is_inside():
         return owners
@@ -93,7 +97,7 @@ def _members(
     for reader in snapshots:
         yield archive.database_member(reader.name), reader.dump(partial(_report, progress, tasks[reader]))
     for directory in dict.fromkeys(places.key_directories(layout)):
-        # A restored board must not use the bucket of its original.
+        # Leave out the file that names the S3 bucket: a restored board must not use the bucket of its original.
         yield from (member for member in _files(archive.KEYS, directory, progress) if member[0] != str(uploads_record.FILE))
     if uploads.bucket_of(layout):
         files = progress.track(uploads.dump(dumper), len(missing) or None, description=archive.UPLOADS)
@@ -115,7 +119,7 @@ def _files(prefix: str, directory: Path, progress: Progress) -> Members:
     task = progress.add_task(prefix, total=sum(1 for _ in _walk(directory)))
     for path in _walk(directory):
         name = f"{prefix}/{path.relative_to(directory)}"
-        if name != name.encode(errors="replace").decode():
+        if name != name.encode(errors="replace").decode():  # The name has bytes that are not UTF-8.
             raise CliError(f"no backup was made: the name of {os.fsencode(path)!r} is not UTF-8; rename that file")
         try:
             file = path.open("rb")

@@ -32,9 +32,9 @@ def _change(cluster: RunningCluster, arguments: argparse.Namespace) -> None:
             f"the brokers at {layout.external_broker} are not the board's own, so it cannot start or stop one; "
             f"{PROGRAM} broker rebalance and {PROGRAM} broker decommission move the replicas of any cluster"
         )
-    # The supervisor sends this signal when the board stops.
+    # The supervisor sends SIGTERM when the board stops; handle it like Ctrl-C.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    held = drill_lock.take_bare(layout)
+    held = drill_lock.take_bare(layout)  # Excludes drills (failure experiments) and other changes of the brokers.
     try:
         if arguments.action == "add":
             cluster.say(f"broker {brokers.add(cluster, stays_empty=arguments.empty)} is added")
@@ -44,7 +44,7 @@ def _change(cluster: RunningCluster, arguments: argparse.Namespace) -> None:
     except CliError as error:
         raise CliError(f"{error}\n    {layout.membership.unfinished}".strip()) from error
     except KeyboardInterrupt:
-        cluster.say(layout.membership.unfinished)
+        cluster.say(layout.membership.unfinished)  # A message that says how to resume the interrupted change.
         raise
     finally:
         held.release()

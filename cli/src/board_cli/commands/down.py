@@ -1,4 +1,4 @@
-"""`./board down`: send SIGTERM to the supervisor and wait for it, or remove the files that a killed supervisor has left."""
+"""`./board down`: send SIGTERM to the supervisor (the process of `./board up`) and wait, or clean up after a killed one."""
 
 import argparse
 import os

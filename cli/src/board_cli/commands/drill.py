@@ -1,6 +1,7 @@
-"""`./board drill NAME`: run a failure experiment, and print its question, the measured answer and the explanation.
+"""`./board drill NAME`: run a failure experiment, and print its multiple-choice question, the measured answer and the reason.
 
-Without a name it lists the drills. For the web pages the supervisor runs this command too, and passes it the drill lock.
+Without a name it lists the drills. When a web page starts a drill, the supervisor runs this command and passes it the lock that
+allows one drill at a time (`--lock`). A `Text` has a Korean and an English version; a lesson is a claim that a drill tests.
 """
 
 import argparse
@@ -38,7 +39,7 @@ def run(arguments: argparse.Namespace) -> int:
         return 0
     layout, _ = require_running(arguments.data)
     definition = DRILLS[arguments.name]
-    boards.check(layout, definition.name, arguments.replicas)
+    boards.check(layout, definition.name, arguments.replicas)  # Refuses a drill that needs other brokers than this board has.
     for number in ENDING:
         signal.signal(number, _end)
     if arguments.lock is None:

@@ -1,4 +1,4 @@
-"""`./board invite`: a link with which people can sign up, alone on standard output."""
+"""`./board invite`: print a link with which people can sign up. Nothing else goes to standard output, so scripts can use it."""
 
 import argparse
 
@@ -11,5 +11,5 @@ def run(arguments: argparse.Namespace) -> int:
     options = [f"--days={arguments.days}", f"--note={arguments.note}", *(["--staff"] if arguments.staff else [])]
     if arguments.uses != 1:
         options.append(f"--uses={arguments.uses}")
-    print(manage(layout, "invite", *options).strip())  # noqa: T201 - a terminal's width must not break it
+    print(manage(layout, "invite", *options).strip())  # noqa: T201 - `Terminal` would wrap the link
     return 0

@@ -1,7 +1,8 @@
-"""`./board load`: mixed reads and writes at a steady rate, with a ledger of every write that got a 2xx, even after Ctrl-C.
+"""`./board load`: send mixed reads and writes at a steady rate, and record each write in a ledger file for `./board verify`.
 
-Each thread owns the articles it wrote, so the ledger has each article's writes in order. For a sample of the writes, the delay is
-measured from the response until a read with `X-Source: projection` shows the change.
+The ledger has every write that got a 2xx, even after Ctrl-C. Each thread owns the articles it wrote, so the ledger has each
+article's writes in order. For a sample of the writes, the delay is measured from the response until the service read-view shows
+the change from its projection (the read model that it builds from Kafka events), as the header `X-Source: projection` tells.
 """
 
 import argparse
@@ -30,13 +31,11 @@ ARTICLES_PER_THREAD_MAX = 200
 SAMPLE_SHARE = 0.2
 VIEW_POLL_SECONDS = 0.01
 SERVER_ERROR = 500
-# A message is shown if the load reaches less than this fraction of the intended rate.
-REACHED_SHARE = 0.9
+REACHED_SHARE = 0.9  # A message is shown if the load reaches less than this fraction of the intended rate.
 VIEW_TIMEOUT_SECONDS = 60.0
-# How long tokens outlast the load, which still waits for its last writes to appear.
-MINUTES_TO_END = 10
+MINUTES_TO_END = 10  # How long tokens outlast the load, which still waits for its last writes to appear.
 # The load writes to a board of its own, so that the others stay readable.
-BOARD = ("load", "부하 시험", "Load test")
+BOARD = ("load", "부하 시험", "Load test")  # Its slug, Korean name and English name.
 PAGE_SIZE = "100"
 # The users who write, one for each thread, and those who like.
 WRITERS = tuple(f"load-{number}" for number in range(THREADS))
@@ -55,9 +54,9 @@ class Metrics:
     requests: int = 0
     reads: int = 0
     writes: int = 0
-    refused: int = 0
+    refused: int = 0  # Responses with an error status.
     unanswered: int = 0
-    unseen: int = 0
+    unseen: int = 0  # Sampled writes that the projection never showed.
     delays_ms: list[float] = field(default_factory=list)
     errors: dict[str, int] = field(default_factory=dict)
     lock: threading.Lock = field(default_factory=threading.Lock)
@@ -78,8 +77,7 @@ class Article:
     version: int
     likes: set[str] = field(default_factory=set)
     comments: list[str] = field(default_factory=list)
-    # After a write without a response the counts are unknown, and no delay is measured.
-    certain: bool = True
+    certain: bool = True  # False after a write without a response: the counts are then unknown, and no delay is measured.
 
 
 def run(arguments: argparse.Namespace) -> int:
@@ -170,8 +168,7 @@ class Worker:
         self.metrics = figures
         self.ledger = ledger
         self.stop = stop
-        # When this is set, the worker no longer waits for its writes to appear.
-        self.hurry = hurry
+        self.hurry = hurry  # When this is set, the worker no longer waits for its writes to appear.
         self.rng = random.Random(seed)
         self.interval_seconds = 1.0 / rate
         self.articles: list[Article] = []
@@ -218,7 +215,7 @@ class Worker:
         self._acknowledged(Entry("create", article.article_id, version=article.version, writer_id=self.writer_id))
         if len(self.articles) < ARTICLES_PER_THREAD_MAX:
             self.articles.append(article)
-        self._sample(article, lambda view: int(view["version"]) >= article.version, lambda: self._newest(article))
+        self._sample(article, lambda view: int(view["version"]) >= article.version, lambda: self._find_in_list(article))
 
     def _update(self) -> None:
         article = self.rng.choice(self.articles)
@@ -274,7 +271,7 @@ class Worker:
         self._acknowledged(entry)
 
     def _write(self, article: Article, entry: Entry | None, send: Callable[[], Json | None]) -> Json:
-        """Send a write; without a response that shows its effect, record it as uncertain."""
+        """Send a write. After a timeout or a 5xx, its effect is unknown, so it is recorded as uncertain."""
         if entry is not None:
             self.ledger.sent(entry)
         try:
@@ -294,12 +291,12 @@ class Worker:
         with self.metrics.lock:
             self.metrics.writes += 1
 
-    def _newest(self, article: Article) -> Json | None:
-        """Find a new article in its board's list, where only its event adds it. A read by id would ask the article service."""
+    def _find_in_list(self, article: Article) -> Json | None:
+        """Find a new article in its board's list, which only events fill. A read by id would fall back to the article service."""
         page = _projected(self.board.call("read-view", "GET", "articles", board_id=self.board_id, page_size=PAGE_SIZE))
         return next((item for item in page.get("items", []) if item["id"] == article.article_id), None)
 
-    def _known(self, article: Article) -> Json | None:
+    def _read_by_id(self, article: Article) -> Json | None:
         response = self.board.find("read-view", f"articles/{article.article_id}")
         return _projected(response) if response is not None else None
 
@@ -312,7 +309,7 @@ class Worker:
             if self.hurry.is_set():
                 return
             try:
-                view = read() if read is not None else self._known(article)
+                view = read() if read is not None else self._read_by_id(article)
             except (NoResponse, Refused):
                 view = None
             if view and shown(view):

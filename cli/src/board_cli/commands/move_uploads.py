@@ -1,7 +1,8 @@
-"""`./board move-uploads TO`: move the pictures and exports between the data directory and buckets.
+"""`./board move-uploads TO`: move the pictures and exports between the data directory and S3 buckets.
 
-Invariant: the recorded location has every file. The command copies all files, changes the record, and only then deletes the
-originals. In containers the operator's BOARD_UPLOADS takes the place of the record, so there the command runs twice.
+A location is a bucket's URL, or "" for the data directory. Invariant: the location in the file `uploads_record` has every upload.
+So the command copies all files, changes that record, and only then deletes the originals. In containers the operator's variable
+BOARD_UPLOADS replaces the record, so the command runs twice there: before and after the operator changes the variable.
 """
 
 import argparse
@@ -54,15 +55,15 @@ def _bucket(layout: Layout, word: str) -> str:
 
 def _move(layout: Layout, target: str, arguments: argparse.Namespace, terminal: Terminal) -> None:
     record = uploads_record.read(layout.data)
-    if not record.moving:
+    if not record.moving:  # `moving` is [source, target] of an unfinished move.
         if target == record.bucket:
             return
-        if (original := uploads_record.original_of(layout.data)) and not arguments.keep:
+        if (original := uploads_record.original_of(layout.data)) and not arguments.keep:  # This board is a copy that shares it.
             raise CliError(f"the board in {original} still needs the files in {record.bucket}; add --keep")
         _check_target(layout, target, arguments)
         source = record.bucket
     elif target in record.moving:
-        # Naming the source of an unfinished move takes that move back.
+        # Naming the target of an unfinished move resumes it, and naming its source reverses it.
         (source,) = set(record.moving) - {target}
     else:
         back, forward = (bucket or DIRECTORY for bucket in record.moving)
@@ -104,7 +105,7 @@ def _transfer(layout: Layout, action: str, source: str, target: str, terminal: T
     try:
         with uploads.started(layout, source, action, "--to", to) as process, terminal.progress() as progress:
             task = progress.add_task(action, total=None)
-            while json.loads(process.line()):
+            while json.loads(process.line()):  # The subprocess prints one line per file, and a false value at the end.
                 count += 1
                 progress.advance(task)
     except CliError as error:

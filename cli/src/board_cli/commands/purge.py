@@ -1,7 +1,8 @@
-"""`./board purge`: erase what was deleted or edited away from every file of the board, while it runs.
+"""`./board purge`: erase the remaining copies of deleted or overwritten texts from every file of the running board, Kafka's too.
 
-`--job` is the periodic run, which purges only when there is something to erase. `--watch` repeats that whenever it is due:
-under Docker Compose, where there is no supervisor.
+This module checks, locks and records each attempt in a `Record`; `Purge` does the erasing. `--job` is the periodic run, which
+purges only when there is something to erase. `--watch` starts that run whenever it is due, for Docker Compose, which lacks the
+supervisor process that otherwise does so.
 """
 
 import argparse
@@ -30,7 +31,7 @@ WATCH_SECONDS = 5.0
 
 
 def run(arguments: argparse.Namespace) -> int:
-    # SIGTERM raises KeyboardInterrupt, so that the topics get their settings back.
+    # SIGTERM raises KeyboardInterrupt, so that the purge's cleanup restores the topic settings that it has changed.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     terminal = Terminal()
     try:
@@ -46,7 +47,7 @@ def _watch(data: Path, terminal: Terminal) -> NoReturn:
     record, seconds = Record(data), interval_seconds()
     record.note_start(seconds)
     note_purge(data)
-    terminal.say(record.finding()[0])
+    terminal.say(record.finding()[0])  # The status line, which says when the next purge is due.
     while True:
         time.sleep(WATCH_SECONDS)
         try:
@@ -64,7 +65,7 @@ def _once(data: Path, terminal: Terminal, *, is_job: bool) -> None:
     drill = drill_lock.latest(layout)
     if drill is not None and drill.state == "running":
         raise CliError(f"the drill {drill.name} is running; purge when it has ended")
-    if lock.holder(layout.drill_lock_file) is not None:
+    if lock.holder(layout.drill_lock_file) is not None:  # `./board brokers` holds the lock of the drills too.
         raise CliError("a broker is being added or removed; purge when that has ended")
     record = Record(data)
     try:
@@ -73,7 +74,7 @@ def _once(data: Path, terminal: Terminal, *, is_job: bool) -> None:
         raise CliError("another purge is running; wait until it has ended") from None
     try:
         before = record.history()
-        # The cause of the last failure stays, because `status` shows it until an attempt succeeds.
+        # Record a failure in advance, in case this process dies. An earlier cause stays, since `status` shows it until a success.
         problem = before.problem or "it was interrupted"
         record.note(replace(before, tried_at=time.time(), failures=before.failures + 1, problem=problem))
         _attempt(layout, record, terminal, is_job=is_job)
@@ -93,11 +94,11 @@ def _attempt(layout: Layout, record: Record, terminal: Terminal, *, is_job: bool
         record.note(History(erased_until=history.tried_at))
         terminal.say("nothing was deleted or edited since the last purge")
         return
-    record.note(replace(history, is_needed=True))
+    record.note(replace(history, is_needed=True))  # If this attempt fails, the log may no longer show the deletions.
     purge = Purge(layout, terminal)
-    with task.completing_waiting_tasks(layout):
+    with task.completing_waiting_tasks(layout):  # Afterwards, drops the purge tasks that an older release has queued.
         purge.run()
-    record.note(History(erased_until=history.tried_at, is_needed=purge.has_left_some))
+    record.note(History(erased_until=history.tried_at, is_needed=purge.has_left_some))  # True after deletions during this purge.
     terminal.say(f"purged in {time.time() - history.tried_at:.0f} s: what was deleted or edited away before is erased")
     for line in purge.remains:
         terminal.say(f"not reached: {line}")

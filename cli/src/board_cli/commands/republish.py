@@ -1,4 +1,4 @@
-"""`./board republish`: publish the databases' present state again, and rebuild the projections from it."""
+"""`./board republish`: publish the databases' present state to Kafka again, and rebuild the projections (read models) from it."""
 
 import argparse
 
@@ -12,7 +12,7 @@ def run(arguments: argparse.Namespace) -> int:
     layout, _ = require_running(arguments.data)
     terminal = Terminal()
     try:
-        layout.unfinished_republish_marker.touch()
+        layout.unfinished_republish_marker.touch()  # Stays after an interruption, so that `./board status` reports it.
     except OSError as error:
         raise CliError(f"{layout.unfinished_republish_marker} cannot be written: {error.strerror}") from error
     repair(layout, terminal.say, accept_loss=arguments.accept_loss)

@@ -1,6 +1,7 @@
 """`./board restore FILE --data DIR`: create a data directory from a backup. All checks run before the first change.
 
-The directory gets no broker data and no projections. The first start creates a new cluster, and republishes the databases.
+The directory gets no broker data and no read models. The first start creates a new cluster, and publishes the databases to it.
+A "loader" is a service's `manage.py load_rows` subprocess. `restore_marker` exists after an interrupted restore.
 """
 
 import argparse
@@ -41,7 +42,7 @@ def run(arguments: argparse.Namespace) -> int:
         destination.check(layout)
         with ExitStack() as stack:
             archive = Archive(_open(arguments.file, stack), str(arguments.file or "standard input"))
-            if bucket := uploads_record.bucket_of_shell():
+            if bucket := uploads_record.bucket_of_shell():  # The S3 bucket in BOARD_UPLOADS, if any.
                 may_have_files = arguments.reuse_bucket or layout.restore_marker.exists()
                 uploads.check(layout, bucket, if_used="" if may_have_files else "add --reuse-bucket")
             _restore(layout, archive, bucket, terminal)
@@ -119,9 +120,9 @@ def _restore(layout: Layout, archive: Archive, bucket: str, terminal: Terminal) 
         uploader = stack.enter_context(uploads.started(layout, bucket, "load")) if bucket else None
         progress = stack.enter_context(terminal.progress())
         archive.check(partial(progress.advance, progress.add_task("checking", total=total)))
-        rows = {loader: _offer(loader, archive.chunks(database_member(loader.name))) for loader in loaders}
+        rows = {loader: _send_header(loader, archive.chunks(database_member(loader.name))) for loader in loaders}
         advance = partial(progress.advance, progress.add_task("restoring", total=total))
-        with destination.filling(layout):
+        with destination.filling(layout):  # Locks the directory, and removes the new files after a failure.
             for loader, chunks in rows.items():
                 _load(layout, loader, chunks, advance)
             _write_files(layout, archive, on_disk, advance)
@@ -131,7 +132,7 @@ def _restore(layout: Layout, archive: Archive, bucket: str, terminal: Terminal) 
                     uploads_record.write(layout.data, uploads_record.Record(bucket, directory=str(layout.data)))
 
 
-def _offer(loader: databases.Database, chunks: Iterator[bytes]) -> Iterator[bytes]:
+def _send_header(loader: databases.Database, chunks: Iterator[bytes]) -> Iterator[bytes]:
     """Send the dump's header, which the service accepts if it knows those migrations, and return the remaining chunks."""
     header, rest = b"", b""
     for chunk in chunks:
@@ -140,7 +141,7 @@ def _offer(loader: databases.Database, chunks: Iterator[bytes]) -> Iterator[byte
         if end:
             break
     loader.send(header + b"\n")
-    loader.line()
+    loader.line()  # Waits for the service to accept the header.
     return itertools.chain([rest], chunks)
 
 
@@ -171,6 +172,6 @@ def _write_files(layout: Layout, archive: Archive, names: Iterable[str], advance
         sync(path)
         directories |= {path.parent, *(parent for parent in path.parents if parent.is_relative_to(layout.data))}
     if not containers.is_inside():
-        first_location.note_unknown(layout.data)
+        first_location.note_unknown(layout.data)  # Marks the board as a copy, if the backup does not say where it came from.
     for directory in directories:
         sync(directory)

@@ -1,7 +1,8 @@
-"""`./board seed`: realistic sample data, the same every time except for the dates.
+"""`./board seed`: add realistic sample data, the same every time except for the dates.
 
-Users get accounts, never a member's; posts and comments are added by the services' import commands, as when migrating an existing
-board, with their original dates. Running it again adds the same data once more. It ends when the projections show the data.
+Sample users get their own accounts, never those of real members. Posts ("articles") and comments are added by the services'
+import commands, which keep their dates. Running it again adds the same data once more. It ends when the projections, the read
+models that services such as read-view build from Kafka events, show the data.
 """
 
 import argparse
@@ -31,8 +32,8 @@ from board_cli.waiting import wait_until
 IMPORT_TIMEOUT_SECONDS = 120.0
 SHOWN_TIMEOUT_SECONDS = 120.0
 POLL_SECONDS = 0.1
-SMALL_POSTS, SMALL_CROWD = 30, 20
-# A name that no other user can have.
+SMALL_POSTS, SMALL_CROWD = 30, 20  # The sizes for --small.
+# Korean for "operator": a name that no other user can have.
 STAFF = "운영자"
 # Maps each kind of record to the service that imports it.
 OWNERS = {"articles": "article", "comments": "comment", "views": "web"}
@@ -90,7 +91,7 @@ def import_records(layout: Layout, records: dict[str, list[dict[str, Any]]]) -> 
         finally:
             for _, other in running:
                 if process.returncode != 0:
-                    other.kill()
+                    other.kill()  # One import has failed, so stop them all.
         if process.returncode != 0:
             raise CliError(f"{noun}: {(output.strip().splitlines() or ['it ended without output'])[-1]}")
 

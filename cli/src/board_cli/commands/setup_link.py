@@ -1,4 +1,4 @@
-"""`./board setup-link`: the link that creates the first staff account, alone on standard output."""
+"""`./board setup-link`: print the link that creates the first staff account, and nothing else, so that scripts can use it."""
 
 import argparse
 
@@ -12,5 +12,5 @@ def run(arguments: argparse.Namespace) -> int:
     layout, _ = require_running(arguments.data)
     if not (link := setup_link(layout)):
         raise CliError(f"this board has staff already; {PROGRAM} invite --staff prints a link for one more")
-    print(link)  # noqa: T201 - a terminal's width must not break it
+    print(link)  # noqa: T201 - `Terminal` would wrap the link
     return 0

@@ -1,6 +1,7 @@
 """`./board status`: report on processes, consumer lag, consistency checks, the brokers' metrics and the purge.
 
-The exit status is 0 only if the board is healthy. A slow broker is reported, but still counts as healthy.
+The exit status is 0 only if the board is healthy. A slow broker is reported, but still counts as healthy. A drill is a failure
+experiment, the purge erases deleted data from all files, and `republish` repairs the Kafka log from the databases.
 """
 
 import argparse
@@ -25,11 +26,11 @@ from board_cli.upkeep import republishing
 
 PROBE_TIMEOUT_SECONDS = 3.0
 # Each pair is a key in the `warnings` of a /readyz response, and the health text that is shown for that warning.
-LOG_WATCH, NEEDS_REPAIR = "log watch", "needs repair"
+LOG_WATCH, NEEDS_REPAIR = "log watch", "needs repair"  # The Kafka log and the service's database disagree.
 PROXY, REFUSES_VISITORS = "proxy", "refuses visitors"
 NOT_READY = "not ready"
 MAIL, MAIL_WAITS = "mail", "cannot send mail"
-# Warnings of these components are shown after the prefix NOTED, but the process still counts as healthy.
+# Warnings of these background task components are shown after the prefix NOTED, but the process still counts as healthy.
 OF_TASKS, NOTED = ("tasks", "errands"), "ok, but "
 
 
@@ -58,7 +59,7 @@ def run(arguments: argparse.Namespace) -> int:
     if unfinished := layout.membership.unfinished:
         is_running = lock.holder(layout.drill_lock_file) is not None
         terminal.say(f"brokers: {'one is being added or removed' if is_running else unfinished}")
-        healthy &= is_running
+        healthy &= is_running  # A change of the brokers is a fault only if it was interrupted.
     purge, is_fault = Record(layout.data).finding()
     if purge:
         terminal.say(purge)
@@ -118,6 +119,7 @@ def _health(process: ProcessState, spec: ProcessSpec) -> str:
 
 
 def _readiness(url: str) -> str:
+    """Return the health text for a /readyz URL. The first warning that is present wins; an absent one raises and is skipped."""
     try:
         response = probe(url, PROBE_TIMEOUT_SECONDS)
     except requests.RequestException as error:
@@ -159,13 +161,14 @@ def _comparison(url: str) -> str:
 
 
 def _show_log(terminal: Terminal, layout: Layout) -> bool:
-    """Show the lag of the groups and a lost partition history, and return whether all is well."""
+    """Show the groups' lag, and check the topic that records when partitions were added. Return whether all is well."""
     try:
         positions = group_positions(layout.bootstrap_servers)
     except BrokerSilent as silent:
         terminal.say(f"groups: {silent}")
         return False
     terminal.say(f"groups: total lag {sum(position.lag or 0 for position in positions)}")
+    # That topic exists only if the board's topics have grown beyond the default number of partitions.
     needs_history = any(position.topic in TOPICS and position.partition >= partitions.DEFAULT for position in positions)
     if needs_history and (problem := partitions.problem(layout.bootstrap_servers)):
         terminal.say(f"partitions: {problem}")

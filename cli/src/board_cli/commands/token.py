@@ -9,5 +9,5 @@ from board_cli.deployment.state import require_running
 def run(arguments: argparse.Namespace) -> int:
     layout, _ = require_running(arguments.data)
     (token,) = log_in(layout, arguments.name, staff=arguments.staff, existing=arguments.existing, suspended=False).values()
-    print(token)  # noqa: T201 - a terminal's width must not break it
+    print(token)  # noqa: T201 - `Terminal` would wrap the token
     return 0

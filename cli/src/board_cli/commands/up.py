@@ -1,7 +1,8 @@
 """`./board up`: run the supervisor in the foreground, or with `--detach` start it in the background and wait until it is ready.
 
 BOARD_BOOTSTRAP_SERVERS names an external cluster, such as Apache Kafka; the board then starts no brokers. BOARD_KAFKA_CONFIG
-names a properties file for all Kafka clients, which may contain that address too.
+names a properties file for all Kafka clients, which may contain that address too. The supervisor is the process that starts and
+restarts the brokers, Valkey and the services.
 """
 
 import argparse
@@ -31,7 +32,7 @@ EXTERNAL_BROKER = "BOARD_BOOTSTRAP_SERVERS"
 MAXMEMORY = "BOARD_VALKEY_MAXMEMORY"
 # Every step of the supervisor has a shorter limit of its own; this one is for a supervisor that hangs.
 DETACH_TIMEOUT_SECONDS = 600.0
-# The first start after a restore takes as long as the board is large.
+# The first start after a restore publishes all data to Kafka again, which can take hours on a large board.
 REPUBLISH_TIMEOUT_SECONDS = 12 * 3600.0
 POLL_SECONDS = 0.1
 END_TIMEOUT_SECONDS = 15.0
@@ -42,9 +43,10 @@ def run(arguments: argparse.Namespace) -> int:
         raise CliError("no service is installed; install the whole board: pip install PATH/OF/THE/CHECKOUT")
     servers, config = _cluster()
     public_url = address.chosen(arguments.data, arguments.port_base)
-    changed = membership.stored(arguments.data)
-    brokers = arguments.brokers if changed is None else changed.initial_count
+    stored_brokers = membership.stored(arguments.data)  # None, unless `./board brokers` has added or removed a broker.
+    brokers = arguments.brokers if stored_brokers is None else stored_brokers.initial_count
     layout = Layout(arguments.data, arguments.port_base, servers, brokers, valkey_maxmemory(), public_url, config)
+    # TLS and passwords: --secure or BOARD_SECURE decides, else the stored choice, else they are on for a new public board.
     requested, is_new = choice.wished(arguments.secure), not os.path.exists(layout.data / CLUSTER_FILE)
     is_secure = choice.decide(layout.public_key_file.parent, requested, is_new_and_public=is_new and bool(layout.public_url))
     layout = replace(layout, secure=is_secure)
@@ -73,7 +75,7 @@ def _cluster() -> tuple[str, str]:
     file = kafka_clients.read(path)
     if servers := external_broker():
         return servers, file.path
-    if EXTERNAL_BROKER in os.environ:  # empty on purpose, as for the second board of the lessons
+    if EXTERNAL_BROKER in os.environ:  # Set but empty: use own brokers, whatever cluster the file names.
         return "", "" if file.is_secured else file.path
     if file.is_secured and not file.bootstrap_servers:
         raise CliError(
@@ -90,7 +92,7 @@ def external_broker() -> str:
 
 def _checked(name: str, value: str) -> str:
     if value and not all(re.fullmatch(r"[^\s@]+:\d{1,5}", address) for address in value.split(",")):
-        shown = value.rpartition("@")[2]  # before it may be a password
+        shown = value.rpartition("@")[2]  # The part before the @ may be a password.
         raise CliError(f"{name}={shown!r} is not allowed: host:port, several with commas between")
     return value
 
@@ -153,12 +155,12 @@ def _detach(layout: Layout, terminal: Terminal, requested: bool | None = None) -
     if pid is not None:
         raise already_running(layout, pid)
     log_path = layout.log_directory / "supervisor.log"
-    # The supervisor writes into a log, so this process prints the secret link.
+    # --without-link keeps the secret setup link out of the supervisor's log; this process prints the link instead.
     command = [sys.executable, "-P", "-m", "board_cli", "up", "--without-link", "--data", str(layout.data)]
     command += ["--port-base", str(layout.port_base), "--brokers", str(layout.brokers)]
     command += [] if requested is None else ["--secure" if requested else "--no-secure"]
     log_path.write_bytes(b"")
-    with log_path.open("ab") as log:  # a purge empties it
+    with log_path.open("ab") as log:  # Append mode, because `./board purge` truncates the file.
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
     try:
         status = _follow(process, log_path, terminal)

@@ -1,6 +1,7 @@
 """`./board verify`: compare the projections with the owning services, the event log and the load's ledger.
 
-The checks use none of the projections' own code:
+A projection is a read model built from Kafka events, such as read-view's; an owning service has the original data. The ledger is
+the file of acknowledged writes ("promises") that `./board load` keeps. The checks use none of the projections' own code:
 1. the owning services have every acknowledged write of the ledger
 2. read-view shows the owning services' data from the projection, article by article and list by list
 3. the log is complete, and the counts in its newest events equal those of the owning services
@@ -43,13 +44,12 @@ from board_cli.verify.compare import EVICTED
 from board_cli.verify.notifications import compare_notifications, people_in
 from board_cli.waiting import wait_until
 
-# Events that a relay has not sent yet look like differences. Differences count once the log has not grown for this long: longer
-# than a relay waits for the lease of a killed one (8 s).
+# Events that still wait in an outbox look like differences. So differences count only once the log has not grown for this long,
+# which is longer than an outbox relay waits to take over from a killed one (8 s).
 QUIET_SECONDS = 12.0
 POLL_SECONDS = 0.5
 DIFFERENCES_SHOWN_MAX = 50
-# User ids are passed as the arguments of one command, which limits their number.
-TOKENS_AT_ONCE = 5000
+TOKENS_AT_ONCE = 5000  # User ids are passed as the arguments of one command, which limits their number.
 
 
 @dataclass
@@ -106,7 +106,7 @@ def _compare_when_quiet(layout: Layout, terminal: Terminal, deadline: float) -> 
 def _compare(layout: Layout, terminal: Terminal, deadline: float) -> Findings:
     ledger = list(read_ledgers(layout.ledger_directory))
     people = frozenset(filter(None, (entry.user_id or entry.writer_id for entry in ledger)))
-    # Only the users themselves can request whether they like an article.
+    # Whether a user likes an article can be read only with that user's token.
     board = Board.of(layout, tokens_of(layout, people))
     # The posts, comments and likes of a deleted account are deleted too.
     left = who_has_left(layout, people)
@@ -114,11 +114,12 @@ def _compare(layout: Layout, terminal: Terminal, deadline: float) -> Findings:
     differences = Differences()
     with terminal.progress() as progress:
         log = read_log(layout.bootstrap_servers)
-        differences.texts += log.lacks()
+        differences.texts += log.lacks()  # The partitions that have lost events.
         # After reading the log, so that the projections have applied everything in it.
         behind = wait_for_groups(layout.bootstrap_servers, GROUPS, max(0.0, deadline - time.monotonic()))
         if behind:
             raise CliError("the groups do not reach the end: " + "; ".join(behind))
+        # Only this response's headers matter: they say whether the projection is complete, or has evicted old articles.
         listed = board.call("read-view", "GET", "articles", board_id="1", page_size="1")
         sources = SourceData.read(board, log, ledger, progress)
         compare_ledger(board, promised, sources, differences, progress)
@@ -139,7 +140,7 @@ def _compare_notifications(layout: Layout, log: LogView, differences: Difference
         left = who_has_left(layout, batch)
         tokens |= {person: token for person, token in tokens_of(layout, batch).items() if person not in left}
     with closing(Board.of(layout, tokens)) as board:
-        # The worker reports that it has caught up slightly later than its group does, and until then responses lack their texts.
+        # The notification worker reports that it has caught up slightly after its lag is 0. Until then, responses lack texts.
         if reader := next(iter(tokens), None):
             read = partial(board.call, "notification", "GET", "notifications", by=reader)
             wait_until(lambda: not read().json()["delayed"], QUIET_SECONDS, POLL_SECONDS)

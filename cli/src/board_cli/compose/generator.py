@@ -1,4 +1,9 @@
-"""Generates the services' part of docker-compose.yml, between the markers BEGIN and END. The rest is written by hand."""
+"""Generates the services' part of docker-compose.yml, between the markers BEGIN and END. The rest is written by hand.
+
+The constants below are YAML templates, in which `_blocks` replaces upper-case placeholders such as HOLDERS, TOPICS and MOUNTS.
+Anchors such as `*ours` and `*healthy` are defined in the hand-written part. `service.keys` is true for the one service, web, that
+has the signing keys and serves the pages.
+"""
 
 from collections.abc import Iterable, Iterator
 
@@ -137,7 +142,7 @@ DATABASES_ONCE = r"""
           ALTER ROLE board PASSWORD NULL;
         SQL
 """
-# The commands of `./board` (`board_cli.deployment.containers`). Its profile keeps `up` from starting it. It depends on nothing:
+# The container for the commands of `./board`. Its profile keeps `up` from starting it. It has no `depends_on`, because with one,
 # `run` would start a broker that was stopped on purpose, and replace containers when the shell lacks their original ports.
 COMMANDS = """
   board:
@@ -155,7 +160,7 @@ COMMANDS = """
       [data:/data, ledger:/data/ledger, public-keys:/keys/public:ro, private-keys:/keys/private:ro,
        admin-secrets:/secrets:ro, LOGS, MOUNTS]
 """
-# The periodic purge, which the supervisor starts for `./board up`. It has written its schedule when it runs.
+# The container that periodically erases deleted data from all files. It counts as healthy once it has written its schedule.
 PURGING = """
   purge:
     <<: *ours
@@ -174,8 +179,8 @@ PURGING = """
       <<: *health
       test: [CMD, sh, -c, *probe, probe, test, -s, /data/purge/schedule.json]
 """
-# `restore` writes the keys, and needs databases that nothing has migrated. At the next `up`, `republish` does what `./board up`
-# does after a restore. The periodic jobs wait for it: `up --wait` fails when a container ends that nothing waits for.
+# `restore` writes the keys, and needs databases that nothing has migrated. At the next `up`, `republish` sends the restored data
+# to Kafka. The periodic jobs wait for it: `up --wait` fails when a container ends that nothing waits for.
 RESTORING = """
   restore:
     <<: *ours
@@ -276,8 +281,8 @@ def _password(service: Service) -> str:
 def _service(service: Service, keys: list[str]) -> Iterator[str]:
     """Yield the containers of a service: one-time commands, web process, worker, and periodic jobs."""
     name = service.name
-    once = dict.fromkeys(keys, "completed") | {"topics": "completed", "valkey": "healthy"}
-    own: dict[str, str] = {}
+    once = dict.fromkeys(keys, "completed") | {"topics": "completed", "valkey": "healthy"}  # Dependencies of all services.
+    own: dict[str, str] = {}  # Dependencies on this service's own setup containers.
     if service.keys:
         yield _container(service, "keys", {"secrets": "healthy"}, first=True)
         own[f"{name}-keys"] = "completed"
@@ -311,8 +316,8 @@ def _container(service: Service, kind: str, needs: dict[str, str], *, first: boo
         lines += [f"    environment: *{name}-environment"]
     volumes = ["public-keys:/keys/public", "private-keys:/keys/private"] if service.keys else ["public-keys:/keys/public:ro"]
     volumes += [f"{_secrets(service)}:{SECRETS}:ro"]
-    volumes += [f"{_password(service)}:ro"] * service.database
-    # `down --volumes` would leave a volume that only a container with a profile has, and `verify` would miss the old posts.
+    volumes += [f"{_password(service)}:ro"] * service.database  # Multiplying by a bool adds the list only if it is true.
+    # Mounted only so that `down --volumes` removes them. A stale ledger of writes would make `verify` report lost posts.
     volumes += ["data:/data", "ledger:/data/ledger"] * (kind == "keys")
     # The uploads are where the commands back them up.
     volumes += ["data:/data"] * (service.keys and kind in ("web", "worker"))

@@ -1,4 +1,4 @@
-"""Applies BOARD_PARTITIONS in Docker Compose, where the services may be running meanwhile."""
+"""Raises the topics' partition count to BOARD_PARTITIONS, in Docker Compose's container `acls`. Services may be running."""
 
 import os
 import sys
@@ -13,7 +13,7 @@ def main() -> None:
     try:
         if client_file:
             kafka_clients.use_file(servers, client_file)
-        prepare.create_topics(servers, lambda: None, classic_queues=[])
+        prepare.create_topics(servers, check=lambda: None, classic_queues=[])  # No cancellation check, and no topics for jobs.
     except CliError as error:
         sys.exit(f"board: {error}")
 

@@ -1,7 +1,7 @@
-"""The containers `secrets` and `acls` of docker-compose.yml: `python -m board_cli.compose.security start|renew|acls`.
+"""Writes the certificates, passwords and ACLs of a board under Docker Compose, in its containers `secrets` and `acls`.
 
-The other containers always read the same files, which are empty on a plain board. So one docker-compose.yml runs both kinds, and
-the choice is stored in a volume.
+Usage: `python -m board_cli.compose.security start|renew|acls`. The other containers always read the same files, which are empty
+on an unsecured ("plain") board. So one docker-compose.yml serves both kinds, and the choice between them is stored in a volume.
 """
 
 import os
@@ -41,16 +41,16 @@ def start(places: Secrets, keys: Path, brokers: Path) -> None:
         for path in (_environment_file(places), places.valkey_file, *clients_files):
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(b"")
-    _hand_over(places, keys)
+    _make_readable(places, keys)
     remedy = f"; {choice.VARIABLE}=on secures them" if is_public else ""
     sys.stdout.write("Kafka and Valkey are secured\n" if is_secure else f"Kafka and Valkey need no password{remedy}\n")
 
 
 def renew(places: Secrets, keys: Path) -> None:
     """Issue new certificates if the board is secured. Raises OSError if a file cannot be written."""
-    if _environment_file(places).stat().st_size:
+    if _environment_file(places).stat().st_size:  # The file is empty on a plain board.
         _secure(places)
-        _hand_over(places, keys)
+        _make_readable(places, keys)
 
 
 def _secure(places: Secrets) -> None:
@@ -67,7 +67,7 @@ def _environment_file(places: Secrets) -> Path:
     return places.brokers / "environment"
 
 
-def _hand_over(places: Secrets, keys: Path) -> None:
+def _make_readable(places: Secrets, keys: Path) -> None:
     """Let the containers' users read their files. Valkey runs as another user, and its file has only a password digest."""
     places.valkey_file.parent.chmod(0o755)
     places.valkey_file.chmod(0o644)

@@ -22,6 +22,7 @@ def public_url() -> str:
     """Return the variable as the services normalise it, or an empty string if it is unset. Raises CliError if it is invalid."""
     if not os.environ.get(VARIABLE, "").strip():
         return ""
+    # A subprocess, because this package may not import the services' library.
     command = [sys.executable, "-P", "-m", "servicekit.runtime.public_url"]
     done = subprocess.run(command, env=inherited(), capture_output=True, text=True, check=False)
     if done.returncode != 0:
@@ -35,14 +36,14 @@ def chosen(data: Path, port_base: int) -> str:
 
 
 def stored(data: Path, port_base: int) -> str:
-    """Return the URL of the last start. A copy of a board does not inherit its original's URL. Raises CliError."""
+    """Return the URL of the last start, or "" for a copy of a board (other directory and other ports). Raises CliError."""
     try:
         content = json.loads((data / FILE).read_bytes())
         return "" if first_location.is_elsewhere(content, data, port_base) else str(content["url"])
     except (FileNotFoundError, NotADirectoryError):
         return ""
     except (OSError, ValueError, KeyError, TypeError) as error:
-        # Starting without the address would open the console, and make the next person who signs up staff.
+        # Do not start as a local board: that opens the Kafka console to everybody, and makes the next person to sign up staff.
         raise CliError(
             f"the board's public address cannot be read from {data / FILE} ({error}); set {VARIABLE} for this start, "
             "to nothing if the board is not public"

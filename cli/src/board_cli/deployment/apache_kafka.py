@@ -1,6 +1,6 @@
 """Finds an installation of Apache Kafka, builds its start command, and records which of the board's brokers run it.
 
-A migrated broker keeps its directory, ports and settings, also across restarts (docs/migration.md). `drills.migration` moves it.
+`drills.migration` moves a broker from tinykraft to Apache Kafka, keeping its directory, ports and settings (docs/migration.md).
 """
 
 import json
@@ -21,7 +21,7 @@ HOME = "KAFKA_HOME"
 START_SCRIPT = "kafka-server-start.sh"
 HEAP = "512m"
 JARS = "libs/kafka_2.13-*.jar"
-VERSION = re.compile(r"-(\d+)\.(\d+)[^-]*\.jar$")
+VERSION = re.compile(r"-(\d+)\.(\d+)[^-]*\.jar$")  # The major and minor version in a name such as kafka_2.13-4.3.1.jar.
 OLDEST, OLDEST_JAVA = (4, 3), 17
 JAVA_VERSION = re.compile(r'version "(\d+)')
 JAVA_SECONDS = 30
@@ -36,7 +36,7 @@ class ApacheKafka:
     brokers: tuple[int, ...] = ()
 
     def command(self, settings: Mapping[str, str], log_directory: Path, java_options: Sequence[str] = ()) -> tuple[str, ...]:
-        """Return the command that Kafka's own start script would run. All settings are overrides of an empty file."""
+        """Return the command that Kafka's own start script would run. Settings are passed as --override of /dev/null."""
         logging = Path(self.home) / "config" / "log4j2.yaml"
         options = [f"-Dkafka.logs.dir={log_directory / 'apache-kafka'}", *java_options]
         if logging.exists():

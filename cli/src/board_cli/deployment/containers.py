@@ -1,4 +1,4 @@
-"""Lets the commands run inside a Compose or Helm container, which has the variables, keys and passwords for `manage.py`."""
+"""Lets `./board` commands run in a container of Docker Compose or Helm, where the environment describes the board."""
 
 import os
 import socket
@@ -10,16 +10,15 @@ from board_cli.deployment.secret_paths import ADMIN
 from board_cli.errors import CliError
 from board_cli.services import SERVICES, Service
 
-# The variable that docker-compose.yml sets in that container.
+# The variable that docker-compose.yml sets in the container that runs the commands.
 MARK = "BOARD_IN_COMPOSE"
 # The variable that the Helm chart sets there, to the name of the release.
 KUBERNETES_MARK = "BOARD_IN_KUBERNETES"
-# This directory has a subdirectory for each service with a database.
+# The database passwords, in a subdirectory for each service with a database.
 PASSWORDS = "/passwords"
 # The secrets of the container's service or of the operator. In the container `secrets` it has a subdirectory for each of them.
 SECRETS = "/secrets"
-# The brokers' data directories are mounted here, read-only.
-BROKERS_DIRECTORY = "/brokers"
+BROKERS_DIRECTORY = "/brokers"  # The brokers' data directories are mounted here, read-only.
 # The commands that work in a container. The others need the supervisor or a checkout.
 COMMANDS = (
     *("seed", "groups", "status", "verify", "republish", "load", "jobs", "backup", "restore", "purge", "move-uploads"),
@@ -40,12 +39,12 @@ class ComposeLayout(Layout):
     def service_env(self, service: Service) -> dict[str, str]:
         from board_cli.deployment import address  # noqa: PLC0415 - it needs requests, and --help runs before anything is installed
 
-        # This container has the variables of the command's shell, which may lack those that the board was started with.
+        # Ask the running web service for its public URL, because this container may have been started without that variable.
         links = address.variables_of(self.url(service)) if service.keys else {}
         env = {**os.environ, **database_env(service), **links}
         if url := os.environ.get(f"{service.variable}_DATABASE_URL"):
             env["DATABASE_URL"] = url
-        # A restore comes before the first start, which writes the secrets, and needs none.
+        # The password file is written at the first start. A restore runs before that, and does not need Valkey.
         if not os.path.exists(env.get("VALKEY_PASSWORD_FILE", "")):
             env.pop("VALKEY_PASSWORD_FILE", None)
         return env

@@ -1,10 +1,10 @@
-"""Records the path and ports with which a data directory was first used, to detect a copy, which differs in both."""
+"""Records the path and base port with which a data directory was first used. If both differ later, the directory is a copy."""
 
 import json
 from pathlib import Path
 from typing import Any
 
-# Next to the keys, which the copy shares with its original.
+# Stored with the keys, so that every copy and backup of the board includes it.
 FILE = Path("keys", "origin.json")
 
 

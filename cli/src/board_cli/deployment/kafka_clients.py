@@ -1,7 +1,7 @@
-"""Builds the settings of the commands' Kafka clients from the board's client properties file.
+"""Builds the settings of the commands' Kafka clients from the board's client properties file (TLS, SASL and so on).
 
 A command registers its board once with `use`, and afterwards a broker's address is enough to find the file. Settings that the
-caller passes override the file's, because a drill measures with exact ones.
+caller passes override the file's, because the failure experiments (drills) depend on exact settings.
 """
 
 from collections.abc import Mapping
@@ -60,7 +60,7 @@ def for_producer(bootstrap_servers: str, own: Mapping[str, Any] | None = None) -
 
 
 def for_consumer(bootstrap_servers: str, own: Mapping[str, Any]) -> dict[str, Any]:
-    """Like `for_producer`, for a consumer without auto-commit that soon fails over from a hanging broker."""
+    """Like `for_producer`, for a consumer without auto-commit. `with_failover` makes it leave a hanging broker soon."""
     ours = {"bootstrap.servers": bootstrap_servers, "log_level": 0, "group.id": READER_GROUP, "enable.auto.commit": False}
     return with_failover({**file_of(bootstrap_servers).for_consumer(), **ours, **own})
 

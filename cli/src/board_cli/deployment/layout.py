@@ -1,4 +1,8 @@
-"""Describes a board on one machine: its directories, its ports, and each process that `supervisor` starts."""
+"""Describes a board on one machine: its directories, its ports, and each process that the supervisor (`./board up`) starts.
+
+All ports are offsets from one port base, so that several boards can run side by side. A "drill" is a failure experiment, and
+`service.keys` is true for the one service, web, that has the signing keys and serves the pages.
+"""
 
 import os
 import sys
@@ -26,10 +30,10 @@ ADDED_PORT_OFFSET = 1110
 BROKERS = 3
 MIN_ISR = 2
 VALKEY_PORT_OFFSET = 6
-# The memory limit of the projections, enough for about 780,000 posts as short as the sample ones.
+# The memory limit of Valkey, which holds the read models: enough for about 780,000 posts as short as the sample ones.
 VALKEY_MAXMEMORY = "1gb"
 HEALTH_PORT_OFFSET = 10
-# Valkey has no health port, so the control port takes the number that it would have.
+# The supervisor's HTTP API. It uses the number that Valkey's health port would have, which is free.
 CONTROL_PORT_OFFSET = HEALTH_PORT_OFFSET + VALKEY_PORT_OFFSET
 JOBS_PORT_OFFSET = 20
 # The distance from a process's port to its metrics port. Boards whose port bases are multiples of 100 do not collide.
@@ -39,7 +43,7 @@ PORT_BASE_MAX = 65535 - METRICS_PORT_OFFSET - BROKERS
 STOP_TIMEOUT_SECONDS = 4.0
 # The followers' fetch wait. With `--short-waits`, brokers shorten it while there is activity (ADR 0060).
 FETCH_WAIT_MS = 8000
-# The same for consumers. They need twice this time and five seconds to notice that a broker hangs (ADR 0118).
+# The consumers' fetch wait. They need twice this time plus five seconds to notice that a broker hangs (ADR 0118).
 CONSUMER_FETCH_WAIT_MS = 4000
 # The interval between the no-op records of an idle controller, each of which costs every broker an fsync.
 NO_OP_INTERVAL_MS = 10_000
@@ -53,7 +57,7 @@ CONSUMER_GROUP_SETTINGS = {
 }
 # Enough for a few queues. Kafka's 50 would cost memory, and time at each start.
 SHARE_STATE_PARTITIONS = 3
-# Relative to the data directory, in which brokers run: KAFKA_OPTS cannot hold every path.
+# The path is relative to the data directory, in which brokers run, because KAFKA_OPTS cannot hold paths with spaces.
 JAAS_OPTION = Secrets(Path(DIRECTORY)).jaas_option
 
 
@@ -63,22 +67,17 @@ class ProcessSpec:
     command: tuple[str, ...]
     cwd: Path
     env: dict[str, str]
-    # Children of one stage start together; stages stop in reverse.
-    stage: int
+    stage: int  # Processes of one stage start together; stages stop in reverse.
     port: int
     ready_url: str | None = None
-    # What `status` shows next to its name.
-    kind: str = ""
-    # Only brokers have this.
-    metrics_url: str | None = None
-    # File descriptors that the process inherits.
-    descriptors: tuple[int, ...] = ()
-    # Whether it may be forked from the fork server. The command must then be Python, a script and its arguments.
+    kind: str = ""  # What `status` shows next to its name.
+    metrics_url: str | None = None  # Only brokers have this.
+    descriptors: tuple[int, ...] = ()  # File descriptors that the process inherits.
+    # Whether it may be forked from a fork server, which has preloaded the libraries. The command must then be a Python script.
     forked: bool = False
     # Arguments of a fork server that preloads what this process has in common with others, beyond the libraries.
     shares: tuple[str, ...] = ()
-    # Whether it connects to the bootstrap servers of its environment.
-    is_kafka_client: bool = False
+    is_kafka_client: bool = False  # Whether it connects to the bootstrap servers of its environment.
 
 
 @dataclass(frozen=True)
@@ -90,11 +89,10 @@ class Layout:
     # How many brokers of its own the board begins with: 1 or 3. `broker_ids` are those that it has now.
     brokers: int = BROKERS
     valkey_maxmemory: str = VALKEY_MAXMEMORY
-    # BOARD_PUBLIC_URL, which is empty for a local board.
-    public_url: str = ""
+    public_url: str = ""  # BOARD_PUBLIC_URL, which is empty for a local board.
     # The absolute path of the operator's client properties (BOARD_KAFKA_CONFIG); empty without any.
     kafka_config: str = ""
-    # Whether Valkey and the board's own brokers require passwords (`board_cli.securing`). None means no, by default.
+    # Whether Valkey and the board's own brokers require passwords (`board_cli.securing`). None: off, as nobody has chosen.
     secure: bool | None = None
 
     @property
@@ -195,7 +193,7 @@ class Layout:
 
     @property
     def unfinished_republish_marker(self) -> Path:
-        """Exists while `republish` runs, and after an interruption: the log may be whole by then, but not the projections."""
+        """Exists while `republish` runs, and after an interruption: Kafka may be repaired by then, but not the read models."""
         return self.data / "republish-unfinished"
 
     def database_file(self, service: Service) -> Path:
@@ -261,7 +259,7 @@ class Layout:
         """The part of the services' environment that Python and the C library read when a process starts."""
         return inherited() | {
             "PYTHONUNBUFFERED": "1",
-            # Otherwise glibc keeps a heap for each thread, and the memory once used to hash a password: twice the memory.
+            # Otherwise glibc keeps a heap per thread and never frees the memory of password hashing, which doubles memory use.
             "MALLOC_ARENA_MAX": "2",
             "MALLOC_MMAP_THRESHOLD_": str(1 << 20),
             # With a fixed mmap threshold, glibc returns free memory above 128 kB at once, and each long page faults it in again.
@@ -274,7 +272,7 @@ class Layout:
             "KAFKA_BOOTSTRAP_SERVERS": self.bootstrap_servers,
             "VALKEY_URL": f"redis://{HOST}:{self.valkey_port}/0",
             "TOKEN_PUBLIC_KEY_FILE": str(self.public_key_file),
-            "READING_CHECKS": "strict",
+            "READING_CHECKS": "strict",  # A service that cannot learn who may read a board shows nothing.
             # Later commands must use the running board's URL, whatever their own environment has.
             "BOARD_PUBLIC_URL": self.public_url,
             KAFKA_CONFIG: self.client_file(service.name),
@@ -294,7 +292,7 @@ class Layout:
             settings["BOARD_CONTROL_URL"] = f"http://{HOST}:{self.control_port}"
             settings["BOARD_CONTROL_TOKEN_FILE"] = str(self.control_token_file)
             if first_location.copied_from(self.data, self.port_base) is not None:
-                settings["BOARD_COOKIE_SUFFIX"] = str(self.port_base)
+                settings["BOARD_COOKIE_SUFFIX"] = str(self.port_base)  # Keeps a copy's cookies apart from its original's.
         # A board behind a proxy is public, so its console is for staff unless BOARD_CONSOLE opens it.
         console = {} if self.public_url or "BOARD_PROXY" in os.environ else {"BOARD_CONSOLE": "everybody"}
         return {**console, **self.python_env(), **settings}
@@ -348,7 +346,7 @@ class Layout:
             "group.initial.rebalance.delay.ms": "0",
             **CONSUMER_GROUP_SETTINGS,
             "share.coordinator.state.topic.num.partitions": str(SHARE_STATE_PARTITIONS),
-            # Apache Kafka deletes the segments before a cut only at this check, and a purge waits for that.
+            # Apache Kafka removes deleted segments only at this check, and `./board purge` waits for that.
             "log.retention.check.interval.ms": "10000",
         }
         if len(membership.controllers) >= BROKERS:
@@ -361,7 +359,7 @@ class Layout:
 
     def _quorum_settings(self, membership: Membership, broker_id: int) -> dict[str, str]:
         addresses = {node: f"{HOST}:{self.controller_port(node)}" for node in membership.controllers}
-        # A dynamic quorum on other ports needs this setting too (`board_cli.startup.quorum_addresses`).
+        # A static quorum needs the list of voters, and so does a dynamic one whose ports changed (`startup.quorum_addresses`).
         if membership.quorum_port_base != self.port_base:
             return {"controller.quorum.voters": ",".join(f"{node}@{address}" for node, address in addresses.items())}
         settings = {"controller.quorum.bootstrap.servers": ",".join(addresses.values())}

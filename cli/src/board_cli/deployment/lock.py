@@ -1,7 +1,7 @@
 """The lock of a data directory: a file with the holder's process id, locked with flock (so only on local disks).
 
-The lock, not the file, shows that a board runs, so a killed holder blocks nothing. The file gets its name only once it is locked
-and written, so readers always find the right process id. The holder removes the file when it ends.
+The flock, not the file's existence, shows that a board runs, so a killed holder blocks nothing. The file is written and locked
+under a temporary name and then hard-linked into place, so readers always find the right process id. `release` removes it.
 """
 
 import contextlib
@@ -13,7 +13,7 @@ from typing import IO
 
 ATTEMPTS = 10
 RETRY_SECONDS = 0.05
-# A process id with spaces behind it, so that a shorter one replaces a longer one in a single write.
+# Process ids are padded to this width, so that a shorter one overwrites a longer one in a single write.
 PID_WIDTH = 12
 
 

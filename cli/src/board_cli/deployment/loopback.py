@@ -10,12 +10,12 @@ CONNECTIONS = 4
 
 def new_session() -> "requests.Session":
     """A session for the commands' HTTP requests; each thread has its own."""
-    import requests.adapters  # noqa: PLC0415 - the supervisor imports this module, and saves these 8 MB
+    import requests.adapters  # noqa: PLC0415 - 8 MB that a process which sends no request need not load
 
     session = requests.Session()
     # http_proxy, ~/.netrc and the like are for other machines.
     session.trust_env = False
-    # The ledger must record every attempt.
+    # No hidden retries: `./board load` must record every attempt to write.
     session.mount("http://", requests.adapters.HTTPAdapter(max_retries=0, pool_maxsize=CONNECTIONS))
     return session
 

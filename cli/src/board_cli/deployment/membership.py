@@ -1,7 +1,7 @@
-"""Which brokers a board has after `./board brokers add` and `remove`, and which of these commands has not finished.
+"""Stores which brokers a board has after `./board brokers add` and `remove`, and which of these commands has not finished.
 
-Only the holder of the drill lock writes the file while the board runs, and the supervisor starts and stops brokers to match it.
-A board that has the brokers that it began with has no file.
+While the board runs, only the holder of the drill lock writes the file; that lock admits one failure experiment (drill) or change
+of brokers at a time. The supervisor starts and stops brokers to match the file. A board with its initial brokers has no file.
 """
 
 import json
@@ -25,14 +25,13 @@ class Membership:
     # The number of brokers that the board began with, which decides their ports and the names of their directories.
     initial_count: int
     brokers: tuple[int, ...]
-    # The brokers that also have the controller role.
-    controllers: tuple[int, ...]
-    # The port base of the addresses that a dynamic quorum (KIP-853) has in its log; None while the quorum is static.
+    controllers: tuple[int, ...]  # The brokers that also have the controller role.
+    # The board's base port when the dynamic quorum (KIP-853) wrote the voters' addresses to its log; None for a static quorum.
     quorum_port_base: int | None = None
     # The broker of an unfinished command. One that is being removed leaves `brokers` once it may be stopped.
     adding: int | None = None
     removing: int | None = None
-    # Whether a drill has added the broker `removing`, so that the supervisor removes it if the drill does not.
+    # Whether the broker in `removing` was added by a drill. The supervisor then removes it if the drill fails to.
     is_of_drill: bool = False
 
     @classmethod
@@ -75,6 +74,7 @@ def stored(data: Path) -> Membership | None:
         fields = json.loads(path.read_text("utf-8"))
         found = Membership(**fields | {name: tuple(fields[name]) for name in ("brokers", "controllers")})
         ids = {found.initial_count, *found.brokers, *({found.adding, found.removing} - {None})}
+        # There must be a controller, every controller must be a broker, and all ids must be in range.
         if not (set() < {*found.controllers} <= {*found.brokers} and ids <= {*BROKER_IDS}):
             raise ValueError("its ids are not those of a board")
     except FileNotFoundError:

@@ -1,4 +1,4 @@
-"""The modules that the fork servers import once, so that the forked processes share their memory.
+"""The modules that a fork server imports once, before it forks the services or the brokers, so that those share the memory.
 
 A module belongs here only if importing it reads no Django setting, starts no thread, and opens nothing; a test checks that. This
 rules out the REST framework's views. The services' own code is left out, so that a restarted process has your edits.

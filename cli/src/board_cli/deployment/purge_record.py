@@ -1,4 +1,7 @@
-"""Stores the purge's schedule (written at each start) and history (written by the purge that holds the lock) in two files."""
+"""Stores the schedule and the history of the purge, the periodic job that erases deleted data from all files, Kafka's too.
+
+The schedule is written at each start of the board, and the history by the purge that holds the lock.
+"""
 
 import json
 import os
@@ -15,9 +18,9 @@ from board_cli.installation import PROGRAM
 
 VARIABLE = "BOARD_PURGE_SECONDS"
 SECONDS_DEFAULT, SECONDS_MAX = 24 * 3600, 366 * 24 * 3600
-# The minimum delay after a start, when the board is busy.
+# No purge runs this soon after a start, because the board is still busy then.
 START_SECONDS = 60
-# Doubled with each failure: an attempt may add the whole state to the log.
+# The pause before a retry. It doubles with each failure, because each attempt may publish all data to Kafka again.
 RETRY_SECONDS, RETRY_SECONDS_MAX = 600, 6 * 3600
 OVERDUE_SECONDS = 3600
 T = TypeVar("T")
@@ -38,7 +41,7 @@ class History:
 
     # Everything that was deleted before this time is erased.
     erased_until: float = 0.0
-    # Whether there is something to erase that the log may not show any more.
+    # Whether the next purge must run even if it finds no deletion in Kafka, as after an attempt that has cut the log and failed.
     is_needed: bool = False
     # An attempt counts as failed from its beginning until it has succeeded.
     tried_at: float = 0.0
@@ -81,7 +84,7 @@ class Record:
             due_at = history.tried_at + pause
         else:
             due_at = (history.erased_until or schedule.first_start) + schedule.seconds
-        # A clock that was set back leaves times in the future.
+        # A clock that was set back leaves stored times in the future. Those must not postpone the purge: 0.0 means due now.
         due_at = 0.0 if due_at > time.time() + schedule.seconds + OVERDUE_SECONDS else due_at
         if schedule.last_start > time.time():
             return due_at or time.time()

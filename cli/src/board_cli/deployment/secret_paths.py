@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 DIRECTORY = "secrets"
-# The super users: the brokers among each other, and the commands of the operator.
+# Kafka's super users: NODE for connections between brokers, and ADMIN for the operator's commands.
 NODE, ADMIN = "board-node", "board-admin"
 # These files are in the directory of each client.
 CLIENT_FILE, VALKEY_PASSWORD_FILE = "client.properties", "valkey-password"
@@ -21,7 +21,7 @@ class Secrets:
 
     @property
     def authority(self) -> Path:
-        """The key of the CA and all passwords, from which the other directories are made."""
+        """The directory with the CA's key and all passwords, from which the other directories are generated."""
         return self.root / "authority"
 
     @property

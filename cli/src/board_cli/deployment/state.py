@@ -1,4 +1,4 @@
-"""The JSON file, written atomically, in which the supervisor publishes its state. Only its lock shows that it still runs."""
+"""The JSON file in which the supervisor (the process of `./board up`) publishes its state. Only its lock shows that it runs."""
 
 import json
 import os
@@ -15,10 +15,10 @@ from board_cli.installation import PROGRAM
 @dataclass
 class ProcessState:
     name: str
-    status: str = "waiting"  # waiting | starting | ready | held | restarting | stopped
+    status: str = "waiting"  # waiting | starting | ready | held (kept down by a drill) | restarting | stopped
     pid: int | None = None
     restarts: int = 0
-    # The ids in the board's `Membership` when the process was last started.
+    # The ids of the brokers and controllers that the board had when this process was last started.
     known_brokers: list[int] = field(default_factory=list)
     known_controllers: list[int] = field(default_factory=list)
 
@@ -61,7 +61,7 @@ def running_state(layout: Layout) -> State | None:
     if pid is None:
         return None
     state = State.load(layout.state_file)
-    return state if state is not None and state.pid == pid else State(pid=pid, port_base=PORT_BASE)
+    return state if state is not None and state.pid == pid else State(pid=pid, port_base=PORT_BASE)  # It has saved none yet.
 
 
 def require_running(data: Path) -> tuple[Layout, State]:

@@ -26,14 +26,12 @@ class Record:
     moving: list[str] = field(default_factory=list)
     # Whether that move leaves the originals, also when it is resumed.
     keeps_originals: bool = False
-    # The values of SERVER_VARIABLES.
-    server: dict[str, str] = field(default_factory=dict)
-    # The data directory to which the bucket belongs.
-    directory: str = ""
+    server: dict[str, str] = field(default_factory=dict)  # The values of SERVER_VARIABLES.
+    directory: str = ""  # The data directory to which the bucket belongs.
 
 
 def read(data: Path) -> Record:
-    """Raises CliError if the file is damaged."""
+    """Return the record, or an empty one if there is no file. Raises CliError if the file is damaged."""
     try:
         return Record(**json.loads((data / FILE).read_bytes())) if os.path.exists(data / FILE) else Record()
     except (OSError, ValueError, TypeError) as error:
@@ -41,7 +39,7 @@ def read(data: Path) -> Record:
 
 
 def write(data: Path, record: Record) -> None:
-    """Replace the record durably, adding the server that this shell names. Raises CliError if that fails."""
+    """Replace the record durably, adding the S3 endpoint and region from the environment. Raises CliError if that fails."""
     server = record.server | {name: os.environ[name] for name in SERVER_VARIABLES if os.environ.get(name)}
     try:
         (data / FILE).parent.mkdir(mode=0o700, exist_ok=True)
@@ -51,7 +49,7 @@ def write(data: Path, record: Record) -> None:
 
 
 def original_of(data: Path) -> str | None:
-    """If this data directory is a copy of one that still uses the same bucket, return that one."""
+    """If `data` is a copy of another data directory that still uses the same bucket, return the path of that original."""
     record = read(data)
     if record.bucket and record.directory and Path(record.directory).resolve() != data.resolve():
         return record.directory if read(Path(record.directory)).bucket == record.bucket else None
@@ -59,7 +57,7 @@ def original_of(data: Path) -> str | None:
 
 
 def bucket_in(value: str) -> str:
-    """Return a value of BOARD_UPLOADS if it is meant as a URL, which web validates, and otherwise an empty string."""
+    """Return `value` without trailing slashes if it looks like a URL, and otherwise "". The web service validates the URL."""
     value = value.strip()
     return re.sub(r"(?<=[^:/])/+$", "", value) if "://" in value or value.lower().startswith("s3:") else ""
 

@@ -1,4 +1,4 @@
-"""Decides which drills (failure experiments) a board can run. Those that break brokers need three of the board's own."""
+"""Decides which drills (failure experiments) an installation can run. Those that break brokers need three that it runs itself."""
 
 from board_lessons import tools
 from board_lessons.drills import DRILLS
@@ -22,7 +22,7 @@ def offered(layout: Layout) -> list[str]:
 
 def check(layout: Layout, name: str, replicas: int) -> None:
     """Raises CliError if this board cannot run the drill."""
-    if replicas != BROKERS and DRILLS[name].single is None:
+    if replicas != BROKERS and DRILLS[name].single is None:  # Only drills with a `single` text can run with one replica.
         single = ", ".join(drill.name for drill in DRILLS.values() if drill.single is not None)
         raise CliError(f"{name} runs with {BROKERS} replicas only; with 1 run {single}")
     if name in offered(layout):

@@ -1,6 +1,9 @@
 """Drills (failure experiments) that kill, suspend or restart brokers while simulated users post.
 
-Each drill picks the answer to its question in `board_lessons.drills`, by the indexes defined above it, or None if none fits.
+Each drill has a multiple-choice question in `board_lessons.drills`. The `range(3)` constants above a drill are the indexes of its
+answers, and a pure function such as `after_death` picks one from the measurements, or None if none fits. A drill returns
+`Outcome(answer, whether the lesson's claim held, measurements)`. `drill.settle` waits for recovery and counts lost posts.
+`silence_seconds` is the longest delay from writing a post to seeing it, and `taken` counts the accepted posts.
 """
 
 import time
@@ -18,16 +21,14 @@ from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 
 GROUP = "read-view"
-# A killed leader stays down until another broker has taken over, or for this long.
-AWAY_SECONDS = 15.0
+AWAY_SECONDS = 15.0  # A killed leader stays down until another broker has taken over, or for this long.
 # A broker's session expires 9 s after its last heartbeat, which may be 2 s old. A delay this long means that posts waited for it.
 STOPPED_SECONDS = 7.0
-# A partition that the controller has left without a leader gets none by waiting; this is long enough to see writes stop.
+# How long to watch a partition without a leader. Waiting will not give it one, but this is long enough to see writes stop.
 LEADERLESS_SECONDS = STOPPED_SECONDS + 2
 # The timeout for a failover. The session of a hanging broker must expire first, and a busy controller may need more time.
 SESSION_SECONDS = 40.0
-# Users notice a delay of this length.
-NOTICED_SECONDS = 3.0
+NOTICED_SECONDS = 3.0  # Users notice a delay of this length.
 NO_MAJORITY_SECONDS = 8.0
 BUSY_WRITERS, BUSY_SECONDS = 8, 8.0
 SLOW_RATE, FAST_RATE = 10.0, 50.0
@@ -47,13 +48,13 @@ def leader_dies(drill: Drill) -> Outcome:
 
 
 def _kill_leader(drill: Drill, topic: str, writing: Posting | DirectWriting) -> Outcome:
-    has_successor, leaders = _is_taken_over(drill, topic, writing)
+    has_successor, leaders = _kill_and_watch(drill, topic, writing)
     facts = drill.settle(writing)
     answer = after_death(lost=facts["lost"] != 0, silence_seconds=writing.silence_seconds)
     return Outcome(answer, has_successor and answer != LOSES, {**leaders, **facts})
 
 
-def _is_taken_over(drill: Drill, topic: str, writing: Posting | DirectWriting) -> tuple[bool, dict[str, int]]:
+def _kill_and_watch(drill: Drill, topic: str, writing: Posting | DirectWriting) -> tuple[bool, dict[str, int]]:
     """Kill the partition's leader. Return whether another broker took over and accepted records, and the leaders' ids."""
     # A loss can be detected only if something was acknowledged before the kill.
     if not writing.wait_for_next(SESSION_SECONDS):
@@ -130,8 +131,8 @@ def no_majority(drill: Drill) -> Outcome:
         with drill.suspended(first, second):
             # Posts from before may still arrive.
             began = time.monotonic()
-            drill.view.poll_until(lambda snapshot: False, NO_MAJORITY_SECONDS)
-            shown, waited = posting.newest_shown > began, posting.waiting
+            drill.view.poll_until(lambda snapshot: False, NO_MAJORITY_SECONDS)  # Only waits, and reports changes meanwhile.
+            shown, waited = posting.newest_shown > began, posting.waiting  # `waited`: the posts that are not visible yet.
             drill.report(texts.EVENTS_WAIT, count=waited)
         facts = drill.settle(posting)
     answer = without_majority(refused=posting.refused, lost=facts["lost"] != 0, shown=shown, waited=waited)
@@ -261,7 +262,7 @@ BELOW_10, FROM_10_TO_50, ABOVE_50 = range(3)
 def busy_and_broken(drill: Drill) -> Outcome:
     with drill.posting(BUSY_WRITERS, interval_seconds=0.0) as posting:
         began = time.monotonic()
-        has_successor, _leaders = _is_taken_over(drill, TOPIC, posting)
+        has_successor, _leaders = _kill_and_watch(drill, TOPIC, posting)
         drill.view.poll_until(lambda snapshot: time.monotonic() - began > BUSY_SECONDS, BUSY_SECONDS)
         posting.stop()
         rate = posting.taken / (time.monotonic() - began)

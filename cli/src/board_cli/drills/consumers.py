@@ -1,6 +1,8 @@
 """Drills (failure experiments) that stop or kill the consumer of the service `popular`, and observe where it resumes.
 
-Each drill picks the answer to its question in `board_lessons.drills`, by the indexes defined above it, or None if none fits.
+Each drill has a multiple-choice question in `board_lessons.drills`; the `range(3)` constants above it index the answers. It
+returns `Outcome(answer or None, whether the lesson's claim held, measurements)`. `drill.held` stops a process during a block,
+`People` are simulated users, a `Tail` reads a topic without a group, and a `Place` is a (topic, partition).
 """
 
 import signal
@@ -22,8 +24,7 @@ from board_cli.waiting import attempts, wait_until
 GROUP, OTHER_GROUP = "popular", "read-view"
 WORKER = f"{GROUP} worker"
 POSTS = 5
-# At most this many posts per partition are written in order to reach every partition.
-TRIES_MAX = 50
+TRIES_MAX = 50  # At most this many posts per partition are written in order to reach every partition.
 POLL_SECONDS = 0.1
 # A group is slower when a typical post takes this much longer than the slowest one before.
 SLOWER_FACTOR, SLOWER_SECONDS = 2.0, 1.0
@@ -68,7 +69,7 @@ def after_stop(*, taken: int, refused: int, read: int) -> int:
 
 
 def _wait_until_read(drill: Drill, records: Sequence[Record]) -> int:
-    """Wait until the group has committed these records, and return how many it has before the timeout."""
+    """Wait until the group has committed offsets beyond these records, and return how many it has passed by the timeout."""
     left = list(records)
     for _ in attempts(BACK_SECONDS, POLL_SECONDS):
         if not (left := [record for record in left if GROUP not in drill.view.readers_of(record.place, record.offset)]):
@@ -77,7 +78,7 @@ def _wait_until_read(drill: Drill, records: Sequence[Record]) -> int:
 
 
 def _wait_for_offsets(log: ProcessLog, places: Collection[Place]) -> Mapping[Place, int]:
-    """Return the offsets at which the group resumed these partitions. A killed member keeps them until its session expires."""
+    """Return the offsets at which the worker's log says it resumed. That may take until a killed member's session expires."""
     if not wait_until(lambda: set(places) <= log.first_offsets().keys(), BACK_SECONDS, POLL_SECONDS):
         raise CliError(f"{GROUP} did not get its partitions back within {BACK_SECONDS:.0f} s; see {PROGRAM} groups")
     return log.first_offsets()
@@ -139,7 +140,7 @@ def _where_a_newcomer_begins(drill: Drill, places: Collection[Place]) -> dict[Pl
 
 
 def after_kill(*, committed: int, missed: int, began: int) -> int | None:
-    """`missed` is the offset of the first record written during the outage. A position may be ahead of its commit."""
+    """Classify `began`, the offset of resuming, which may be past `committed`. `missed` is the first offset of the outage."""
     if began == 0:
         return BEGINNING
     if began < committed:

@@ -15,7 +15,7 @@ from board_cli.waiting import attempts
 POLL_SECONDS = 0.01
 INTERVAL_SECONDS = 0.05
 TIMEOUT_SECONDS = 20.0
-END_SECONDS = 90.0
+END_SECONDS = 90.0  # How long `DirectWriting` waits for one acknowledgement, which may span a failover.
 PARTITION = 0
 ATTEMPT_MS = 3000
 
@@ -64,13 +64,13 @@ def has_enough_replicas(bootstrap_servers: str, topic: str) -> bool:
 
 
 class DirectWriting:
-    """A context manager that writes numbered records to one partition in a thread, and measures as `Posting` does."""
+    """A context manager that writes numbered records to one partition in a thread. It has the interface of `posting.Posting`."""
 
-    SUMMARY = texts.RECORDS_MEANWHILE
+    SUMMARY = texts.RECORDS_MEANWHILE  # The message with which a drill reports the counts.
 
     def __init__(self, bootstrap_servers: str, topic: str, start: int) -> None:
         """`start` is the partition's current end offset."""
-        self.taken = self.refused = 0
+        self.taken = self.refused = 0  # The numbers of acknowledged and of failed writes.
         # The longest time until a record was acknowledged.
         self.silence_seconds = 0.0
         self._bootstrap_servers, self._topic, self._start = bootstrap_servers, topic, start

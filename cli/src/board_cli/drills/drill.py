@@ -1,6 +1,7 @@
 """The toolkit that each drill (failure experiment) gets: it kills, suspends and restores processes, and reports each step.
 
-Each change is written to a journal before it is made, so that the supervisor can undo it if the drill dies.
+Each change is written to a journal before it is made, so that the supervisor (the process of `./board up`) can undo it if the
+drill dies. Each drill answers a multiple-choice question of a lesson. `view` polls snapshots of the cluster.
 """
 
 import os
@@ -31,7 +32,7 @@ from board_cli.terminal import Terminal
 from board_cli.waiting import wait_until
 
 TOPIC = "article-topic"
-SHORT_SECONDS, BACK_SECONDS = 20.0, 90.0
+SHORT_SECONDS, BACK_SECONDS = 20.0, 90.0  # The timeouts for an ordinary step, and for recovering from a failure.
 POLL_SECONDS = 0.05
 LINGER_SECONDS = 4.0
 Facts = dict[str, int | float | str]
@@ -64,8 +65,7 @@ class Drill:
     ) -> None:
         """Leader changes are reported only for `topic`. `is_watched` means that a user follows the drill on a web page."""
         self.layout = layout
-        # The replication factor of the topic under test: 1 or 3.
-        self.replicas = replicas
+        self.replicas = replicas  # The replication factor of the topic under test: 3, or 1 on the topic SINGLE.
         self.view = ClusterView(layout.bootstrap_servers, self.report, SINGLE if replicas == 1 else topic)
         self._is_watched = is_watched
         self._terminal, self._language = terminal, language
@@ -83,8 +83,6 @@ class Drill:
         if self._is_watched:
             self.report(texts.LOOK, seconds=LINGER_SECONDS)
             self.view.poll_until(lambda snapshot: False, LINGER_SECONDS)
-
-    # People and records.
 
     def people(self, count: int = 1) -> People:
         self._people = People(self.layout, count)
@@ -107,8 +105,6 @@ class Drill:
 
     def tail_from(self, starts: Mapping[Place, int]) -> Tail:
         return Tail(self.layout.bootstrap_servers, starts)
-
-    # Processes.
 
     def log_of(self, name: str) -> ProcessLog:
         """Return a reader of the lines that this process logs from now on."""
@@ -174,19 +170,17 @@ class Drill:
         if not wait_until(lambda: predicate(self.process(name)), BACK_SECONDS, POLL_SECONDS):
             raise CliError(f"{name} is not {what} after {BACK_SECONDS:.0f} s; see {PROGRAM} status")
 
-    # The cluster.
-
     def in_sync(self) -> None:
         """Wait until every broker is alive, and every replica in the ISR."""
-        whole, what = self._is_whole, "every replica is in the ISR"
-        self.view.watch(lambda snapshot: whole(snapshot) and self.view.all_brokers_agree(whole), BACK_SECONDS, what)
+        healthy, what = self._is_healthy, "every replica is in the ISR"
+        self.view.watch(lambda snapshot: healthy(snapshot) and self.view.all_brokers_agree(healthy), BACK_SECONDS, what)
 
     def leader(self, topic: str = TOPIC, partition: int = 0) -> int:
         """Return the id of the broker that leads the partition. Raises CliError if it has no leader."""
         return self._roles(topic, partition)[0]
 
     def follower(self, topic: str = TOPIC, partition: int = 0) -> int:
-        """Return a follower other than the active controller, because a hanging controller expires no sessions for a while."""
+        """Return a follower other than the active controller: if that hung, nobody would expire its session for a while."""
         leader, controller, replicas = self._roles(topic, partition)
         # A partition with one replica has no follower, and any other broker stands in for it.
         return next(node for node in (*sorted(replicas), *self.layout.broker_ids) if node not in (leader, controller))
@@ -205,7 +199,7 @@ class Drill:
         return leader, controller, snapshot.partitions[topic, partition].replicas
 
     def settle(self, writing: Posting | DirectWriting) -> Facts:
-        """Wait until everything that was accepted has arrived, and return the measurements."""
+        """Wait for recovery. Return the accepted ("taken"), refused and lost writes, and their longest delay ("silence")."""
         self.in_sync()
         lost = writing.lost(BACK_SECONDS)
         self.report(writing.SUMMARY, taken=writing.taken, refused=writing.refused, lost=lost)
@@ -220,10 +214,10 @@ class Drill:
 
         def is_back(snapshot: Cluster) -> bool:
             process = self.process(name)
-            return process.status == "ready" and process.pid != pid and self._is_whole(snapshot)
+            return process.status == "ready" and process.pid != pid and self._is_healthy(snapshot)
 
         self.end(name, signal.SIGTERM)
         self.view.watch(is_back, timeout_seconds, f"{name} has restarted and is in the ISR")
 
-    def _is_whole(self, snapshot: Cluster) -> bool:
+    def _is_healthy(self, snapshot: Cluster) -> bool:
         return snapshot.in_sync and len(snapshot.unfenced) >= len(self.layout.broker_ids)

@@ -1,8 +1,9 @@
 """The lock that lets only one drill (failure experiment) run at a time, and the cleanup after a drill that has died.
 
-The holder also owns the journal of changes and the report. A free lock with a remaining journal means that a drill has died, and
-the supervisor then undoes its changes (`restore_dead`). The supervisor also ends a suspended drill, which would keep the lock and
-leave the board broken. `./board brokers` holds the same lock while it adds or removes a broker.
+The holder also owns the journal, which lists the processes that it has suspended or keeps down, and the report of its steps. A
+free lock with a remaining journal means that a drill has died, and the supervisor (the process of `./board up`) then undoes its
+changes (`restore_dead`). The supervisor also ends a suspended drill, which would keep the lock and leave the board broken.
+`./board brokers` holds the same lock while it adds or removes a broker.
 """
 
 import contextlib
@@ -59,12 +60,12 @@ def take(layout: Layout, name: str, *, by: str = "", replicas: int = 3) -> Drill
 
 def take_bare(layout: Layout) -> lock.Lock:
     """Take the drill lock without beginning a run. Raises what `take` does."""
-    if Record(layout.data).is_running():
+    if Record(layout.data).is_running():  # A purge erases deleted data from all files, Kafka's too.
         raise CliError("a purge is running, and needs the cluster to itself: wait until it has ended")
     if lock.holder(layout.drill_lock_file) is None:  # Checked first, because failing to take a held lock needs half a second.
         try:
             held = lock.take(layout.drill_lock_file)
-            journal.restore(layout.drill_journal)
+            journal.restore(layout.drill_journal)  # Undoes what a dead drill has left.
         except lock.Held:
             pass  # another drill has taken it since the check above
         except OSError as error:

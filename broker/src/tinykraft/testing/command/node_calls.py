@@ -1,7 +1,7 @@
-"""The calls of `tinykraft test-cluster`'s HTTP control API that break, add and remove nodes, and cut the network between them.
+"""The handlers of `tinykraft test-cluster`'s HTTP control API that break, add and remove nodes, and cut the network between them.
 
-Starting and stopping take a lock of that one node, since a start waits for the other controllers to be started. Killing, pausing
-and resuming take none, so that they can end such a wait.
+Starting and stopping lock only the node concerned, because a starting node waits until other calls have started the other
+controllers. Killing, pausing and resuming take no lock, so that they can interrupt a start that is waiting.
 """
 
 import re
@@ -18,7 +18,7 @@ from tinykraft.testing.command.supervisor import say
 from tinykraft.testing.process import BrokerProcess, NotRunningError
 
 NODES_MAX = 32
-# With other values, the command could not reach its nodes or remove their data.
+# The settings that users may not override: with other values, the command could not reach its nodes or remove their data.
 OWN_SETTINGS = {
     *("node.id", "broker.id", "process.roles", "listeners", "advertised.listeners", VOTERS, BOOTSTRAP_SERVERS),
     *("log.dir", "log.dirs", "metadata.log.dir"),
@@ -47,7 +47,7 @@ class NodeCalls:
         self._cluster = cluster
         self._is_partitionable = partitionable
         self._locks: dict[int, threading.RLock] = {}
-        self._membership = threading.Lock()
+        self._membership = threading.Lock()  # Lets only one call at a time add or remove a node.
 
     def routes(self) -> Routes:
         actions: dict[str, Callable[[int], None]] = {
@@ -71,7 +71,7 @@ class NodeCalls:
         }
 
     def mend(self) -> None:
-        """Do what `Cluster.mend` does to the nodes, under their locks."""
+        """Undo all failures: heal the network, free full disks, resume paused nodes, and start stopped ones under their locks."""
         if self._is_partitionable:
             self._heal()
         for action in (self._cluster.free_disk, self._cluster.resume, self._start):
@@ -93,7 +93,7 @@ class NodeCalls:
 
     def _in_parallel(self, action: Callable[[int], None], node_ids: list[int]) -> None:
         for node_id in node_ids:
-            self._node(node_id)
+            self._node(node_id)  # Raises LookupError for an unknown id, before any node is touched.
         with ThreadPoolExecutor(len(node_ids)) as pool:
             for done in [pool.submit(action, node_id) for node_id in node_ids]:
                 done.result()
@@ -142,7 +142,7 @@ class NodeCalls:
             return self._describe(node_id, self._node(node_id))
 
     def _remove(self, node_id: int) -> None:
-        # The node's lock is not taken: if it is down and has the only replica of a partition, the removal waits for its start.
+        # Not under the node's lock: removing a stopped node with a partition's only replica waits for another call to start it.
         with self._membership:
             node = self._node(node_id)
             try:

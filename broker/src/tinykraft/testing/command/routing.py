@@ -19,7 +19,7 @@ from tinykraft.config import ConfigError
 Routes = dict[str, Callable[..., Mapping[str, object] | None]]
 Settings = dict[str, str | bool | int | float]
 TIMEOUT_MAX_S = 3600
-# The status for each error of `tinykraft.testing`. The first match applies.
+# The HTTP status for each expected error of the test helpers. The first match applies.
 STATUSES: dict[type[Exception], HTTPStatus] = {
     TimeoutError: HTTPStatus.GATEWAY_TIMEOUT,
     ValueError: HTTPStatus.BAD_REQUEST,
@@ -33,7 +33,7 @@ STATUSES: dict[type[Exception], HTTPStatus] = {
     OSError: HTTPStatus.INTERNAL_SERVER_ERROR,
 }
 EXPECTED = tuple(STATUSES)
-# The fixes that those errors suggest to a Python test, and what they are for a user of the command.
+# Those errors' messages give advice for Python tests. `explain` replaces each such phrase with advice for the command line.
 FIXES = {
     "Cluster(dynamic_quorum=True)": "--dynamic-quorum",
     "security=Security(), or the fixture kafka_secure_broker": "--security",
@@ -64,7 +64,7 @@ def dispatch(routes: Routes, method: str, target: str, body: bytes) -> Mapping[s
     allowed = []
     for route, function in routes.items():
         verb, template = route.split()
-        if found := re.fullmatch(re.sub(r"\{(\w+)\}", r"(?P<\1>[^/]+)", template), path):
+        if found := re.fullmatch(re.sub(r"\{(\w+)\}", r"(?P<\1>[^/]+)", template), path):  # {name} matches one path segment.
             if verb == method:
                 texts = [(name, unquote(text)) for name, text in found.groupdict().items()]
                 return function(**_arguments(function, texts + parse_qsl(query, keep_blank_values=True), body)) or {}
@@ -75,7 +75,7 @@ def dispatch(routes: Routes, method: str, target: str, body: bytes) -> Mapping[s
 
 
 def _arguments(function: Callable[..., object], texts: list[tuple[str, str]], body: bytes) -> dict[str, Any]:
-    """Join the fields of the URL, which are `texts`, with those of the body. Raises ValueError unless they suit the function."""
+    """Merge the URL's fields (`texts`) with the JSON body's. Raises ValueError unless they match the function's signature."""
     parameters = inspect.signature(function).parameters
     try:
         fields = json.loads(body.strip() or b"{}")
@@ -90,13 +90,13 @@ def _arguments(function: Callable[..., object], texts: list[tuple[str, str]], bo
         fields[name] = text
         if name in parameters and parameters[name].annotation not in (str, str | None):
             with suppress(ValueError, RecursionError):
-                fields[name] = json.loads(text)
+                fields[name] = json.loads(text)  # In a URL, numbers and booleans arrive as text.
     if unknown := fields.keys() - parameters.keys():
         raise ValueError(f"there is no field {min(unknown)!r}; this call takes {', '.join(parameters) or 'none'}")
     for name, parameter in parameters.items():
         if name not in fields and parameter.default is parameter.empty:
             raise ValueError(f"the field {name!r} is missing; its type is {_name_of(parameter.annotation)}")
-        if name in fields and not _fits(fields[name], parameter.annotation):
+        if name in fields and not _matches_type(fields[name], parameter.annotation):
             raise ValueError(
                 f"the field {name!r} cannot be {to_json(fields[name])}; its type is {_name_of(parameter.annotation)}"
             )
@@ -105,14 +105,14 @@ def _arguments(function: Callable[..., object], texts: list[tuple[str, str]], bo
     return fields
 
 
-def _fits(value: Any, kind: Any) -> bool:
+def _matches_type(value: Any, kind: Any) -> bool:
     if isinstance(kind, UnionType):
-        return any(_fits(value, alternative) for alternative in get_args(kind))
+        return any(_matches_type(value, alternative) for alternative in get_args(kind))
     if get_origin(kind) is Literal:
         return value in get_args(kind)
     if container := get_origin(kind):
         elements = value.values() if isinstance(value, dict) else value
-        return isinstance(value, container) and all(_fits(element, get_args(kind)[-1]) for element in elements)
+        return isinstance(value, container) and all(_matches_type(element, get_args(kind)[-1]) for element in elements)
     return type(value) is kind or (kind is float and type(value) is int)
 
 
@@ -125,7 +125,7 @@ def _name_of(kind: Any) -> str:
 
 
 def to_json(value: object) -> str:
-    """Encode without spaces, so that a regular expression finds a field. Java's standard library has no JSON parser."""
+    """Encode JSON without spaces, so that a caller without a JSON parser, as in Java, can find a field by regular expression."""
     return json.dumps(value, separators=(",", ":"), default=str)
 
 

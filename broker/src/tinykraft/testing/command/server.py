@@ -35,7 +35,7 @@ class ControlServer(socketserver.ThreadingTCPServer):
         self.url = f"http://{self.server_address[0]!s}:{self.server_address[1]}"
 
     def verify_request(self, request: object, client_address: object) -> bool:
-        return active_count() < THREADS_MAX
+        return active_count() < THREADS_MAX  # Beyond this limit, new connections are closed unanswered.
 
 
 class _Handler(BaseHTTPRequestHandler):
@@ -45,7 +45,7 @@ class _Handler(BaseHTTPRequestHandler):
     disable_nagle_algorithm = True
 
     def handle(self) -> None:
-        """Serve one call. A connection that is kept alive could time out just when a client sends its next one."""
+        """Serve one request per connection. A kept-alive connection could time out just when the client sends its next one."""
         with suppress(OSError):
             self.handle_one_request()
             self.connection.shutdown(socket.SHUT_WR)
@@ -80,7 +80,7 @@ class _Handler(BaseHTTPRequestHandler):
     def _body(self) -> bytes:
         if "Transfer-Encoding" not in self.headers:
             return self._read(self.headers.get("Content-Length", "0"), 10, BODY_BYTES_MAX)
-        # Node's `http.request` sends chunks by default.
+        # Chunked encoding, the default of Node.js's `http.request`: each chunk has a line with its size in hex, and ends in CRLF.
         body = b""
         while chunk := self._read(self.rfile.readline(CHUNK_LINE_BYTES_MAX).decode("latin-1"), 16, BODY_BYTES_MAX - len(body)):
             body += chunk

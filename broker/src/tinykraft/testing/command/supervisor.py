@@ -1,8 +1,8 @@
 """Makes sure that no process and no file outlives `tinykraft test-cluster`, however it ends (docs/adr/0104).
 
-The command's own process only watches standard input and signals. It forks a supervisor, which forks the worker that runs the
-cluster. When the socket to either of them closes, the supervisor kills the worker's process group and removes the directory.
-That needs no cooperation from the worker, which may be in the middle of anything.
+There are three processes. The command only watches standard input and signals. It forks a supervisor, which forks the worker that
+runs the cluster. When its socket to the command or to the worker closes, the supervisor kills the worker's process group and
+removes the cluster's temporary directory. That needs no cooperation from the worker, which may be in the middle of anything.
 """
 
 import os
@@ -24,7 +24,7 @@ STDIN, STDERR = 0, 2
 READ_BYTES = 65536
 POLL_S = 0.1
 REMOVAL_TRIES = 50
-PR_SET_CHILD_SUBREAPER = 36
+PR_SET_CHILD_SUBREAPER = 36  # An option of Linux's prctl(2).
 # Starts threads and processes that use the given directory, and returns whether that has succeeded.
 Start = Callable[[Path], bool]
 
@@ -37,13 +37,13 @@ def say(text: str) -> None:
 
 def supervise(start: Start, *, watch_stdin: bool) -> int:
     """Call `start` in the worker, wait for the end, and return the exit status. This forks, so no thread may be running."""
-    # A socket must not get the number of a standard stream that is closed.
+    # Open /dev/null in place of any closed standard stream, so that no socket gets descriptor 0, 1 or 2.
     while (descriptor := os.open(os.devnull, os.O_RDWR)) <= STDERR:
         os.set_inheritable(descriptor, True)
     os.close(descriptor)
     # A background job that reads its terminal then gets an error, instead of being stopped.
     signal.signal(signal.SIGTTIN, signal.SIG_IGN)
-    # Without any input the start is still completed, so that the exit status tells whether it works.
+    # If stdin is already at EOF, the cluster still starts and then ends at once, so that the exit status tells whether it works.
     only_start = watch_stdin and bool(select.select([STDIN], [], [], 0)[0]) and _stdin_has_ended()
     signal.pthread_sigmask(signal.SIG_BLOCK, SIGNALS)
     pid, supervisor = _fork(lambda command: _run_supervisor(command, start, only_start))
@@ -61,8 +61,9 @@ def supervise(start: Start, *, watch_stdin: bool) -> int:
         while watch_stdin and not (only_start or reasons) and select.select([STDIN, supervisor.fileno()], [], [])[0] == [STDIN]:
             if _stdin_has_ended():
                 end("its standard input was closed")
-        if os.waitpid(pid, 0)[1]:
+        if os.waitpid(pid, 0)[1]:  # The supervisor's exit status is not 0.
             return 1
+    # Only the first reason is printed, so this is the default.
     reasons.append("its standard input is empty; give it a pipe that stays open, or use --ignore-stdin")
     say(f"ended, because {reasons[0]}")
     return 0
@@ -73,7 +74,7 @@ def _stdin_has_ended() -> bool:
         return not os.read(STDIN, READ_BYTES)
     except BlockingIOError:
         return False
-    except OSError:
+    except OSError:  # A background job may not read its terminal, which is not EOF.
         time.sleep(POLL_S)
         return not os.isatty(STDIN)
 
@@ -96,7 +97,7 @@ def _fork(run: Callable[[socket.socket], bool]) -> tuple[int, socket.socket]:
 
 
 def _run_supervisor(command: socket.socket, start: Start, only_start: bool) -> bool:
-    """The signals stay blocked here, so that one which is sent to all processes does not interrupt the cleanup."""
+    """Run the worker, clean up, and return success. Signals stay blocked, so that none can interrupt the cleanup."""
     directory = Path(tempfile.mkdtemp(prefix="tinykraft-test-cluster-")).absolute()
 
     def run_worker(supervisor: socket.socket) -> bool:
@@ -105,8 +106,7 @@ def _run_supervisor(command: socket.socket, start: Start, only_start: bool) -> b
         signal.pthread_sigmask(signal.SIG_UNBLOCK, SIGNALS)
         has_started = start(directory)
         if has_started and not only_start:
-            supervisor.recv(1)
-            # The supervisor itself was killed.
+            supervisor.recv(1)  # Returns only if the supervisor itself was killed, so the worker must kill its own group.
             os.killpg(0, signal.SIGKILL)
         return has_started
 
@@ -114,13 +114,13 @@ def _run_supervisor(command: socket.socket, start: Start, only_start: bool) -> b
         pid, worker = _fork(run_worker)
         _adopt_orphans()
         with worker:
-            is_asked = command in select.select([command, worker], [], [])[0]
+            is_stop_requested = command in select.select([command, worker], [], [])[0]
             status = _kill_group(pid)
     finally:
         _remove(directory)
-    if status < 0 and not is_asked:
+    if status < 0 and not is_stop_requested:
         say(f"the process that ran the cluster was killed by signal {-status}")
-    return status == 0 or (status < 0 and is_asked)
+    return status == 0 or (status < 0 and is_stop_requested)
 
 
 def _adopt_orphans() -> None:
@@ -134,7 +134,7 @@ def _adopt_orphans() -> None:
 
 def _kill_group(leader: int) -> int:
     """Kill a child and its process group, which it may not have created yet. Return its exit code."""
-    for target in (leader, -leader):
+    for target in (leader, -leader):  # A negative id addresses the process group.
         # macOS raises PermissionError for a group of zombies.
         with suppress(ProcessLookupError, PermissionError):
             os.kill(target, signal.SIGKILL)

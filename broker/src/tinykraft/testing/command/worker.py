@@ -1,4 +1,7 @@
-"""Starts the cluster and the control API of `tinykraft test-cluster`, and prints its line of JSON. `supervisor` ends them."""
+"""Starts the cluster and the HTTP control API of `tinykraft test-cluster`, and prints their addresses as one line of JSON.
+
+The command gives tests in any language a throwaway Kafka cluster. This module runs in a forked child, which `supervisor` kills.
+"""
 
 import argparse
 import os
@@ -16,12 +19,12 @@ from tinykraft.testing.command.server import ControlServer
 from tinykraft.testing.command.supervisor import say
 from tinykraft.testing.security import Security
 
-DEFAULT_SETTINGS = {"sasl.scram.strict.enable": "true"}
+DEFAULT_SETTINGS = {"sasl.scram.strict.enable": "true"}  # Refuse the SCRAM logins that Apache Kafka 4 refuses.
 
 
 def start(options: argparse.Namespace, directory: Path) -> bool:
-    """Return whether the cluster serves. If it does not, standard error has the reason."""
-    # `show_warnings` reports the same as Python's warnings from `Cluster`, and more.
+    """Start the cluster, and return whether that succeeded. If not, the reason is written to standard error."""
+    # Silence Python's warnings from `Cluster`, because `show_warnings` repeats them from the nodes' logs.
     warnings.showwarning = lambda *_, **__: None
     # The nodes run with `python -m`, which would import a file such as queue.py from the user's working directory.
     os.environ["PYTHONSAFEPATH"] = "1"
@@ -40,7 +43,7 @@ def _start(options: argparse.Namespace, directory: Path) -> dict[str, object]:
     settings = DEFAULT_SETTINGS | key_values(options.setting, "--setting")
     check_nodes(options.brokers + options.controllers, settings)
     if options.dynamic_quorum is None:
-        # Only then can the first nodes be removed. A single broker starts faster without it.
+        # The initial nodes can be removed only from a dynamic quorum (KIP-853). A single broker starts faster with a static one.
         options.dynamic_quorum = options.brokers > 1 and not options.partitionable
     cluster = Cluster(
         options.brokers,
@@ -53,7 +56,7 @@ def _start(options: argparse.Namespace, directory: Path) -> dict[str, object]:
         racks=options.racks,
     )
     faults = FaultCalls(cluster.faults().__enter__())
-    cluster.__enter__()
+    cluster.__enter__()  # Neither context is ever exited: the supervisor kills all processes and removes the directory.
     if options.brokers == 2 and not options.controllers:
         say("warning: two brokers cannot fail over, since one is no majority of the controllers; for that, use --brokers 3")
     show_warnings(cluster.brokers.values())

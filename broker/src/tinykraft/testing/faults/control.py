@@ -30,7 +30,7 @@ POLL_S = 0.01
 DELAY_MAX_S = 3600
 # Authentication happens before the interceptor sees a request, so these APIs cannot have faults.
 LOGIN_APIS = ("SaslHandshake", "SaslAuthenticate")
-_in_use: set[Path] = set()
+_in_use: set[Path] = set()  # The directories of the `Faults` contexts that are open now.
 
 
 class Fault:
@@ -63,6 +63,7 @@ class Fault:
         wanted = self._rule.times or 1
 
         def has_hit() -> bool:
+            # Reading `hits` refreshes `_rule`. Its count is checked again, since another thread may have refreshed it since.
             if (hits := self.hits) < wanted and self._rule.is_cleared and self._rule.hits < wanted:
                 raise TimeoutError(f"the fault was cleared after {hits} of {wanted} hits; wait for it before clearing it")
             return hits >= wanted
@@ -137,7 +138,7 @@ class Faults:
         client_id: str | None = None,
         group: str | None = None,
     ) -> Fault:
-        """Execute requests, but delay their responses by `seconds` (at most 3600), and so all later ones of the connection."""
+        """Execute requests, but delay their responses by `seconds` (at most 3600). The connection's later responses wait too."""
         if not 0 <= seconds <= DELAY_MAX_S:
             raise ValueError(f"a delay is 0 to {DELAY_MAX_S} seconds, not {seconds!r}")
         return self._add(Rule(_api(api), topic, client_id, group, action=DELAY, argument=round(seconds * 1000), times=times))
@@ -189,14 +190,14 @@ class Faults:
         for name in ("topic", "client_id", "group"):
             if not isinstance(value := getattr(rule, name), str | None):
                 raise TypeError(f"{name} is one name, not {value!r}; ask for a fault for each")
-        _check_named(rule)
+        _check_filters(rule)
         rule.id = secrets.token_hex(8)
         with self._table.rules() as rules:
             rules.append(rule)
         return Fault(self._table, rule)
 
 
-def _check_named(rule: Rule) -> None:
+def _check_filters(rule: Rule) -> None:
     """Reject a filter that the API's requests cannot match, since the test would then pass without its fault."""
     fields = {field.name for field in _client_apis()[str(rule.api)].FIELDS}
     for name, places in (("topic", TOPIC_ARRAYS), ("group", GROUP_FIELDS)):
@@ -211,13 +212,13 @@ def _client_apis() -> dict[str, type[Request]]:
 
 
 def _api(name: str) -> str:
-    return _spelled(name, _client_apis(), "API of clients")
+    return _canonical_name(name, _client_apis(), "API of clients")
 
 
 def _error(error: str | int) -> int:
     errors = {code.name: code.value for code in ErrorCode if code is not ErrorCode.NONE}
     if isinstance(error, str):
-        return errors[_spelled(error, errors, "error of Kafka's protocol")]
+        return errors[_canonical_name(error, errors, "error of Kafka's protocol")]
     if error not in errors.values():
         raise ValueError(
             f"{error!r} is no error that a broker sends; give Kafka's name or number, such as 'REQUEST_TIMED_OUT' or 7"
@@ -225,7 +226,7 @@ def _error(error: str | int) -> int:
     return int(error)
 
 
-def _spelled(name: str, known: Iterable[str], what: str) -> str:
+def _canonical_name(name: str, known: Iterable[str], what: str) -> str:
     """Return the name in `known` that equals `name` apart from case and underscores. Raises ValueError if none does."""
     names = {spelling.replace("_", "").lower(): spelling for spelling in known}
     key = str(name).replace("_", "").lower()

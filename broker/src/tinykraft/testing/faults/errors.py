@@ -1,4 +1,7 @@
-"""Builds the error response to any request, for each topic, partition or group in it, like Kafka's ``getErrorResponse``."""
+"""Builds the error response to any Kafka request, for fault injection, like Kafka's ``getErrorResponse``.
+
+It walks the response's schema, and "mirrors" the request: each requested topic, partition or group gets an entry with the error.
+"""
 
 import importlib
 from collections.abc import Iterator
@@ -9,7 +12,7 @@ from tinykraft_wire.protocol.message import Request, Response, Struct
 from tinykraft_wire.protocol.types import Field
 
 MESSAGE = "a fault that the test has asked for"
-CODES = ("error_code", "partition_error_code")
+CODES = ("error_code", "partition_error_code")  # The names of the fields that hold an error code.
 # For each array of a response, the request arrays that it may mirror, besides the one with the same name.
 MIRRORED = {
     "responses": ("topic_data", "topics", "topic_names", "resources"),
@@ -25,7 +28,7 @@ MIRRORED = {
     "replica_election_results": ("topic_partitions",),
     "partition_result": ("partitions",),
 }
-# The fields that identify an element. If the request's element is a plain value, it goes into the first of them.
+# The identifying fields, copied from the request. A requested plain value, such as a topic name, goes into the first one.
 NAMES = (
     *("name", "topic", "topic_name", "topic_id", "index", "partition", "partition_index", "partition_id", "group_id", "key"),
     *("transactional_id", "resource_type", "resource_name", "feature", "user", "member_id"),
@@ -52,12 +55,13 @@ def error_response(request: Request, version: int, code: ErrorCode) -> Response:
 
 
 def has_error(part: Struct) -> bool:
-    """Return whether a response has an error code anywhere. It may have no place for one if its request names nothing."""
+    """Return whether a response has an error code at any depth. One with only per-item codes has none for an empty request."""
     elements = (element for field in part.FIELDS if _has_structs(field) for element in getattr(part, field.name) or ())
     return any(getattr(part, name, 0) for name in CODES) or any(map(has_error, elements))
 
 
 def _mirror(cls: type[Struct], requested: Any, version: int, code: ErrorCode) -> Struct:
+    """Build the response struct `cls` for `requested`, which is the request or one element of it, recursing into arrays."""
     values: dict[str, Any] = {}
     is_named = False
     for field in cls.FIELDS:
@@ -70,7 +74,7 @@ def _mirror(cls: type[Struct], requested: Any, version: int, code: ErrorCode) ->
         elif field.name in UNKNOWN:
             values[field.name] = UNKNOWN[field.name]
         elif _has_structs(field):
-            values[field.name] = [_mirror(field.element, element, version, code) for element in _mirrored(field, requested)]
+            values[field.name] = [_mirror(field.element, element, version, code) for element in _items_for(field, requested)]
         elif field.name in NAMES and isinstance(requested, Struct):
             fallback = getattr(requested, RENAMED.get(field.name, ""), field.default)
             values[field.name] = getattr(requested, field.name, None) or fallback
@@ -79,7 +83,7 @@ def _mirror(cls: type[Struct], requested: Any, version: int, code: ErrorCode) ->
     return cls(**values)
 
 
-def _mirrored(field: Field, requested: Any) -> Iterator[Any]:
+def _items_for(field: Field, requested: Any) -> Iterator[Any]:
     # The configs in a request are input, which the response does not mirror.
     for name in (field.name, *MIRRORED.get(field.name, ())) if field.name != "configs" else ():
         yield from getattr(requested, name, None) or ()

@@ -1,4 +1,7 @@
-"""The broker's side of fault injection. It wraps every request handler of a broker that `tinykraft.testing` has started."""
+"""The broker's side of fault injection: wraps every request handler of a test broker, to fail, delay or drop client requests.
+
+A test stores its faults as `Rule`s in a `FaultTable`, files that it shares with the brokers. Requests are also recorded there.
+"""
 
 import contextlib
 import copy
@@ -28,19 +31,18 @@ from tinykraft.testing.faults.table import (
 from tinykraft.testing.settings import CLIENT_ID
 
 REASON = "the test has asked for it"
-# How soon a delayed response is sent after its fault was cleared.
-POLL_MS = 50
+POLL_MS = 50  # How soon a delayed response is sent after its fault was cleared.
 RESPONSE_TOPIC_ARRAYS = ("responses", "topics", "results")
 # These APIs have a result for each topic, so a fault can fail one topic. Other requests fail for all their topics.
 BY_TOPIC = (
     *(ApiKey.PRODUCE, ApiKey.FETCH, ApiKey.LIST_OFFSETS, ApiKey.METADATA, ApiKey.OFFSET_COMMIT, ApiKey.TXN_OFFSET_COMMIT),
     *(ApiKey.CREATE_TOPICS, ApiKey.DELETE_TOPICS, ApiKey.CREATE_PARTITIONS, ApiKey.DELETE_RECORDS),
 )
-NO_FETCH_SESSION = -1
+NO_FETCH_SESSION = -1  # The session epoch of a full fetch without a session (KIP-227).
 
 
 class Interceptor:
-    """The `World.intercept` hook that applies the faults in `directory`. It does nothing while they are switched off."""
+    """The broker's hook that chooses the handler of each request. It applies the faults in `directory` while they are on."""
 
     def __init__(self, directory: Path) -> None:
         self._table = FaultTable(directory)
@@ -77,10 +79,10 @@ class _Call:
         if not self._is_of_client():
             return self._handle()
         if self._api.key == ApiKey.FETCH and self._needs_whole_fetches():
-            if self._request.session_epoch > 0:
+            if self._request.session_epoch > 0:  # An incremental fetch: the error makes the client send a full one.
                 return error_response(type(self._request)(), self._context.api_version, ErrorCode.FETCH_SESSION_ID_NOT_FOUND)
             self._request.session_epoch = NO_FETCH_SESSION
-        rule = self._table.arrived(self._seen(), self._applies)
+        rule = self._table.arrived(self._describe_request(), self._applies)
         if rule is None:
             return self._handle()
         if rule.action == DISCONNECT_BEFORE or (rule.action == FAIL and self._is_unanswered):
@@ -95,13 +97,11 @@ class _Call:
             self._context.respond = lambda response: self._delay(
                 response, rule, self._broker.clock.monotonic_ms() + rule.argument
             )
-        elif self._api.key == ApiKey.CONSUMER_GROUP_HEARTBEAT:
+        elif self._api.key == ApiKey.CONSUMER_GROUP_HEARTBEAT:  # Only REBALANCE is left: here for KIP-848, below for classic.
             return self._handle_with_empty_target()
         else:
             self._rebalance()
         return self._handle()
-
-    # Classifying the request.
 
     def _is_of_client(self) -> bool:
         """Return False for the requests of brokers and of `tinykraft.testing` itself, which get no faults."""
@@ -118,11 +118,12 @@ class _Call:
                 for rule in rules
             )
 
-    def _seen(self) -> SeenRequest:
+    def _describe_request(self) -> SeenRequest:
         request, context, broker = self._request, self._context, self._broker
+        # The request counts as a group too, because it may have a `group_id` and arrays of topics itself.
         groups = [*(getattr(request, "groups", None) or ()), *getattr(request, "groups_names", ()), request]
         groups += getattr(request, "group_ids", ())
-        if self._api.key == ApiKey.FIND_COORDINATOR and request.key_type == 0:
+        if self._api.key == ApiKey.FIND_COORDINATOR and request.key_type == 0:  # 0: the keys are group ids.
             groups += [request.key, *request.coordinator_keys]
         topics = [topic for part in groups for array in TOPIC_ARRAYS for topic in getattr(part, array, None) or ()]
         return SeenRequest(
@@ -150,9 +151,8 @@ class _Call:
             return self._has_settled_owner()
         return not (rule.action == DELAY and self._is_unanswered)
 
-    # Applying the fault.
-
     def _fail(self, rule: Rule) -> Any:
+        """Fail the request. If the rule names one topic, serve the other topics, and merge both results into one response."""
         refused, served = copy.copy(self._request), False
         for array in TOPIC_ARRAYS if self._api.key in BY_TOPIC else ():
             if topics := getattr(self._request, array, None):
@@ -191,12 +191,12 @@ class _Call:
         if (group := coordinator.shard.group(group_id)) is not None and group.members:
             coordinator.membership.rebalance.prepare_or_complete(group, REASON)
         elif coordinator.for_classic_request(group_id) is not coordinator.membership:
-            # In a consumer group a new epoch makes the classic members join again.
+            # The group uses KIP-848 but has classic members, which a new group epoch makes join again.
             with contextlib.suppress(KafkaError):
                 coordinator.consumers.refresh(coordinator.consumers.find(group_id), new_epoch=True)
 
     def _has_settled_owner(self) -> bool:
-        """Return whether this is a plain heartbeat of a member that has reached its target and has partitions to lose."""
+        """Return whether this heartbeat reports no change, from a member that has its target assignment and owns partitions."""
         request = self._request
         try:
             group = self._broker.groups.runtime.find(request.group_id).consumers.find(request.group_id)
@@ -207,9 +207,10 @@ class _Call:
         return is_plain and member.is_reconciled_to(group.epoch) and bool(member.assigned)
 
     def _handle_with_empty_target(self) -> Any:
-        """Make the member revoke its partitions. The group's epoch is ahead of the empty target, so they are assigned again."""
+        """Force a KIP-848 rebalance: give the member an empty target assignment, so that it revokes its partitions."""
         consumers = self._broker.groups.runtime.find(self._request.group_id).consumers
         group = consumers.find(self._request.group_id)
+        # The target gets epoch + 1 and the group epoch + 2. So the target is stale, and the partitions are assigned again later.
         target = [group.target_record(self._request.member_id, {}), group.target_epoch_record(group.epoch + 1, 0)]
         consumers.shard.journal.write([group.epoch_record(group.epoch + 2, group.metadata_hash), *target])
         # Suppress the assignor during this heartbeat, or the member would never see the empty target.

@@ -1,7 +1,8 @@
-"""Keeps the injected faults and the recorded requests in files that a test shares with its brokers.
+"""Keeps the injected faults (`Rule`) and the recorded requests in files that a test shares with its brokers.
 
 All brokers of a cluster use the same files under a lock, so "the next two requests" means two in the whole cluster, even if a
-broker is killed meanwhile. A broker reads them only while the switch is on. `REQUESTS_BYTES_MAX` limits the recording.
+broker is killed meanwhile. A broker reads them only while the switch is on: a memory-mapped byte, in a file that is also the
+lock.
 """
 
 import fcntl
@@ -19,8 +20,7 @@ DISCONNECT_BEFORE, DISCONNECT_AFTER = "disconnect before", "disconnect after"
 # The fields in which requests name topics and groups. OffsetFetch has its topics within its groups as well.
 TOPIC_ARRAYS = ("topic_data", "topics", "topic_names", "v3_and_below_topics")
 GROUP_FIELDS = ("group_id", "groups", "group_ids", "groups_names", "coordinator_keys")
-# About 300,000 requests.
-REQUESTS_BYTES_MAX = 64 * 1024 * 1024
+REQUESTS_BYTES_MAX = 64 * 1024 * 1024  # The limit of the recording: about 300,000 requests.
 
 
 @dataclass
@@ -89,12 +89,12 @@ class FaultTable:
         with self._switch_path.open("ab") as file:
             file.truncate(1)
         self._switch = Switch(str(self._switch_path))
-        # A copy of the rules and requests from when the switch was turned off. The files may be gone, or the next test's.
+        # The rules and requests as of switching off, so that a test can read them after the files were removed or reused.
         self._kept: tuple[list[Rule], bytes] | None = None
 
     @property
     def is_on(self) -> bool:
-        return self._switch.full
+        return self._switch.full  # `Switch` comes from the full-disk simulation, so "full" means "on" here.
 
     def switch(self, *, on: bool) -> None:
         """Turn fault injection on, which clears the rules and requests, or off, which keeps a copy in this object."""
