@@ -1,4 +1,4 @@
-"""The transport's view of a Kafka cluster: cached metadata, a connection pool, and topics that are created on first use.
+"""The Celery transport's view of a Kafka cluster: cached metadata, a connection pool, and topics created on first use.
 
 All threads share it without a lock, so a fork is always safe. An unavailable broker clears the cached leaders and coordinators.
 """
@@ -29,9 +29,8 @@ from tinykraft_celery.threads import socket_owner
 from tinykraft_celery.topics import Topic
 
 IDLE_LINKS_MAX = 16
-# Partitions that were added to a topic are used after this time.
-METADATA_AGE_MAX_S = 300
-BACKOFF_S = (0.02, 0.5)
+METADATA_AGE_MAX_S = 300  # Partitions that were added to a topic are used after this time.
+BACKOFF_S = (0.02, 0.5)  # The first and the longest pause between two attempts.
 T = TypeVar("T")
 
 
@@ -40,8 +39,7 @@ class Placement(NamedTuple):
 
     name: str
     id: UUID
-    # By partition; None while one has no leader.
-    leaders: tuple[Address | None, ...]
+    leaders: tuple[Address | None, ...]  # By partition; None while one has no leader.
     known_since: float
 
     def leader(self, partition: int = 0) -> Address:
@@ -65,12 +63,10 @@ class Cluster:
             self._security = ClientSecurity.of(dict(options.security))
         except SecurityError as error:
             raise BadOption(str(error)) from None
-        # The broker that responded last comes first.
-        self._addresses = list(options.servers)
+        self._addresses = list(options.servers)  # The broker that responded last comes first.
         self._broker_count = 0
-        # When a background thread last failed in an outage, by the monotonic clock.
-        self.outage_at = 0.0
-        self._idle: dict[tuple[int, Address], deque[Link]] = {}
+        self.outage_at = 0.0  # When a background thread last failed in an outage, by the monotonic clock.
+        self._idle: dict[tuple[int, Address], deque[Link]] = {}  # The pool, by broker and by the thread that may use the socket.
         self._placements: dict[str, Placement] = {}
         self._coordinators: dict[str, Address] = {}
 
@@ -140,6 +136,7 @@ class Cluster:
             _close(self._idle[key])
 
     def metadata(self, *names: str) -> MetadataResponse:
+        """Request the metadata of these topics, and update the list of brokers, keeping the order of the known ones."""
         request = MetadataRequest(topics=[MetadataRequestTopic(name=name) for name in names], allow_auto_topic_creation=False)
         response = self.ask_any(request, MetadataResponse)
         current = [*((broker.host, broker.port) for broker in response.brokers), *self.options.servers]
@@ -148,13 +145,13 @@ class Cluster:
         return response
 
     def find(self, topic: Topic) -> Placement | None:
-        """Return a topic's placement, or None if it does not exist. The placement may have the topic's fallback name."""
+        """Return a topic's placement, or None. It may exist under `fallback_name`, if its name collides with another topic's."""
         known = self._placements.get(topic.name)
         if known is not None and time.monotonic() - known.known_since < METADATA_AGE_MAX_S:
             return known
         found = self._look_up(topic.name)
         if found is None and topic.fallback_name:
-            with suppress(NotAllowed):  # ACLs that name each topic do not name this one
+            with suppress(NotAllowed):  # per-topic ACLs do not list a fallback name that is not in use
                 found = self._look_up(topic.fallback_name)
         if found is not None:
             self._placements[topic.name] = found

@@ -1,4 +1,4 @@
-"""The command `tinykraft-celery`, which creates and counts queues, and lists, requeues or discards their dead tasks."""
+"""The command `tinykraft-celery`, which creates queues, counts their tasks, and lists, requeues or discards dead letters."""
 
 import argparse
 import sys
@@ -41,7 +41,7 @@ def _parser() -> argparse.ArgumentParser:
 def main(arguments: Sequence[str] | None = None, transport_options: Mapping[str, Any] | None = None) -> int:
     parser = _parser()
     args = parser.parse_args(arguments)
-    if args.command in ("requeue", "discard") and args.all == bool(args.ids):
+    if args.command in ("requeue", "discard") and args.all == bool(args.ids):  # exactly one of the two is required
         parser.error("name the ids of tasks, or --all")
     try:
         cluster = Cluster(Options.parse(args.url, transport_options))
@@ -70,7 +70,7 @@ def _run(cluster: Cluster, args: argparse.Namespace) -> None:
             create_topic(cluster, exchange_topic(cluster.options, exchange))
         if cluster.options.bindings:
             _create_optional(cluster, bindings_topic(cluster.options), "Bindings will not be shared")
-        revoked = revocations_topic(cluster.options, "celery.pidbox")
+        revoked = revocations_topic(cluster.options, "celery.pidbox")  # Stores the ids of revoked tasks for later workers.
         _create_optional(cluster, revoked, "Revocations will reach only the workers that are running")
     for queue in (Queue(cluster, name) for name in args.queues):
         if args.command == "create":

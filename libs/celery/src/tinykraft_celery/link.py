@@ -48,15 +48,14 @@ class Link:
 
     # All instances, by `id()`. Unlike a WeakSet, this can be listed while another thread adds to it.
     _all: ClassVar["WeakValueDictionary[int, Link]"] = WeakValueDictionary()
-    _forks = 0
+    _forks = 0  # How often this process has forked.
 
     def __init__(self, address: Address, security: ClientSecurity, on_unavailable: Callable[[], None] = lambda: None) -> None:
         self.address = address
         self._on_unavailable = on_unavailable
         self._security = security
         self._connection: BlockingConnection | None = None
-        # The process that opened the connection.
-        self._process = os.getpid()
+        self._process = os.getpid()  # The process that opened the connection.
         self._interrupted = False
         self._all[id(self)] = self
 
@@ -76,7 +75,7 @@ class Link:
         try:
             return (self._connection or self._connect(timeout_s)).ask(request, response, timeout_s=timeout_s)
         except BaseException as error:
-            # Also after a signal's exception, such as a task's time limit: half a request may be on its way.
+            # Close even after an exception from a signal handler, such as a task's time limit: half a request may be sent.
             self.close()
             if isinstance(error, LoginFailed | RequestUnsupported):
                 raise Refused(f"{where}: {error}") from None
@@ -92,7 +91,7 @@ class Link:
             *self.address, CLIENT_ID, connect_timeout_s, self._security, receive_bytes=RECEIVE_BYTES
         )
         if self._interrupted or forks != Link._forks:
-            # A child that was forked meanwhile could not know of the socket.
+            # A child forked while connecting has a copy of the socket that it cannot find and close, so shut the socket down.
             self._connection.interrupt()
             raise Unavailable("the process forked or stopped while it connected")
         return self._connection

@@ -12,14 +12,11 @@ from tinykraft_celery.errors import TransportError, Unavailable
 
 log = logging.getLogger("tinykraft_celery")
 NEVER = math.inf
-BACKOFF_S = (0.02, 1.0)
-# Transient errors are logged only after this time, because a change of leader is not worth a warning.
-QUIET_S = 3.0
+BACKOFF_S = (0.02, 1.0)  # The first and the longest pause before a failed step is retried.
+QUIET_S = 3.0  # Transient errors are logged only after this time, because a change of leader is not worth a warning.
 LOG_EVERY_S = 60.0
-# Transient errors that have lasted this long count as an outage.
-OUTAGE_S = 1.0
-# A step returns the seconds until it is due again. It may be called earlier.
-Step = Callable[[], float]
+OUTAGE_S = 1.0  # Transient errors that have lasted this long count as an outage.
+Step = Callable[[], float]  # A step returns the seconds until it is due again. It may be called earlier.
 
 
 @dataclass
@@ -68,7 +65,7 @@ class Loop:
                 self._woken.wait(None if pause_s == NEVER else pause_s)
         self._finish()
         if threads.socket_owner():
-            self._cluster.close()  # no other thread can use the idle connections of this one
+            self._cluster.close()  # under gevent sockets belong to one thread, so close this thread's pooled connections
 
     def _run_step(self, step: Step) -> float:
         """Run a step unless it is backing off, and return the time when it is due again."""
@@ -84,7 +81,7 @@ class Loop:
 
     def _failed(self, step: Step, error: Exception) -> float:
         now, is_transient = time.monotonic(), isinstance(error, Unavailable)
-        self._cluster.forget()
+        self._cluster.forget()  # The cached leaders and coordinators may be the cause.
         failure = self._failures.setdefault(step, _Failure(now, now + QUIET_S if is_transient else now))
         if is_transient and now >= failure.since + OUTAGE_S:
             self._cluster.outage_at = now

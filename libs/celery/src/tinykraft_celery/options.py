@@ -23,6 +23,7 @@ Address = tuple[str, int]
 DEFAULT_PORT = 9092
 _URL = re.compile(r"\w+://(?:(?P<login>[^/?]*)@)?(?P<servers>[^/?]*)(?:/(?P<namespace>[^?]*))?(?:\?(?P<query>.*))?", re.DOTALL)
 _SERVER = re.compile(r"(?:\[(?P<ipv6>[\w:.%]+)\]|(?P<host>[\w.-]+))(?::(?P<port>[0-9]{1,5}))?")
+# The type, minimum and maximum of each numeric option.
 _RANGES: dict[str, tuple[type, float, float]] = {
     "replication_factor": (int, 1, 32767),
     "retention_days": (float, 0.01, 36500),
@@ -33,9 +34,9 @@ _RANGES: dict[str, tuple[type, float, float]] = {
     "max_worker_bytes": (int, 1000, 50_000_000),
 }
 _CHOICES = {"queue_order_strategy": ("round_robin", "priority", "sorted")}
-SECRET = re.compile(r"[\w.]*(?:password|secret|jaas|key)[\w.]*")
+SECRET = re.compile(r"[\w.]*(?:password|secret|jaas|key)[\w.]*")  # Matches the names of options whose values are masked.
 _SWITCHES = ("create", "priorities", "bindings")
-_OWN = (*_SWITCHES, *_RANGES, *_CHOICES)
+_OWN = (*_SWITCHES, *_RANGES, *_CHOICES)  # This transport's own options.
 # kombu reads these itself, and adds a publisher's retry policy to them. The last two have no effect on this transport.
 _KOMBU_OPTIONS = {
     *("max_retries", "interval_start", "interval_step", "interval_max", "connect_retries_timeout", "timeout"),
@@ -52,8 +53,8 @@ _ADVICE = {
     r"bootstrap.servers|master_name|sentinel.*|region|port": "name the brokers in the URL",
     r"num_partitions|topic_config": "change the topics with kafka-topics or kafka-configs",
 }
-# Options that would do harm if they were ignored, by a pattern for their name, with the setting that makes them needless.
-# Without its prefix production would run the tasks of staging, priorities would be reversed, and a connection would be plain.
+# Maps other transports' options (as patterns) to the setting without which they are refused. If they were ignored, production
+# would run the tasks of staging (1st row), priorities would be reversed (2nd), or a connection would be unencrypted (3rd).
 _HARMFUL_WITHOUT = {
     r"global_keyprefix|queue_name_prefix": "namespace",
     r"priority_steps": "priorities=false",
@@ -69,16 +70,15 @@ class Options:
     servers: tuple[Address, ...]
     namespace: str = "celery"
     security: tuple[tuple[str, str], ...] = field(default=(), repr=False)
-    create: bool = True
+    create: bool = True  # Whether the transport may create topics and change their settings.
     priorities: bool = True
     replication_factor: int | None = None
     retention_days: float = 14
-    # Apache Kafka takes some 10 s to replace a leader that was killed.
-    send_timeout: float = 15
-    idle_wait: float = 0.4
+    send_timeout: float = 15  # Apache Kafka takes some 10 s to replace a leader that was killed.
+    idle_wait: float = 0.4  # How long an idle worker's fetch waits for a task.
     max_deliveries: int = 5
     max_task_bytes: int = 1_000_000
-    bindings: bool = True
+    bindings: bool = True  # Whether the bindings of queues to exchanges are shared through a topic.
     max_worker_bytes: int = 16_000_000
     queue_order_strategy: str = "round_robin"
 
@@ -87,7 +87,7 @@ class Options:
         """The size limit of the largest message that anybody may send.
 
         Workers have a higher limit than other senders, because they send a chord's results or a chain's next step after the work
-        is done, when a refusal would lose it.
+        is done, when a refusal would lose that work.
         """
         return max(self.max_task_bytes, self.max_worker_bytes)
 
@@ -114,6 +114,7 @@ class Options:
         servers = _servers(parts["servers"] or file.bootstrap_servers or "localhost")
         values = {name: _value(name, given[name]) for name in _OWN if name in given}
         options = cls(servers, namespace, tuple(sorted(security.items())), **values)
+        # Whether each setting of _HARMFUL_WITHOUT is in effect.
         settings = {
             "namespace": namespace != cls.namespace,
             "priorities=false": not options.priorities,

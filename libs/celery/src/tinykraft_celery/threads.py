@@ -1,8 +1,8 @@
 """Threads, locks and events for the transport's background work: those of `threading`, except under gevent's monkey patching.
 
-There a `threading.Thread` is a greenlet, and a task that blocks in C (a database driver, say) stops all greenlets. Its record
-lock would expire and another worker would start it again. So under gevent the background work runs in operating system
-threads. gevent's own locks cannot be used between those, because their wake-ups pass through the hub that the task blocks.
+Under gevent a `threading.Thread` is a greenlet, and a Celery task that blocks in C (a database driver, say) stops all greenlets.
+Nothing would renew the task's lock at the broker, and another worker would run the task again. So the background work uses OS
+threads there. They cannot use gevent's locks, whose wake-ups pass through the hub (gevent's event loop) that the task blocks.
 
 Under eventlet the threads stay green: its locks, which `logging` uses too, hang when two real threads contend for them.
 """
@@ -58,7 +58,7 @@ def setter_of(event: threading.Event) -> Callable[[], None]:
 
 
 class _NativeThread:
-    """An operating system thread under gevent. It is stopped at exit, because waking up then crashes the interpreter."""
+    """An operating system thread under gevent. It is stopped at exit, since waking during shutdown crashes the interpreter."""
 
     def __init__(self, run: Callable[[], None], stop: Callable[[], None]) -> None:
         self._run, self._stop = run, stop

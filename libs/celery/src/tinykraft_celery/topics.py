@@ -9,12 +9,10 @@ from dataclasses import dataclass
 
 from tinykraft_celery.options import Options
 
-# Priorities 0 to 9 fall into these levels. A higher one goes first, as with RabbitMQ.
-LEVELS = (0, 3, 6, 9)
-# The level of delayed tasks that have come due while others were waiting. It goes before every priority.
-DUE = 10
+LEVELS = (0, 3, 6, 9)  # Priorities 0 to 9 fall into these levels. A higher one goes first, as with RabbitMQ.
+DUE = 10  # The level of delayed tasks that have come due while others were waiting. It goes before every priority.
 NAME_MAX = 160
-# What a task's record may need besides the task: its key, and the headers that it gets when it is delayed or dead.
+# Room for a record's key and headers. With the default max_task_bytes it makes 1,048,588, Kafka's default max.message.bytes.
 RECORD_ROOM_BYTES = 48_588
 _HOUR_MS = 3_600_000
 
@@ -33,8 +31,7 @@ class Topic:
 class QueueTopics:
     """The topics of one queue: for its waiting, delayed and dead tasks."""
 
-    # By priority level. The topics above level 0 are created when a task first needs them.
-    waiting: dict[int, Topic]
+    waiting: dict[int, Topic]  # By priority level. The topics above level 0 are created when a task first needs them.
     delayed: Topic
     dead: Topic
 
@@ -70,12 +67,13 @@ def bindings_topic(options: Options) -> Topic:
 
 
 def _topic(options: Options, kind: str, name: str, configs: dict[str, object]) -> Topic:
+    """Name a topic. If `name` had to be shortened or had illegal characters, a hash of it keeps the topic's name unique."""
     legal = re.sub(r"[^A-Za-z0-9._-]", "-", name)[:NAME_MAX]
     whole = f"{options.namespace}.{kind}.{legal}"
     fallback = f"{whole}-{_digest(whole + name)}" if re.search(r"[._]", options.namespace + legal) else ""
     if legal != name:
         whole += "-" + _digest(name)
-    # A limit of the cluster on a topic's size would delete tasks that wait.
+    # retention.bytes is unlimited, because a cluster-wide size limit would delete waiting tasks.
     configs = {**configs, "retention.bytes": -1, "max.message.bytes": size_limit(options)}
     return Topic(whole, tuple((key, str(value)) for key, value in configs.items()), fallback)
 

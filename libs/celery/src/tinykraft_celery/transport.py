@@ -24,8 +24,7 @@ from tinykraft_celery.loop import log
 from tinykraft_celery.options import DEFAULT_PORT, SECRET, Options, without_secrets
 from tinykraft_celery.threads import setter_of
 
-# Delivery returns to Celery's event loop after this time: after each task with the solo pool, which runs tasks inline.
-TURN_S = 0.005
+TURN_S = 0.005  # Delivering messages yields to Celery's event loop after this time. With the solo pool, that is after each task.
 
 
 class _Masked(str):
@@ -56,19 +55,19 @@ class Transport(virtual.Transport):  # type: ignore[misc]
 
     def __init__(self, client: Any, **kwargs: Any) -> None:
         super().__init__(client, **kwargs)
-        # kombu takes `a;b` for alternatives and would switch between them. Here they are brokers of one cluster.
+        # kombu would fail over between the URLs `a;b` (its `alt` and `cycle`). Here they are brokers of one cluster.
         self.urls: list[str] = getattr(client.hostname, "whole", None) or client.alt or [client.hostname or ""]
         client.hostname, client.alt, client.cycle = _mask(without_secrets(self.urls[0]), self.urls), [], None
         self._given = {name: _unmask(value) for name, value in client.transport_options.items()}
         client.transport_options = {
             name: _mask("**", value) if SECRET.fullmatch(name) else value for name, value in self._given.items()
         }
-        self.lasting_queues: set[str] = set()
-        self.passing_queues: set[str] = set()
+        self.lasting_queues: set[str] = set()  # The names of the durable queues that the channels have declared.
+        self.passing_queues: set[str] = set()  # The names of the temporary queues, which exist only in this process.
         self._process = os.getpid()
         self._woken = threading.Event()
         self._set_woken: Callable[[], None] = self._woken.set
-        # For Celery's event loop: the end that it watches, the end that `ring` writes to, and the loop.
+        # A socket pair that wakes Celery's event loop: the end that the loop watches, the end that `ring` writes to, the loop.
         self._wakeup: tuple[socket.socket, socket.socket, Any] | None = None
 
     @cached_property
@@ -92,11 +91,11 @@ class Transport(virtual.Transport):  # type: ignore[misc]
         return ";".join(url if include_password else without_secrets(url, mask) for url in self.urls)
 
     def establish_connection(self) -> Any:
-        # A running worker opens connections for events and replies in its main loop, where kombu would retry for a whole outage.
+        # Check that the cluster is reachable, except in a running worker: kombu would block its main loop for a whole outage.
         if not self.shared.workers:
             with within(self.client.connect_timeout or self._options.send_timeout):
                 self.shared.cluster.metadata()
-        self.shared.users.add(self)
+        self.shared.users.add(self)  # The shared client closes when its last user leaves.
         return super().establish_connection()
 
     def close_connection(self, connection: Any) -> None:

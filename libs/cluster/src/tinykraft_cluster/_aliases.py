@@ -1,4 +1,4 @@
-"""Former import paths of this package, and their current ones. `tinykraft_wire.aliases` explains the rows."""
+"""Maps former import paths to current ones, so that old imports work. Keys are `module`, `module:name` or `module:Class.attr`."""
 
 ALIASES = {
     "tinykraft_cluster.connection:Connection.memory": "cache",

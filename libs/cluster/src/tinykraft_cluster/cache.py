@@ -6,8 +6,7 @@ Comparing by identity is fast for large values, but it means that the arguments 
 from collections.abc import Callable
 from typing import Any, TypeVar
 
-# A cluster snapshot uses about 20 results, and some are as large as the cluster's metadata.
-CACHED_MAX = 64
+CACHED_MAX = 64  # A cluster snapshot uses about 20 results, and some are as large as the cluster's metadata.
 T = TypeVar("T")
 
 
@@ -21,7 +20,7 @@ class IdentityCache:
 
     def of(self, function: Callable[..., T], *parts: object) -> T:
         key = (function, *map(id, parts))
-        found = self._results.pop(key, None) or (parts, function(*parts))
+        found = self._results.pop(key, None) or (parts, function(*parts))  # Inserting it again marks it as the newest.
         self._results[key] = found
         if len(self._results) > self._size_max:
             del self._results[next(iter(self._results))]

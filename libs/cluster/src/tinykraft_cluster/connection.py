@@ -20,11 +20,10 @@ from tinykraft_wire.protocol.types import Buffer
 from tinykraft_cluster.cache import IdentityCache
 
 CLIENT_ID = "tinykraft-cluster"
-# All queries of a snapshot to one broker go out together, in one packet.
-IN_FLIGHT_MAX = 16
+IN_FLIGHT_MAX = 16  # All queries of a snapshot to one broker go out together, in one packet.
 # The size of each connection's cache of decoded responses, and of the largest response that is cached.
 RESPONSES_CACHED, CACHED_RESPONSE_BYTES_MAX = 16, 1 << 20
-# `Exchange` requires a deadline for each request, but this class never asks it to enforce one.
+# `Exchange` (the protocol's state machine, without I/O) requires a deadline for each request, but none is enforced here.
 NO_DEADLINE_MS = 0
 # Login messages contain secrets and never repeat, so they are not cached.
 LOGIN_KEYS = (ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE)

@@ -1,7 +1,7 @@
 """Sends queries to one Kafka broker, with a timeout, over a connection that is reopened after a failure.
 
-A query is an asynchronous function that takes a `Connection`, sends one or more requests, and returns a value. The functions in
-`records` and `settings` are queries once their other arguments are bound.
+A query is an asynchronous function that takes a `Connection`, sends one or more requests, and returns a value. Parameters
+call it a `question`. The functions in `records` and `settings` are queries once their other arguments are bound.
 """
 
 import asyncio

@@ -17,7 +17,7 @@ _KNOWN_MAX = 10_000
 _partition = lru_cache(_KNOWN_MAX)(Partition)
 _position = lru_cache(_KNOWN_MAX)(Position)
 _member = lru_cache(_KNOWN_MAX)(Member)
-KINDS: dict[str, type[Change]] = {kind.__name__: kind for kind in Change.__args__}
+KINDS: dict[str, type[Change]] = {kind.__name__: kind for kind in Change.__args__}  # The classes of the union `Change`.
 
 
 def plain(value: object) -> Json:
@@ -42,6 +42,7 @@ def cluster_of(found: Json) -> Cluster:
             {row[0]: Broker(*row) for row in brokers},
             None if quorum is None else Quorum(quorum[0], quorum[1], tuple(Voter(*row) for row in quorum[2])),
             {
+                # `rest` has the remaining fields of `Partition`, from `log_start` on.
                 (topic, index): _partition(topic, index, leader, epoch, tuple(replicas), tuple(isr), tuple(elr), *_frozen(rest))
                 for topic, index, leader, epoch, replicas, isr, elr, *rest in partitions
             },
@@ -56,6 +57,7 @@ def cluster_of(found: Json) -> Cluster:
 
 
 def _group(group_id: str, state: str, coordinator: int, members: Json, positions: Json, *later: Json) -> Group:
+    """Rebuild a group from its row. `later` has the group's type and epoch, which rows of earlier releases lack."""
     found = tuple(_member(*row) for row in _frozen(members)), tuple(_position(*row) for row in positions)
     return Group(group_id, state, coordinator, *found, *later)
 
@@ -66,7 +68,7 @@ def change_of(found: Json) -> Change:
         name, *fields = _frozen(found)
         kind = KINDS[name]
         if kind in (changes.MemberJoined, changes.MemberLeft):
-            fields[1] = Member(*fields[1])
+            fields[1] = Member(*fields[1])  # The fields are the group id and the member.
         return kind(*fields)
     except (TypeError, ValueError, LookupError) as error:
         raise ValueError(f"this is no change: {error}") from error

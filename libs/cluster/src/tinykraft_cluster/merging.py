@@ -29,10 +29,10 @@ class Report:
     node_id: int
     starts: Mapping[TopicPartition, int]
     ends: Mapping[TopicPartition, int]
-    names: Names
+    names: Names  # The ids of the groups that it coordinates.
     groups: tuple[Coordinated, ...] | None
     stable: Mapping[TopicPartition, int] | None = None
-    opened: Opened = NONE_OPEN
+    opened: Opened = NONE_OPEN  # The open transactions that it coordinates.
 
 
 def knows_transactions(seen: Overview) -> bool:
@@ -50,7 +50,7 @@ def may_be_moving(seen: Overview) -> bool:
 
 
 def with_reassignments(seen: Overview, reassignments: Reassignments) -> Overview:
-    """Mark the partitions being reassigned. The list may be older or newer, so entries that do not fit are ignored."""
+    """Mark the partitions being reassigned. `reassignments` was queried at another time, so entries that conflict are ignored."""
     moving = {
         key: replace(partition, adding=adding, removing=removing)
         for key, (adding, removing) in reassignments.items()
@@ -78,7 +78,7 @@ def with_offsets(seen: Overview, *reports: Report) -> dict[TopicPartition, Parti
 @lru_cache(PARTITIONS_CACHED)
 def _with_range(partition: Partition, log_start: int | None, log_end: int | None, last_stable: int | None) -> Partition:
     """Return the partition with these offsets. The cache keeps unchanged partitions identical, which makes comparing fast."""
-    # The last stable offset was read after the end, and may have passed it since.
+    # The last stable offset was queried later than `log_end`, so it may be higher.
     last_stable = None if last_stable is None or log_end is None else min(last_stable, log_end)
     return replace(partition, log_start=log_start, log_end=log_end, last_stable=last_stable)
 
@@ -94,6 +94,7 @@ def has_all_transactions(partitions: Mapping[TopicPartition, Partition], *report
 
 
 def _is_covered(partitions: Mapping[TopicPartition, Partition], topic: str, reports: list[Report]) -> bool:
+    """Return whether the leader of each partition of `topic` has a report, with an end offset for that partition."""
     ends = {report.node_id: report.ends for report in reports}
     coordinated = {key: partition.leader for key, partition in partitions.items() if partition.topic == topic}
     return all(leader in ends and key in ends[leader] for key, leader in coordinated.items())
@@ -170,6 +171,7 @@ def with_skips(
 def _group(
     group: Coordinated, coordinator: int, partitions: Mapping[TopicPartition, Partition], ages: Mapping[Place, float]
 ) -> Group:
+    """Build a group with a `Position` for each partition that is assigned to a member or has a committed offset."""
     owners = {key: member for member in group.members for key in member.assignment}
     positions = []
     for key in sorted(group.committed.keys() | owners.keys()):

@@ -2,6 +2,7 @@
 
 One request covers all partitions or groups of a broker. A partition that has moved to another leader is missing from the result.
 A query raises KafkaError if the broker refuses the whole request, as a coordinator does while it loads its groups.
+`connection.cache.of(f, *args)` is a cached `f(*args)`, so an unchanged request or response is not converted again.
 """
 
 import asyncio
@@ -56,14 +57,12 @@ from tinykraft_cluster.connection import Connection
 from tinykraft_cluster.values import CLASSIC, SHARE, Broker, Member, Partition, Quorum, TopicPartition, Voter
 
 METADATA_TOPIC = "__cluster_metadata"
-LATEST, EARLIEST = -1, -2
-CONSUMER = -1
+LATEST, EARLIEST = -1, -2  # The special timestamps of a ListOffsets request.
+CONSUMER = -1  # The replica id of a client that is not a broker.
 READ_UNCOMMITTED, READ_COMMITTED = 0, 1
-# The newest version of OffsetFetch that identifies topics by name.
-OFFSET_FETCH_VERSION = 9
-NEWER_PROTOCOL = "consumer"
-# The newest version of Metadata that all supported releases of Apache Kafka (2.8 and newer) have.
-METADATA_VERSION = 11
+OFFSET_FETCH_VERSION = 9  # The newest version of OffsetFetch that identifies topics by name.
+NEWER_PROTOCOL = "consumer"  # The type of a group that uses the KIP-848 protocol.
+METADATA_VERSION = 11  # The newest version of Metadata that all supported releases of Apache Kafka (2.8 and newer) have.
 # These requests are constants, so that the connection's cache encodes them only once.
 DESCRIBE_CLUSTER = DescribeClusterRequest(include_fenced_brokers=True)
 DESCRIBE_PARTITIONS = DescribeTopicPartitionsRequest()
@@ -186,6 +185,7 @@ async def quorum(connection: Connection) -> Quorum:
     _check(response.error_code)
     found = response.topics[0].partitions[0]
     _check(found.error_code)
+    # The leader's log end, from which the lag of each voter is measured.
     end = max((voter.log_end_offset for voter in found.current_voters if voter.replica_id == found.leader_id), default=0)
     voters = [
         Voter(
@@ -308,6 +308,7 @@ def _share_groups_request(names: Iterable[str]) -> ShareGroupDescribeRequest:
 
 
 def _coordinated(listed: ListGroupsResponse, *responses: OffsetFetchResponse | Descriptions) -> tuple[Coordinated, ...]:
+    """Merge the list of groups with their members and offsets. A consumer group that was deleted meanwhile is left out."""
     # A description's state replaces the listed one, because it matches the members and may be newer.
     found = {group.group_id: group for group in _listed(listed)}
     committed: dict[str, dict[TopicPartition, int]] = {}

@@ -1,8 +1,8 @@
 """Reads the timestamps of the records at many offsets of one Kafka broker, with as few Fetch requests as possible.
 
-A `Place` is a partition and an offset. A request can name each partition only once, and a broker responds with whole batches up
-to a size; only the first partition always gets one. Missing places are requested again as long as each response has something
-new, and then with a larger size limit.
+A `Place` is a partition and an offset. One request may not answer all places: it can name each partition only once, and a batch
+above the size limit is returned only for the first partition. So the missing places are requested again while that makes
+progress, and then with a larger size limit.
 """
 
 from collections import defaultdict
@@ -22,8 +22,7 @@ from tinykraft_cluster.values import TopicPartition
 # The limits to try in turn. Most batches are small, and the largest that Kafka accepts by default have 1 MiB.
 PARTITION_BYTES = (64 << 10, 2 << 20)
 RESPONSE_BYTES = 8 << 20
-# The newest version of Fetch that identifies topics by name.
-FETCH_VERSION = 12
+FETCH_VERSION = 12  # The newest version of Fetch that identifies topics by name.
 
 Place = tuple[TopicPartition, int]
 T = TypeVar("T")
@@ -44,7 +43,7 @@ async def read_at(
     left, found = sorted(set(places)), dict[Place, T | None]()
     for partition_bytes in PARTITION_BYTES:
         before = len(left) + 1
-        while 0 < len(left) < before:
+        while 0 < len(left) < before:  # until nothing is left, or a request made no progress
             before = len(left)
             await _read(connection, left, found, find, _request(left, partition_bytes, isolation))
     return found | dict.fromkeys(left)
@@ -78,7 +77,7 @@ async def _read(
 def _request(places: list[Place], partition_bytes: int, isolation: int) -> FetchRequest:
     asked: dict[TopicPartition, int] = {}
     for partition, offset in places:
-        asked.setdefault(partition, offset)
+        asked.setdefault(partition, offset)  # the lowest offset of each partition; the others wait for a later request
     topics: dict[str, list[FetchPartition]] = defaultdict(list)
     for (topic, index), offset in asked.items():
         topics[topic].append(FetchPartition(partition=index, fetch_offset=offset, partition_max_bytes=partition_bytes))

@@ -28,7 +28,7 @@ BATCH_BYTES_MAX = 16 << 20
 BATCH_RECORDS_MAX = 20_000
 # How often the range of offsets is widened (after compaction left too few records) or narrowed (if it has too many bytes).
 RANGES_MAX = 5
-WIDER, NARROWER = 8, 5
+WIDER, NARROWER = 8, 5  # The factors by which the range grows and shrinks.
 
 
 @dataclass(frozen=True)
@@ -134,7 +134,7 @@ async def since(connection: Connection, partition: TopicPartition, offset: int) 
     """
     _, log_end = await _range(connection, partition)
     async for header, batch in _batches(connection, partition, range(offset, log_end)):
-        for record in _open(header, batch):
+        for record in _decode_batch(header, batch):
             if isinstance(record, Record) and record.offset >= offset:
                 yield record
 
@@ -160,7 +160,7 @@ async def _collect(
         if header.base_offset < wanted.stop and (with_markers or not header.is_control):
             found.extend(
                 (record, header)
-                for record in _open(header, batch)
+                for record in _decode_batch(header, batch)
                 if wanted.start <= _last(record) and record.offset < wanted.stop
             )
         reached = header.next_offset
@@ -192,7 +192,7 @@ async def _outcomes(
         if not left:
             break
     for header in left:
-        # The transaction at the last stable offset is open, even if the scan did not reach the end of the log.
+        # Without a marker up to the log's end, a transaction is open. The one at the last stable offset is open by definition.
         if reached >= unstable.stop or header.base_offset == unstable.start:
             found[header] = Outcome.OPEN
     return dict.fromkeys(batches, Outcome.UNKNOWN) | found
@@ -233,7 +233,7 @@ async def _fetch(
     return result
 
 
-def _open(header: BatchHeader, batch: memoryview) -> Iterator[Record | Unreadable | Marker]:
+def _decode_batch(header: BatchHeader, batch: memoryview) -> Iterator[Record | Unreadable | Marker]:
     if header.records_count > BATCH_RECORDS_MAX:
         yield Unreadable(header.base_offset, header.last_offset, f"{header.records_count} records in one batch")
         return

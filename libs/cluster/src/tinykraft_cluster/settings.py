@@ -18,8 +18,7 @@ from tinykraft_wire.protocol.messages.describe_log_dirs import (
 from tinykraft_cluster.connection import Connection
 
 TOPIC_RESOURCE = 2
-# The config source DYNAMIC_TOPIC_CONFIG, which means that the topic itself sets the value.
-OF_THE_TOPIC = 1
+OF_THE_TOPIC = 1  # The config source DYNAMIC_TOPIC_CONFIG, which means that the topic itself sets the value.
 
 
 @dataclass(frozen=True)

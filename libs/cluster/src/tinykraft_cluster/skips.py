@@ -1,8 +1,8 @@
 """Finds the transaction markers and aborted records at a consumer group's position, so that they do not count as lag.
 
-A consumer that commits the offset after its last record stays before the marker of that record's transaction, and would seem to
-lag forever. So the log is read there with read_committed, once for each position, and further when it has grown. A `Place` is a
-partition and an offset.
+A consumer commits the offset after its last record. The marker of that record's transaction follows, so the consumer would seem
+to lag forever. The log is therefore scanned from each committed offset up to the first record that read_committed returns; if
+there is none yet, the scan continues when the log has grown. A `Place` is a tuple of a partition and an offset.
 """
 
 import asyncio
@@ -32,15 +32,16 @@ class Skips:
 
     def __init__(self) -> None:
         self._reached: dict[Place, Reached] = {}
-        self._asking: dict[int, Newest[None]] = defaultdict(Newest)
+        self._asking: dict[int, Newest[None]] = defaultdict(Newest)  # By leader. `Newest` runs at most one query at a time.
 
     def ask(
         self, behind: Mapping[int, list[Place]], partitions: Mapping[TopicPartition, Partition], to: Callable[[int], Conversation]
     ) -> list["asyncio.Task[None]"]:
-        """Start scans at the places in `behind`, which is by leader, and forget all others. Returns the tasks to wait for."""
+        """Scan only at the places in `behind` (by leader id; `to` gives that leader's connection). Return the tasks to await."""
         self._reached = {place: self._reached.get(place, Reached(place[1])) for places in behind.values() for place in places}
         asked = []
         for leader, places in behind.items():
+            # Maps each place whose scan is unfinished to the place at which that scan continues.
             starts = {
                 place: (place[0], reached.offset)
                 for place in places

@@ -2,7 +2,8 @@
 
 `take_snapshot` takes one snapshot. A `Watch` takes many: it keeps its connections open, pipelines its requests, and does not
 decode a response that has not changed. A broker that does not respond within the timeout is marked in the snapshot, and the
-values that only this broker knows are None.
+values that only this broker knows are None. A `Conversation` is a connection to a broker, a `Report` has a broker's offsets and
+groups, a `Place` is a partition and an offset, and a `Newest` holds the latest result of a repeated query.
 
 A cluster without the topic `__transaction_state` gets no requests about transactions. Otherwise the last stable offsets are
 requested when a log has grown or has an open transaction, and a coordinator's transactions when its log has grown or one of them
@@ -47,11 +48,10 @@ __all__ = [
     "take_snapshot",
 ]
 
-# The values shown for a hanging broker can be this old.
-RESPONSE_TIMEOUT_SECONDS = 1.0
-# How long a snapshot waits for a broker that has responded before, and for the broker that provides the metadata.
+RESPONSE_TIMEOUT_SECONDS = 1.0  # The values shown for a hanging broker can be this old.
+# How long a snapshot waits for a broker that has responded before, and (GUIDE) for the broker that provides the metadata.
 SOFT_TIMEOUT_SECONDS, GUIDE_SECONDS = 0.15, 0.25
-RECENT_SECONDS = 3.0
+RECENT_SECONDS = 3.0  # For this long after a snapshot, its responses may stand in for those of a slow broker.
 # Log start offsets and a healthy quorum seldom change. They are queried this often, and whenever the metadata has changed.
 SELDOM_SECONDS = 3.0
 NO_AGES: dict[Place, float] = {}
@@ -109,23 +109,22 @@ class Watch:
         self._with_seconds = with_seconds
         self._security = security
         self._conversations: dict[Address, Conversation] = {}
-        # The broker that provided the metadata last time.
-        self._metadata_source: Conversation | None = None
+        self._metadata_source: Conversation | None = None  # The broker that provided the metadata last time.
         self._reports: dict[int, Newest[Report]] = defaultdict(Newest)
         self._quorum: Newest[Quorum] = Newest()
         self._reassignments: Newest[Reassignments] = Newest()
-        # A second connection to that broker, because it answers nothing else on one while it forwards a query to the controller.
+        # A second connection to that broker, because a query that it forwards to the controller blocks its connection.
         self._quorum_source: Conversation | None = None
-        # The timestamps of records in ms, or None for those that cannot be read.
+        # The timestamps of records in ms, or None for those that cannot be read: the queries by leader, and all their results.
         self._times: dict[int, Newest[dict[Place, int | None]]] = defaultdict(Newest)
-        self._written: dict[Place, int | None] = {}
-        self._skips = Skips()
+        self._timestamps: dict[Place, int | None] = {}
+        self._skips = Skips()  # Finds the transaction markers and aborted records, which do not count as lag.
         self._cache = IdentityCache()
         self._snapshot_at = -math.inf
         # When everything was last queried, and the metadata at that time.
         self._asked_all_at = -math.inf
         self._asked_all_of: Overview | None = None
-        self._soft_timeout: float | None = None
+        self._soft_timeout: float | None = None  # None means waiting until every query has ended.
 
     async def __aenter__(self) -> Self:
         return self
@@ -154,7 +153,7 @@ class Watch:
         if self._reassignments.result:
             metadata = self._cache.of(merging.with_reassignments, metadata, self._reassignments.result)
         partitions = self._cache.of(merging.with_offsets, metadata, *reports)
-        behind = self._cache.of(merging.next_records, partitions, *reports)
+        behind = self._cache.of(merging.next_records, partitions, *reports)  # by leader: where lagging groups read next
         if merging.knows_transactions(metadata):
             await self._wait(self._skips.ask(behind, partitions, lambda node_id: self._to(metadata.brokers[node_id])))
         skips = self._skips.known()
@@ -176,8 +175,6 @@ class Watch:
             self._cache.of(merging.has_all_transactions, partitions, *reports),
             self._cache.of(merging.with_share_groups, partitions, *reports),
         )
-
-    # Queries.
 
     async def overview(self) -> Overview:
         """Return only the brokers and partitions, without offsets or groups. Raises NoResponse if no broker responds."""
@@ -296,17 +293,17 @@ class Watch:
         wanted = {leader: [records[place] for place in places if place in records] for leader, places in behind.items()}
         asked = []
         for leader, places in wanted.items():
-            new = [place for place in places if place not in self._written]
+            new = [place for place in places if place not in self._timestamps]
             if new:
                 asked += self._times[leader].ask(partial(self._to(metadata.brokers[leader]).ask, _times(new)))
         await self._wait(asked)
         for newest in self._times.values():
-            self._written |= newest.result or {}
-        self._written = {
-            place: self._written.get(place) for places in wanted.values() for place in places if place in self._written
+            self._timestamps |= newest.result or {}
+        self._timestamps = {
+            place: self._timestamps.get(place) for places in wanted.values() for place in places if place in self._timestamps
         }
         now_ms = time.time() * 1000
-        times = {place: self._written.get(record) for place, record in records.items()}
+        times = {place: self._timestamps.get(record) for place, record in records.items()}
         return {place: max(0.0, (now_ms - at) / 1000) for place, at in times.items() if at is not None}
 
 

@@ -12,8 +12,7 @@ from tinykraft_cluster.values import Transaction
 
 # In all other states, every marker of the transaction has been written.
 OPEN_STATES = ("Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence")
-# At most this many transactions of a coordinator are described, in the order of their ids.
-TRANSACTIONS_MAX = 200
+TRANSACTIONS_MAX = 200  # At most this many transactions of a coordinator are described, in the order of their ids.
 LIST_OPEN = ListTransactionsRequest(state_filters=list(OPEN_STATES))
 
 

@@ -7,12 +7,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 TopicPartition = tuple[str, int]
-# Types of groups, as Kafka names them.
-CLASSIC, CONSUMER, SHARE = "classic", "consumer", "share"
-# The states of a group that has no members.
-WITHOUT_MEMBERS = ("Empty", "Dead")
-# A healthy follower of the quorum lacks at most this many metadata records, which are in flight.
-METADATA_LAG_MAX = 10
+CLASSIC, CONSUMER, SHARE = "classic", "consumer", "share"  # Types of groups, as Kafka names them.
+WITHOUT_MEMBERS = ("Empty", "Dead")  # The states of a group that has no members.
+METADATA_LAG_MAX = 10  # A healthy follower of the quorum lacks at most this many metadata records, which are in flight.
 
 
 @dataclass(frozen=True)

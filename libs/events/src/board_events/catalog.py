@@ -29,6 +29,7 @@ UPCASTERS: dict[str, tuple[Upcaster, ...]] = {}
 
 
 def _kinds(topic: str, subject: str, *types: str) -> dict[str, Kind]:
+    """Describe event types that share a topic and a subject. The subject (such as "article") is what their key identifies."""
     kinds = {}
     for name in types:
         upcasters = UPCASTERS.get(name, ())
@@ -108,5 +109,6 @@ CATALOG: dict[str, Kind] = {
     **_kinds(USER_TOPIC, "user", user.CREATED, user.UPDATED, user.DELETED),
     **_kinds(USER_TOPIC, "decision", user.DECIDED),
 }
-KINDS.update(CATALOG)
+KINDS.update(CATALOG)  # servicekit's registry, which encoding and decoding consult
+# The services that publish on each topic. The web service (`user.SOURCE`) also publishes the views of articles.
 SOURCES.update({ARTICLE_TOPIC: (article.SOURCE, user.SOURCE), COMMENT_TOPIC: (comment.SOURCE,), USER_TOPIC: (user.SOURCE,)})

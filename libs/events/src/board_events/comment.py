@@ -1,7 +1,7 @@
 """The names of the events about comments, on comment-topic. The comment service publishes them.
 
-All comments of one article are one aggregate, `article-comments`, and the article's id is the record's key. The version grows
-with each created, edited or deleted comment, and every event carries the total number of comments.
+All comments of one article are one aggregate (one versioned unit), `article-comments`, keyed by the article's id. Its version
+grows with each created, edited or deleted comment, and every event carries the total number of comments.
 
 When staff hide a comment, consumers get `comment.deleted`. When staff restore it, they get `comment.created` again.
 `comment.decided` is an entry of the moderation log: who decided what, and why. Its subject is the decision.

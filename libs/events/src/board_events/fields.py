@@ -4,8 +4,8 @@ Code that handles everything a person wrote loops over the tuples at the end of 
 erasing, exporting, indexing and listing. Models, serializers, schemas, forms and templates name each field themselves, and the
 `test_fields.py` of each package fails when one of them lacks a field. docs/add-a-field.md has the steps.
 
-A text that is added later is `NotRequired`, because the events in the log and the responses of a service that is not upgraded yet
-do not have it. A missing text means the same as an empty one.
+A "text" is a field that the author writes. A new one must be `NotRequired`, because older events, and the responses of a service
+that is not upgraded yet, lack it. A missing text means the same as an empty one.
 """
 
 from collections.abc import Mapping
@@ -70,8 +70,8 @@ class Comment(CommentTexts):
 POST_HEADINGS = tuple(PostHeadings.__annotations__)
 POST_TEXTS = tuple(PostTexts.__annotations__)
 COMMENT_TEXTS = tuple(CommentTexts.__annotations__)
-# The texts that were added later. Read models add their number to their format version (`SHAPE`), so a new text makes them
-# rebuild from Kafka. That works because a field is never removed.
+# The `NotRequired` texts, if any. Each read model adds the length of these tuples to its format version (`SHAPE`), so a new text
+# makes it rebuild from Kafka. That version only grows, because a field is never removed.
 OPTIONAL_POST_TEXTS = tuple(name for name in POST_TEXTS if name in PostTexts.__optional_keys__)
 OPTIONAL_COMMENT_TEXTS = tuple(name for name in COMMENT_TEXTS if name in CommentTexts.__optional_keys__)
 

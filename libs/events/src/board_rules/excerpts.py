@@ -16,26 +16,23 @@ LENGTH_MAX = 200
 # reply to a quotation and the end of a strike-through may be anywhere.
 READ_MAX = 4 * LENGTH_MAX
 NEEDS_REST = (">", "~~")
-# The most code points in one emoji.
-SEQUENCE_MAX = 16
-# A longer run without white space may be a sentence, in a script that has no spaces.
-WORD_MAX = 40
-# A number may be several words, as in "+82 10 1234 5678".
-NUMBER_WORDS_MAX = 6
+SEQUENCE_MAX = 16  # The most code points in one emoji.
+WORD_MAX = 40  # A longer run without white space may be a sentence, in a script that has no spaces.
+NUMBER_WORDS_MAX = 6  # A number may be several words, as in "+82 10 1234 5678".
 ELLIPSIS, LINE_BREAK = "…", " ¶ "
 # Code points that belong to the previous one: the zero-width joiner, Hangul's vowels and finals, skin tones, and flag tags.
 _JOINS = re.compile("[\u200d\u1160-\u11ff\uff9e\uff9f\U0001f3fb-\U0001f3ff\U000e0020-\U000e007f]")
-_FLAG_LETTERS = "".join(map(chr, range(0x1F1E6, 0x1F200)))
-_VIRAMA = 9
-# The scripts that are written without spaces, and emoji, have code points from here on.
-_THAI = "\u0e00"
-_ADDRESS = re.compile(r"://|www\.|\.[a-z]{2,6}\b|\]\(")
-# As on the rendered pages, the emoticon >_< and the arrow >>> are not quotations.
+_FLAG_LETTERS = "".join(map(chr, range(0x1F1E6, 0x1F200)))  # Regional indicators; two of them make a flag.
+_VIRAMA = 9  # The Unicode combining class of the sign that joins two consonants in Indic scripts.
+_THAI = "\u0e00"  # The scripts that are written without spaces, and emoji, have code points from here on.
+_ADDRESS = re.compile(r"://|www\.|\.[a-z]{2,6}\b|\]\(")  # A sign of a URL or a Markdown link.
+# A line that begins with `>`, perhaps after a list marker. As on the rendered pages, >_< and the arrow >>> are not quotations.
 _QUOTATION = re.compile(r"""(?: {0,3}|\s*+(?:[-*+]|\d{1,3}[.)])\s++)(?!>>> )>++(?:\s|[^\W_]|- |["'“‘*`\[]|$)""")
 _QUOTATION_MARK = re.compile(r"^(\s*+(?:(?:[-*+]|\d{1,3}[.)])\s++)?)>")
-_FENCE = re.compile(r"\s*+(`{3,}+(?!.*`)|~~~(?= ?[a-z]*$))(.*)")
-_TABLE_RULE = re.compile(r"(?=.*\|)(?=.*--)[-:|\s]+")
+_FENCE = re.compile(r"\s*+(`{3,}+(?!.*`)|~~~(?= ?[a-z]*$))(.*)")  # A code fence (1), and the text after it (2).
+_TABLE_RULE = re.compile(r"(?=.*\|)(?=.*--)[-:|\s]+")  # The line below a table's header, such as |---|---|.
 _NUMBER_START = re.compile(r"(?:[-+] ?)?\d")
+# Group 1 is the path of an uploaded picture. Escapes and inline code match too, so that a picture inside them is skipped.
 _CODE_OR_PICTURE = re.compile(
     r"\\.|``.*?``|`[^`]*+`|!\[(?:[^][\\]|\\.|\[[^][]*+\])*\]"
     r"\((/pictures/[0-9a-f]{24}-[0-9]{1,5}x[0-9]{1,5}\.(?:page\.)?(?:jpg|png|webp))[ )]"
@@ -57,13 +54,14 @@ _OMITTED = Line(f"> {ELLIPSIS}", is_quoted=True)
 def excerpt(text: str) -> str:
     """Return the beginning of a Markdown text as one line of Markdown, with about LENGTH_MAX characters.
 
-    This is the field `excerpt` of the REST API. One that fills the whole length has no ellipsis; `with_ellipsis` adds it.
+    This is the field `excerpt` of the REST API. If it is cut at the full length, it lacks the ellipsis; `with_ellipsis` adds it.
     """
     beginning = text[:READ_MAX]
     if len(beginning) == READ_MAX and not any(mark in beginning for mark in NEEDS_REST):
         text = f"{beginning[: boundary(beginning, READ_MAX - 1)] or beginning} {ELLIPSIS}"
     line = one_line(shorten_quotations(list(_first_lines(text)), LENGTH_MAX))
     _, part, mark = window(line, 0, LENGTH_MAX + len(f" {ELLIPSIS}"))
+    # Leave out a plain ellipsis if `with_ellipsis` will add it later, so that the text can use the whole length.
     return part if mark.strip() == ELLIPSIS and with_ellipsis(part) != part else cut(line)
 
 
@@ -110,6 +108,7 @@ def lines_of(markdown: str) -> Iterator[Line]:
             fence = marks[1]
             yield Line(line, is_code=True)
         else:
+            # A lone line that begins with >> is an arrow, and one like `> text <` is emphasis. Neither is a quotation.
             is_arrow = line.startswith(">>") and not any(other.startswith(">") for other in _neighbours(lines, index))
             yield Line(line, is_quoted=bool(_QUOTATION.match(line)) and not is_arrow and not line.rstrip().endswith(" <"))
 
@@ -126,7 +125,7 @@ def shorten_quotations(lines: list[Line], limit: int) -> list[Line]:
         return lines
     room = (limit - sum(_length(group) for group in groups if not group[0].is_quoted)) // quotations
     room -= _length([_OMITTED])
-    shortened, left, is_cut = list[Line](), room, False
+    shortened, left, is_cut = list[Line](), room, False  # `left` is the room that the current quotation still has.
     for line in lines:
         if not line.text.strip():
             if shortened and shortened[-1].text.strip():
@@ -162,6 +161,7 @@ def one_line(lines: Iterable[Line]) -> str:
 
 
 def _inline(line: Line) -> str:
+    """Return a line as inline Markdown: code gets backticks, and fences and the rules of tables become empty."""
     if not line.is_code:
         return "" if _TABLE_RULE.fullmatch(line.text) else line.text
     marks = _FENCE.match(line.text)
@@ -185,9 +185,9 @@ def cut(text: str, limit: int = LENGTH_MAX) -> str:
 
 
 def window(text: str, begin: int, limit: int = LENGTH_MAX) -> tuple[str, str, str]:
-    """Return up to `limit` characters from `begin` on, between the marks that show what is left out before and after them.
+    """Return (prefix, part, suffix), where the part has up to `limit` characters of the text from `begin` on.
 
-    The marks also open and close the quotations, strike-throughs and code in which the part begins or ends.
+    Prefix and suffix have an ellipsis where text is left out. They also open and close any span (see `_spans`) that was cut.
     """
     end = len(text) if len(text) - begin <= limit else begin + boundary(text[begin:], max(0, limit - len(f" {ELLIPSIS}")))
     if end - begin == len(text):
@@ -240,14 +240,15 @@ def _boundary_in_run(text: str, start: int, position: int) -> int:
     ends = range(min(position, address.start()) if address else position, start, -1)
     for end in ends:
         before, after = text[end - 1], text[end]
-        if before >= _THAI and not before.isnumeric() and not after.isnumeric() and not _is_joined(text, end):
+        if before >= _THAI and not before.isnumeric() and not after.isnumeric() and not _splits_grapheme(text, end):
             return end
     # A first word that fills the whole part is cut, or nothing would be shown.
     is_only_word = start == 0 and not address and not any(map(str.isdigit, text[:position]))
-    return next((end for end in ends if not _is_joined(text, end)), 0) if is_only_word else 0
+    return next((end for end in ends if not _splits_grapheme(text, end)), 0) if is_only_word else 0
 
 
-def _is_joined(text: str, position: int) -> bool:
+def _splits_grapheme(text: str, position: int) -> bool:
+    """Whether a cut at `position` would split one visible character, such as a flag, an emoji or a letter with an accent."""
     before, after = text[position - 1], text[position]
     if after in _FLAG_LETTERS:
         return (position - len(text[:position].rstrip(_FLAG_LETTERS))) % 2 == 1

@@ -7,14 +7,15 @@ inside code. Pages, search and mentions share these rules.
 import re
 import string
 
-_MASKS = "".join(chr(0xFDD0 + index) for index in range(len(string.punctuation)))
+_MASKS = "".join(chr(0xFDD0 + index) for index in range(len(string.punctuation)))  # One for each ASCII punctuation character.
 _MASK, _UNMASK = str.maketrans(string.punctuation, _MASKS), str.maketrans(_MASKS, string.punctuation)
-# Stands for the backslash of an escape that no other rule may touch.
-_KEPT = "\uffff"
+_KEPT = "\uffff"  # Stands for the backslash of a real escape while the other rules run. `mask` restores it last.
 _ANY_MASK = re.compile(f"[{_MASKS}{_KEPT}]")
-_ESCAPE = r"\\([!-/:-@\[-`{-~])"
-# The board writes the label of an upload itself, with CommonMark's escapes, so that a file's name is shown as it is.
+_ESCAPE = r"\\([!-/:-@\[-`{-~])"  # A backslash before ASCII punctuation.
+# The `[label` of a link to an uploaded file or picture. The board generates it with correct escapes, which must stay escapes.
 _UPLOAD_LABEL = re.compile(r"(?<!\\)\[(?:[^][\\\n]|\\.){1,1000}+(?=\]\(/(?:files|pictures)/)")
+# Punctuation that looks like Markdown but is not: emoticons, dunder names, file names, calls and backslashes. 가-힣 and ㄱ-ㅣ are
+# Korean syllables and letters. Each line ends with examples.
 _LITERAL = re.compile(
     r"""
       >(?= >? [^\s<>]{0,3} <(?![a-z]{3,6}:) | [ ](?:\S[ ]?)? <(?!\S) )  # >_< >ㅁ< > _ <
@@ -25,11 +26,11 @@ _LITERAL = re.compile(
     | (?<![A-Za-z0-9_]) __(?: init | main | name | file | all | doc | dict | class | str | repr | eq | hash | len | call | new
         | iter | next | enter | exit | [gs]et(?:item|attr) | slots | future | pycache | version | import | builtins | proto
         | del | tests | FILE | LINE | func | attribute )__              # other words are __bold__
-    | (?<=[^\W_])_(?=\.[a-z]{2,4}(?![a-z]))                             # _최종_.hwp
+    | (?<=[^\W_])_(?=\.[a-z]{2,4}(?![a-z]))                             # _최종_.hwp, a file name
     | (?<=\])\((?=[ ]{0,9}\))                                           # handlers[0]()
-    | (?<=[\w!?~])!(?=\[)(?![^\]\n]{0,610}\]\(/pictures/)               # 축하![사진](…) is no image
+    | (?<=[\w!?~])!(?=\[)(?![^\]\n]{0,610}\]\(/pictures/)               # Congrats![photo](…) is no image
     | \\{2,} | (?<=¯)\\ | \\(?=\*\.\w)                                  # \\server ¯\_(ツ)_/¯ logs\*.txt
-    | (?<!\d)\\(?=[.)]) | \\(?![-*_~`\[\]#>|+!<.)])                     # \(^o^)/ escapes nothing that is a mark here
+    | (?<!\d)\\(?=[.)]) | \\(?![-*_~`\[\]#>|+!<.)])                     # \(^o^)/ has no real escape
     """,
     re.VERBOSE,
 )
@@ -37,13 +38,14 @@ _LITERAL = re.compile(
 _APOSTROPHE_OR_CODE = re.compile(
     r"""
       (?<=[A-Za-z]) `(?=(?i:[sdmt]|re|ve|ll)(?![A-Za-z`]))                    # I`m
-    | (?<!\\) `(?=[0-9]{2}(?![0-9]) | [^`'\n]{1,40}')                         # `95년 and `제목',
-      (?!(?:[^`\n]|\n(?!\n))*+(?<!\s)`                                        # unless the next one can end code
+    | (?<!\\) `(?=[0-9]{2}(?![0-9]) | [^`'\n]{1,40}')                         # `95 (a year) and `title',
+      (?!(?:[^`\n]|\n(?!\n))*+(?<!\s)`                                        # unless the next backtick can end code
          (?![0-9]{2} | (?<=[A-Za-z]`)(?i:[sdmt]|re|ve|ll)(?![A-Za-z`])))
     | (?P<code> (?P<run>`++) (?:[^\n]{1,2000}?(?<!`)(?P=run)(?!`))? )
     """,
     re.VERBOSE,
 )
+# Signs of a Windows path, such as \dir, C:\ or \*.txt.
 _PATH = re.compile(r"\\[^\W_]|(?<![A-Za-z])[A-Za-z]:\\|[%.]\\[_.]|[가-힣]\\_|\\\*\.\w")
 _WORD = re.compile(r"\S+")
 

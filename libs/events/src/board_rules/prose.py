@@ -8,12 +8,14 @@ from collections.abc import Iterator
 
 from board_rules.masks import mask, unmask
 
-_ADDRESS = re.compile(r"(?:https?://|www\.|\]\(|\.[a-z]{2,6}/)[^\s)]*+", re.IGNORECASE)
+_ADDRESS = re.compile(r"(?:https?://|www\.|\]\(|\.[a-z]{2,6}/)[^\s)]*+", re.IGNORECASE)  # A URL, or the target of a link.
+# A code fence (``` or ~~~), perhaps after quotation marks or a list marker.
 _FENCE = re.compile(r"[\s>]*+(?:(?:[-*+]|\d{1,9}[.)])\s+)?(?P<marks>`{3,}+(?!.*`)|~~~(?= ?[a-z]*\s*$))(?P<rest>.*)")
-_ITEM = re.compile(r"\s*+(?:[-*+]|\d{1,9}[.)])\s")
+_ITEM = re.compile(r"\s*+(?:[-*+]|\d{1,9}[.)])\s")  # The marker of a list item.
 _BACKTICKS = re.compile("`+")
 _HANGUL = re.compile("[가-힣]")
 _STRING_OR_COMMENT = re.compile(r"""(["']).*|(?:#|//).*""")
+# Consecutive lines that begin with `>`, perhaps after list markers.
 _QUOTATION = re.compile(r"(?:^[ \t]*+(?:(?:[-*+]|\d{1,9}[.)])[ \t]++)*+>.*\n?)++", re.MULTILINE)
 
 
@@ -25,7 +27,7 @@ def prose_of(text: str) -> str:
 def _paragraphs(text: str) -> Iterator[str]:
     """Yield the paragraphs of the text, leaving out fenced and indented code blocks."""
     lines: list[str] = []
-    fence, is_in_list, last_tildes, position = "", False, text.rfind("~~~"), 0
+    fence, is_in_list, last_tildes, position = "", False, text.rfind("~~~"), 0  # `fence` opened the current code block.
     for line in text.splitlines(keepends=True):
         position += len(line)
         marks = _FENCE.match(line)
@@ -35,6 +37,7 @@ def _paragraphs(text: str) -> Iterator[str]:
         elif marks and (marks["marks"][0] == "`" or position <= last_tildes):
             fence = marks["marks"]
         elif line.strip() and (lines or is_in_list or not _is_indented_code(line)):
+            # Indented lines in a list are no code. A list ends at the first new paragraph that is not indented.
             is_in_list = bool(_ITEM.match(line)) or (is_in_list and (bool(lines) or line[0].isspace()))
             lines.append(line)
             continue
@@ -56,9 +59,9 @@ def _unless_arrow(quotation: re.Match[str]) -> str:
 
 def _without_spans(paragraph: str) -> str:
     """Remove quotations and inline code. A code span ends at the next run of as many backticks as it began with."""
-    paragraph = _QUOTATION.sub(_unless_arrow, mask(paragraph))
+    paragraph = _QUOTATION.sub(_unless_arrow, mask(paragraph))  # `mask` hides literal punctuation, as in >_< and I`m.
     runs = list(_BACKTICKS.finditer(paragraph))
-    last = {run[0]: run.start() for run in runs}
+    last = {run[0]: run.start() for run in runs}  # A run opens a span only if an equal run follows.
     kept, start, opened = [], 0, ""
     for run in runs:
         if run[0] == opened:

@@ -1,4 +1,4 @@
-"""`python -m board_lessons`: write docs/learn."""
+"""`python -m board_lessons` regenerates the Markdown pages of the Kafka lessons in docs/learn."""
 
 from board_lessons.document import documents
 from board_lessons.source import ROOT

@@ -1,4 +1,4 @@
-"""Renders the lessons as the Markdown pages in `docs/learn`, with the same texts as the web pages."""
+"""Renders the lessons (statements about Kafka) and their drills (experiments with a quiz) as Markdown for `docs/learn`."""
 
 from collections.abc import Iterable
 
@@ -8,8 +8,7 @@ from board_lessons.drills import DRILLS
 from board_lessons.steps import LESSONS
 from board_lessons.text import LANGUAGES, Text
 
-# File names as in the rest of the repository: English without a suffix.
-FILES = {"ko": "README.ko.md", "en": "README.md"}
+FILES = {"ko": "README.ko.md", "en": "README.md"}  # File names as in the rest of the repository: English without a suffix.
 TITLE = Text("열아홉 문장으로 배우는 Kafka", "Kafka in nineteen sentences")
 OTHER_LANGUAGE = Text("[English](README.md)", "[한국어](README.ko.md)")
 INTRODUCTION = Text(
@@ -52,17 +51,17 @@ def _section(title: str, name: str, language: str) -> Iterable[str]:
     yield _promise(drill, language)
     yield drill.why.of(language)
     yield f"{OTHERWISE.of(language)} {drill.otherwise.of(language)}"
-    if drill.single is not None:
+    if drill.single is not None:  # the explanation for a run with replication factor 1
         yield f"{SINGLE.of(language)} {drill.single.of(language)}"
     path, _, function = drill.code.partition(":")
     yield f"{CODE.of(language)} [`{function}`](../../{path})"
     yield TOOLS.of(language)
-    yield "\n".join(["```sh", *tools.commands(drill, tools.place()), "```"])
+    yield "\n".join(["```sh", *tools.commands(drill, tools.place()), "```"])  # `place()` is the default local cluster
     yield "</details>"
 
 
 def _promise(drill: Drill, language: str) -> str:
-    if drill.claim is None:
+    if drill.claim is None:  # `claim` is the index of the expected answer
         return NOT_PROMISED.of(language)
     return f"{PROMISED.of(language)} **{drill.answers[drill.claim].of(language)}**"
 

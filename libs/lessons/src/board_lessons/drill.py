@@ -4,13 +4,10 @@ from dataclasses import dataclass
 
 from board_lessons.text import Text
 
-# The topic of most drills. The names of the others begin with it.
-PLAYGROUND = "playground"
-# The topic with one replica, for drills that also run on it (`Drill.single`).
-SINGLE = "playground-single"
-# The topic whose min.insync.replicas is all of its three replicas.
-STRICT = "playground-strict"
-# The topic of transactions. One that is left open holds up the readers of its partition, so no other drill uses it.
+PLAYGROUND = "playground"  # The topic of most drills. The names of the other practice topics begin with it.
+SINGLE = "playground-single"  # The topic with one replica, for drills that also run on it (`Drill.single`).
+STRICT = "playground-strict"  # The topic whose min.insync.replicas is all of its three replicas.
+# The topic of the drill on transactions. No other drill uses it, since an open transaction blocks the partition's readers.
 ORDERS = "playground-orders"
 # A Celery queue in the namespace PLAYGROUND, and its topic, which is also the name of its share group.
 TASKS_QUEUE = "tasks"
@@ -29,18 +26,15 @@ class Drill:
     question: Text
     answers: tuple[Text, ...]
     claim: int | None
-    button: Text
-    # Its approximate duration.
-    seconds: int
+    button: Text  # The label of the button that starts the drill.
+    seconds: int  # The approximate duration of a run.
     # The explanations for a result that confirms the claim, and for one that does not.
     why: Text
     otherwise: Text
-    # The function that implements the behaviour, as path:name.
-    code: str
+    code: str  # The function that implements the behaviour, as path:name.
     # The same experiment with Kafka's own tools, one command per line. `tools.commands` fills in the placeholders.
     kafka: tuple[str, ...]
-    # The topics that the cluster map shows next to the drill.
-    topics: tuple[str, ...] = ()
+    topics: tuple[str, ...] = ()  # The topics that the cluster map shows next to the drill.
     # The explanation for a run with replication factor 1, where the claim does not hold. None means that there is no such run.
     single: Text | None = None
 

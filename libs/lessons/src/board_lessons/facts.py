@@ -1,9 +1,10 @@
-"""Renders a drill's measurements, called facts, as Korean or English text. FACTS has a template for each name."""
+"""Renders the measurements ("facts") of a drill, an experiment on the Kafka cluster, as Korean or English text."""
 
 from collections.abc import Mapping
 
 from board_lessons.text import Text
 
+# A template for each name of a measurement.
 FACTS = {
     "log_ms": Text("토픽으로 보내기까지 {value} ms", "sent to the topic after {value} ms"),
     "popular_ms": Text("popular가 읽고 커밋하기까지 {value} ms 이내", "popular had read and committed it within {value} ms"),
@@ -95,7 +96,7 @@ FACTS = {
         "practice posts deleted to clean up: {value} (both writing and deleting one add a record to article-topic)",
     ),
 }
-# Their values have an offset for each partition, such as "12/9/14".
+# The values of these facts have an offset for each partition, such as "12/9/14".
 BY_PARTITION = {"committed", "end", "continued_at", "newcomer_at"}
 OFFSET = Text("파티션 {partition}: {offset}", "partition {partition}: {offset}")
 # A broker's responses to a write.
@@ -117,7 +118,7 @@ def say(name: str, value: float | str, language: str) -> str:
 
 
 def results(facts: Mapping[str, float | str], language: str) -> list[str]:
-    """Render the measurements in order. Unknown names are skipped, because a session may have some of an earlier release."""
+    """Render the measurements in order. Unknown names are skipped, since a user's session may hold an older release's."""
     return [say(name, value, language) for name, value in facts.items() if name in FACTS and name not in CLEANING_UP]
 
 

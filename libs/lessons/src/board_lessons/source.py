@@ -9,13 +9,13 @@ from pathlib import Path
 from board_lessons.drill import Drill
 from board_lessons.drills import DRILLS
 
-ROOT = Path(__file__).resolve().parents[4]
+ROOT = Path(__file__).resolve().parents[4]  # The root of the repository.
 
 
 @lru_cache(len(DRILLS))
 def function(drill: Drill, root: Path = ROOT) -> str:
     """Return the source of the drill's function, or an empty string if it is missing or its file has a syntax error."""
-    path, _, name = drill.code.partition(":")
+    path, _, name = drill.code.partition(":")  # such as "broker/src/tinykraft/raft/core.py:RaftCore.observe_vote"
     try:
         text = _find(root, path).read_text("utf-8")
         node: ast.AST = ast.parse(text)

@@ -1,4 +1,4 @@
-"""The nineteen lessons, in order: each is a statement about Kafka, keyed by the drill that demonstrates it."""
+"""The nineteen lessons, in order: each is a statement about Kafka, keyed by the drill (experiment) that shows it."""
 
 from board_lessons.drill import Lesson
 from board_lessons.text import Text

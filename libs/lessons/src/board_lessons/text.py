@@ -4,8 +4,7 @@ import os
 from dataclasses import dataclass
 
 LANGUAGES = ("ko", "en")
-# The name of the board's command. An installed board sets the variable.
-PROGRAM = os.environ.get("BOARD_COMMAND") or "./board"
+PROGRAM = os.environ.get("BOARD_COMMAND") or "./board"  # The name of the board's command. An installed board sets the variable.
 
 
 @dataclass(frozen=True)

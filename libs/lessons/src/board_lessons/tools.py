@@ -1,4 +1,4 @@
-"""Builds the shell commands that repeat a drill with Kafka's own tools, for the reader's cluster.
+"""Builds the shell commands that repeat a drill (an experiment of the lessons) with Kafka's own tools, on the user's cluster.
 
 The templates have these placeholders: `{broker}` is one address, and `{brokers}` all of them. `{kill}`, `{hang}`, `{resume}` and
 `{restart}` are commands that act on the broker whose id is in the shell variable `id`.
@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from board_lessons.drill import Drill
 from board_lessons.text import PROGRAM, Text
 
-USUAL = "127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094"
-SECOND_DATA, SECOND_PORT_BASE = "data/lessons", 28000
+USUAL = "127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094"  # The brokers of a default local installation.
+SECOND_DATA, SECOND_PORT_BASE = "data/lessons", 28000  # The data directory and first port of a second, temporary installation.
 
 NOT_OFFERED = Text(
     "이 훈련에는 보드가 직접 켠 브로커 세 대가 필요합니다. 프로젝트 폴더에서 다음 명령을 실행하면 연습용 보드를 따로 켜서 "
@@ -39,8 +39,7 @@ class Place:
     hang: str
     resume: str
     restart: str
-    # Starts a killed broker again; None where the board does that itself.
-    start: str | None = None
+    start: str | None = None  # Starts a killed broker again; None where the board does that itself.
 
     @property
     def broker(self) -> str:
@@ -48,9 +47,10 @@ class Place:
 
 
 def place(bootstrap_servers: str = USUAL, ports: Mapping[int, int] | None = None) -> Place:
-    """Brokers of one machine listen on successive ports, in the order of their ids, unless `ports` (by id) differ."""
+    """Return the commands for brokers on this machine. Their ports are successive by id, unless `ports` (by id) differ."""
     first = int(bootstrap_servers.partition(",")[0].rpartition(":")[2]) - 1
     others = "".join(f"id == {node} ? {port} : " for node, port in (ports or {}).items() if port != first + node)
+    # Signals the process that listens on the port of broker `$id`. The shell computes that port: `first + id`, or an exception.
     tool = f"kill -{{}} $(lsof -t -i :$(({others}{first} + id)) -s TCP:LISTEN)"
     kill, hang, resume, restart = (tool.format(signal) for signal in ("KILL", "STOP", "CONT", "TERM"))
     return Place(bootstrap_servers, kill, hang, resume, restart)
@@ -78,7 +78,7 @@ def commands(drill: Drill, where: Place) -> tuple[str, ...]:
 
 
 def on_second_board(drill: Drill, language: str | None = None) -> tuple[str, ...]:
-    """Commands that run the drill on a board with brokers of its own; without `language`, in that of the shell."""
+    """Return commands that run the drill on a temporary installation with its own brokers. `language` defaults to the shell's."""
     return (
         f"BOARD_UPLOADS= BOARD_BOOTSTRAP_SERVERS= {PROGRAM} up --detach --data {SECOND_DATA} --port-base {SECOND_PORT_BASE}",
         f"{PROGRAM} drill {drill.name} --data {SECOND_DATA}" + (f" --language {language}" if language else ""),

@@ -1,7 +1,7 @@
 """Former import paths of this distribution, and where each leads today (see `tinykraft_wire.aliases`).
 
-The rows that lead to `board_rules` work where the distribution `board-events` is installed, as it is for every service of the
-board. A module that has moved keeps the name of its logger, because users' logging settings and log queries may name it.
+A key is `module`, `module:name` or `module:Class.attribute`. The rows that lead to `board_rules` need the distribution
+`board-events`, which every service has. A moved module keeps its logger's name, since users' settings and queries may name it.
 """
 
 ALIASES = {

@@ -16,7 +16,7 @@ from tinykraft_celery.cluster import Cluster, Placement
 from tinykraft_celery.errors import check
 from tinykraft_celery.options import Address
 
-RESOURCE_TYPES = {"topic": 2, "group": 32}
+RESOURCE_TYPES = {"topic": 2, "group": 32}  # The codes of Kafka's protocol.
 SIZE_LIMIT = "max.message.bytes"
 
 
@@ -29,7 +29,7 @@ def describe(cluster: Cluster, broker: Address, kind: str, name: str, keys: list
 
 
 def alter(cluster: Cluster, kind: str, name: str, settings: dict[str, str]) -> None:
-    configs = [AlterableConfig(name=key, config_operation=0, value=value) for key, value in settings.items()]
+    configs = [AlterableConfig(name=key, config_operation=0, value=value) for key, value in settings.items()]  # 0 is SET
     resource = AlterConfigsResource(resource_type=RESOURCE_TYPES[kind], resource_name=name, configs=configs)
     result = cluster.ask_any(IncrementalAlterConfigsRequest(resources=[resource]), IncrementalAlterConfigsResponse).responses[0]
     check(result.error_code, "AlterConfigs", f"{kind} {name}", result.error_message)

@@ -22,7 +22,7 @@ from tinykraft_celery.topics import Topic
 
 GROUP_RESOURCE = configs.RESOURCE_TYPES["group"]
 RESET, DELIVERIES, WINDOW = "share.auto.offset.reset", "share.delivery.count.limit", "share.partition.max.record.locks"
-# A broker silently drops a record at the delivery limit. Brokers allow a limit of up to 10 by default, and 25 at most.
+# Tried in this order: a broker silently drops a record at the delivery limit, and allows 25 at most, but only 10 by default.
 DELIVERY_LIMITS = (25, 10)
 
 
@@ -30,8 +30,7 @@ class Limits(NamedTuple):
     """The limits of a share group. The defaults are Kafka's."""
 
     deliveries: int = 5
-    # The in-flight window: how far beyond its oldest unacknowledged record a partition delivers records.
-    window: int = 2000
+    window: int = 2000  # The in-flight window: how far beyond its oldest unacknowledged record a partition delivers records.
 
 
 class Progress(NamedTuple):
@@ -40,8 +39,7 @@ class Progress(NamedTuple):
     # The offset of the oldest unacknowledged record, and the log end offset.
     start: int
     end: int
-    # The number of records that are waiting or in flight.
-    unfinished: int
+    unfinished: int  # The number of records that are waiting or in flight.
 
 
 def require_share_groups(cluster: Cluster) -> None:
@@ -60,7 +58,7 @@ def require_share_groups(cluster: Cluster) -> None:
 
 
 def prepare_group(cluster: Cluster, topic: Topic) -> Limits:
-    """Configure the topic's share group and return its limits. By default it would skip tasks sent before its first fetch."""
+    """Make the topic's share group start at the earliest offset, since Kafka's default skips tasks, and return its limits."""
     placement = cluster.place(topic)
     group = placement.name
     leaders = sorted({placement.leader(partition) for partition in range(len(placement.leaders))})
@@ -69,7 +67,7 @@ def prepare_group(cluster: Cluster, topic: Topic) -> Limits:
     except NotAllowed:
         if cluster.options.create:
             raise
-        return Limits()
+        return Limits()  # With the option create=false an administrator has configured the group, so assume the defaults.
     if settings.get(RESET) != "earliest":
         if not cluster.options.create:
             raise Refused(f"group {group} would skip tasks; set its {RESET} to earliest: `tinykraft-celery URL create QUEUE`")
@@ -108,7 +106,7 @@ def progress_of(cluster: Cluster, placement: Placement) -> list[Progress]:
     states = {state.partition_index: state for topic in response.topics for state in topic.partitions}
     found = []
     for partition, end in enumerate(ends):
-        start, lag = offset_of(cluster, placement, EARLIEST, partition), end
+        start, lag = offset_of(cluster, placement, EARLIEST, partition), end  # An unknown lag counts as everything.
         if state := states.get(partition):
             check(state.error_code, "Describe", f"group {group}", state.error_message)
             start, lag = max(start, state.start_offset), (state.lag if state.lag >= 0 else end)

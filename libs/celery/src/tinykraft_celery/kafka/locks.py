@@ -1,7 +1,8 @@
 """Tracks the record locks of one share group member (KIP-932) and its unsent acknowledgements. It does no I/O.
 
-One expired lock fails all acknowledgements of its partition in a request, so each is then retried alone. A record that is
-redelivered, after a change of leader or an expired lock, is not run again if this member still holds it or has finished it.
+The broker locks each fetched record for the member, which renews the lock until it "settles" the record with an acknowledgement.
+One expired lock fails all acknowledgements of its partition in a request, so each is then retried in a request of its own. A
+redelivered record (after a change of leader or an expired lock) is not run again if this member holds it or has finished it.
 """
 
 import math
@@ -12,8 +13,7 @@ from typing import NamedTuple
 from tinykraft_wire.protocol.messages.share_acknowledge import AcknowledgeType
 from tinykraft_wire.protocol.types import UUID
 
-# Acknowledgements wait this long to be piggybacked on a fetch, before they are sent in a request of their own.
-LINGER_S = 0.025
+LINGER_S = 0.025  # Acknowledgements wait this long to be piggybacked on a fetch, before they are sent in a request of their own.
 FINISHED_MAX = 10_000
 RENEWALS_PER_LOCK = 3
 
@@ -38,14 +38,11 @@ class Locks:
     """The acquired records of one member. Times are in seconds of a monotonic clock."""
 
     def __init__(self) -> None:
-        self.lock_s = 30.0
-        self.acquired_at = 0.0
-        # The next renewal of each record that is held.
-        self.held: dict[Position, Ack] = {}
-        # Acknowledgements that the broker has not confirmed yet.
-        self.settled: dict[Position, Ack] = {}
-        # Records that were finished after their lock had expired, oldest first.
-        self._finished: dict[Position, None] = {}
+        self.lock_s = 30.0  # How long a lock lasts. Fetch responses update this.
+        self.acquired_at = 0.0  # When the latest record arrived.
+        self.held: dict[Position, Ack] = {}  # The next renewal of each record that is held.
+        self.settled: dict[Position, Ack] = {}  # Acknowledgements that the broker has not confirmed yet.
+        self._finished: dict[Position, None] = {}  # Records that were finished after their lock had expired, oldest first.
 
     def acquired(self, position: Position, now: float) -> bool:
         """Register a fetched record, and return whether it is new to this member and so has to be run."""
@@ -68,7 +65,7 @@ class Locks:
         return min((ack.due for acks in (self.settled, self.held) for ack in _select(acks, partitions)), default=math.inf)
 
     def is_urgent(self, partitions: Collection[int], now: float) -> bool:
-        """Return whether a renewal or a single retry is due, which cannot be piggybacked on a fetch."""
+        """Return whether a renewal or an `alone` acknowledgement is due. Neither can be piggybacked on a fetch."""
         return any(ack.alone for ack in _select(self.settled, partitions)) or any(
             ack.due <= now for ack in _select(self.held, partitions)
         )
@@ -99,7 +96,7 @@ class Locks:
                 ack.alone = True
             return False
         ack = acks[0]
-        ack.due = math.inf
+        ack.due = math.inf  # A lost lock is not renewed.
         if self.settled.get(ack.position) is ack:
             del self.settled[ack.position]
             if ack.kind == AcknowledgeType.ACCEPT:

@@ -25,24 +25,24 @@ from tinykraft_celery.loop import NEVER, Loop
 from tinykraft_celery.options import Address
 from tinykraft_celery.topics import Topic
 
-JOIN, LEAVE = 0, -1
+JOIN, LEAVE = 0, -1  # The member epochs with which a heartbeat joins or leaves the group.
 # The first assignment shows that the group is ready. Until then heartbeats are sent at this interval, for a limited time.
 QUICK_BEAT_S, QUICK_FOR_S = 0.1, 5.0
-# An unresponsive coordinator must not keep the member from following a new leader for long.
-BEAT_TIMEOUT_S = 3.0
+BEAT_TIMEOUT_S = 3.0  # An unresponsive coordinator must not keep the member from following a new leader for long.
 
 
 class Member:
-    """One share group membership. Call `join`, then `start`, and finally `close`."""
+    """One share group membership. Call `join`, `start`, and finally `close`. `holder` receives the fetched records."""
 
     def __init__(self, cluster: Cluster, topic: Topic, holder: Holder, mutex: threading.Condition) -> None:
         self.topic, self._cluster = topic, cluster
         self.locks, self.limits = Locks(), Limits()
         member_id = base64.urlsafe_b64encode(os.urandom(16)).decode().rstrip("=")
         self.membership = Membership(cluster, topic.name, member_id, self.locks, holder, mutex)
-        self.sessions: dict[tuple[Address, UUID, tuple[int, ...]], Session] = {}
+        self.sessions: dict[tuple[Address, UUID, tuple[int, ...]], Session] = {}  # By leader, topic id and partitions.
         self._epoch, self._is_assigned = JOIN, False
         self._joined_at = self._heartbeat_at = 0.0
+        # The loop's thread calls both methods. Each returns the seconds until its next call; NEVER means only when woken.
         self._loop = Loop(f"{topic.name} (member)", cluster, self._heartbeat_if_due, self._follow_leaders)
 
     def join(self) -> None:
@@ -54,6 +54,7 @@ class Member:
 
     @property
     def is_starting(self) -> bool:
+        """Whether the member has joined only just now, and still waits for its first sessions."""
         return not self.sessions and time.monotonic() < self._joined_at + QUICK_FOR_S
 
     def settle(self, position: Position, kind: AcknowledgeType) -> None:

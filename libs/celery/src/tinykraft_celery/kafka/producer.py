@@ -27,8 +27,7 @@ from tinykraft_celery.kafka.configs import raise_size_limit
 from tinykraft_celery.link import REQUEST_TIMEOUT_S
 from tinykraft_celery.topics import RECORD_ROOM_BYTES, Topic, size_limit
 
-# A share consumer receives a whole batch for each record that it acquires from it.
-BATCH_BYTES = 16 << 10
+BATCH_BYTES = 16 << 10  # Small, because a share consumer downloads a whole batch even if it acquires only one record.
 RECORD_OVERHEAD_BYTES = 64
 IDLE_IDENTITIES_MAX = 64
 _UNKNOWN_PRODUCER_ERRORS = (
@@ -77,10 +76,10 @@ class Producer:
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
         self._idle: deque[_Identity] = deque(maxlen=IDLE_IDENTITIES_MAX)
-        self._round_robin = count(os.getpid())
+        self._round_robin = count(os.getpid())  # Each process starts at a different partition.
 
     def send(self, topic: Topic, records: Sequence[Outgoing], seconds: float | None = None) -> None:
-        """Write records with a key to partition 0, and others round robin. After Unavailable they may have been written."""
+        """Write keyed records to partition 0, and others round robin. If this raises Unavailable, they may still be stored."""
         for batch in _batches(records):
             self._send_batch(_Batch(topic, batch), seconds)
 
@@ -92,7 +91,7 @@ class Producer:
 
     def _attempt(self, batch: _Batch) -> None:
         placement = self.cluster.place(batch.topic)
-        identity = batch.identity = batch.identity or self._identity()
+        identity = batch.identity = batch.identity or self._borrow_identity()
         if batch.partition is None or batch.partition >= len(placement.leaders):
             batch.partition = 0 if batch.records[0].key is not None else self._next_partition(placement)
         sequence = identity.sequences.get((placement.id, batch.partition), 0)
@@ -129,9 +128,9 @@ class Producer:
         led = [partition for partition, leader in enumerate(placement.leaders) if leader is not None] or [0]
         return led[next(self._round_robin) % len(led)]
 
-    def _identity(self) -> _Identity:
+    def _borrow_identity(self) -> _Identity:
         try:
-            while (identity := self._idle.pop()).process != os.getpid():
+            while (identity := self._idle.pop()).process != os.getpid():  # discard ids inherited through a fork
                 pass
         except IndexError:
             request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=0)

@@ -20,9 +20,8 @@ from tinykraft_celery.errors import Unavailable, check
 from tinykraft_celery.link import Link
 from tinykraft_celery.topics import Topic
 
-EARLIEST, LATEST = -2, -1
-# A broker still returns a larger batch, on its own.
-FETCH_BYTES = 256 << 10
+EARLIEST, LATEST = -2, -1  # The special timestamps of a ListOffsets request.
+FETCH_BYTES = 256 << 10  # A soft limit: a broker still returns a single batch that is larger.
 LOOKUP_BYTES = 16 << 10
 T = TypeVar("T")
 
@@ -47,12 +46,11 @@ class Reader:
     def __init__(self, cluster: Cluster, topic: Topic) -> None:
         self._cluster = cluster
         self.topic = topic
-        self._topic_id: UUID | None = None
+        self._topic_id: UUID | None = None  # If the topic has another id, the next `read` starts from its beginning.
         self._link: Link | None = None
         self._interrupted = self._only_new = False
         self.position = 0
-        # Whether the last `read` came to the end.
-        self.at_end = False
+        self.at_end = False  # Whether the last `read` came to the end.
 
     def skip_to_end(self) -> None:
         placement = self._cluster.place(self.topic)
@@ -70,7 +68,8 @@ class Reader:
         if found is None or found.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
             start = offset_of(self._cluster, placement, EARLIEST)
             if self._only_new and found is not None and start <= self.position:
-                start = offset_of(self._cluster, placement, LATEST)  # the log has lost its end; old commands must not run again
+                # The log was truncated below our position. Its start would replay old broadcasts, such as control commands.
+                start = offset_of(self._cluster, placement, LATEST)
             self._topic_id, self.position = placement.id, start
             self.begin_again()
             return []

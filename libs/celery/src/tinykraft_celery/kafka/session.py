@@ -1,6 +1,6 @@
-"""A share session: one member's fetches and acknowledgements at one broker, with a thread and a connection of its own.
+"""A share session (KIP-932): one member's fetches and acknowledgements at one broker, with its own thread and connection.
 
-The session belongs to the connection: when that closes, the broker releases all that the member holds. Requests are numbered
+The session belongs to the connection: when that closes, the broker releases the member's record locks. Requests are numbered
 by the session's epoch and go one at a time, so an acknowledgement waits for the fetch before it. While records are held,
 fetches therefore wait only briefly. Invariant: the mutex is never held during a request.
 """
@@ -45,7 +45,7 @@ from tinykraft_celery.options import Address
 HOLDING_WAIT_S = 0.25
 # A pause after a fetch that emptied the queue, so that the worker's own thread gets the GIL before the next fetch.
 HEAD_START_S = 0.002
-_NOT_HELD = (ErrorCode.INVALID_RECORD_STATE, ErrorCode.INVALID_REQUEST)
+_NOT_HELD = (ErrorCode.INVALID_RECORD_STATE, ErrorCode.INVALID_REQUEST)  # The member's lock on a record was lost.
 
 
 class Acquired(NamedTuple):
@@ -106,10 +106,11 @@ class Session:
         self._link.interrupt()
 
     def _step(self) -> float:
+        """Send one fetch or one acknowledgement request, if either is due. Return the seconds until the next call."""
         with self._mutex:
             now = time.monotonic()
             if self._epoch == INITIAL_EPOCH:
-                # The first request takes nothing, so that a session opens also when it is only needed to acknowledge.
+                # The first request fetches 0 records, so that a session also opens when it is only needed to acknowledge.
                 acks, self.fetching = list[Ack](), Credit(0, 0)
             elif (credit := self.membership.holder.credit(self)).records and not self._locks.is_urgent(self._partitions, now):
                 acks = self._locks.take_for_fetch(self._partitions)
@@ -132,14 +133,14 @@ class Session:
             raise
 
     def _wait_s(self, credit: Credit, acks: list[Ack], now: float) -> float:
-        """Return how long a fetch may wait. It delays acknowledgements, which matters most for records that have just arrived."""
+        """Return how long a fetch may wait. Waiting delays acknowledgements, so it is shortest just after records arrive."""
         if self._locks.held:
             return min(credit.wait_s, HOLDING_WAIT_S, max(LINGER_S, now - self._locks.acquired_at))
         return min(credit.wait_s, HOLDING_WAIT_S) if acks else credit.wait_s
 
     def _fetch(self, credit: Credit, acks: list[Ack], sent_at: float) -> int:
         """Send a ShareFetch request with these acknowledgements, and return the number of new records."""
-        epoch, self._epoch = self._epoch, INITIAL_EPOCH  # until it is known that the broker has counted this request
+        epoch, self._epoch = self._epoch, INITIAL_EPOCH  # if this request fails, the next one opens a new session
         response = self._link.ask(self._fetch_request(epoch, credit, acks), ShareFetchResponse, wait_s=credit.wait_s)
         self._check(response.error_code, response.error_message)
         self._epoch = next_epoch(epoch)
@@ -192,7 +193,7 @@ class Session:
             position = Position(self._topic_id, partition.partition_index, offset)
             is_new = self._locks.acquired(position, now)
             if offset not in found:
-                self._locks.settle(position, AcknowledgeType.GAP, now)
+                self._locks.settle(position, AcknowledgeType.GAP, now)  # GAP: there is no record at this offset
             elif is_new:
                 yield Acquired(position, found[offset], count)
 

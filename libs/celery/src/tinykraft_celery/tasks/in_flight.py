@@ -28,16 +28,13 @@ from tinykraft_celery.tasks import records
 from tinykraft_celery.tasks.references import as_reference
 from tinykraft_celery.topics import DUE, QueueTopics, Topic
 
-# Tasks that end sooner are neither offloaded nor counted in the lease record.
-LONG_S = 1.0
+LONG_S = 1.0  # Tasks that end sooner are neither offloaded nor counted in the lease record.
 OFFLOAD_LEASE_TTL_S = 15.0
 LEASE_TTL_S = 10.0
 RENEW_EVERY_S = 4.0
 WRITE_TIMEOUT_S = 3.0
-# The timeout of a write grows with its size at this rate.
-WRITE_BYTES_PER_S = 4 << 20
-# A window counts as full from this fraction on, since the counts in the leases omit the tasks of the last second.
-FULL = 0.9
+WRITE_BYTES_PER_S = 4 << 20  # The timeout of a write grows with its size at this rate.
+FULL = 0.9  # A window counts as full from this fraction on, since the counts in the leases omit the tasks of the last second.
 
 
 @dataclass(eq=False)
@@ -52,7 +49,7 @@ class Subscription:
     @property
     def priority(self) -> int:
         """The priority with which a task from this topic is sent again."""
-        return 0 if self.level == DUE else self.level
+        return 0 if self.level == DUE else self.level  # DUE is the extra level for delayed tasks that have come due.
 
 
 @dataclass(eq=False, slots=True)
@@ -66,10 +63,8 @@ class Delivery:
     before: int
     count: int
     since: float = field(default_factory=time.monotonic)
-    # The key of its offloaded copy in the delayed topic. It is set before the copy is written.
-    offload_key: bytes | None = None
-    # Unused; it is kept for callers that pass it.
-    renew_at: float = 0
+    offload_key: bytes | None = None  # The key of its offloaded copy in the delayed topic. It is set before the copy is written.
+    renew_at: float = 0  # Unused; it is kept for callers that pass it.
 
 
 @dataclass(eq=False)
@@ -77,11 +72,9 @@ class _Move:
     """A pending write of a task to the topic `target`, after which the original record is acknowledged."""
 
     delivery: Delivery
-    # None if the write only deletes an offloaded copy.
-    target: Topic | None
+    target: Topic | None  # None if the write only deletes an offloaded copy.
     record: Outgoing
-    # Called when the record is stored.
-    then: Callable[[], None] = lambda: None
+    then: Callable[[], None] = lambda: None  # Called when the record is stored.
 
 
 def _next_batch(moves: list[_Move]) -> list[_Move]:
@@ -104,7 +97,7 @@ class InFlightTasks:
 
     def __init__(self, producer: Producer, mutex: threading.Condition, held_by_all: Callable[[str], int] = lambda _: 0) -> None:
         self._producer, self._cluster, self._mutex, self._held_by_all = producer, producer.cluster, mutex, held_by_all
-        self.deliveries: dict[Delivery, None] = {}
+        self.deliveries: dict[Delivery, None] = {}  # An ordered set.
         self.moves: list[_Move] = []
         self._offload_at = self._renew_at = self._warn_at = 0.0
         self._lease_key = records.new_key(records.HELD)
@@ -113,13 +106,14 @@ class InFlightTasks:
         self.loop = Loop("tinykraft-celery (custody)", self._cluster, self._write_next_batch, self._offload, self._renew_leases)
 
     def take(self, delivery: Delivery) -> None:
+        """Start tracking a fetched task."""
         self.deliveries[delivery] = None
         self.loop.wake(LONG_S)
 
     def finish(self, delivery: Delivery) -> None:
         self._settle(delivery, AcknowledgeType.ACCEPT)
         if delivery.offload_key:
-            self._enqueue(_Move(delivery, None, Outgoing(delivery.offload_key)))
+            self._enqueue(_Move(delivery, None, Outgoing(delivery.offload_key)))  # a tombstone for the offloaded copy
 
     def requeue(self, delivery: Delivery) -> None:
         """Requeue the task. This attempt counts towards the delivery limit."""
@@ -129,7 +123,7 @@ class InFlightTasks:
             self._settle(delivery, AcknowledgeType.RELEASE)
 
     def give_back(self, delivery: Delivery) -> None:
-        """Requeue a task without blaming it. A release keeps its position but counts as a delivery, so it is used only once."""
+        """Requeue a task without counting this delivery. A RELEASE keeps the offset but counts, so it is used only once."""
         if delivery.count == 1 and not delivery.offload_key:
             self._settle(delivery, AcknowledgeType.RELEASE)
         else:
@@ -200,6 +194,7 @@ class InFlightTasks:
         self.moves = [move for move in self.moves if move not in dropped]
 
     def _handle_too_large(self, move: _Move, error: TaskTooLarge) -> None:
+        """Dead-letter a task that its own queue rejects. In other topics, store a reference to the original record instead."""
         delivery, subscription = move.delivery, move.delivery.subscription
         if move.target is subscription.member.topic:
             self._drop([move])
@@ -223,6 +218,7 @@ class InFlightTasks:
             return [delivery for delivery in self.deliveries if delivery.since <= before and not delivery.offload_key]
 
     def _offload(self) -> float:
+        """Queue copies of the tasks that block a window. Like each step of `loop`, return the seconds until its next call."""
         if time.monotonic() < self._offload_at:
             return self._offload_at - time.monotonic()
         if not self.deliveries:
@@ -256,7 +252,7 @@ class InFlightTasks:
             finished = end - start - unfinished
             in_partition = [delivery for delivery in held if delivery.position.partition == partition]
             older = [delivery for delivery in in_partition if delivery.position.offset < start + window // 2]
-            # The start that Apache Kafka reports can lie before records that are finished, though its window has moved on.
+            # Apache Kafka may report a `start` that its window has already left, so `next_older` counts from start + finished.
             next_older = [delivery for delivery in in_partition if delivery.position.offset < start + finished + window // 2]
             if older and finished >= window // 2:
                 blocking += older

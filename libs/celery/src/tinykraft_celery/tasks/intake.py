@@ -1,6 +1,7 @@
-"""Prefetches tasks from the queues of one channel, up to its prefetch count and in order of priority.
+"""Prefetches Celery tasks from the queues of one kombu channel, up to its prefetch count and in order of priority.
 
 Flow control: each share session (one per topic and broker) asks for credit, the number of records that it may fetch.
+Each priority level of a queue is a topic; the top level DUE has delayed tasks that are due. Giving back means requeueing.
 
 Poison messages: a task that kills its worker also raises the delivery count of the other tasks there. So a task that was
 delivered three times is written to its queue again as a suspect, and only a suspect's deliveries lead to the dead-letter topic.
@@ -26,21 +27,16 @@ from tinykraft_celery.tasks.scheduler import Scheduler
 from tinykraft_celery.threads import new_mutex
 from tinykraft_celery.topics import DUE, LEVELS, QueueTopics
 
-# The limit that replaces a prefetch count of 0, which means unlimited.
-UNLIMITED = 1000
-ORDINARY_DELIVERIES = 3
-ISOLATION_S = 3.0
-# How long a suspect waits in the delayed topic when it may not run beside another.
-PUT_OFF_S = 10.0
-# A new cluster makes its internal topics when the first worker joins.
-JOIN_TIMEOUT_S = 60.0
+UNLIMITED = 1000  # The limit that replaces a prefetch count of 0, which means unlimited.
+ORDINARY_DELIVERIES = 3  # After this many deliveries a task becomes a suspect.
+ISOLATION_S = 3.0  # How long a suspect runs before the worker takes other tasks.
+PUT_OFF_S = 10.0  # How long a suspect waits in the delayed topic when it may not run beside another.
+JOIN_TIMEOUT_S = 60.0  # A new cluster makes its internal topics when the first worker joins.
 CLOSE_TIMEOUT_S = 5.0
-# How long a fetch waits when other sessions wait for its credit.
-SHORT_FETCH_S = 0.01
+SHORT_FETCH_S = 0.01  # How long a fetch waits when other sessions wait for its credit.
 # A worker whose prefetch buffer is half full lets credit accumulate for this long, and then fetches many tasks at once.
 LINGER_S = 0.02
-# How long a task that came beyond the prefetch count waits for room, before it is given back.
-SURPLUS_S = 1.0
+SURPLUS_S = 1.0  # How long a task that came beyond the prefetch count waits for room, before it is given back.
 
 
 class Intake:
@@ -51,13 +47,12 @@ class Intake:
         self._mutex = new_mutex()
         self._in_flight = InFlightTasks(producer, self._mutex, lambda queue: self._schedulers[queue].held_by_all())
         self._in_flight.loop.start()
-        # The key is the name of the share group.
-        self._subscriptions: dict[str, Subscription] = {}
-        self._schedulers: dict[str, Scheduler] = {}
+        self._subscriptions: dict[str, Subscription] = {}  # The key is the name of the share group.
+        self._schedulers: dict[str, Scheduler] = {}  # By queue. Each moves delayed tasks to its queue when they are due.
         self._consumed: set[str] = set()
         self._prefetched: dict[int, deque[Delivery]] = {level: deque() for level in (DUE, *reversed(LEVELS))}
         self._limit = UNLIMITED
-        self._suspect: Delivery | None = None
+        self._suspect: Delivery | None = None  # The suspect that is being run in isolation.
         self._isolated_until = NEVER
         # Tasks that exceeded the delivery limit, with the reason. The channel reports them to the result backend.
         self.dead: deque[tuple[Delivery, str]] = deque()
@@ -181,11 +176,13 @@ class Intake:
                 loop.join(time_left())
 
     def _is_settled(self) -> bool:
+        """Return whether the brokers have confirmed all pending writes and acknowledgements."""
         return not self._in_flight.moves and not any(sub.member.locks.settled for sub in self._subscriptions.values())
 
     # Share sessions call these methods, with the mutex held.
 
     def credit(self, session: Session) -> Credit:
+        """Return how many records the session may fetch and how long it may wait, or `Credit(0, s)` to be asked again in s."""
         subscription = self._subscriptions[session.membership.group]
         pause_s = self._give_back_surplus()
         if self._suspect is not None and self._suspect in self._prefetched[self._suspect.subscription.level]:
@@ -210,9 +207,10 @@ class Intake:
             session.may_have_records = True
             return Credit(0, HOLDING_WAIT_S)
         if not session.may_have_records:
-            # Every empty queue is watched at once, so this may bring one task each beyond the limit.
+            # All empty queues are long-polled at once, so each may bring one task beyond the prefetch count.
             return Credit(1, self._cluster.options.idle_wait)
         free -= sum(other.fetching.records for other in sessions if other.fetching and other.may_have_records)
+        # Round robin: a session that has waited longer fetches first.
         if free <= 0 or any(other.fetched_at < session.fetched_at and self._wants_to_fetch(other) for other in sessions):
             return Credit(0, HOLDING_WAIT_S)
         return Credit(1 if self._one_by_one else free, SHORT_FETCH_S)
@@ -255,6 +253,7 @@ class Intake:
         return NEVER
 
     def fetched(self, session: Session, acquired: list[Acquired]) -> None:
+        """Buffer newly fetched tasks. If one is a suspect, keep only that one and requeue the others."""
         subscription = self._subscriptions[session.membership.group]
         runnable = [delivery for record in acquired if (delivery := self._to_delivery(subscription, record))]
         if runnable and not self._is_isolating():
@@ -311,7 +310,7 @@ class Intake:
 
     @property
     def _ordinary_deliveries(self) -> int:
-        return min(ORDINARY_DELIVERIES, self._cluster.options.max_deliveries - 2)
+        return min(ORDINARY_DELIVERIES, self._cluster.options.max_deliveries - 2)  # leaves a suspect two deliveries
 
     def _is_suspect(self, delivery: Delivery) -> bool:
         return delivery.before >= self._ordinary_deliveries

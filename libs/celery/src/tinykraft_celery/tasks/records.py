@@ -10,7 +10,8 @@
     seen         in a scheduler's claim: the offset up to which it had read the delayed topic
     id, task, reason   in the dead-letter topic
 
-Each queue has a compacted "delayed" topic. The prefix of a key there is the kind of the record.
+Each queue has a compacted "delayed" topic, where a key's prefix is the kind of the record. A worker "offloads" a long task by
+copying it there and acknowledging the original. The copy is sent to the queue again if the worker's lease record expires.
 """
 
 import json
@@ -20,16 +21,13 @@ from typing import NamedTuple
 
 from tinykraft_wire.record.records import Header, Record
 
-# A task with a countdown or an ETA.
-TASK = b"task:"
-# A backup copy of a task in flight (`in_flight.py`). The key includes that of its worker's lease, and is due when that expires.
+TASK = b"task:"  # A task with a countdown or an ETA.
+# The copy of an offloaded task (`in_flight.py`). The whole key is `parked:<key of the lease>/<random id>`.
 OFFLOADED = b"parked:"
 # A worker's lease on its offloaded tasks. It also has the number of tasks that the worker holds, which brokers do not report.
 HELD = b"held:"
-# Announces that a priority level is in use, so that workers need not poll for its topic.
-LEVEL = b"level:"
-# A worker's claim to be the one that sends the due tasks (`scheduler.py`).
-OWNER = b"owner"
+LEVEL = b"level:"  # Announces that a priority level is in use, so that workers need not poll for its topic.
+OWNER = b"owner"  # A worker's claim to be the one that sends the due tasks (`scheduler.py`).
 HEADER_CHARACTERS_MAX = 500
 
 
@@ -37,8 +35,7 @@ class Entry(NamedTuple):
     """A record of the delayed topic, without its value."""
 
     offset: int
-    # In seconds since 1970.
-    due: float
+    due: float  # In seconds since 1970.
     retries: int
     held: int
 
@@ -78,7 +75,7 @@ def text(record: Record, name: str) -> str:
 def number(record: Record, name: str) -> int:
     """Return a header as an integer, or 0 if it is missing or not a valid number."""
     found = text(record, name) if record.headers else ""
-    return int(found) if found.isascii() and found.isdigit() and len(found) < 19 else 0
+    return int(found) if found.isascii() and found.isdigit() and len(found) < 19 else 0  # fits into 64 bits
 
 
 def identify(value: bytes) -> tuple[str, str]:

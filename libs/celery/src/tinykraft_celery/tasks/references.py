@@ -1,7 +1,7 @@
 """A reference stands in for a task that is too large for the delayed or the dead-letter topic (the claim check pattern).
 
-It is a record with an empty value, whose header `stored_at` says where the task is in the topic of its queue. A finished record
-stays in that topic until retention or a purge deletes it.
+It is a record with an empty value, whose header `stored_at` says where the original record is in its queue's topic. Even when it
+is acknowledged, the original stays there until retention or a purge deletes it.
 """
 
 import re
@@ -28,7 +28,7 @@ def task_in(record: Record, cluster: Cluster, topics: QueueTopics) -> bytes | No
     place = None if record.value else _PLACE.fullmatch(records.text(record, "stored_at"))
     if place is None:
         return record.value or b""
-    topic = topics.waiting.get(int(place["level"]))
+    topic = topics.waiting.get(int(place["level"]))  # A queue has one topic for each priority level.
     if topic is None or (placement := cluster.find(topic)) is None or str(placement.id) != place["topic_id"]:
         return None
     found = Reader(cluster, topic).look_up([int(place["offset"])], int(place["partition"]))

@@ -4,7 +4,7 @@ The sender is elected through the topic itself. When tasks are due, a worker wri
 read. It wins if no other claim or release lies between that offset and its claim. The winner sends a round of tasks, deletes
 them, and releases its claim. If it dies in between, the others wait for LEASE_S, and those tasks are sent twice.
 
-Once a queue has had a backlog, due tasks skip it through a separate topic (the priority level DUE), which is consumed first.
+A queue has a topic for each priority level. Once it has had a backlog, due tasks go to the level DUE, which is consumed first.
 """
 
 import heapq
@@ -24,20 +24,15 @@ from tinykraft_celery.tasks.records import Entry
 from tinykraft_celery.tasks.references import task_in
 from tinykraft_celery.topics import DUE, QueueTopics
 
-LEASE_S = 5.0
-# Older claims are ignored. The age depends on the claimant's clock, so this is far above any clock skew.
-CLAIM_AGE_MAX_S = 60
+LEASE_S = 5.0  # How long a winning claim is valid.
+CLAIM_AGE_MAX_S = 60  # Older claims are ignored. The age depends on the claimant's clock, so this is far above any clock skew.
 ROUND_TASKS_MAX = 200
 ROUND_BYTES_MAX = 4 << 20
-# How long a fetch waits. An unresponsive leader is detected after this time plus the request timeout.
-WAIT_MAX_S = 8.0
-# The pause between two reads, so that a busy topic does not keep every worker busy.
-PAUSE_S = 0.1
-# Workers claim at different moments, so that most see another's claim and write none.
-JITTER_S = 0.05
-# A write that the cluster has rejected is retried after this time.
-REFUSED_RETRY_S = 60.0
-_TASKS = (records.TASK, records.OFFLOADED)
+WAIT_MAX_S = 8.0  # How long a fetch waits. An unresponsive leader is detected after this time plus the request timeout.
+PAUSE_S = 0.1  # The pause between two reads, so that a busy topic does not keep every worker busy.
+JITTER_S = 0.05  # Workers claim at different moments, so that most see another's claim and write none.
+REFUSED_RETRY_S = 60.0  # A write that the cluster has rejected is retried after this time.
+_TASKS = (records.TASK, records.OFFLOADED)  # The key prefixes of delayed tasks, and of backup copies of running tasks.
 
 
 class Election:
@@ -63,8 +58,8 @@ class _Entries(Table[Entry]):
     def __init__(self, producer: Producer, topics: QueueTopics) -> None:
         super().__init__(producer.cluster, topics.delayed, Entry.of)
         self.election = Election()
-        self._heap: list[tuple[float, int, bytes]] = []
-        # The workers' lease records. Other threads read this dictionary, so it is replaced and never changed.
+        self._heap: list[tuple[float, int, bytes]] = []  # Due time, offset and key.
+        # Each worker's lease record counts its tasks. Other threads read this dictionary, so it is replaced, never changed.
         self.leases: dict[bytes, Entry] = {}
 
     def read(self, wait_s: float = 0) -> list[Record]:
@@ -95,7 +90,7 @@ class _Entries(Table[Entry]):
             if not self._is_current(self._heap[0]):
                 heapq.heappop(self._heap)
             elif due <= time.time() and (later := records.due_time(self.rows, key)) > due:
-                heapq.heapreplace(self._heap, (later, offset, key))
+                heapq.heapreplace(self._heap, (later, offset, key))  # a backup copy whose worker has renewed its lease
             else:
                 return due - time.time()
         return WAIT_MAX_S
@@ -128,8 +123,7 @@ class Scheduler:
         self._open_due_level_at = 0.0
         self._entries = _Entries(producer, topics)
         self._levels = {0}
-        # Sent, but not deleted yet.
-        self._sent: list[bytes] = []
+        self._sent: list[bytes] = []  # The keys of the tasks that were sent to the queue, but not deleted from the delayed topic.
         self.loop = Loop(topics.delayed.name, producer.cluster, self._step, self._join_new_levels, finish=self._entries.close)
 
     def stop(self) -> None:
@@ -153,6 +147,7 @@ class Scheduler:
         return [level for level in unknown if records.level_key(level) in self._entries.rows]
 
     def _step(self) -> float:
+        """Read the delayed topic, and try to claim and send the due tasks. Return the seconds until `loop` calls this again."""
         if self._sent:
             self._delete_sent()
         entries = self._entries
@@ -194,6 +189,7 @@ class Scheduler:
         return self._entries.election.owner == claim
 
     def _send_round(self) -> None:
+        """Send the due tasks to their queue's topics, delete them from the delayed topic, and release the claim."""
         due = self._entries.due()
         by_level: dict[int, list[Record]] = {}
         size, is_complete = 0, True
@@ -207,9 +203,9 @@ class Scheduler:
             else:
                 if key.startswith(_TASKS):
                     log.error("A task that topic %s refers to was purged or has expired", self._topics.delayed.name)
-                self._sent.append(key)
+                self._sent.append(key)  # an expired lease or a lost task, which is only deleted
             size += len(value or b"")
-            if size > ROUND_BYTES_MAX or time_left() < LEASE_S * 0.8:
+            if size > ROUND_BYTES_MAX or time_left() < LEASE_S * 0.8:  # keep most of the claim's time for sending
                 is_complete = False
                 break
         if is_complete and due:
@@ -221,7 +217,7 @@ class Scheduler:
             for task in tasks:
                 if len(task.value or b"") > BATCH_BYTES:
                     self._send(level, [task])
-        self._delete_sent(Outgoing(records.OWNER))
+        self._delete_sent(Outgoing(records.OWNER))  # This tombstone releases the claim.
 
     def _send(self, level: int, tasks: list[Record]) -> None:
         again = [Outgoing(None, task.value, records.headers(deliveries=records.number(task, "deliveries"))) for task in tasks]

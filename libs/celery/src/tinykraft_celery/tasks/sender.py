@@ -1,4 +1,4 @@
-"""Sends a task to the topic of its queue and priority level, or to the queue's delayed topic if it is not due yet."""
+"""Sends a Celery task to the topic of its queue and priority level, or to the queue's delayed topic if it is not due yet."""
 
 import time
 from collections.abc import Mapping
@@ -11,8 +11,7 @@ from tinykraft_celery.kafka.producer import Outgoing, Producer
 from tinykraft_celery.tasks import records
 from tinykraft_celery.topics import QueueTopics
 
-# A task that is due sooner waits in the worker.
-DELAY_MIN_S = 1.0
+DELAY_MIN_S = 1.0  # A task that is due sooner waits in the worker.
 
 
 class Sender:
@@ -27,6 +26,7 @@ class Sender:
         """Send a task. `value` is kombu's envelope, and `headers` are Celery's headers from that envelope."""
         topics = self._topics.get(queue) or self._topics.setdefault(queue, QueueTopics.of(self._options, queue))
         level = topics.level_of(priority)
+        # On first use, create the level's topic, and announce the level in the delayed topic, which all workers read.
         if level and (queue, level) not in self._announced:
             self._producer.cluster.persist(lambda: self._producer.cluster.place(topics.waiting[level]))
             self._producer.send(topics.delayed, [Outgoing(records.level_key(level), b"")])
@@ -41,6 +41,7 @@ class Sender:
         self._producer.send(topics.waiting[level], [Outgoing(None, value)])
 
     def check_size(self, value: bytes, from_worker: bool = False) -> None:
+        """Raise TaskTooLarge above the limit. Workers have a higher one, since refusing a chain's next step would lose work."""
         limit = self._options.largest_message_bytes if from_worker else self._options.max_task_bytes
         if len(value) > limit:
             option = "max_task_bytes" if limit == self._options.max_task_bytes else "max_worker_bytes"

@@ -16,6 +16,7 @@ from board_rules.decisions.models import REASON_MAX, Decision
 from board_rules.reading.routes import scope_of
 
 
+# This and the next two serializers are for the moderation routes of the services: hiding, other decisions, and bulk removal.
 class HideInput(serializers.Serializer[Any]):
     reason = TextField(max_length=REASON_MAX)
 
@@ -54,6 +55,7 @@ class DecisionsView(APIView):
     def get(self, request: Request) -> Response:
         """The decisions of staff, newest first, except those about articles that the caller may not read."""
         query = query_of(request, DecisionQuery)
+        # `scope_of` returns what the caller may read, since boards can be private.
         items, last_id = log.readable_page(scope_of(request), before_id=query["cursor"], size=query["page_size"])
         next_cursor = None if last_id is None else str(last_id)
         return Response(DecisionListOutput(listed(items, next_cursor)).data)

@@ -10,14 +10,13 @@ from board_rules.reading.policy import Scope
 
 ARTICLE, COMMENT, USER = "article", "comment", "user"
 REPEATED_WITHIN = timedelta(minutes=15)
-# One request scans at most BATCHES_MAX batches of BATCH decisions.
-BATCH, BATCHES_MAX = 100, 10
+BATCH, BATCHES_MAX = 100, 10  # One request scans at most BATCHES_MAX batches of BATCH decisions.
 
 
 def draft(
     action: str, kind: str, subject_id: int, *, staff_id: int | None, reason: str = "", article_id: int | None = None
 ) -> Decision:
-    """Return an unsaved decision. Call this before the transaction, since it takes an id, and save it with the change itself."""
+    """Return an unsaved decision, to be saved with the change itself. It allocates an id, so call it before the transaction."""
     decision_id = next_id()
     return Decision(
         id=decision_id,
@@ -27,7 +26,7 @@ def draft(
         article_id=article_id,
         staff_id=staff_id,
         reason=reason,
-        created_at=made_at(decision_id),
+        created_at=made_at(decision_id),  # A snowflake id contains its creation time.
     )
 
 
@@ -46,7 +45,7 @@ def newest(*, before_id: int | None, limit: int) -> list[Decision]:
 def readable_page(scope: Scope, *, before_id: int | None, size: int) -> tuple[list[Decision], int | None]:
     """Return a page without the decisions about unreadable articles, and the `before_id` of the next page, if there is one.
 
-    If the scan limit is reached, the page is short but still has a next page.
+    `scope` says which articles the caller may read. If the scan limit is reached, the page is short but has a next page.
     """
     shown: list[Decision] = []
     limit = size + 1 if scope.sees_all else BATCH

@@ -10,17 +10,15 @@ WORD_MAX = 30
 
 
 class Decision(models.Model):
-    """One decision. The id is a snowflake id, so the logs of several services merge by it."""
+    """One decision of staff. Its snowflake id is ordered by time, so the logs of several services can be merged by id."""
 
     id = models.BigIntegerField(primary_key=True)
     # What was done, such as "hide", and to which kind of subject: "article", "comment" or "user".
     action = models.CharField(max_length=WORD_MAX)
     kind = models.CharField(max_length=WORD_MAX)
     subject_id = models.BigIntegerField()
-    # The article on whose page the subject is.
-    article_id = models.BigIntegerField(null=True)
-    # Null for the operator, who decides on the command line.
-    staff_id = models.BigIntegerField(null=True)
+    article_id = models.BigIntegerField(null=True)  # The article on whose page the subject is.
+    staff_id = models.BigIntegerField(null=True)  # Null for the operator, who decides on the command line.
     reason = models.CharField(max_length=REASON_MAX)
     created_at = models.DateTimeField()
 
@@ -29,7 +27,7 @@ class Decision(models.Model):
         indexes = [models.Index(fields=["subject_id"], name="decision_subject")]  # noqa: RUF012 - Django's own shape
 
     def as_data(self) -> dict[str, Any]:
-        """Return the `data` of the decision's event."""
+        """Return the payload of the Kafka event that announces this decision."""
         return {
             "decision_id": str(self.id),
             "action": self.action,

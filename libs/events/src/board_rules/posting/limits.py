@@ -34,17 +34,18 @@ def count(caller: Caller, kind: Literal["posts", "comments"]) -> None:
     """
     configured = rates.configured()
     usual_rates, new_account_rates = configured[kind], configured[f"new-{kind}"]
+    # the operator's tokens are not limited
     if caller.is_staff or not caller.is_limited or not (usual_rates or new_account_rates):
         return
-    RecentPosts.objects.bulk_create([RecentPosts(user_id=caller.id)], ignore_conflicts=True)
+    RecentPosts.objects.bulk_create([RecentPosts(user_id=caller.id)], ignore_conflicts=True)  # creates the row if it is missing
     recent = RecentPosts.objects.select_for_update().get(user_id=caller.id)
     now = time()
     # Times in the future are dropped, so that a clock that was set back does not block anybody for long.
     times = [posted_at for posted_at in recent.times if now - rates.WINDOW_MAX.total_seconds() < posted_at <= now]
-    new_until = (made_at(caller.id) + rates.NEW_FOR).timestamp()
-    free_at = max(now, _free_at(new_account_rates, times))
-    if free_at >= new_until:
-        free_at = max(now, new_until, _free_at(usual_rates, times))
+    new_until = (made_at(caller.id) + rates.NEW_FOR).timestamp()  # The snowflake id has the account's creation time.
+    free_at = max(now, _next_allowed_at(new_account_rates, times))  # the earliest time at which posting is allowed
+    if free_at >= new_until:  # By then the account is no longer new, so the usual rates apply.
+        free_at = max(now, new_until, _next_allowed_at(usual_rates, times))
     if free_at > now:
         who = "a new account" if now < new_until else "an account"
         raise Throttled(math.ceil(free_at - now), f"Too many {kind} for {who}.", CODE)
@@ -52,5 +53,5 @@ def count(caller: Caller, kind: Literal["posts", "comments"]) -> None:
     recent.save(update_fields=["times"])
 
 
-def _free_at(limits: list[rates.Rate], times: list[float]) -> float:
+def _next_allowed_at(limits: list[rates.Rate], times: list[float]) -> float:
     return max((rate.free_at(times) for rate in limits), default=0.0)

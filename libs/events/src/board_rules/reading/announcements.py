@@ -1,9 +1,9 @@
 """Announces in Valkey the revision of the reading policy (who may read which board), and whether anything is private.
 
-Other processes cache the policy for a few seconds (see `lease`), and an announcement makes them refresh it at once. While the
-article service is down, it also keeps a public site readable. For that, "public" is trusted only on a Valkey server that cannot
-have missed a later "private": the same process that stored it, which has had no replica since. So it is not trusted after a
-restart, a restore or a failover, nor on a primary that was replaced (ADR 0113).
+The article service announces. Other processes cache the policy for a few seconds (see `lease`), and refresh it at once after an
+announcement. While the article service is down, the announcement "public" also keeps the site readable. An outdated "public"
+would expose private posts, so it is trusted only on the Valkey process that stored it, and only if that has had no replica since.
+So it is not trusted after a restart, a restore or a failover, nor on a primary that was replaced (ADR 0113).
 """
 
 import logging
@@ -21,13 +21,12 @@ from servicekit.runtime.valkey import SENTINEL_SCHEMES, check_subscription, clie
 from board_rules.reading.policy import Policy
 
 log = logging.getLogger(__name__)
-KEY = "article:reading"
+KEY = "article:reading"  # The announcement: "public REVISION" or "private REVISION". Also the name of the Pub/Sub channel.
 # While this key exists, a transaction that makes something private may be about to commit.
 CLOSING_KEY, CLOSING_SECONDS = f"{KEY}:closing", 30
-# The identity of the server that has stored the announcement.
-SERVER_KEY = f"{KEY}:server"
+SERVER_KEY = f"{KEY}:server"  # The identity of the server that has stored the announcement.
 TIMEOUT_SECONDS, CLOSING_TIMEOUT_SECONDS = 0.25, 1.0
-RETRY_SECONDS, SILENCE_SECONDS = 5.0, 60.0
+RETRY_SECONDS, SILENCE_SECONDS = 5.0, 60.0  # How long `listen` waits after a failed and after a successful renewal.
 # Lua that sets `identity`, which is empty if the server replicates or refuses INFO. Each start changes run_id. The backlog exists
 # from the first replica on, and master_replid changes when the backlog is dropped or the server changes its role.
 _IDENTIFY = """
@@ -37,7 +36,8 @@ if type(info) == 'string' and info:find('role:master', 1, true) and info:find('r
     identity = run and history and run .. history or ''
 end
 """
-# With the flag allow-oom the script may write while Valkey is full.
+# KEYS are KEY, CLOSING_KEY and SERVER_KEY. ARGV are the value, the condition ("closing", "unless closing" or "always") and
+# CLOSING_SECONDS. With the flag allow-oom the script may write while Valkey is full.
 _ANNOUNCE = f"""#!lua flags=allow-oom
 if ARGV[2] == 'closing' then
     redis.call('SET', KEYS[2], '', 'EX', ARGV[3])
@@ -53,6 +53,7 @@ if redis.call('GET', KEYS[3]) ~= identity then
     redis.call('SET', KEYS[3], identity)
 end
 """
+# Returns the announcement, and whether this same server process has stored it. KEYS are KEY and SERVER_KEY.
 _READ = f"""#!lua flags=no-writes
 {_IDENTIFY}
 return {{redis.call('GET', KEYS[1]), identity ~= '' and redis.call('GET', KEYS[2]) == identity}}
@@ -73,6 +74,7 @@ def announce_closing() -> bool:
 def announce(policy: Policy, *, may_be_outdated: bool = False) -> None:
     """Store and publish the announcement if it has changed. A failure is only logged, since leases also expire by themselves."""
     value = f"{'public' if policy.is_public else 'private'} {policy.revision}"
+    # A "public" that may be outdated must not overwrite the "private" of a transaction that is about to commit.
     _send(_client(valkey_url()), value, "unless closing" if may_be_outdated and policy.is_public else "always")
 
 

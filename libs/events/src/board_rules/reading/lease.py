@@ -3,8 +3,8 @@
 The policy is fetched from the article service over HTTP, so neither consumer lag nor a broker outage delays it. The audiences of
 single posts (everybody, members or staff) are cached until the policy's revision changes.
 
-When the lease cannot be renewed, reading fails closed for all but staff. While the article service is down, only the lease of a
-site with nothing private can be renewed, and only by an announcement in Valkey that cannot be outdated (`announcements`).
+When the lease cannot be renewed, reading fails closed for all but staff. If the article service is down, the lease is extended
+only if the site has nothing private, which a key in Valkey says (`announcements`). A `Scope` is what one audience may read.
 """
 
 import logging
@@ -24,9 +24,8 @@ from board_rules.reading import announcements, mode
 from board_rules.reading.policy import AUDIENCES, MEMBERS, STAFF, Policy, Scope
 
 log = logging.getLogger(__name__)
-RENEW_SECONDS, VALID_SECONDS = 2.0, 6.0
-# The pause after a renewal has failed.
-RETRY_SECONDS = 0.5
+RENEW_SECONDS, VALID_SECONDS = 2.0, 6.0  # A lease is renewed after the first, and expires after the second.
+RETRY_SECONDS = 0.5  # The pause after a renewal has failed.
 # A public site stays readable without the response, so its requests have a shorter timeout.
 TIMEOUT_SECONDS, PUBLIC_TIMEOUT_SECONDS = 2.0, 0.5
 # How long a reader without a lease waits for another thread's renewal, which asks Valkey and the article service.
@@ -38,7 +37,7 @@ _client, _short_timeout_client = Neighbours(CONNECTIONS, TIMEOUT_SECONDS), Neigh
 
 
 def _ask(path: str, *, is_optional: bool = False, **query: str) -> dict[str, Any] | None:
-    """GET a path of the article service. Returns None for a 404, and raises Unavailable if the request fails."""
+    """GET a path of the article service; `is_optional` shortens the timeout. Returns None for a 404, or raises Unavailable."""
     return (_short_timeout_client if is_optional else _client).get(f"{settings.ARTICLE_URL}/v1/{path}", **query)
 
 
@@ -78,6 +77,7 @@ class Lease:
     def reset(self) -> None:
         """Forget everything, as in a process that has just started."""
         self._revision = _UNKNOWN
+        # Monotonic times: when the last fetch began, when `expire` was called, when to renew, and when the lease ends.
         self._requested_at = self._expired_at = self._renew_at = self._valid_until = -math.inf
 
     def scope(self, audience: str) -> Scope:
@@ -156,13 +156,12 @@ class Lease:
 def _infer_public(*, lacks_route: bool = False) -> bool | None:
     """Whether nothing is private, as far as that is known without the article service's policy. None if it is not known.
 
-    An article service that lacks the route is of a release without private boards. A deployment that is not strict cannot have
-    any either.
+    BOARD_READING=members makes the site private. If Valkey does not know, the site is public when it cannot have private boards:
+    the article service is too old to have the policy's route (`lacks_route`), or READING_CHECKS is not set (`mode.is_strict`).
     """
     says_public = os.environ.get("BOARD_READING", "").lower() != MEMBERS and announcements.says_public()
     return True if says_public is None and (lacks_route or not mode.is_strict()) else says_public
 
 
 lease = Lease()
-# For the settings READING_SCOPE and SERVER_HOOKS, which name functions.
-scope, follow = lease.scope, lease.follow
+scope, follow = lease.scope, lease.follow  # For the settings READING_SCOPE and SERVER_HOOKS, which name functions.

@@ -1,7 +1,7 @@
 """The rule of who may read what. Every service decides with a `Scope`, and nothing here does I/O.
 
-The site and each board have an audience. A reader needs both, and a post has the audience of the board that it is on now. Texts
-that staff have hidden are a separate matter, which their own services decide.
+The site and each board (a forum section) have an audience, and a reader must belong to both. A post (or article) has the audience
+of the board that it is on now. Who sees a text that staff have hidden is decided by the service that stores it, and not here.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping
@@ -9,14 +9,13 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any, TypeVar
 
-# From the widest audience to the narrowest.
-EVERYBODY, MEMBERS, STAFF = AUDIENCES = ("everybody", "members", "staff")
+EVERYBODY, MEMBERS, STAFF = AUDIENCES = ("everybody", "members", "staff")  # From the widest audience to the narrowest.
 SITE_AUDIENCES = (EVERYBODY, MEMBERS)
 Id = TypeVar("Id", int, str)
 
 
 def audience_of(user: Any) -> str:
-    """Return the narrowest audience that a `Caller` or a Django user belongs to. None is a guest."""
+    """Return the narrowest audience that an API caller or a Django user belongs to. None is a guest."""
     if user is None or not user.is_authenticated:
         return EVERYBODY
     return STAFF if user.is_staff else MEMBERS
@@ -50,7 +49,7 @@ class Policy:
 
 @dataclass(frozen=True)
 class Scope:
-    """What one audience may read. `look_up` returns the current audience of each post that it knows, by id."""
+    """What one audience may read. `look_up` maps ids of posts to their current audiences; an unknown post is staff-only."""
 
     policy: Policy = field(default_factory=Policy)
     audience: str = EVERYBODY
@@ -58,6 +57,7 @@ class Scope:
 
     @property
     def may_enter(self) -> bool:
+        """Whether this audience may read the site at all."""
         return admits(self.policy.site, self.audience)
 
     @property

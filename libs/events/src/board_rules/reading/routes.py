@@ -1,7 +1,8 @@
 """Enforces the reading policy (who may read which board) on REST routes. A route without a rule in urls.py is refused.
 
 A service opts in by adding `ReadingMiddleware` to its settings. The setting READING_SCOPE may name the function that returns an
-audience's `Scope`; by default that comes from the process's cached copy of the policy (`lease`).
+audience's `Scope` (what everybody, members or staff may read); by default that comes from the process's cached policy (`lease`).
+Users send a token. Other services send the "service key", a shared secret in Valkey, which lets them read what staff may.
 """
 
 import time
@@ -25,9 +26,9 @@ from servicekit.runtime import health
 from board_rules.reading.policy import STAFF, Scope, audience_of
 
 View = TypeVar("View", bound=Callable[..., Any])
-_SCOPE = "board_rules.reading.scope"
+_SCOPE = "board_rules.reading.scope"  # The key under which `request.META` caches the request's scope.
 _READS = ("GET", "HEAD", "OPTIONS")
-# Web signs the tokens for its pages just after it has read the account, so they are younger than this on any machine's clock.
+# A younger token needs no revocation check: the web service signs its pages' tokens just after it has read the account.
 NEW_TOKEN_SECONDS = 120
 
 
@@ -78,9 +79,9 @@ def _find_scope(request: Any) -> Scope:
     if _has_service_key(request):
         return scope_for(STAFF)
     scope = scope_for(audience_of(caller))
-    # A service that silently got a guest's view would take private posts for deleted ones.
+    # A wrong service key is an error: a service that silently got a guest's view would take private posts for deleted ones.
     if key is not None and not scope.sees_all:
-        # The commands send an empty key to learn whether they need one, which is no fault of the server.
+        # The command line tools send an empty key to learn whether they need one, so that gets a 401 and not a 503.
         if not key:
             raise NotAuthenticated("this board has private posts; send the service key, which is in Valkey")
         raise problems.Unavailable("the service key is not the one in Valkey")
@@ -88,7 +89,7 @@ def _find_scope(request: Any) -> Scope:
 
 
 def _refuse_doubtful_token(request: Any) -> None:
-    """Raise Unavailable for a token that may have been revoked unnoticed, unless it is new or nothing is private."""
+    """While the list of revoked tokens cannot be read, raise Unavailable unless the token is new or nothing is private."""
     if not revocations.known.is_in_doubt:
         return
     caller, _ = TokenAuthentication().authenticate(request) or (None, None)
@@ -97,10 +98,10 @@ def _refuse_doubtful_token(request: Any) -> None:
 
 
 def credentials_of(request: HttpRequest | Request) -> str | None:
-    """Return the `authorization` with which `Neighbours` reads from another service what the sender may read."""
+    """Return the credentials to forward to another service for this sender. The HTTP client replaces AS_SERVICE by the key."""
     authorization: str | None = request.META.get("HTTP_AUTHORIZATION")
     if authorization and authorization.lower().startswith(KEYWORD.lower()):
-        # The key opens private posts, and the token the user's own hidden ones. A sender who has both needs both.
+        # Forward both if both were sent: the key gives access to private posts, and the token to the user's own hidden posts.
         return f"{service_key.AS_SERVICE} {authorization}" if _has_service_key(request) else authorization
     return service_key.AS_SERVICE if scope_of(request).audience == STAFF else None
 
@@ -113,7 +114,7 @@ class ReadingMiddleware:
 
     def __call__(self, request: HttpRequest) -> HttpResponseBase:
         response = self._get_response(request)
-        # A write often computes its scope only if its target exists. The header is always set, so that it does not reveal that.
+        # Writes always get the header. Many compute a scope only if their target exists, which the header must not reveal.
         if request.method not in _READS or (_SCOPE in request.META and not scope_of(request).policy.is_public):
             response.setdefault("Cache-Control", "private, no-cache")
         return response

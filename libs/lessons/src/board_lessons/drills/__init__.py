@@ -1,4 +1,4 @@
-"""The definitions of all drills by name, collected from one module per subject."""
+"""All drills (experiments on the Kafka cluster, each with a quiz question) by name, collected from one module per subject."""
 
 from board_lessons.drills import brokers, groups, growing, moves, queues, topics, transactions, writes
 

@@ -4,13 +4,14 @@ from board_lessons.drill import Drill
 from board_lessons.drills.topics import CREATE, ENDS, PRODUCE, SIX
 from board_lessons.text import Text
 
-# These need three copies, whatever the default of a cluster is.
-COPIED = f"{CREATE} --replication-factor 3"
+COPIED = f"{CREATE} --replication-factor 3"  # Three replicas, whatever the cluster's default is.
 DESCRIBE = "kafka-topics.sh --bootstrap-server {brokers} --describe --topic my-posts"
 QUORUM = "kafka-metadata-quorum.sh --bootstrap-server {brokers} describe --status"
-# The broker that leads partition 0.
+# Sets the shell variable `id` to the broker that leads partition 0.
 LEADER = f"id=$({DESCRIBE} | sed -n 's/.*Partition: 0.*Leader: \\([0-9]*\\).*/\\1/p')"
 
+# `claim` is the index of the expected answer; `why` explains that result, and `otherwise` any other. `kafka` has the experiment
+# as shell commands, in which `{broker}` becomes an address, and a placeholder such as `{kill}` a command for the broker `$id`.
 DRILLS = (
     Drill(
         name="one-address",

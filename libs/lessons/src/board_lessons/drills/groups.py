@@ -1,4 +1,4 @@
-"""Korean and English texts of the drills (experiments) about consumer groups, their offsets and their assignments."""
+"""Korean and English texts of the drills (experiments) about consumer groups. `popular` and `read-view` are two services."""
 
 from board_lessons.drill import Drill
 from board_lessons.drills.topics import CONSUME, CREATE, PRODUCE
@@ -8,6 +8,8 @@ GROUPS = "kafka-consumer-groups.sh --bootstrap-server {broker} --describe"
 FIVE = f'for n in 1 2 3 4 5; do echo "post $n"; done | {PRODUCE}'
 READ = f"{CONSUME} --from-beginning --timeout-ms 10000 --group"
 
+# `claim` is the index of the expected answer; `why` explains that result, and `otherwise` any other. `kafka` has the experiment
+# as shell commands, in which `{broker}` becomes an address, and a placeholder such as `{kill}` a command for the broker `$id`.
 DRILLS = (
     Drill(
         name="popular-stops",

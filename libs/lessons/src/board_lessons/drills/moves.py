@@ -10,6 +10,7 @@ ANSWERS = (
 )
 CHECK = PROGRAM + " broker migrate check --bootstrap-server {brokers}"
 
+# `claim` indexes the expected answer; `why` explains that result, `otherwise` any other. `kafka` is the same as shell commands.
 DRILLS = (
     Drill(
         name="move-to-kafka",

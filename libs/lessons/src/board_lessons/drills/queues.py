@@ -15,6 +15,7 @@ WORK = (
 )
 LEFT = "kafka-share-groups.sh --bootstrap-server {broker} --describe --group my-workers"
 
+# `claim` indexes the expected answer; `why` explains that result, `otherwise` any other. `kafka` is the same as shell commands.
 DRILLS = (
     Drill(
         name="task-is-interrupted",

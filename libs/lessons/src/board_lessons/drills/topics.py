@@ -3,7 +3,7 @@
 from board_lessons.drill import Drill
 from board_lessons.text import Text
 
-# Commands have a topic of their own, so that they change nothing on the board.
+# The shell commands use a topic of their own, so that they change no data of the message board.
 CREATE = "kafka-topics.sh --bootstrap-server {broker} --create --if-not-exists --topic my-posts --partitions 3"
 PRODUCE = "kafka-console-producer.sh --bootstrap-server {broker} --topic my-posts"
 WITH_KEYS = f"{PRODUCE} --reader-property parse.key=true --reader-property key.separator=:"
@@ -12,9 +12,10 @@ SIX = f'for n in 1 2 3 4 5 6; do echo "post-$n:text"; done | {WITH_KEYS}'
 CONSUME = "kafka-console-consumer.sh --bootstrap-server {broker} --topic my-posts"
 PRINT = " ".join(f"--formatter-property print.{name}=true" for name in ("partition", "offset", "key"))
 ALL = f"{CONSUME} --from-beginning --timeout-ms 10000 {PRINT}"
-# Asked before and after a write: earlier lessons have left records.
+# Prints the end offsets. Run before and after a write, because earlier lessons have left records.
 ENDS = "kafka-get-offsets.sh --bootstrap-server {broker} --topic 'my-.*'"
 
+# `claim` indexes the expected answer; `why` explains that result, `otherwise` any other. `kafka` is the same as shell commands.
 DRILLS = (
     Drill(
         name="one-post",

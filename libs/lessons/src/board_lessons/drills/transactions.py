@@ -15,6 +15,7 @@ READ = (
     "--topic my-orders --partition 0 --offset earliest --timeout-ms 5000 --isolation-level $level; done"
 )
 
+# `claim` indexes the expected answer; `why` explains that result, `otherwise` any other. `kafka` is the same as shell commands.
 DRILLS = (
     Drill(
         name="worker-dies",

@@ -7,6 +7,7 @@ from board_lessons.text import PROGRAM, Text
 # One partition that broker 1 leads, so that broker 3 is a follower.
 CREATE = "kafka-topics.sh --bootstrap-server {broker} --create --if-not-exists --topic my-acks --replica-assignment 1:2:3"
 MINIMUM = " --config min.insync.replicas=2"
+# Writes one record. Append the value of acks.
 SEND = (
     "kafka-producer-perf-test.sh --bootstrap-server {broker} --topic my-acks --num-records 1 --record-size 100 --throughput -1 "
     "--command-property acks="
@@ -19,6 +20,8 @@ COMPARE = (
 )
 SHORT = "kafka-topics.sh --bootstrap-server {broker} --describe --under-replicated-partitions"
 
+# `claim` is the index of the expected answer; `why` explains that result, and `otherwise` any other. `kafka` has the experiment
+# as shell commands, in which `{broker}` becomes an address, and a placeholder such as `{kill}` a command for the broker `$id`.
 DRILLS = (
     Drill(
         name="acks",

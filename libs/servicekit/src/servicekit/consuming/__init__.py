@@ -1,8 +1,8 @@
 """Consuming events into a projection (a read model), whose store also holds the consumer's positions.
 
-An effect and the position after its record are written in one transaction. So the store, and not Kafka's committed offset, says
-where reading continues. For JSON documents in Valkey, describe a `DocumentProjection`. For a store of your own, implement
-`Projection` and `Positions`, and run a `GroupConsumer`. For rows of Django models, use `servicekit.inbox`.
+An event's effect and the position (the next offset to read) are written in one transaction. So the store, and not Kafka's
+committed offset, says where reading continues. For JSON documents in Valkey, describe a `DocumentProjection`. For a store of your
+own, implement `Projection` and `Positions`, and run a `GroupConsumer`. For rows of Django models, use `servicekit.inbox`.
 
 To follow an event through the code, read the modules `positions`, `runner`, `projecting` and `store` in this order.
 """

@@ -18,7 +18,7 @@ class RenewedAdminClient:
     """Holds an `AdminClient` with these settings of librdkafka. Raises KafkaException if they are invalid."""
 
     def __init__(self, settings: Mapping[str, Any]) -> None:
-        self._settings = with_failover(settings)
+        self._settings = with_failover(settings)  # adds short timeouts, to leave a hanging broker soon
         self._client = AdminClient(self._settings)
 
     def renew(self) -> None:

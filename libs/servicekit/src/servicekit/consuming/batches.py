@@ -2,6 +2,7 @@
 
 A batch is only a fast path. It covers the ordinary records at the beginning of a poll, and the caller handles the rest one by
 one. If the batch fails, the caller handles all records one by one, so that only the one at fault becomes a dead letter.
+A position is the next offset to read, stored with the data. A `Step` is a compare-and-set of one partition's position.
 """
 
 import logging
@@ -23,7 +24,7 @@ log = logging.getLogger(__name__)
 class TakesBatches(Protocol):
     """An optional interface of a `Projection` that can apply several events in one transaction."""
 
-    types: Container[str]
+    types: Container[str]  # The event types that the projection handles.
 
     def apply_all(self, steps: Sequence[Step], envelopes: Sequence[Envelope]) -> None:
         """Apply the events in order, and advance each partition, in one transaction. Raises as `Projection.apply` does."""
@@ -42,9 +43,9 @@ class Batch:
 
 
 def apply_batch(projection: object, messages: Sequence[Message], positions: Mapping[Partition, int]) -> Batch:
-    """Apply the leading records together, and return them. The batch is empty if the projection takes none, or if it failed.
+    """Apply the leading records together, and return them. The batch is empty if batches are unsupported, or if it failed.
 
-    Raises PositionMoved or DependencyDown if the projection does.
+    Passes on PositionMoved (the stored position is not the expected one) and DependencyDown (the store is unavailable).
     """
     if len(messages) < 2 or not isinstance(projection, TakesBatches):
         return Batch()
@@ -55,7 +56,7 @@ def apply_batch(projection: object, messages: Sequence[Message], positions: Mapp
         projection.apply_all([Step(*key, positions[key], end) for key, end in batch.positions.items()], batch.envelopes)
     except (PositionMoved, DependencyDown):
         raise
-    # A postponed event is no fault, so nothing is logged. It is postponed again when it is handled alone.
+    # A handler has postponed its event. That is no error, and happens again when the event is handled by itself.
     except RetryLater:
         return Batch()
     except Exception:

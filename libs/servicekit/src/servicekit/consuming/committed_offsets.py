@@ -23,6 +23,7 @@ class CommittedOffsets:
 
     def read(self, topics: Sequence[str], timeout_seconds: float) -> dict[tuple[str, int], int]:
         """Return the group's offsets in these topics (in all if one is a pattern). Raises KafkaException on failure."""
+        # None lists all topics
         names: Sequence[str | None] = [None] if any(topic.startswith("^") for topic in topics) else topics
         with self._lock:
             # Events about connections queue up in the client until it is polled.

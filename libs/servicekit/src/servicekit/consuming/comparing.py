@@ -1,17 +1,18 @@
-"""Reconciles a projection with the services that own its data (anti-entropy), and repairs what differs.
+"""Reconciles a projection (a read model in Valkey) with the services that own its data, and repairs differences (anti-entropy).
 
+A document is the JSON of one aggregate, such as an article; its parts are its top-level keys. "Origin" means an owning service.
 A round has two phases. First each stored document is compared, part by part, with the data of its owning services. Then the list
 of the first owning service is paged through, to find missing documents. A run handles at most PAGES_MAX pages, and the next run
 continues where it stopped.
 
 Events keep arriving meanwhile, and runs may overlap. These rules make that safe:
 
-- A document is read before the owning services are queried, so their data is never older unless the document is wrong.
+- A document is read before its owners are queried, so a document that is newer than their data must be wrong.
 - A part is replaced only if it has not changed since it was compared, so an event that arrives meanwhile wins.
 - A part that is merely older than the owner's data is left to the events. It is repaired only if it is still older when the
   consumer has read the log to its end.
 - Nothing is repaired from a service that has lost its database.
-- A document that was evicted is not missing, and is not brought back.
+- A document that was evicted (its id is below the store's `cutoff`) does not count as missing, and is not brought back.
 """
 
 import itertools
@@ -33,22 +34,17 @@ from servicekit.rest.neighbours import Neighbours
 from servicekit.rest.problems import Unavailable
 
 log = logging.getLogger(__name__)
-# How many ids one request to an owning service has.
-PAGE_SIZE = 50
-# A round has two pages for each PAGE_SIZE aggregates: one of documents, one of the owning service's list.
-PAGES_MAX = 2000
+PAGE_SIZE = 50  # How many ids one request to an owning service has.
+PAGES_MAX = 2000  # A round has two pages for each PAGE_SIZE aggregates: one of documents, one of the owning service's list.
 # The most SCAN calls for one page. SCAN counts every key that it passes, including those of other kinds and services.
 SCANS_MAX = 100
-# The pause between two pages, which limits the load on the owning services.
-PAUSE_SECONDS = 0.02
-# How long a run waits for events that may be in flight. This is longer than a relay's lease.
+PAUSE_SECONDS = 0.02  # The pause between two pages, which limits the load on the owning services.
+# How long a run waits for events that may be in flight. This exceeds the time in which an outbox's relay is replaced.
 EVENT_TIMEOUT_SECONDS = 10.0
 POLL_SECONDS = 0.5
-# A run ends early when more parts than this are waiting for their events.
-LATE_MAX = 500
-# How many differences a run names in the log, and how many characters of each value.
-NAMED_MAX, TEXT_MAX = 20, 200
-NOTE = "comparison"
+LATE_MAX = 500  # A run ends early when more parts than this are waiting for their events.
+NAMED_MAX, TEXT_MAX = 20, 200  # How many differences a run names in the log, and how many characters of each value.
+NOTE = "comparison"  # The key under which the store keeps the bookmark and the last report.
 # One aggregate's item from each endpoint, by the endpoint's name. It is None where the endpoint does not know the id.
 OwnerResponses = Mapping[str, dict[str, Any] | None]
 
@@ -78,7 +74,7 @@ class Rules(Protocol):
         """Return whether this item of the first endpoint's list, and all after it, are outside of what the projection holds."""
 
     def change(self, document: Document) -> Change:
-        """Return the document with its places in the indexes."""
+        """Return the document with its "places": its scores in the sorted indexes."""
 
 
 @dataclass(frozen=True)
@@ -95,6 +91,7 @@ class Difference:
         return self.part is None or (document or {}).get(self.part) == self.found
 
     def repaired(self, document: Document | None) -> Document:
+        """Return the document with the expected part in place of the one that was found."""
         others = {name: value for name, value in (document or {}).items() if name != self.part}
         return others if self.part is None or self.expected is None else {**others, self.part: self.expected}
 
@@ -117,13 +114,13 @@ def _short(value: Any) -> str:
 
 @dataclass
 class Report:
+    """The result of one run. `compared` counts documents, and `repaired` counts differences."""
+
     began: str
     compared: int = 0
     repaired: int = 0
-    # Parts whose events the consumer has not read yet.
-    left_to_events: int = 0
-    # Whether the run compared all documents and the owner's whole list; otherwise the next run continues.
-    complete: bool = False
+    left_to_events: int = 0  # Parts whose events the consumer has not read yet.
+    complete: bool = False  # Whether the run compared all documents and the owner's whole list; otherwise the next run continues.
     problem: str | None = None
 
 
@@ -144,10 +141,9 @@ class Comparison:
         """`origins` are the endpoints to compare with. `log_is_read` says whether the projection has applied the whole log."""
         self._store, self._kind, self._rules, self._endpoints = store, kind, rules, origins
         self._log_is_read = log_is_read
-        self._neighbours = Neighbours(1, as_service=True)
+        self._neighbours = Neighbours(1, as_service=True)  # An HTTP client with one connection, which may read private posts.
         self._bookmark = Bookmark()
-        # Parts that are older than the owner's data. Their events may be in flight.
-        self._late: list[Difference] = []
+        self._late: list[Difference] = []  # Parts that are older than the owner's data. Their events may be in flight.
         # Whether `_require_intact_owners` has checked the owning services since their last responses.
         self._owners_checked = False
         self._report = Report(format_time(datetime.now(UTC)))
@@ -162,7 +158,7 @@ class Comparison:
             is_whole_round = self._bookmark == Bookmark()
             for _ in range(PAGES_MAX):
                 self._compare(self._next_page())
-                if self._bookmark == Bookmark():
+                if self._bookmark == Bookmark():  # An empty bookmark means that the round has ended.
                     report.complete = is_whole_round
                     # If this only finished the round of an earlier run, a whole one follows, as far as PAGES_MAX allows.
                     is_whole_round = True
@@ -275,6 +271,7 @@ class Comparison:
         if self._owners_checked:
             return
         for endpoint in self._endpoints:
+            # The service's outbox reports whether its database agrees with the events that it has published.
             state = (self._neighbours.get(urljoin(endpoint.url, "/v1/outbox")) or {}).get("log")
             if state == Fault.LOST_DATABASE:
                 raise Unavailable(f"the origin of {endpoint.name} has lost its database, so nothing is repaired from it")

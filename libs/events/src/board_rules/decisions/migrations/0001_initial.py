@@ -9,12 +9,12 @@ class Migration(migrations.Migration):
         migrations.CreateModel(
             name="Decision",
             fields=[
-                ("id", models.BigIntegerField(primary_key=True, serialize=False)),
-                ("action", models.CharField(max_length=30)),
-                ("kind", models.CharField(max_length=30)),
+                ("id", models.BigIntegerField(primary_key=True, serialize=False)),  # A snowflake id, in order of time.
+                ("action", models.CharField(max_length=30)),  # What was done, such as "hide".
+                ("kind", models.CharField(max_length=30)),  # What `subject_id` names: "article", "comment" or "user".
                 ("subject_id", models.BigIntegerField()),
-                ("article_id", models.BigIntegerField(null=True)),
-                ("staff_id", models.BigIntegerField(null=True)),
+                ("article_id", models.BigIntegerField(null=True)),  # The article on whose page the subject is.
+                ("staff_id", models.BigIntegerField(null=True)),  # Null for the operator, who decides on the command line.
                 ("reason", models.CharField(max_length=200)),
                 ("created_at", models.DateTimeField()),
             ],

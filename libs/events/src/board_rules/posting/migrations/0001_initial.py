@@ -10,7 +10,7 @@ class Migration(migrations.Migration):
             name="RecentPosts",
             fields=[
                 ("user_id", models.BigIntegerField(primary_key=True, serialize=False)),
-                ("times", models.JSONField(default=list)),
+                ("times", models.JSONField(default=list)),  # Unix times in seconds, oldest first.
             ],
             options={"db_table": "recent_posts"},
         )
