@@ -1,8 +1,9 @@
-"""Sends requests from one node to another, by running a wire-protocol `Exchange` on the network and clock ports.
+"""Defines `ClientConnection`, with which one node sends requests to another. It does the I/O and timing for an `Exchange`.
 
-The connection opens on the first request, and reopens on the first request after it was lost. It has one timer, set at or before
-its earliest deadline. The timer stays when a response arrives, so that a follower does not set one for each fetch. A connection
-attempt ends after `connect_ms`, or earlier if all requests that wait for it have timed out.
+`Exchange` is the Kafka client protocol without I/O; `Network` and `Clock` are real or simulated. The connection opens on the
+first request, and reopens on the first request after it was lost. It has one timer, set at or before its earliest deadline. The
+timer stays when a response arrives, so that a follower does not set one for each fetch. A connection attempt ends after
+`connect_ms`, or earlier if all requests that wait for it have timed out.
 """
 
 import asyncio
@@ -55,7 +56,7 @@ class _Link(asyncio.BufferedProtocol):
         self._owner.opened(self)
 
     def get_buffer(self, sizehint: int) -> memoryview:
-        room = self.exchange.room
+        room = self.exchange.room  # The buffer of a partly received response, if any; reading into it saves a copy.
         return self._scratch if room is None else room
 
     def buffer_updated(self, nbytes: int) -> None:
@@ -194,6 +195,7 @@ class ClientConnection:
             self._on_lost(reason)
 
     def _wake_by(self, link: _Link, deadline_ms: int | None) -> None:
+        """Make sure that the timer fires no later than `deadline_ms`."""
         if link is not self._link or deadline_ms is None:
             return
         if link.transport is None:

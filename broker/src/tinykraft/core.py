@@ -1,8 +1,9 @@
 """Defines `Result`, which the controller's decisions return, like Kafka's ``ControllerResult`` and ``CoordinatorResult``.
 
-A decision has no clock, disk, network or randomness of its own, and changes no durable state. That changes only when records are
-replayed, in the same way on the leader, on followers and after a restart. Soft state, such as heartbeats and deadlines, is never
-written. The active controller replays records when it appends them, and the response waits until they are committed.
+A decision is a function that handles one request. It has no clock, disk, network or randomness of its own, and changes no durable
+state. Durable state changes only when records are replayed, in the same way on the leader, on followers and after a restart. Soft
+state, such as heartbeats and deadlines, is never written. The active controller replays records when it appends them, and the
+response waits until they are committed.
 """
 
 from dataclasses import dataclass, field
@@ -14,7 +15,7 @@ T = TypeVar("T")
 
 @dataclass(slots=True, frozen=True)
 class Result(Generic[R, T]):
-    """What a core decided: the `records` to append (in order) and the `response` to give once they are committed."""
+    """The outcome of a decision: the `records` to append in order, and the `response` to send once they are committed."""
 
     response: T
     records: list[R] = field(default_factory=list)

@@ -69,6 +69,7 @@ def _run(arguments: list[str]) -> int:
     if name not in COMMANDS:
         print(f"tinykraft: unknown command {name}\n{_suggestion(name) or _usage()}", file=sys.stderr)
         return 1
+    # The commands that run brokers start faster if the garbage collector is paused during their imports.
     with fast_imports() if name in ("start", "test-cluster") else nullcontext():
         module = importlib.import_module(module_of(name))
     status: int = module.main(arguments[1:])

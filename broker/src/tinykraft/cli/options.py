@@ -22,7 +22,7 @@ from tinykraft.cli.failures import Failure, UsageError, meaning
 from tinykraft.cli.files import read_text
 
 DEFAULT_BOOTSTRAP = "localhost:9092"
-# As in a shell, a command that a signal ends exits with this plus the signal's number.
+# As in a shell, a command that is killed by a signal exits with this status plus the signal's number.
 BY_SIGNAL = 128
 # The Kafka client settings that every command accepts.
 COMMON_SETTINGS = frozenset({"client.id", "request.timeout.ms", "default.api.timeout.ms", "security.protocol"})
@@ -37,9 +37,6 @@ class EndedBySignal(BaseException):
         self.number = number
 
 
-# Options.
-
-
 class Parser(argparse.ArgumentParser):
     """Raises UsageError where argparse would print its usage and exit."""
 
@@ -47,7 +44,7 @@ class Parser(argparse.ArgumentParser):
         raise UsageError(f"{message}; see {self.prog} --help")
 
     def refuse(self, *options: str, value: bool = True, why: str = "") -> None:
-        """Add hidden options of Kafka's script that raise "not supported". `value` says whether they take a value."""
+        """Add options that only Kafka's own tool supports, so that using one fails clearly. `value`: they take a value."""
         for option in options:
             nargs = 1 if value else 0
             self.add_argument(option, action=_Refused, nargs=nargs, const=why, help=argparse.SUPPRESS)
@@ -98,9 +95,6 @@ def reject_both_names(options: argparse.Namespace, older_names: Mapping[str, str
     for option, older_name in older_names.items():
         if getattr(options, option) and getattr(options, older_name):
             raise UsageError(f"--{option.replace('_', '-')} and its older name cannot be used together")
-
-
-# Running.
 
 
 def run(parser: Parser, argv: list[str], action: Callable[[argparse.Namespace], int]) -> int:
@@ -154,9 +148,6 @@ def ending_by_signal() -> Iterator[None]:
 
 def _end(number: int, frame: FrameType | None) -> None:
     raise EndedBySignal(number)
-
-
-# Settings: key=value, from a file and from options.
 
 
 def client_settings(

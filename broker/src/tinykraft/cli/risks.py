@@ -1,7 +1,8 @@
 """Warns about risky changes, such as a shorter retention. It reads the cluster's state, and `controller.risks` judges it.
 
 A warning changes neither standard output nor the exit status. If the user may not read what a check needs, the command says so
-and goes on. It uses only the public protocol, so it also warns on Apache Kafka.
+and goes on. It uses only the public protocol, so it also warns on Apache Kafka. Each `of_*` generator yields the risks of one
+kind of change. Its `has_metadata` is False if `node` is a controller, which serves no Metadata requests.
 """
 
 import sys
@@ -26,14 +27,13 @@ from tinykraft.controller.assignment import Assignment
 from tinykraft.controller.risks import Risk, Topic
 from tinykraft.metadata.image import BROKER_RESOURCE, TOPIC_RESOURCE
 
-# The broker settings that give topics their defaults, with those that do so in other units.
+# The broker settings from which topics take their defaults, and their fallbacks, such as the retention in hours.
 DEFAULTS = (*risks.DEFAULTS, "log.retention.minutes", "log.retention.hours", "log.flush.scheduler.interval.ms")
-# The values that are set, by their `ConfigSource` and name.
-Layers = dict[int, dict[str, str]]
+Layers = dict[int, dict[str, str]]  # Setting values by name, for each `ConfigSource` (topic, broker, cluster, file).
 
 
 def checked(found: Iterable[Risk]) -> list[Risk]:
-    """Run a check, which is a generator, now. A failure to read the cluster becomes a warning."""
+    """Collect the risks that a generator yields. A failure to read the cluster becomes one more risk, not an error."""
     result = []
     try:
         for risk in found:
@@ -57,7 +57,7 @@ def assignment_of(move: Move | None, replicas: Sequence[int]) -> Assignment:
 
 
 def running_racks(cluster: Cluster) -> dict[int, str | None]:
-    return {broker.node_id: broker.rack for broker in cluster.metadata([]).brokers}
+    return {broker.node_id: broker.rack for broker in cluster.metadata([]).brokers}  # [] asks for no topics.
 
 
 def topic_config(layers: Layers) -> TopicConfig:
@@ -84,7 +84,7 @@ def _layers(*results: DescribeConfigsResult) -> Layers:
 
 
 def _topic_configs(node: Connection, names: Collection[str]) -> Iterator[tuple[str, TopicConfig]]:
-    """Yield the settings in force. A topic that may not be described gets the defaults, and raises KafkaError at the end."""
+    """Yield each topic's settings. One that cannot be described gets the defaults, and KafkaError is raised at the end."""
     results = _describe(node, TOPIC_RESOURCE, names, risks.SETTINGS)
     for result in results:
         values = {entry.name: entry.value for entry in result.configs if entry.value is not None}
@@ -125,7 +125,7 @@ def of_reassignments(
     *,
     has_metadata: bool = True,
 ) -> Iterator[Risk]:
-    """Yield the risks of new `targets` (None cancels) given the running `moves`. A controller as `node` has no metadata."""
+    """Yield the risks of moving partitions to the replicas in `targets` (None cancels). `moves` are already in progress."""
     indexes = by_topic(targets)
     states = partition_states(cluster, indexes) if has_metadata else {}
     racks = running_racks(cluster) if has_metadata else {}
@@ -142,7 +142,7 @@ def of_reassignments(
 def of_settings(
     cluster: Cluster, node: Connection, kind: int, name: str, changes: Mapping[str, str | None], *, has_metadata: bool
 ) -> Iterator[Risk]:
-    """Judge changes to the settings of a topic, a broker or all brokers. None deletes a setting."""
+    """Yield the risks of setting changes (None deletes). `name` is a topic, a broker id, or empty for all brokers."""
     if kind not in (TOPIC_RESOURCE, BROKER_RESOURCE) or changes.keys().isdisjoint((*risks.SETTINGS, *risks.DEFAULTS)):
         return
     broker_source = ConfigSource.DYNAMIC_BROKER if name else ConfigSource.DYNAMIC_DEFAULT_BROKER
@@ -155,7 +155,7 @@ def of_settings(
     if has_metadata and not broker:
         broker = str(cluster.node_ids()[0])
         node = cluster.node(int(broker))
-    # A topic's synonyms can lack a default in another unit. That matters only where the topic's own value is deleted.
+    # A topic's description may omit a default such as log.retention.hours, which applies if its own value is deleted.
     defaults = _describe(node, BROKER_RESOURCE, [broker], DEFAULTS) if kind == BROKER_RESOURCE or None in changes.values() else []
     results = _describe(node, TOPIC_RESOURCE, sorted(assignments), risks.SETTINGS)
     layers = {result.resource_name: _layers(*defaults, result) for result in results if not result.error_code}

@@ -1,1 +1,1 @@
-"""Time: the port, its real implementation on the event loop and its simulated implementation on a virtual clock."""
+"""A node's time: the `Clock` interface (`port`), with a real implementation on asyncio and a simulated one for tests."""

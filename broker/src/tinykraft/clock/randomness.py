@@ -11,10 +11,10 @@ class Randomness:
         self._rng: random.Random = random.SystemRandom() if seed is None else random.Random(seed)
 
     def uuid4(self) -> uuid.UUID:
-        """A random uuid that does not begin with a dash in Kafka's spelling (Kafka's tools would take it for an option)."""
+        """Return a random uuid whose base64 form does not begin with a dash, which Kafka's tools would take for an option."""
         while True:
             candidate = uuid.UUID(int=self._rng.getrandbits(128), version=4)
-            if candidate.bytes[0] >> 2 != 62:
+            if candidate.bytes[0] >> 2 != 62:  # The first 6 bits are the first character, and 62 is "-".
                 return candidate
 
     def randint(self, first: int, last: int) -> int:

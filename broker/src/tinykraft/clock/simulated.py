@@ -71,7 +71,7 @@ class NodeClock:
 
     def __init__(self, clock: SimulatedClock, wall_offset_ms: int = 0) -> None:
         self._clock = clock
-        self._incarnation = 0
+        self._incarnation = 0  # Counts crashes, so that callbacks scheduled before the last one are ignored.
         self.wall_offset_ms = wall_offset_ms
         # The callbacks that became due during a pause; None while the node is running.
         self._held: list[Callable[[], None]] | None = None

@@ -1,7 +1,7 @@
 """Runs background work in time slices, so that it takes a bounded part of each event loop turn and requests get the rest.
 
-A job is an iterator whose steps should each take less than a millisecond. Jobs run round-robin, one step at a time. In the
-simulation no time passes within a turn, so the number of steps is bounded as well.
+A turn is one iteration of the loop. A job is an iterator whose steps should each take less than a millisecond. Jobs run
+round-robin, one step at a time. In the simulation no time passes within a turn, so the number of steps is bounded as well.
 """
 
 from collections import deque
@@ -13,11 +13,9 @@ from tinykraft.clock.port import Clock
 # What one turn of the loop may spend on background work.
 BUDGET_MS = 10
 STEPS_PER_TURN = 20
-# How many small objects one step frees.
-FREED_PER_STEP = 500
+FREED_PER_STEP = 500  # How many small objects one step frees.
 T = TypeVar("T")
-# A job that returns a result.
-Steps = Generator[None, None, T]
+Steps = Generator[None, None, T]  # A job that returns a result.
 
 
 def finish(steps: Steps[T]) -> T:
@@ -41,6 +39,8 @@ def clear_in_steps(*mappings: dict[Any, Any]) -> Iterator[None]:
 
 
 class Slices:
+    """Schedules a node's background jobs within the budget of each turn."""
+
     def __init__(self, clock: Clock) -> None:
         self.clock = clock
         self._work: deque[Iterator[None]] = deque()
@@ -50,7 +50,7 @@ class Slices:
 
     def add(self, work: Iterator[None]) -> None:
         """Schedule a job. Its first step runs at once if this turn has time left, since most jobs have only one step."""
-        if not self.take_step() or next(work, work) is None:
+        if not self.take_step() or next(work, work) is None:  # A step yields None; a finished job returns the default.
             self._work.append(work)
 
     def take_step(self) -> bool:
@@ -79,7 +79,7 @@ class WorkPool:
         self._waiting: deque[Iterator[None]] = deque()
 
     def add(self, work: Iterator[None]) -> None:
-        """As `Slices.add`. The work must not raise. Callers bound the queue: each request has one entry at a time."""
+        """Queue a job, which must not raise. The queue needs no limit, because a request has only one job in it at a time."""
         self._waiting.append(work)
         if self._idle:
             self._idle -= 1

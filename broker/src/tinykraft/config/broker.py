@@ -1,4 +1,4 @@
-"""Typed settings: `BrokerConfig` for a node, `TopicConfig` for a topic, with the node's settings as defaults."""
+"""Parses and validates Kafka's settings: `BrokerConfig` for a node, `TopicConfig` for a topic, with the node's as defaults."""
 
 import copy
 import logging
@@ -40,7 +40,7 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("tinykraft.config")
 WARNINGS_MAX = 1000
-# A suggestion takes about 15 ms on the event loop, so there are none if more unknown names than this are stored.
+# Finding a "did you mean" takes about 15 ms on the event loop, so it is skipped if there are more unknown names than this.
 SUGGESTIONS_MAX = 2
 PLAINTEXT = SecurityProtocol.PLAINTEXT
 INTER_BROKER_PROTOCOL = "security.inter.broker.protocol"
@@ -122,22 +122,22 @@ class BrokerConfig:
 
     def __init__(self, settings: Mapping[str, str]) -> None:
         """Parse and validate the settings. Raises ConfigError that names the first invalid one."""
-        self._done_without = {name: text for name, text in settings.items() if can_do_without(name, text)}
+        # Kafka's settings that this broker lacks and can safely ignore. `_ignored` has the names that Kafka does not know either.
+        self._unsupported_given = {name: text for name, text in settings.items() if can_do_without(name, text)}
         if "zookeeper.connect" in settings and "process.roles" not in settings:
             # Kafka 4 refuses this too. Such a broker must not become a cluster of its own.
             raise ConfigError("zookeeper.connect is not a setting of Kafka 4, which has no ZooKeeper: set process.roles")
         self._ignored = sorted(filter(is_unknown, settings))
-        self.given: dict[str, Any] = {}
+        self.given: dict[str, Any] = {}  # The parsed values of the supported settings that were given at startup.
         # The sections of the JAAS file, if the command line has read one.
         self.jaas_sections: Mapping[str, list[LoginModule]] = {}
-        # The result of `sources.unknown_variables`, if the command line has read the environment.
-        self.unknown_variables: Mapping[str, str] = {}
+        self.unknown_variables: Mapping[str, str] = {}  # Environment variables that name no setting; set by the CLI.
         # The SCRAM users from environment variables. A new cluster starts with them, and with those given to `format`.
         self.first_users: Sequence[Record] = ()
-        # What a node that is not among the static voters advertises for a listener on every address. The command line sets it.
+        # The host to advertise for a listener bound to all interfaces, unless this node is a static voter. Set by the CLI.
         self.host_name = "localhost"
         for name, text in settings.items():
-            if name not in self._done_without and name not in self._ignored:
+            if name not in self._unsupported_given and name not in self._ignored:
                 setting = _find(name)
                 self.given[setting.name] = setting.parse_given(text)
         values = self.given | {setting.name: self._value_of(setting) for setting in (*BROKER_SETTINGS, *TOPIC_ONLY)}
@@ -155,17 +155,17 @@ class BrokerConfig:
         self._check()
         for name in self._ignored:
             self._check_unknown(name, settings[name])
-        # Whether this node finds its quorum at the bootstrap servers. The command line clears it if their name resolves to here.
+        # Whether this node joins an existing quorum via the bootstrap servers. The CLI clears it if they resolve to this node.
         self.joins_quorum = not self.voters and self._names_another_controller()
 
-    def _take(self, values: dict[str, Any]) -> None:
+    def _take(self, values: dict[str, Any]) -> None:  # Store the values, and set the attributes declared above.
         self._values = values
         for name, value in values.items():
             if attribute(name) in BrokerConfig.__annotations__:
                 setattr(self, attribute(name), value)
 
     def changed_by(self, dynamic: Mapping[str, str]) -> "BrokerConfig":
-        """A copy with the values that were set at run time."""
+        """Return a copy with the settings that were changed at run time. One that cannot be applied is logged and skipped."""
         values = dict(self._values)
         suggests = sum(map(is_unknown, dynamic)) <= SUGGESTIONS_MAX
         for name, text in dynamic.items():
@@ -187,7 +187,7 @@ class BrokerConfig:
     @property
     def given_names(self) -> list[str]:
         """The names of all settings that were given at the start, also of unknown ones."""
-        return [*self.given, *self._done_without, *self._ignored]
+        return [*self.given, *self._unsupported_given, *self._ignored]
 
     def given_text(self, name: str) -> str | None:
         """Return a setting's value as given at the start, even if it has no effect. The value of an unknown one is hidden."""
@@ -195,7 +195,7 @@ class BrokerConfig:
             return str(self.node_id)
         if name in self._ignored:
             return HIDDEN
-        return _find(name).render(self.given[name]) if name in self.given else self._done_without.get(name)
+        return _find(name).render(self.given[name]) if name in self.given else self._unsupported_given.get(name)
 
     def _value_of(self, setting: Setting) -> Any:
         """The given value, in this unit or a larger one, or the default. A negative value means no limit, in any unit."""
@@ -206,7 +206,7 @@ class BrokerConfig:
         return value * coarser.unit_ms // setting.unit_ms if value >= 0 else value
 
     def without_effect(self) -> list[str]:
-        """Return a warning for the given settings that have no effect, except those in Kafka's shipped files."""
+        """Return warnings for given settings without effect, except for the values in Kafka's sample files (`SHIPPED`)."""
         found = []
         for name, value in self.given.items():
             setting = _find(name)
@@ -218,7 +218,7 @@ class BrokerConfig:
                 found.append(f"{name}={value} has no effect: the only selector is {RACK_AWARE_SELECTOR}")
             elif setting.without_effect and setting.render(value) not in (setting.render(setting.default), SHIPPED.get(name)):
                 found.append(f"{name}={setting.render(value)} has no effect: {setting.without_effect}")
-        if tuning := sorted(filter(is_tuning, self._done_without)):
+        if tuning := sorted(filter(is_tuning, self._unsupported_given)):
             found.append(f"these settings have no effect, as only Apache Kafka has their features: {', '.join(tuning)}")
         return found + ignored_lines(self._ignored)
 
@@ -274,6 +274,7 @@ class BrokerConfig:
             self.check_cordon(self.value(CORDONED_LOG_DIRS))
 
     def _check_unknown(self, name: str, text: str) -> None:
+        """Raise ConfigError if an unknown name looks like a misspelt security setting that this node would need."""
         meant = misspelt_protection(name, text)
         if meant is not None and self._would_protect(meant):
             raise ConfigError(
@@ -294,7 +295,7 @@ class BrokerConfig:
         return bool(self.tls_listener_names) or not name.startswith("ssl.")
 
     def check_cordon(self, paths: Sequence[str]) -> None:
-        """Raises ConfigError if this value of `cordoned.log.dirs` names a directory that the node does not have."""
+        """Raise ConfigError if `cordoned.log.dirs`, the directories that get no new replicas, names one that the node lacks."""
         if not all(map(self._means_log_directory, paths)):
             raise ConfigError(f"{CORDONED_LOG_DIRS}={_listed(paths)} is not allowed: it takes * or {self.log_directory}")
 
@@ -390,7 +391,7 @@ class BrokerConfig:
             )
 
     def _names_another_controller(self) -> bool:
-        """Return whether a bootstrap server is another node. Kafka's shipped files name only the node itself."""
+        """Return whether a bootstrap server is another node. Kafka's sample files name only the node itself."""
         endpoints = [*self.listeners, *self.advertised.values()]
         hosts = {"localhost", *(endpoint.host.lower() for endpoint in endpoints)}
         ports = {endpoint.port for endpoint in endpoints if endpoint.name in self.controller_listener_names}

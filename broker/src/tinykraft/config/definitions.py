@@ -1,7 +1,8 @@
 """Every setting as data: name, type, default, bounds, meaning, and the topic setting for which it is the default.
 
 Names and defaults are those of Apache Kafka 4.3 (``KafkaConfig``, ``LogConfig``, ``GroupCoordinatorConfig``). Kafka's settings
-that this broker lacks are in `later`: none is silently ignored. `setting` parses the values.
+that this broker lacks are in `later.LATER`. In a `Setting`, `dynamic` means changeable at run time, `coarser` names the fallback
+in a larger unit, `when_negative` replaces a negative value, and `without_effect` says why the setting is accepted but unused.
 """
 
 from typing import Any

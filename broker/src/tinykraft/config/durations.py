@@ -13,7 +13,7 @@ DURATION = re.compile(
 def parse_duration_ms(text: str) -> int | None:
     """Parse PnDTnHnMn.nS into milliseconds, which may be negative. Return None if the text is malformed or overflows."""
     found = DURATION.fullmatch(text)
-    if found is None or text[-1] in "PpTt":
+    if found is None or text[-1] in "PpTt":  # The pattern also matches "P" and "PT", which have no number.
         return None
     parts = {name: float((found[name] or "0").replace(",", ".")) for name in ("days", "hours", "minutes", "seconds")}
     try:

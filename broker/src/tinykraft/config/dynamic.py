@@ -1,7 +1,8 @@
 """Decides which broker settings can be stored at run time, and with which values. Source: ``DynamicBrokerConfig``.
 
-These are all that Apache Kafka 4.3 stores, also unknown names. Only those that are marked `dynamic` take effect here
-(`BrokerConfig.changed_by`). The others are never applied, so none of them can prevent a start.
+For compatibility, the metadata stores every name that Apache Kafka 4.3 would store, even an unknown one. Only settings marked
+`dynamic` take effect (`BrokerConfig.changed_by`). The rest, such as `_STORED_ONLY`, are never applied, so they cannot prevent a
+start.
 """
 
 import re
@@ -24,17 +25,17 @@ ssl.protocol ssl.provider ssl.secure.random.implementation ssl.trustmanager.algo
 """
 _STORED_ONLY_NAMES = frozenset(_STORED_ONLY.split())
 _STORED_ONLY_PREFIXES = ("sasl.kerberos.", "sasl.login.refresh.")
-_PER_BROKER_PREFIXES = ("listener", "principal.", "sasl.", "ssl.")
+_PER_BROKER_PREFIXES = ("listener", "principal.", "sasl.", "ssl.")  # These cannot be set for all brokers at once.
 # Of the settings for one listener, only these can be stored for all brokers at once.
 _CLUSTER_WIDE_OVERRIDES = ("max.connections", "max.connection.creation.rate", "num.network.threads")
 _BROKER_ID = Setting("broker.id", "int", -1, "The former name of node.id.")
 
 
 def definition(name: str) -> Setting:
-    """Return the setting of any name, also with a listener's prefix. Its type is "unknown" if no broker has it."""
+    """Return the definition for any name, with or without a listener prefix. Its type is "unknown" if Kafka lacks it too."""
     if name == _BROKER_ID.name:
         return _BROKER_ID
-    base = base_name(name)
+    base = base_name(name)  # The name without its `listener.name.X.` prefix.
     setting = find_override(name) or BY_NAME.get(base) or later_setting(base)
     if setting is None:
         return Setting(name, "unknown", None, "Ignored: it is not a setting of a broker.")
@@ -68,8 +69,7 @@ def check_name(name: str, *, for_all_brokers: bool) -> None:
 def stored_text(name: str, text: str) -> str:
     """Return the value in the form in which it is stored. Raises ConfigError if it is invalid."""
     if not is_dynamic(base_name(name)):
-        # Kafka does not validate these.
-        return text
+        return text  # Kafka does not validate the value of such a setting either.
     setting = definition(name)
     value = setting.parse_given(text)
     if setting.type == "class" and not value.startswith("org.apache.kafka."):

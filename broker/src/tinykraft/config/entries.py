@@ -13,7 +13,7 @@ from tinykraft.config.setting import Setting
 
 
 class ConfigSource(IntEnum):
-    """The source of a value, from the highest to the lowest priority; a group's own ranks as a topic's."""
+    """Where a value comes from, with the protocol's numbers. Lower numbers take priority, except that GROUP ranks as TOPIC."""
 
     TOPIC = 1
     DYNAMIC_BROKER = 2
@@ -24,7 +24,7 @@ class ConfigSource(IntEnum):
 
 
 TYPE_NUMBERS = {"boolean": 1, "string": 2, "int": 3, "short": 4, "long": 5, "double": 6, "list": 7, "class": 8, "password": 9}
-# Kafka's types, where this broker parses the value as another.
+# The types to report for settings that this broker parses as a different type than Kafka does.
 _KAFKA_TYPES = {
     "listener.security.protocol.map": "string",
     "log.dir": "list",
@@ -35,7 +35,7 @@ _KAFKA_TYPES = {
     "share.coordinator.state.topic.replication.factor": "short",
     "transaction.state.log.replication.factor": "short",
 }
-# An empty default is null in Kafka if it is a string, and empty if it is a list. These are the exceptions.
+# Kafka reports an empty string default as null, and an empty list default as empty. These defaults are the exceptions.
 _KAFKA_DEFAULTS = {
     "advertised.listeners": None,
     "authorizer.class.name": "",
@@ -47,7 +47,7 @@ _KAFKA_DEFAULTS = {
 
 @dataclass(frozen=True)
 class Synonym:
-    """One source that sets the value, or would without a higher one."""
+    """A setting's value in one source. An entry lists its synonyms by priority, and the first one is in force."""
 
     name: str
     value: str | None
@@ -69,8 +69,8 @@ class ConfigEntry:
 
 @dataclass(frozen=True)
 class DynamicSettings:
-    own: Mapping[str, str] = field(default_factory=dict)
-    cluster: Mapping[str, str] = field(default_factory=dict)
+    own: Mapping[str, str] = field(default_factory=dict)  # Set at run time for this broker.
+    cluster: Mapping[str, str] = field(default_factory=dict)  # Set at run time for all brokers.
 
 
 def topic_entries(broker: BrokerConfig, overrides: Mapping[str, str], dynamic: DynamicSettings) -> list[ConfigEntry]:
@@ -93,7 +93,7 @@ def group_entries(broker: BrokerConfig, overrides: Mapping[str, str], dynamic: D
 
 
 def broker_entries(broker: BrokerConfig, dynamic: DynamicSettings) -> list[ConfigEntry]:
-    """Every setting of a Kafka broker, and all others that are given or stored, by name."""
+    """List all Kafka settings, also unsupported ones (`LATER`). Throttles and internal or unknown names appear only if set."""
     usual = {name for name in (*BY_NAME, *LATER, "broker.id") if name not in THROTTLES and definition(name).type != "internal"}
     names = usual.union(broker.given_names, dynamic.own, dynamic.cluster)
     return [_broker_entry(broker, name, dynamic) for name in sorted(names)]
@@ -119,7 +119,7 @@ def _broker_entry(broker: BrokerConfig, name: str, dynamic: DynamicSettings) -> 
 
 
 def _broker_synonyms(broker: BrokerConfig, setting: Setting, dynamic: DynamicSettings) -> list[Synonym]:
-    """From the highest to the lowest priority; settings in larger units only after one that is set, as in Kafka."""
+    """List a setting's values by priority. As in Kafka, its `coarser` forms (hours for ms) follow only if it has a value."""
     found = []
     if setting.name in dynamic.own:
         found.append(Synonym(setting.name, dynamic.own[setting.name], ConfigSource.DYNAMIC_BROKER))

@@ -27,7 +27,7 @@ def bound_names(name: str) -> tuple[str, str]:
 
 
 def _bounded(setting: Setting, lowest: tuple[int, ...], highest: tuple[int, ...]) -> Iterator[Setting]:
-    """Yield a setting and its two bounds. Each bound is its default, then its own range if that is not the setting's."""
+    """Yield a setting and its `min` and `max` settings. Each bound is (default,), or (default, low, high) for its own range."""
     yield setting
     for name, word, (default, *limits) in zip(bound_names(setting.name), ("lowest", "highest"), (lowest, highest), strict=True):
         low, high = limits or (setting.low, setting.high)
@@ -74,8 +74,8 @@ GROUP_COORDINATOR_SETTINGS = (
     Setting("group.share.initialize.retry.interval.ms", "int", 30_000, "When a share partition is initialised again.", low=1),
     *_bounded(
         Setting("group.share.record.lock.duration.ms", "int", 30_000, "How long a member holds a record.", 1000, 3_600_000),
-        (15_000, 1000, 30_000),
-        (60_000, 30_000, 3_600_000),
+        (15_000, 1000, 30_000),  # The default, low and high of the `min` setting.
+        (60_000, 30_000, 3_600_000),  # The same for the `max` setting.
     ),
     *_bounded(
         Setting("group.share.delivery.count.limit", "int", 5, "Deliveries after which a record is archived.", 2, 10),
@@ -133,7 +133,7 @@ def known_assignors(name: str, given: tuple[str, ...]) -> tuple[str, ...]:
 
 
 def outside_bounds(value: Callable[[str], Any]) -> Iterator[str]:
-    """Defaults that lie outside the bounds of groups. They apply here, but Apache Kafka does not start with them."""
+    """Yield a message for each broker default outside its own min and max. It works here, but Apache Kafka would not start."""
     for name in BOUNDED:
         lowest, highest = bound_names(name)
         if not value(lowest) <= value(name) <= value(highest):

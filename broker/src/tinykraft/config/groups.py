@@ -16,7 +16,7 @@ from tinykraft.config.later import NO_FEATURE
 from tinykraft.config.setting import ConfigError, Setting, nearest
 
 OFFSET_RESET, BY_DURATION = "share.auto.offset.reset", "by_duration:"
-_ONLY_OF_GROUPS = (
+_ONLY_OF_GROUPS = (  # Group settings that have no broker setting as their default.
     Setting(OFFSET_RESET, "string", "latest", "Where a share group begins: earliest, latest or by_duration:PnDTnHnMn.nS."),
     Setting(
         "share.isolation.level",
@@ -27,14 +27,14 @@ _ONLY_OF_GROUPS = (
     ),
     Setting("share.renew.acknowledge.enable", "boolean", True, "Whether members may renew their locks."),
 )
-_OF_STREAMS = (
+_OF_STREAMS = (  # Kafka Streams group settings, accepted without effect: name, default and lowest value.
     ("assignment.interval.ms", 1000, 0),
     ("heartbeat.interval.ms", 5000, 1),
     ("initial.rebalance.delay.ms", 3000, 0),
     ("num.standby.replicas", 0, 0),
     ("session.timeout.ms", 45_000, 1),
 )
-# By the name that a group uses. A setting that is named `group.…` is the broker's default for it.
+# Keyed by the name that a group uses. The `Setting` keeps the name of the broker's default, which begins with `group.`.
 GROUP_SETTINGS = {
     setting.name.removeprefix("group."): setting
     for setting in (
@@ -75,7 +75,7 @@ def check_group(broker: BrokerConfig, own: Mapping[str, str]) -> None:
 
 
 class GroupConfig:
-    """A group's settings, with the broker's as defaults. Values are clamped, since another controller may allow more."""
+    """A group's settings with the broker's as defaults. Values are clamped, as the controller that stored them may allow more."""
 
     def __init__(self, broker: BrokerConfig, own: Mapping[str, str]) -> None:
         self.values = {

@@ -1,7 +1,7 @@
 """Apache Kafka 4.3's broker settings (``KafkaConfig``) that this broker does not support yet.
 
-Most of them tune features that it lacks: they are accepted and logged, so that a node can start with the file that it had under
-Apache Kafka. The others are refused: users who set one rely on it, unless they give its default.
+`LATER` has all their names. Most (`TUNING`) only tune features that this broker lacks, and are ignored with a warning, so that a
+node can start with its Kafka file. The rest are refused unless set to their default, because the user would rely on their effect.
 """
 
 import re
@@ -124,13 +124,13 @@ principal.builder.class remote.log.storage.system.enable security.providers ssl.
 """
 _ROWS = {row.partition("=")[0]: (kind, row) for kind, rows in _BY_TYPE.items() for row in rows.split()}
 LATER = frozenset({*_ROWS, *DYNAMIC_TUNING})
-# These are supported. Kafka has them only at run time, so DescribeConfigs shows them only where they are set.
+# Unlike the rest, these are supported. Kafka has them only at run time, so DescribeConfigs shows them only where they are set.
 THROTTLES = (
     "follower.replication.throttled.rate",
     "leader.replication.throttled.rate",
     "replica.alter.log.dirs.io.max.bytes.per.second",
 )
-# Of SASL, only time-outs and retries are tuning, and the settings of Kerberos, which no listener can have.
+# The only SASL settings that are safe to ignore: timeouts, retries, and those of Kerberos, which no listener can use.
 _SASL_TUNING = (
     *("sasl.kerberos.", "sasl.login.connect.", "sasl.login.read.", "sasl.login.refresh.", "sasl.login.retry."),
     "sasl.oauthbearer.jwks.endpoint.retry.",
@@ -148,7 +148,7 @@ offsets.commit.required.acks reserved.broker.max.id
 advertised.host.name advertised.port group.coordinator.new.enable group.share.enable host.name port
 """
 REMOVED = frozenset(_REMOVED.split())
-# Bitnami's file and many guides put these next to message.max.bytes.
+# Client settings that Bitnami's broker file and many guides put next to message.max.bytes.
 OF_CLIENTS = ("fetch.message.max.bytes", "max.partition.fetch.bytes", "max.request.size")
 
 
@@ -177,6 +177,7 @@ def can_do_without(name: str, text: str) -> bool:
 
 def base_name(name: str) -> str:
     """Return the name without the prefix `listener.name.LISTENER.` or `listener.name.LISTENER.MECHANISM.`."""
+    # Before an SSL, SASL or re-login setting, the prefix may include a mechanism. Otherwise it ends after the listener's name.
     return re.sub(r"^listener\.name\.(.+\.(?=(ssl|sasl)\.|connections\.max\.reauth)|[^.]*\.)", "", name)
 
 

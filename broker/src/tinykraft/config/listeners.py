@@ -29,21 +29,21 @@ def find_override(name: str) -> Setting | None:
     if not name.startswith(LISTENER_PREFIX):
         return None
     words = name.removeprefix(LISTENER_PREFIX).split(".")
-    for start in range(1, len(words)):
+    for start in range(1, len(words)):  # Try each suffix, since the number of words before the setting is unknown.
         if setting := PER_LISTENER.get(".".join(words[start:])):
             return replace(setting, name=name.lower())
     return None
 
 
 def is_override_of(name: str, listener: str) -> bool:
-    """Whether `listener_value` can find the override of this name for that listener."""
-    rest = name.removeprefix(override_name(listener, ""))
+    """Return whether `name` is a valid override for this listener, or for one of its SASL mechanisms."""
+    rest = name.removeprefix(override_name(listener, ""))  # What follows `listener.name.LISTENER.`.
     for_mechanism = PER_LISTENER.get(rest.partition(".")[2])
     return rest != name and (rest in PER_LISTENER or (for_mechanism is not None and for_mechanism.per_mechanism))
 
 
 def security_protocols(pairs: Sequence[str], names: Sequence[str]) -> dict[str, SecurityProtocol]:
-    """The protocol of each of these listeners, from the pairs of the map. Kafka's shipped file maps more listeners."""
+    """Return each named listener's protocol from the map's `NAME:PROTOCOL` pairs. Pairs for other listeners are ignored."""
     if not pairs:
         return _protocols_by_name(names)
     mapped = {name.strip().upper(): protocol.strip().upper() for name, _, protocol in (pair.partition(":") for pair in pairs)}

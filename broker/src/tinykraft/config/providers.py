@@ -18,12 +18,12 @@ from tinykraft.config.sources import PROVIDERS
 ENVIRONMENT, FILE, DIRECTORY = (
     f"org.apache.kafka.common.config.provider.{kind}ConfigProvider" for kind in ("EnvVar", "File", "Directory")
 )
-_VARIABLE = re.compile(r"\$\{([^}:]*):(?:([^}:]*):)?([^}]*)\}")
+_VARIABLE = re.compile(r"\$\{([^}:]*):(?:([^}:]*):)?([^}]*)\}")  # The groups are provider, optional path, and key.
 
 
 @dataclass(frozen=True)
 class Providers:
-    """The providers that `settings` name. `read` gives the text of a file, or None."""
+    """Resolves references with the providers listed in the setting `config.providers`. `read` returns a file's text, or None."""
 
     settings: Mapping[str, str]
     environment: Mapping[str, str]

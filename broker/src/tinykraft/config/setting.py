@@ -10,7 +10,7 @@ _SECRET = re.compile(
     r"passw|passphrase|secret|jaas|token|credential|certificate|keystore\.key|\buser_|PRIVATE KEY|@", re.IGNORECASE
 )
 HIDDEN = "[hidden]"
-_BITS = {"short": 15, "int": 31, "long": 63}
+_BITS = {"short": 15, "int": 31, "long": 63}  # Bits without the sign.
 
 
 class ConfigError(Exception):
@@ -32,7 +32,7 @@ class Password:
 
 @dataclass(frozen=True)
 class Setting:
-    """One setting. `type` is Kafka's, such as boolean, int, string, list or password. `topic`: its name for a topic."""
+    """One setting. `type` is Kafka's type name, such as int or list. `low` and `high` are inclusive bounds."""
 
     name: str
     type: str
@@ -41,18 +41,15 @@ class Setting:
     low: int | None = None
     high: int | None = None
     choices: tuple[str, ...] = ()
-    topic: str | None = None
-    dynamic: bool = False
+    topic: str | None = None  # The name of the topic setting for which this one is the default.
+    dynamic: bool = False  # Whether it can be changed at run time.
     # The setting in a larger unit that applies when this one is not given: this one's default is then null, as in Kafka.
     coarser: str = ""
-    # Milliseconds in one of its units.
-    unit_ms: int = 1
+    unit_ms: int = 1  # Milliseconds in one of its units.
     # Why this broker does not use it: it is accepted because Kafka's shipped files and images have it, and README.md lists it.
     without_effect: str = ""
-    # Why no value but the default can be set for a topic.
-    unsupported: str = ""
-    # Whether its choices may be written in capitals as well.
-    any_case: bool = False
+    unsupported: str = ""  # Why no value but the default can be set for a topic.
+    any_case: bool = False  # Whether its choices may be written in capitals as well.
     # Whether `listener.name.LISTENER.` may stand before its name, and whether `listener.name.LISTENER.MECHANISM.` may too.
     per_listener: bool = False
     per_mechanism: bool = False
@@ -126,7 +123,7 @@ class Setting:
         try:
             value = float(text)
         except ValueError:
-            value = -1.0
+            value = -1.0  # Fails the range check below.
         if not 0 <= value <= (self.high or sys.float_info.max):
             raise self._refusal(text, f"a number from 0 to {self.high}" if self.high else "a number of 0 or more")
         return value
@@ -157,6 +154,6 @@ def closest(name: str, known: list[str], similarity: float = 0.6) -> str | None:
     return next(iter(difflib.get_close_matches(name, known, n=1, cutoff=similarity)), None)
 
 
-def nearest(name: str, known: list[str]) -> str:
+def nearest(name: str, known: list[str]) -> str:  # The "did you mean" suffix of an error message.
     near = closest(name, known)
     return f"; did you mean {near}?" if near else ""

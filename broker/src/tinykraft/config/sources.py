@@ -1,7 +1,7 @@
 """Combines the sources of settings: a properties file, environment variables and --override, in rising precedence.
 
-The variables are KAFKA_* as in the apache/kafka image, and then KAFKA_CFG_* as in Bitnami's. Without a file, the values of
-Kafka's shipped server.properties apply. A variable that names no broker setting (such as an application's
+The variables are KAFKA_* as in the apache/kafka Docker image, and then KAFKA_CFG_* as in Bitnami's. Without a file, the values of
+Kafka's sample server.properties (`SHIPPED`) apply. A variable that names no broker setting (such as an application's
 KAFKA_BOOTSTRAP_SERVERS) is ignored, as by the image, and `foreign` reports it.
 """
 
@@ -27,8 +27,7 @@ SHIPPED = {
     "offsets.topic.replication.factor": "1",
 }
 VOTERS = "controller.quorum.voters"
-# A listener on every interface.
-ANY_HOST = ("", "0.0.0.0", "[::]", "::")
+ANY_HOST = ("", "0.0.0.0", "[::]", "::")  # The hosts with which a listener binds every interface.
 BOOTSTRAP_SERVERS = "controller.quorum.bootstrap.servers"
 # Settings with this prefix are read by `providers`, and never reach `BrokerConfig`.
 PROVIDERS = "config.providers"
@@ -81,6 +80,7 @@ def _keys(environment: Mapping[str, str]) -> dict[str, str]:
     for name in sorted(environment, key=lambda name: (name.startswith(BITNAMI_PREFIX), name)):
         if name.startswith(PREFIX) and name not in NOT_SETTINGS and not _BITNAMI_OWN.fullmatch(name):
             words = name.removeprefix(BITNAMI_PREFIX if name.startswith(BITNAMI_PREFIX) else PREFIX).lower()
+            # "\0" stands in for a literal underscore while the others become periods.
             found[name] = words.replace("___", "-").replace("__", "\0").replace("_", ".").replace("\0", "_")
             # Bitnami's image keeps the underscore in the names SASL_SSL and SASL_PLAINTEXT.
             joined = re.sub(r"^(listener\.name\.sasl)\.(?=(ssl|plaintext)\.)", r"\1_", found[name])
@@ -94,7 +94,7 @@ def is_for_bitnami(environment: Mapping[str, str]) -> bool:
 
 
 def with_secrets(environment: Mapping[str, str], read: Callable[[str], str | None]) -> dict[str, str]:
-    """The variables, and those that an image would derive from them. `read` gives the text of a file, or None."""
+    """Add the store paths and passwords that Kafka's images derive from files in `SECRETS`. `read` returns a file's text."""
     found = dict(environment)
     for name, meant in (STORE_FILES | PASSWORD_FILES).items():
         if environment.get(name):
@@ -127,14 +127,14 @@ def foreign(environment: Mapping[str, str]) -> list[str]:
 
 
 def _meant(environment: Mapping[str, str]) -> dict[str, str]:
-    """The settings among the variables; raises ConfigError for one that users rely on and this broker lacks."""
+    """Return the broker settings among the variables. Raises ConfigError for an unsupported one that is unsafe to ignore."""
     found = {}
     for name, key in _keys(environment).items():
         text = environment[name]
-        # No client has a setting for a listener, so this one is meant for the broker. `BrokerConfig` refuses it if it matters.
+        # A misspelt security setting with a listener prefix cannot be a client's. Keep it, so that `BrokerConfig` can refuse it.
         if text and key.startswith(LISTENER_PREFIX) and is_unknown(key) and misspelt_protection(key, text):
             found[key] = text
-        # Compose makes `${UNSET}` an empty variable, which is a value of texts and lists only.
+        # Docker Compose turns `${UNSET}` into an empty variable, so empty means unset, except for strings and lists.
         if is_unknown(key) or (text == "" and not _may_be_empty(key)):
             continue
         is_served = key in BY_NAME or key == OLD_NODE_ID or key.startswith(PROVIDERS) or find_override(key)
@@ -166,10 +166,9 @@ def combine(
     given |= dict(parse_override(text) for text in overrides)
     given = resolve(given)
     defaults = {} if file_text is not None else _shipped(given)
-    # -1 is Kafka's default: no id.
-    if (old_id := given.pop(OLD_NODE_ID, "-1")) != "-1":
+    if (old_id := given.pop(OLD_NODE_ID, "-1")) != "-1":  # -1 is Kafka's default, and means no id.
         given["node.id"] = _same_id(old_id, given.get("node.id"))
-    # A template leaves the value of an unset variable empty.
+    # Drop empty values, which a file generated from a template has for its unset variables.
     return {name: value for name, value in (defaults | given).items() if value != "" or _counts_when_empty(name)}
 
 
@@ -207,7 +206,7 @@ def _own_voter(given: Mapping[str, str]) -> str:
 
 
 def _same_id(broker_id: str, node_id: str | None) -> str:
-    """`broker.id` is the old name of `node.id`."""
+    """Return `broker.id`, the old name of `node.id`. Raises ConfigError if both are set and differ."""
     if node_id is not None and node_id != broker_id:
         raise ConfigError(f"broker.id={broker_id} is not allowed: it must equal node.id={node_id}, or be left out")
     return broker_id

@@ -1,8 +1,9 @@
 """Decides how to treat a name that is not a broker setting of Apache Kafka 4.3.
 
-Kafka ignores such a name, and so does this broker, with a warning. The exception is a misspelt security setting in a file or an
-override, without which the broker would be less protected than its operator believes. A variable may be another program's, so it
-stops only a listener that would accept unsigned tokens (`sasl.listeners`). No message shows a value, since it may be a secret.
+Kafka ignores such a name, and so does this broker, with a warning. But a misspelt security setting in a file or an override
+prevents the start, because the broker would be less protected than its operator believes. An environment variable may belong to
+another program, so a misspelt one prevents the start only if a listener would accept unsigned tokens (see `sasl.listeners`). No
+message shows a value, since it may be a secret.
 """
 
 import re
@@ -16,7 +17,7 @@ from tinykraft.config.listeners import LISTENER_PREFIX, find_override
 from tinykraft.config.setting import HIDDEN, closest, nearest
 
 JWKS_URL = "sasl.oauthbearer.jwks.endpoint.url"
-# These restrict access only while they are set. Without a key store, a password or a super user, nobody gains access.
+# "Protective" settings: leaving one out widens access. Key stores, passwords and super users are not, as their absence denies it.
 _PROTECTIVE = re.compile(
     r"authorizer\.|principal\.builder\.|.*\.policy\.class\.|connections\.max\.reauth\.ms"
     r"|ssl\.(client\.auth|cipher\.suites|enabled\.protocols|principal\.|truststore\.(location|certificates))"
@@ -30,8 +31,7 @@ _OF_OTHERS = re.compile(
 )
 # These protect the broker if their value names a secure protocol.
 _PROTOCOL_SETTINGS = ("listeners", "listener.security.protocol.map", "security.inter.broker.protocol")
-# The similarity, from 0 to 1, from which a name counts as a misspelling of another.
-_MISSPELT = 0.8
+_MISSPELT = 0.8  # The similarity, from 0 to 1, from which a name counts as a misspelling of another.
 _KNOWN = [*BY_NAME, *LATER]
 
 
@@ -53,7 +53,7 @@ def misspelt_protection(name: str, text: str) -> str | None:
         meant = closest(candidate, _KNOWN, _MISSPELT) or ""
         if _PROTECTIVE.match(meant) or (meant in _PROTOCOL_SETTINGS and re.search("SSL|SASL", text.upper())):
             return meant
-    return JWKS_URL if re.search("oauth|jwk|jwt", dotted) else None
+    return JWKS_URL if re.search("oauth|jwk|jwt", dotted) else None  # Without this URL, unsigned tokens are accepted.
 
 
 def ignored_lines(names: Iterable[str]) -> list[str]:

@@ -1,4 +1,4 @@
-"""Decides CreateAcls and DeleteAcls requests, as Kafka's ``AclControlManager`` and ``AclApis`` do."""
+"""Handles CreateAcls and DeleteAcls on the controller, as Kafka's ``AclControlManager`` and ``AclApis`` do."""
 
 from uuid import UUID
 
@@ -28,7 +28,7 @@ def create_acls(request: CreateAclsRequest, context: DecisionContext) -> Result[
     known = set(context.image.acls.values())
     results, records = [], list[Record]()
     for acl in map(_acl_of, request.creations):
-        wrong = problem(acl)
+        wrong = problem(acl)  # Why the ACL is invalid, or None.
         results.append(AclCreationResult(error_code=ErrorCode.INVALID_REQUEST if wrong else ErrorCode.NONE, error_message=wrong))
         if not wrong and acl not in known:
             known.add(acl)
@@ -60,6 +60,7 @@ def delete_acls(request: DeleteAclsRequest, context: DecisionContext) -> Result[
     """Delete the ACLs that match the filters. One that matches several is removed once, and reported for each filter."""
     if not context.authorizer.is_enabled:
         return Result(refuse_delete(request, KafkaError(ErrorCode.SECURITY_DISABLED, NO_AUTHORIZER)))
+    # The existing ACLs (`image` is the cluster's metadata) by resource name. The key None has all of them.
     by_name: dict[str | None, list[tuple[UUID, Acl]]] = {None: list(context.image.acls.items())}
     for pair in by_name[None]:
         by_name.setdefault(pair[1].resource_name, []).append(pair)
@@ -93,4 +94,5 @@ def refuse_delete(request: DeleteAclsRequest, error: KafkaError) -> DeleteAclsRe
     return DeleteAclsResponse(filter_results=[refusal] * len(request.filters))
 
 
+# For `manager`: each request's handler, which returns the response and the records to append, and its error response builder.
 DECISIONS = {CreateAclsRequest: (create_acls, refuse_create), DeleteAclsRequest: (delete_acls, refuse_delete)}

@@ -39,7 +39,7 @@ class Assignment:
     def towards(self, target: Sequence[int]) -> "Assignment":
         """Return the assignment during a move to `target`. As in Kafka, the target is compared with all current replicas."""
         removing = sorted(set(self.replicas) - set(target))
-        # A target without a further broker, as in a retried request, still has to wait for those that are catching up.
+        # If the target adds no new broker, as in a retried request, keep waiting for the replicas that are already being added.
         adding = sorted(set(target) - set(self.replicas) or set(target) & set(self.adding))
         return Assignment((*target, *removing), tuple(adding), tuple(removing))
 

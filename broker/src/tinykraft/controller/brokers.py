@@ -2,9 +2,10 @@
 
 It also allocates producer ids, registers controllers, and builds the first records of a new cluster.
 
-A broker registers as fenced, and is unfenced once it has replayed the log up to its registration. Fencing a live broker by
-mistake is safe, because its next heartbeat unfences it. This corresponds to Kafka's ``ClusterControlManager`` and parts of
-``ReplicationControlManager``.
+A fenced broker leads no partition and is in no ISR. An incarnation is one run of its process. The ELR holds the replicas outside
+the ISR that may still be elected (KIP-966). `context.image` is the cluster's metadata. A broker registers as fenced, and is
+unfenced once it has replayed the log up to its registration. Fencing a live broker by mistake is safe, because its next heartbeat
+unfences it. This corresponds to Kafka's ``ClusterControlManager`` and parts of ``ReplicationControlManager``.
 """
 
 import logging
@@ -85,7 +86,7 @@ def register(request: BrokerRegistrationRequest, context: DecisionContext) -> Re
     """
     if request.cluster_id != context.cluster_id:
         return Result(BrokerRegistrationResponse(error_code=ErrorCode.INCONSISTENT_CLUSTER_ID))
-    lowered = room_for_older_voter(request, context)
+    lowered = room_for_older_voter(request, context)  # Features to turn off because this voter's release lacks them.
     refusal = _refusal_to_register(request, {**finalized_levels(context), **lowered}, context)
     if refusal is not ErrorCode.NONE:
         return Result(BrokerRegistrationResponse(error_code=refusal))
@@ -106,7 +107,7 @@ def register(request: BrokerRegistrationRequest, context: DecisionContext) -> Re
     records = level_records(lowered)
     if not same_incarnation:
         clean = known is None or request.previous_broker_epoch == known.epoch
-        records += changes_without(context, request.broker_id, unclean_shutdown=not clean)
+        records += changes_without(context, request.broker_id, unclean_shutdown=not clean)  # Removes it from the ISRs.
     epoch = known.epoch if known is not None and same_incarnation else context.next_offset
     records.append(_registration(request, known if same_incarnation else None, epoch, context))
     context.sessions.open(request.broker_id, epoch, context.now_ms)
@@ -175,9 +176,10 @@ def _refusal_to_register(request: BrokerRegistrationRequest, levels: Mapping[str
 
 
 def _registration(
-    request: BrokerRegistrationRequest, amended: BrokerImage | None, epoch: int, context: DecisionContext
+    request: BrokerRegistrationRequest, same_process: BrokerImage | None, epoch: int, context: DecisionContext
 ) -> RegisterBrokerRecord:
-    # A cordon holds through a restart, until the broker knows its settings and reports them.
+    """Build the record. `same_process` is the earlier registration of this incarnation, if any, whose state is kept."""
+    # Cordoned directories (closed to new replicas) stay so across a restart, until the broker's heartbeats report them.
     known = context.image.brokers.get(request.broker_id)
     before = known.cordoned_directories if known is not None else None
     return RegisterBrokerRecord(
@@ -199,15 +201,15 @@ def _registration(
             for feature in request.features
         ],
         rack=request.rack,
-        fenced=amended.fenced if amended is not None else True,
-        in_controlled_shutdown=amended.in_controlled_shutdown if amended is not None else False,
+        fenced=same_process.fenced if same_process is not None else True,
+        in_controlled_shutdown=same_process.in_controlled_shutdown if same_process is not None else False,
         log_dirs=list(request.log_dirs) if metadata_version(context.image) >= DIRECTORY_RECORDS_SINCE else [],
         cordoned_log_dirs=[directory for directory in before or () if directory in request.log_dirs] or None,
     )
 
 
 @dataclass(frozen=True)
-class _Next:
+class _NextState:
     """The state that a broker is in after a heartbeat. `shut_down` means that it may now stop."""
 
     fenced: bool
@@ -229,13 +231,13 @@ def heartbeat(request: BrokerHeartbeatRequest, context: DecisionContext) -> Resu
     session.report(request.log_ends)
     caught_up = request.current_metadata_offset >= known.registered_at
     if known.fenced:
-        step = _Next(fenced=request.want_fence or request.want_shut_down or not caught_up, shut_down=request.want_shut_down)
+        step = _NextState(fenced=request.want_fence or request.want_shut_down or not caught_up, shut_down=request.want_shut_down)
     elif request.want_fence:
-        step = _Next(fenced=True, shut_down=request.want_shut_down)
+        step = _NextState(fenced=True, shut_down=request.want_shut_down)
     elif request.want_shut_down or known.in_controlled_shutdown:
-        step = _step_of_shutdown(known, session.shutdown_offset, context)
+        step = _shutdown_state(known, session.shutdown_offset, context)
     else:
-        step = _Next(fenced=False)
+        step = _NextState(fenced=False)
     records = _records(known, step, context)
     if step.shut_down:
         # It stops voluntarily, so its next incarnation need not wait for the session to expire.
@@ -256,17 +258,17 @@ def _cordon(known: BrokerImage, request: BrokerHeartbeatRequest, context: Decisi
     return [BrokerRegistrationChangeRecord(broker_id=known.broker_id, broker_epoch=known.epoch, cordoned_log_dirs=reported)]
 
 
-def _step_of_shutdown(known: BrokerImage, shutdown_offset: int, context: DecisionContext) -> _Next:
+def _shutdown_state(known: BrokerImage, shutdown_offset: int, context: DecisionContext) -> _NextState:
     """Let a broker stop once it leads no partition and all active brokers have replayed the log up to `shutdown_offset`."""
     moved = not leads_any(context, known.broker_id)
     if not known.in_controlled_shutdown:
-        return _Next(fenced=True, shut_down=True) if moved else _Next(fenced=False, in_controlled_shutdown=True)
+        return _NextState(fenced=True, shut_down=True) if moved else _NextState(fenced=False, in_controlled_shutdown=True)
     if moved and shutdown_offset <= context.sessions.lowest_active_offset(context.image):
-        return _Next(fenced=True, shut_down=True)
-    return _Next(fenced=False, in_controlled_shutdown=True)
+        return _NextState(fenced=True, shut_down=True)
+    return _NextState(fenced=False, in_controlled_shutdown=True)
 
 
-def _records(known: BrokerImage, step: _Next, context: DecisionContext) -> list[Record]:
+def _records(known: BrokerImage, step: _NextState, context: DecisionContext) -> list[Record]:
     """Return the records that take the broker from its current state to `step`, with the elections that this causes."""
     if step.fenced:
         return [] if known.fenced else fence(known, context)

@@ -1,6 +1,7 @@
 """Validates and decides changes to the dynamic configuration of topics, brokers and groups.
 
-AlterConfigs is translated into IncrementalAlterConfigs. This corresponds to Kafka's ``ConfigurationControlManager``.
+AlterConfigs is translated into IncrementalAlterConfigs. This corresponds to Kafka's ``ConfigurationControlManager``. A broker
+resource without a name means all brokers. The ELR (KIP-966) holds the replicas outside the ISR that may still be elected.
 """
 
 from collections import Counter
@@ -68,16 +69,16 @@ def alter_configs(
             response.error_code, response.error_message = error.code, error.message
         responses.append(response)
     if metadata_version(context.image) >= ELR_RECORDS_SINCE:
-        records += _forgotten_elrs(records)
+        records += _clear_elr_records(records)
     return Result(IncrementalAlterConfigsResponse(responses=responses), [] if request.validate_only else records)
 
 
-def _forgotten_elrs(changed: Sequence[Record]) -> list[Record]:
+def _clear_elr_records(changed: Sequence[Record]) -> list[Record]:
     """Clear the ELRs where min.insync.replicas changes: their members may lack records committed afterwards (KIP-966)."""
     records: list[Record] = []
     for record in changed:
         if isinstance(record, ConfigRecord) and record.name == MIN_INSYNC_REPLICAS:
-            topic = record.resource_name if record.resource_type == TOPIC_RESOURCE else ""
+            topic = record.resource_name if record.resource_type == TOPIC_RESOURCE else ""  # "" clears the ELRs of all topics.
             records.append(ClearElrRecord(topic_name=topic))
     return records
 
@@ -168,7 +169,7 @@ def _check_size(before: Mapping[str, str], after: Mapping[str, str]) -> None:
 
 
 def _check_cordon(broker: str, settings: Mapping[str, str], context: DecisionContext) -> None:
-    """Allow log directories to be cordoned only for one broker at a time, and only if the metadata can record it."""
+    """Allow cordoning (no new replicas in a log directory) only per broker, and only if the metadata version supports it."""
     if not settings.get(CORDONED_LOG_DIRS):
         return
     if not broker:

@@ -1,4 +1,4 @@
-"""Defines `DecisionContext`: everything besides the request that a decision of the controller may read."""
+"""Defines `DecisionContext`: what the controller's request handlers ("decisions") may read besides the request."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -23,7 +23,7 @@ RECORDS_PER_REQUEST_MAX = 10_000
 class Wait(NamedTuple):
     """An unclean election that is waiting for the replicas to report their log ends (see `recovery`).
 
-    `usual` is the replica that Apache Kafka would elect. With `for_absent`, brokers that are down are awaited too.
+    `usual` is the fallback: the replica that Apache Kafka would elect. With `for_absent`, brokers that are down are awaited too.
     `has_new_disk` remembers a replaced disk, which the metadata shows only until the broker has assigned its replicas to it.
     """
 
@@ -38,8 +38,8 @@ class Wait(NamedTuple):
 class DecisionContext:
     """The controller's state at the time of one decision.
 
-    `image` includes all appended records, even uncommitted ones, and `next_offset` is the offset that the decision's first record
-    will get. `now_ms` is monotonic time.
+    `image` is the cluster's metadata, including records that are appended but not committed yet. `next_offset` is the offset that
+    the decision's first record will get. `now_ms` is monotonic time.
     """
 
     image: MetadataImage
@@ -54,8 +54,7 @@ class DecisionContext:
     authorizer: Authorizer = field(default_factory=Authorizer)
     # The sender of the request; None for this node's own requests, which are always allowed.
     caller: Caller | None = None
-    # The quorum's latest voters; None stands for those of the settings.
-    voters: VoterSet | None = None
+    voters: VoterSet | None = None  # The quorum's latest voters; None means those in `config`.
 
     def allows(self, permission: Permission, name: str = CLUSTER_NAME, *, quiet: bool = False) -> bool:
         """Return whether the sender has the permission on the named resource. With `quiet`, a denial is not logged or counted."""
@@ -78,7 +77,7 @@ class DecisionContext:
 
     @property
     def usable_brokers(self) -> list[int]:
-        """Ids of registered brokers that may hold new replicas."""
+        """The brokers that may get new replicas: those that are neither shutting down nor cordoned by an operator."""
         return sorted(b.broker_id for b in self.image.brokers.values() if not b.in_controlled_shutdown and not b.is_cordoned)
 
     def default_directory(self, broker_id: int) -> UUID:

@@ -1,7 +1,8 @@
 """Records in which log directory a broker has each of its replicas (AssignReplicasToDirs, KIP-858).
 
-A tinykraft broker has one directory, which is recorded with each new replica, so it sends this only for a new disk. This
-corresponds to Kafka's ``ReplicationControlManager.handleAssignReplicasToDirs``.
+A tinykraft broker has one directory, which is recorded with each new replica, so it sends this request only after its disk was
+replaced. `context.image` is the cluster's metadata. This corresponds to Kafka's
+``ReplicationControlManager.handleAssignReplicasToDirs``.
 """
 
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -60,20 +61,20 @@ def _refusal(topic: TopicImage | None, partition: PartitionImage | None, broker_
 
 
 def _assign(context: DecisionContext, topic: TopicImage, index: int, broker_id: int, directory: UUID) -> list[Record]:
-    """Return the record that assigns one replica, if it changes. One in a directory that is not registered leaves the ISR."""
+    """Return the record that sets a replica's directory, if needed. An unregistered directory takes it out of the ISR."""
     before = topic.partitions[index]
-    known = before.directories or (ZERO_UUID,) * len(before.replicas)
+    known = before.directories or (ZERO_UUID,) * len(before.replicas)  # ZERO_UUID means unassigned.
     record = None
     if directory not in context.image.brokers[broker_id].directories:
         record = change_partition(
             context,
             topic,
             index,
-            lambda replica: replica != broker_id and is_active(context, replica),
+            lambda replica: replica != broker_id and is_active(context, replica),  # The replicas that may become leader.
             target_isr=tuple(replica for replica in before.isr if replica != broker_id),
         )
     by_replica = dict(zip(before.replicas, known, strict=True)) | {broker_id: directory}
-    # The change may also have completed a reassignment.
+    # The ISR change may also have completed a reassignment, which changes the list of replicas.
     replicas = before.replicas if record is None or record.replicas is None else record.replicas
     directories = [by_replica[replica] for replica in replicas]
     if record is None and directories == list(known):

@@ -28,7 +28,7 @@ from tinykraft.metadata.features import has_elr, metadata_version
 from tinykraft.metadata.image import NO_LEADER, TOPIC_RESOURCE, PartitionImage, TopicImage
 from tinykraft.metadata.records import DIRECTORY_RECORDS_SINCE
 
-RECOVERED, RECOVERING = 0, 1
+RECOVERED, RECOVERING = 0, 1  # A partition is RECOVERING after an unclean election, until its leader reports (KIP-704).
 # The values by which a PartitionChangeRecord says that the leader, or the recovery state, does not change.
 NO_LEADER_CHANGE, NO_STATE_CHANGE = -2, -1
 Replicas = tuple[int, ...]
@@ -85,12 +85,12 @@ class PartitionChange:
         """Run the election and return the record to append, or None if nothing changes."""
         before = self._before
         self._complete_reassignment()
-        self._fill_elr()
+        self._update_elr()
         leader, unclean = self._elect()
         record = PartitionChangeRecord(partition_id=index, topic_id=topic.topic_id)
         if leader != before.leader:
             self._install(record, leader, unclean=unclean)
-            # The election may have put the awaited replica into the ISR, and no other change need follow.
+            # The election may have added the last missing replica to the ISR, and no later change may come to complete the move.
             self._complete_reassignment()
             self._elr = self._assigned(self._elr)
         self._note_assignment(record)
@@ -129,8 +129,8 @@ class PartitionChange:
             # An unclean cancellation has dropped the whole ISR, which cannot be empty without the ELR.
             self._isr = after.replicas[:1]
 
-    def _fill_elr(self) -> None:
-        """Empty the ELR if the ISR is large enough. Otherwise add the departing replicas: the high watermark is frozen."""
+    def _update_elr(self) -> None:
+        """Empty the ELR if the ISR is large enough. Otherwise add departing replicas, as nothing is committed without them."""
         # Replicas that a reassignment is adding do not raise the minimum (`PartitionLeader.is_under_minimum`).
         if len(self._isr) >= max(1, min(self._min_insync_replicas, len(self._assignment.original))) or not self._with_elr:
             self._elr = ()

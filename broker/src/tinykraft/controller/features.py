@@ -1,7 +1,8 @@
 """Decides feature levels: those of a new cluster, and changes by UpdateFeatures.
 
-Every registered broker and every voter must support every finalised level. A release that lacks a level cannot register, so a
-level rises only when an operator asks for it (docs/adr/0053). This corresponds to Kafka's ``FeatureControlManager``.
+A feature level is a number in the metadata that enables a format or protocol for the whole cluster. Every registered broker and
+every voter must support every finalised level. A node whose release lacks a level cannot register, so a level rises only when an
+operator asks for it (docs/adr/0053). This corresponds to Kafka's ``FeatureControlManager``.
 """
 
 import logging
@@ -61,7 +62,7 @@ def finalized_levels(context: DecisionContext) -> dict[str, int]:
 def one_minimum(image: MetadataImage, config: BrokerConfig) -> list[Record]:
     """Return records that set a cluster-wide min.insync.replicas if there is none, and remove per-broker values.
 
-    ELR requires all nodes to use one value, whatever their own files say (KIP-966; Kafka's ``maybeGenerateElrSafetyRecords``).
+    Eligible leader replicas (ELR, KIP-966) are safe only if all nodes use one value (Kafka's ``maybeGenerateElrSafetyRecords``).
     """
     values: dict[str, str | None] = {}
     if MIN_INSYNC_REPLICAS not in image.config(BROKER_RESOURCE, ""):
@@ -109,7 +110,7 @@ def update_features(request: UpdateFeaturesRequest, context: DecisionContext) ->
 
 
 def raises_kraft_version(request: UpdateFeaturesRequest, response: UpdateFeaturesResponse) -> bool:
-    """Return whether an accepted request asks for a dynamic quorum. The quorum writes that level, and may still refuse it."""
+    """Return whether an accepted request enables changeable voters (kraft.version 1). Raft writes that level, and may refuse."""
     levels = {update.feature: update.max_version_level for update in request.feature_updates}
     return response.error_code == ErrorCode.NONE and bool(levels.get(KRAFT_FEATURE))
 
@@ -125,6 +126,7 @@ def _refusal(update: FeatureUpdateKey, after: Mapping[str, int], context: Decisi
     before = finalized_levels(context).get(name, 0)
     if (reason := next(_objections(update, before, after, context), None)) is not None:
         return f"Invalid update version {level} for feature {name}. {reason}"
+    # A downgrade may not cross a metadata version that added records or fields.
     if name == METADATA_VERSION_FEATURE and any(level < version <= before for version in CHANGED_RECORDS):
         reason = "Refusing to perform the requested downgrade because it might delete metadata information."
         if update.upgrade_type == UpgradeType.UNSAFE_DOWNGRADE:

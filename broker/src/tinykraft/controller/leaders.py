@@ -1,7 +1,9 @@
 """Runs the leader elections that no broker failure triggers: ElectLeaders, unclean elections and preferred-leader balancing.
 
 They correspond to ``electLeaders``, ``maybeElectUncleanLeaders`` and ``maybeBalancePartitionLeaders`` in Kafka's
-``ReplicationControlManager``. Each partition's election itself is in `elections`.
+``ReplicationControlManager``. Each partition's election itself is in `elections`. An election is unclean if the winner is in
+neither the ISR nor the ELR (replicas outside the ISR that have all committed records). It first waits, in `context.waits`, for
+the replicas to report where their logs end (`recovery`).
 """
 
 from collections.abc import Iterable, Iterator
@@ -32,11 +34,10 @@ from tinykraft.core import Result
 from tinykraft.metadata.image import NO_LEADER, PartitionImage, TopicImage
 from tinykraft.metadata.topic_names import NAME_MAX
 
-PREFERRED, UNCLEAN = 0, 1
+PREFERRED, UNCLEAN = 0, 1  # The election types of an ElectLeaders request.
 # The most preferred-leader elections in one run; the rest wait for the next (Kafka's ``maxElectionsPerImbalance``).
 BALANCED_MAX = 1000
-# How many partitions one log line names.
-NAMED_MAX = 10
+NAMED_MAX = 10  # How many partitions one log line names.
 
 
 def elect_leaders(request: ElectLeadersRequest, context: DecisionContext) -> Result[Record, ElectLeadersResponse]:
@@ -141,8 +142,8 @@ def unclean_elections(records: Iterable[Record], context: DecisionContext) -> li
 def election_warnings(records: Iterable[Record], context: DecisionContext) -> list[str]:
     """Return the log lines about the unclean elections among these records. `context` precedes the records.
 
-    An election that may discard records gets a line of its own. The others share one, since they follow every `kill -9` of a
-    partition's last replica. The controller cannot tell that from a power cut, so the line names the condition.
+    An election that may discard records gets its own line. Elections of the most complete replica share one, since they follow
+    every `kill -9` of a last replica. A power cut looks the same but can lose records, so that line ends with a caveat.
     """
     lines, resumed = [], []
     for topic, index, leader in _unclean(records, context):

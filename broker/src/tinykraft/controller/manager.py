@@ -1,9 +1,10 @@
 """Runs the controller: passes each request to its decision function, appends the records, and responds after their commit.
 
-A decision takes the request and a `DecisionContext`, and returns a response and metadata records. It changes only the sessions
-and the pending elections directly. The manager has two images of the metadata: the committed one, and one that also includes all
-appended records. Decisions see the second, so two requests cannot contradict each other even before the first is committed. A
-controller that resigns discards that image. This corresponds to Kafka's ``QuorumController``.
+An image is an immutable snapshot of the cluster's metadata. A decision takes the request and a `DecisionContext`, and returns a
+response and metadata records. It changes only the sessions and the pending elections directly. The manager has two images of the
+metadata: the committed one, and one that also includes all appended records. Decisions see the second, so two requests cannot
+contradict each other even before the first is committed. A controller that resigns discards that image. This corresponds to
+Kafka's ``QuorumController``.
 """
 
 import contextlib
@@ -58,7 +59,7 @@ Decide = Callable[[Any, DecisionContext], Result[Record, Any]]
 Refuse = Callable[[Any, KafkaError], Response]
 # A broker sends no further heartbeat until it has the response to one of these requests.
 LIVENESS_REQUESTS = (BrokerRegistrationRequest, BrokerHeartbeatRequest)
-# The requests that nodes send in their normal work, and elections, which have warnings of their own.
+# Not checked for risky changes (`risks`): the routine requests of nodes, and elections, which have warnings of their own.
 UNCHECKED_REQUESTS = (
     *LIVENESS_REQUESTS,
     *(AlterPartitionRequest, AssignReplicasToDirsRequest, AllocateProducerIdsRequest, ControllerRegistrationRequest),
@@ -160,7 +161,7 @@ class ControllerManager:
         self._committed = MetadataImage()
         self._image = self._committed
         self._sessions = BrokerSessions(config.broker_session_timeout_ms)
-        self._waits: dict[tuple[UUID, int], Wait] = {}
+        self._waits: dict[tuple[UUID, int], Wait] = {}  # Unclean elections that wait for the replicas' log ends.
         self._timers: dict[str, Timer] = {}
         self.unclean_elections = 0
         self.active = False
@@ -212,8 +213,6 @@ class ControllerManager:
             timer.cancel()
         self._timers.clear()
 
-    # Requests.
-
     def submit(self, request: Request, version: int, on_done: Callable[[Any], None], caller: Caller | None = None) -> None:
         """Decide a request, and call `on_done` with the response after the commit, or with an error such as NOT_CONTROLLER.
 
@@ -243,7 +242,7 @@ class ControllerManager:
                 if not isinstance(request, UNCHECKED_REQUESTS):
                     warn(risks_between(before, self._image, self._config, self._driver.voters))
                 if isinstance(request, LIVENESS_REQUESTS):
-                    held = self._sessions.hold(request.broker_id)
+                    held = self._sessions.hold(request.broker_id)  # Its session must not expire while it waits.
                 if isinstance(request, AlterConfigsRequest | IncrementalAlterConfigsRequest):
                     # The change may have enabled unclean elections for a partition without a leader.
                     self._append_own(leaders.elect_unclean(self._context()))
@@ -268,7 +267,7 @@ class ControllerManager:
         self._driver.voter_changes.submit(request, done)
 
     def _elect_awaited(self) -> None:
-        """Retry the pending unclean elections. Heartbeats carry their reports, and are frequent enough to notice a timeout."""
+        """Retry the pending unclean elections. Heartbeats bring the log ends, and are frequent enough to notice a timeout."""
         if self._waits and self.active:
             self._append_own(leaders.elect_awaited(self._context()))
 
@@ -310,8 +309,6 @@ class ControllerManager:
                 log.warning("failed to append records of the controller: %s", error)
                 return False
         return True
-
-    # Fencing dead brokers.
 
     def _schedule_sessions(self) -> None:
         deadline = self._sessions.next_deadline()
@@ -356,8 +353,6 @@ class ControllerManager:
         """Return the unfenced brokers not heard since the monotonic time `since_ms`, or since a connection with them ended."""
         unfenced = (broker.broker_id for broker in self._image.brokers.values() if not broker.fenced)
         return sorted(broker_id for broker_id in unfenced if not self._sessions.heard_since(broker_id, since_ms))
-
-    # Periodic elections.
 
     def _schedule_elections(self) -> None:
         config = self._config

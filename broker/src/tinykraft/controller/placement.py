@@ -1,7 +1,7 @@
 """Assigns the replicas of new partitions to brokers, round-robin over the racks and over the brokers within each rack.
 
 A partition uses as many racks as it can, even if that gives the brokers of a small rack more replicas. Brokers without
-``broker.rack`` count as one rack. Apart from that, unfenced brokers come first. This corresponds to Kafka's
+``broker.rack`` count as one rack. Apart from that, unfenced (serving) brokers come first. This corresponds to Kafka's
 ``StripedReplicaPlacer``.
 """
 
@@ -41,7 +41,7 @@ def place(context: DecisionContext, partitions: int, replication_factor: int) ->
         if number % len(live) == 0:
             # Every rack has led a partition, so each of them puts its next broker first.
             order = {name: next(rotation) for name, rotation in rotations.items()}
-        stripe: list[BrokerImage] = []
+        stripe: list[BrokerImage] = []  # All brokers, interleaved by rack; the first ones get the replicas.
         for one_of_each_rack in zip_longest(*(order[name] for name in _rotated(live, number) + _rotated(down, number))):
             stripe += sorted(filter(None, one_of_each_rack), key=lambda broker: broker.fenced)
         placed.append([broker.broker_id for broker in stripe[:replication_factor]])
@@ -79,7 +79,7 @@ def _rotated(items: list[T], by: int) -> list[T]:
     return items[cut:] + items[:cut]
 
 
-def _shuffle(items: list[T], random: Randomness) -> None:
+def _shuffle(items: list[T], random: Randomness) -> None:  # Fisher-Yates, reproducible in the simulation.
     for last in range(len(items) - 1, 0, -1):
         other = random.randint(0, last)
         items[last], items[other] = items[other], items[last]
@@ -88,14 +88,14 @@ def _shuffle(items: list[T], random: Randomness) -> None:
 def check_assignment(context: DecisionContext, replicas: list[int], existing: Container[int] = ()) -> None:
     """Raise KafkaError if a manual assignment is empty, names a broker twice, or names one that is unregistered or cordoned.
 
-    A cordon only keeps new replicas away (KAFKA-20832), so the brokers of the `existing` ones may stay.
+    A cordoned broker gets no new replicas, but may keep those that it has (KAFKA-20832), so brokers in `existing` are allowed.
     """
     if not replicas:
         raise KafkaError(ErrorCode.INVALID_REPLICA_ASSIGNMENT, "The manual partition assignment includes an empty replica list.")
     if len(set(replicas)) != len(replicas):
         raise KafkaError(
             ErrorCode.INVALID_REPLICA_ASSIGNMENT,
-            f"The manual partition assignment includes the broker {_twice(replicas)} more than once.",
+            f"The manual partition assignment includes the broker {_first_duplicate(replicas)} more than once.",
         )
     for broker_id in replicas:
         if broker_id not in context.image.brokers:
@@ -110,7 +110,7 @@ def check_assignment(context: DecisionContext, replicas: list[int], existing: Co
             )
 
 
-def _twice(replicas: list[int]) -> int:
+def _first_duplicate(replicas: list[int]) -> int:
     return next(broker_id for broker_id, times in Counter(replicas).items() if times > 1)
 
 

@@ -1,7 +1,8 @@
 """Decides AlterClientQuotas requests, which set and remove quotas, as Kafka's ``ClientQuotaControlManager`` does.
 
-Quotas that this broker does not enforce are stored anyway, for Apache Kafka brokers. An IP entity must be an address: host names
-are not resolved.
+An entity is who a quota applies to, as (type, name) pairs; the name None means the type's default. Quotas that this broker does
+not enforce (`WITHOUT_EFFECT`) are stored anyway, for Apache Kafka brokers. An IP entity must be an address: host names are not
+resolved.
 """
 
 import math
@@ -117,4 +118,5 @@ def refuse_alter(request: AlterClientQuotasRequest, error: KafkaError) -> AlterC
     return AlterClientQuotasResponse(entries=[_refused(entry, error) for entry in request.entries])
 
 
+# For `manager`: the request's handler, which returns the response and the records to append, and its error response builder.
 DECISIONS = {AlterClientQuotasRequest: (alter_quotas, refuse_alter)}

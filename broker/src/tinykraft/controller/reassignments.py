@@ -34,7 +34,7 @@ from tinykraft.metadata.image import MetadataImage, TopicImage
 def alter_reassignments(
     request: AlterPartitionReassignmentsRequest, context: DecisionContext
 ) -> Result[Record, AlterPartitionReassignmentsResponse]:
-    """Decide each partition on its own. One that is named twice is refused, because both changes would start from one state."""
+    """Start or cancel each partition's reassignment. A partition named twice is refused, as the changes would conflict."""
     times = Counter((topic.name, requested.partition_index) for topic in request.topics for requested in topic.partitions)
     may_resize = request.allow_replication_factor_change
     response = AlterPartitionReassignmentsResponse(allow_replication_factor_change=may_resize, error_message=None)
@@ -66,7 +66,7 @@ def _alter(name: str, requested: ReassignablePartition, context: DecisionContext
     if index not in topic.partitions:
         raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"Unable to find partition {name}:{index}.")
     current = Assignment.of(topic.partitions[index])
-    if requested.replicas is None:
+    if requested.replicas is None:  # The request cancels the reassignment, which restores the original replicas.
         _check_cancel(topic, index, current, context)
         wanted = Assignment(current.original)
     else:
@@ -119,6 +119,7 @@ def moving(image: MetadataImage, request: ListPartitionReassignmentsRequest) -> 
 
 
 def _of(topic: TopicImage, indexes: list[int]) -> list[OngoingPartitionReassignment]:
+    """Describe the reassignments in progress among these partitions of a topic."""
     known = {index: topic.partitions[index] for index in sorted(set(indexes)) if index in topic.partitions}
     return [
         OngoingPartitionReassignment(
@@ -142,7 +143,7 @@ def refuse_list(request: ListPartitionReassignmentsRequest, error: KafkaError) -
     return ListPartitionReassignmentsResponse(error_code=error.code, error_message=error.message, topics=topics)
 
 
-DECISIONS = {
+DECISIONS = {  # For `manager`: each request's handler, and the function that builds its error response.
     AlterPartitionReassignmentsRequest: (alter_reassignments, refuse_alter),
     ListPartitionReassignmentsRequest: (list_reassignments, refuse_list),
 }

@@ -3,7 +3,8 @@
 The log of a partition without a leader does not change, and brokers report its end in their heartbeats. The election waits for
 these reports, up to `unclean.recovery.timeout.ms`. Reports and pending elections exist only in memory: a new controller gets the
 reports with the next heartbeats, and waits again. `elections` decides whether an unclean election is allowed at all. This is the
-unclean recovery of KIP-966, which Apache Kafka 4.3 does not implement.
+unclean recovery of KIP-966, which Apache Kafka 4.3 does not implement. `usual` is the replica that Kafka would elect, and
+`acceptable(replica)` says whether a replica may lead now.
 """
 
 from collections.abc import Callable, Mapping
@@ -35,7 +36,7 @@ def best_at_hand(context: DecisionContext, topic: TopicImage, index: int, accept
 def _most_complete(ends: Mapping[int, LogEnd], usual: int) -> int:
     """Rank by last epoch, then by length: a longer log of an earlier epoch ends with records that were never committed."""
     best = max(ends, key=lambda replica: (ends[replica], replica == usual))
-    # An empty log has no epoch, but all before its offset was committed and then deleted. It wins if that offset is higher.
+    # A log emptied by retention has no epoch, but everything before its offset was committed. It wins if that offset is higher.
     emptied = [replica for replica, end in ends.items() if end.epoch == NO_EPOCH and end.offset > ends[best].offset]
     return max(emptied, key=ends.__getitem__, default=best)
 
@@ -80,7 +81,7 @@ def _is_awaited(context: DecisionContext, replica: int, acceptable: Callable[[in
 def is_best_possible(context: DecisionContext, topic: TopicImage, index: int, leader: int) -> bool:
     """Return whether no log can be more complete than that of `leader`, so that its election discards no committed record."""
     partition = topic.partitions[index]
-    if not partition.last_known_elr:
+    if not partition.last_known_elr:  # Despite its name, this field holds the last leader.
         # A cancelled reassignment may have dropped the last leader, whose log is then not among those compared.
         return False
     if partition.replicas == (leader,):

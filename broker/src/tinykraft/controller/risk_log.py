@@ -1,4 +1,4 @@
-"""Logs the `risks` of a request that the controller has accepted, by comparing the metadata before and after its records."""
+"""Logs warnings about accepted changes that may lose data. It diffs two metadata snapshots (images), and `risks` judges."""
 
 import logging
 from collections.abc import Collection, Iterable, Iterator
@@ -22,7 +22,7 @@ def risks_between(before: MetadataImage, after: MetadataImage, config: BrokerCon
     """Yield the risks of a change. `config` has the static defaults. Images share unchanged parts, so those are skipped."""
     yield from _of_topics(before, after, config)
     for broker in before.brokers.keys() - after.brokers.keys():
-        complete = {
+        complete = {  # For each partition of the unregistered broker, the replicas that have all committed records.
             (name, index): (*partition.isr, *partition.elr)
             for name, topic in before.topics.items()
             for index, partition in topic.partitions.items()
@@ -71,7 +71,7 @@ def _of_topics(before: MetadataImage, after: MetadataImage, config: BrokerConfig
             yield from risks.of_topic(name, None if old is None else describe(before, name, ""), describe(after, name, ""), racks)
     for name in sorted(before.topics.keys() - after.topics.keys()):
         yield from risks.of_deleted_topic(name)
-    # The empty name has the cluster-wide defaults. Brokers that have the same ones are compared once.
+    # Changed broker defaults affect every topic. The broker "" means cluster-wide; brokers with equal defaults are compared once.
     changes = {(_defaults(before, broker), _defaults(after, broker)): broker for broker in ("", *map(str, after.brokers))}
     for broker in (broker for (old_defaults, new_defaults), broker in changes.items() if old_defaults != new_defaults):
         for name in (*sorted(after.topics), risks.NEW_TOPICS):
@@ -79,5 +79,6 @@ def _of_topics(before: MetadataImage, after: MetadataImage, config: BrokerConfig
 
 
 def _defaults(image: MetadataImage, broker: str) -> tuple[str | None, ...]:
+    """Return the values of `risks.DEFAULTS` that were set at run time for a broker, or else for the whole cluster."""
     own, cluster = image.config(BROKER_RESOURCE, broker), image.config(BROKER_RESOURCE, "")
     return tuple(own.get(name, cluster.get(name)) for name in risks.DEFAULTS)

@@ -1,8 +1,8 @@
 """Decides which administrative changes may lose data or offsets, or weaken what a topic's settings state (docs/adr/0112).
 
 The functions are pure, so that the commands (`cli.risks`) and the nodes (`risk_log`, some handlers) warn of the same changes in
-the same words. Each yields the risks of a change that is accepted, and `lines` turns them into text. Only what the change makes
-worse is a risk. Changes that are refused are left to the code that decides them.
+the same words. Each `of_*` function yields the risks of one kind of accepted change, and `lines` turns them into text. Only what
+the change makes worse is a risk. Changes that are refused are left to the code that decides them.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -19,15 +19,14 @@ from tinykraft.metadata.records import ELR_FEATURE, GROUP_FEATURE, SHARE_FEATURE
 from tinykraft.metadata.topic_names import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
 
 SUBJECTS_MAX, SUBJECT_LENGTH_MAX, LINES_MAX = 5, 260, 20
-# Stands for the topics that do not exist yet, when a default changes.
-NEW_TOPICS = "new topics"
+NEW_TOPICS = "new topics"  # Stands for the topics that do not exist yet, when a default changes.
 # The topic settings that `of_topic` reads, and the broker settings that are their defaults.
 SETTINGS = (
     *("min.insync.replicas", "unclean.leader.election.enable", "flush.messages", "flush.ms", "max.message.bytes"),
     *("cleanup.policy", "retention.ms", "retention.bytes", "delete.retention.ms", "min.compaction.lag.ms"),
 )
 DEFAULTS = tuple(TOPIC_SETTINGS[name].name for name in SETTINGS)
-STORED_IN = {
+STORED_IN = {  # What each internal topic stores, in the words of the warnings.
     CONSUMER_OFFSETS: "the offsets of consumer groups",
     TRANSACTION_STATE: "the states of transactions",
     SHARE_GROUP_STATE: "the positions of share groups",
@@ -49,7 +48,7 @@ class Risk(NamedTuple):
 
 
 class Topic(NamedTuple):
-    """A topic before or after a change. `isrs` is read only of the former, and lacks the partitions whose ISR is unknown."""
+    """A topic before or after a change. `isrs` matters only before it, and omits the partitions whose ISR is unknown."""
 
     settings: TopicConfig
     assignments: Mapping[int, Assignment]
@@ -68,9 +67,6 @@ def lines(risks: Iterable[Risk]) -> list[str]:
         more = f" and {len(subjects) - SUBJECTS_MAX} more" if len(subjects) > SUBJECTS_MAX else ""
         found.append(f"{', '.join(shown)}{more}: {text}")
     return found if len(found) <= LINES_MAX else [*found[:LINES_MAX], f"there are {len(found) - LINES_MAX} more risks"]
-
-
-# Topics.
 
 
 def of_topic(name: str, before: Topic | None, after: Topic, racks: Mapping[int, str | None]) -> Iterator[Risk]:
@@ -144,6 +140,7 @@ def _change(old: TopicConfig, new: TopicConfig, setting: str) -> str:
 
 
 def _of_replicas(index: int, before: Topic | None, after: Topic, racks: Mapping[int, str | None]) -> Iterator[str]:
+    """Yield one partition's risks. An assignment's `original` and `target` are its replicas before and after a reassignment."""
     new, minimum = after.assignments[index], after.settings.min_insync_replicas
     old = None if before is None else before.assignments.get(index)
     # A cancellation returns to the original replicas, which is no reduction.
@@ -159,6 +156,7 @@ def _of_replicas(index: int, before: Topic | None, after: Topic, racks: Mapping[
             yield "a cancellation leaves no replica that is known to be in sync, so records that only the new ones had are lost"
         if set(new.adding) - set(old.replicas):
             yield "with unclean.leader.election.enable, an incomplete copy can replace the old replicas if they fail meanwhile"
+    # The checks of brokers and racks below apply only if the partition gets a new set of brokers.
     if old is not None and set(new.target) in (set(old.target), set(old.original)):
         return
     used = {racks.get(broker) for broker in new.target}
@@ -179,9 +177,6 @@ def of_unregistering(broker: int, replicas: Mapping[TopicPartition, Sequence[int
     for (topic, index), complete in replicas.items():
         held = "a replica, which nothing replaces" if set(complete) - {broker} else "the only complete copy"
         yield Risk(f"{topic}-{index}", f"broker {broker} is unregistered while it holds {held}")
-
-
-# Groups and transactions.
 
 
 def of_offset_reset(group: str, before: Mapping[TopicPartition, int], after: Mapping[TopicPartition, int]) -> Iterator[Risk]:
@@ -208,9 +203,6 @@ def of_abort(partitions: Iterable[TopicPartition]) -> Iterator[Risk]:
     return (Risk(f"{topic}-{index}", text) for topic, index in partitions)
 
 
-# The cluster.
-
-
 def of_leaving_voter(broker: int, voters: Collection[int]) -> Iterator[Risk]:
     """Warn if a broker that is decommissioned or unregistered is still a voter."""
     if broker in voters:
@@ -227,7 +219,7 @@ def of_voter_removal(node: int, remaining: int) -> Iterator[Risk]:
 def of_features(before: Mapping[str, int], after: Mapping[str, int]) -> Iterator[Risk]:
     """Yield the risks of lowering feature levels. `after` has only the levels that change."""
     for name, text in LOWERED_FEATURES.items():
-        needed = 2 if name == TRANSACTION_FEATURE else 1
+        needed = 2 if name == TRANSACTION_FEATURE else 1  # The lowest level that avoids the risk.
         if after.get(name, needed) < needed <= before.get(name, 0):
             yield Risk(name, f"at level {after[name]}, {text}")
 
@@ -250,6 +242,6 @@ def of_acls(added: Iterable[Acl], removed: Iterable[Acl]) -> Iterator[Risk]:
 def of_credential(
     user: str, mechanism: str, between_brokers: str, super_users: Collection[str], *, deleted: bool
 ) -> Iterator[Risk]:
-    """Warn if a broker's password may change. Brokers are super users; if there are none, only a deletion gets a warning."""
+    """Warn if `user` may be a broker's login. Brokers are assumed to be super users; without any, only a deletion warns."""
     if mechanism == between_brokers.upper() and (f"User:{user}" in super_users or (deleted and not super_users)):
         yield Risk(f"user {user}", f"brokers that log in with the previous {mechanism} password of this user cannot replicate")

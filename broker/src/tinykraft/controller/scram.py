@@ -30,7 +30,7 @@ Change = ScramCredentialDeletion | ScramCredentialUpsertion
 def alter_credentials(
     request: AlterUserScramCredentialsRequest, context: DecisionContext
 ) -> Result[Record, AlterUserScramCredentialsResponse]:
-    """Decide AlterUserScramCredentials. Each user's change succeeds or fails on its own."""
+    """Return the response and the metadata records to append. Each user's change succeeds or fails on its own."""
     changes: list[Change] = [*request.deletions, *request.upsertions]
     if len(changes) > CHANGES_MAX:
         error = KafkaError(ErrorCode.POLICY_VIOLATION, f"A request may alter at most {CHANGES_MAX} credentials")

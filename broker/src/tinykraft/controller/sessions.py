@@ -26,19 +26,18 @@ class LogEnd(NamedTuple):
 
 @dataclass(slots=True)
 class BrokerSession:
-    """The session of one incarnation of a broker. `epoch` is its broker epoch, and the timeout runs from `heard_ms`."""
+    """The session of one incarnation (process run) of a broker. `epoch` is its broker epoch; the timeout runs from `heard_ms`."""
 
     epoch: int
     heard_ms: int
     # Whether the session is confirmed: the broker has registered with this controller or sent it a heartbeat, and no connection
     # with it has ended since.
     heard: bool = True
-    # How many responses to this broker are waiting for a commit.
-    unanswered: int = 0
+    unanswered: int = 0  # How many responses to this broker are waiting for a commit.
     metadata_offset: int = UNKNOWN_OFFSET
     # In controlled shutdown, the offset of the last record that moved leadership away from this broker.
     shutdown_offset: int = UNKNOWN_OFFSET
-    # The log ends of its leaderless partitions, by topic id, index and leader epoch. None for an Apache Kafka broker.
+    # For unclean elections: its log ends of leaderless partitions, by topic id, index and leader epoch. Kafka brokers send None.
     log_ends: dict[tuple[UUID, int, int], LogEnd] | None = field(default_factory=dict)
 
     def report(self, ends: Iterable[ReplicaLogEnd] | None) -> None:
@@ -111,7 +110,7 @@ class BrokerSessions:
         return session is not None and session.heard and session.heard_ms >= since_ms
 
     def awaits_any(self, image: MetadataImage, but: int, since_ms: int) -> bool:
-        """Return whether an unfenced broker other than `but` has an unconfirmed session that dates from after `since_ms`."""
+        """Return whether any unfenced broker except `but` has an unconfirmed session whose timeout began after `since_ms`."""
         others = (
             self._sessions.get(broker.broker_id)
             for broker in image.brokers.values()

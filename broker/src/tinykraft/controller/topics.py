@@ -1,6 +1,8 @@
 """Decides CreateTopics, DeleteTopics and CreatePartitions requests, as Kafka's ``ReplicationControlManager`` does.
 
-Each topic succeeds or fails on its own, unless the request has too many partitions. A `refuse_*` function fails all of them.
+Each topic succeeds or fails on its own, unless the request has too many partitions. A `refuse_*` function fails all of them. A
+handler changes nothing: it reads the metadata (`context.image`), and returns a `Result` with the response and the records to
+append.
 """
 
 from collections import Counter
@@ -201,7 +203,7 @@ def delete_topics(request: DeleteTopicsRequest, context: DecisionContext) -> Res
                 raise KafkaError(ErrorCode.INVALID_REQUEST, f"Duplicate topic {what}.")
             topic = _find(state, context)
             if not (context.allows(DELETE_IN_CLUSTER, quiet=True) or context.allows(DELETE_TOPIC, topic.name)):
-                shown = topic.name if _may_see(topic.name, context, quiet=True) else state.name
+                shown = topic.name if _may_see(topic.name, context, quiet=True) else state.name  # Do not leak its name.
                 results.append(_undeleted(state._replace(name=shown), DELETE_TOPIC.denial()))
                 continue
             if topic.topic_id in topics:
@@ -213,7 +215,7 @@ def delete_topics(request: DeleteTopicsRequest, context: DecisionContext) -> Res
     return Result(DeleteTopicsResponse(responses=results), [RemoveTopicRecord(topic_id=topic_id) for topic_id in topics])
 
 
-class _Wanted(NamedTuple):
+class _Wanted(NamedTuple):  # A topic to delete, given by name or by id.
     name: str | None
     topic_id: UUID = ZERO_UUID
 

@@ -1,8 +1,9 @@
 """Changes a coordinator's state machine: records are appended first, then replayed, and the response waits for their commit.
 
-The state in memory is always the replay of the whole log, committed or not, so nothing is ever rolled back: a rejected write
-changes neither, and one that times out stays in both. A journal serves one leader epoch. After that it writes nothing, its timers
-do not fire, and waiting requests get NOT_COORDINATOR. Source: ``CoordinatorRuntime``, ``CoordinatorOperationExceptionHelper``.
+A coordinator (of groups or transactions) stores its state in a partition of an internal topic. The state in memory is always the
+replay of the whole log, committed or not, so nothing is ever rolled back: a rejected write changes neither log nor memory, and
+one that times out stays in both. A journal serves one leader epoch. After that it writes nothing, its timers do not fire, and
+waiting requests get NOT_COORDINATOR. Source: ``CoordinatorRuntime``, ``CoordinatorOperationExceptionHelper``.
 """
 
 from collections.abc import Callable, Sequence
@@ -23,7 +24,7 @@ APPEND_ERRORS = {
     ErrorCode.NOT_ENOUGH_REPLICAS: ErrorCode.COORDINATOR_NOT_AVAILABLE,
     ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND: ErrorCode.COORDINATOR_NOT_AVAILABLE,
     ErrorCode.REQUEST_TIMED_OUT: ErrorCode.COORDINATOR_NOT_AVAILABLE,
-    # The verification of a transaction returns this. Clients retry the replacement without looking up the coordinator again.
+    # From a transaction's verification. Clients retry the substituted error without looking up the coordinator again.
     ErrorCode.NETWORK_EXCEPTION: ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
     ErrorCode.NOT_LEADER_OR_FOLLOWER: ErrorCode.NOT_COORDINATOR,
     ErrorCode.KAFKA_STORAGE_ERROR: ErrorCode.NOT_COORDINATOR,
@@ -61,7 +62,7 @@ class Journal:
         self._log = log
         self._clock = clock
         self._timers: dict[_JournalTimer, None] = {}
-        # Between an append and its replay the log is ahead of memory.
+        # During an append the log is ahead of memory, so commit callbacks that fire then are deferred until after the replay.
         self._is_appending = False
 
     def __repr__(self) -> str:

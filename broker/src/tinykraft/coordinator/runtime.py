@@ -1,7 +1,9 @@
 """Runs one state machine for each partition of an internal topic that this node leads, and finds the machine of a key.
 
-Invariant: a machine serves only while this node leads its partition in the epoch in which it was loaded, and only after all that
-it loaded is committed. Later changes go through `journal`. Source: ``CoordinatorRuntime``, ``CoordinatorLoaderImpl``.
+The group and transaction coordinators are such machines, rebuilt by replaying their partition. A key is a group id or a
+transactional id. Invariant: a machine serves only while this node leads its partition in the epoch in which it was loaded, and
+only after all that it loaded is committed. Later changes go through `journal`. Source: ``CoordinatorRuntime``,
+``CoordinatorLoaderImpl``.
 """
 
 import logging
@@ -37,7 +39,7 @@ def partition_of(key: str, count: int) -> int:
     for (unit,) in struct.iter_unpack(">H", key.encode("utf-16-be", "surrogatepass")):
         hashed = (hashed * 31 + unit) & 0xFFFFFFFF
     signed = hashed - 2**32 if hashed >= 2**31 else hashed
-    # The one number without an absolute value counts as 0 (``Utils.abs``).
+    # -2**31 has no absolute value in a Java int, so Kafka's ``Utils.abs`` returns 0 for it.
     return 0 if signed == -(2**31) else abs(signed) % count
 
 
@@ -48,7 +50,7 @@ class CoordinatorRuntime(Generic[M]):
         self.topic = topic
         # The loaded state machines, by partition. Other classes may only read this.
         self.machines: dict[int, M] = {}
-        self._slices = slices
+        self._slices = slices  # Runs generators in the background, a few steps per event loop iteration.
         self._make_machine = make_machine
         # The journals of all state machines, loaded or still loading.
         self._journals: dict[int, Journal] = {}
@@ -92,7 +94,7 @@ class CoordinatorRuntime(Generic[M]):
         )
 
     def follow(self, before: MetadataImage, after: MetadataImage, *, may_lead: bool = True) -> None:
-        """Load the partitions that this node leads in a new epoch, and drop those that it has lost."""
+        """Apply a metadata change: load the partitions that this node leads in a new epoch, and drop those that it has lost."""
         old_topic, new_topic = before.topics.get(self.topic.name), after.topics.get(self.topic.name)
         if old_topic is new_topic:
             return
@@ -148,7 +150,7 @@ def _replay_batches(journal: Journal, batches: Iterator[tuple[BatchHeader, Buffe
     in_transaction: set[int] = set()
     read = 0
     for header, batch in batches:
-        records: Iterable[Record | None] = (None,)
+        records: Iterable[Record | None] = (None,)  # A skipped batch still counts as one unit of work.
         if not header.is_control:
             records = iter_records(batch, header) if header.records_count else records
             if header.is_transactional:
@@ -177,5 +179,5 @@ def _replay(journal: Journal, header: BatchHeader, record: Record) -> None:
 
 
 def _while_open(journal: Journal, steps: Iterator[None]) -> Iterator[None]:
-    while journal.is_open and next(steps, steps) is None:
+    while journal.is_open and next(steps, steps) is None:  # A step yields None; a finished iterator returns the default.
         yield

@@ -1,7 +1,8 @@
 """Computes the target assignment of a consumer group (KIP-848) from its members' subscriptions. The assignors are pure.
 
 Each partition of a subscribed topic goes to exactly one subscriber, and the result does not depend on the order of the input. The
-assignors are generators that run in time slices. Source: ``UniformAssignor``, ``RangeAssignor``.
+assignors are generators that yield now and then (`Steps`), so that they do not block the event loop. Source: ``UniformAssignor``,
+``RangeAssignor``.
 """
 
 import heapq
@@ -16,7 +17,7 @@ from tinykraft.clock.slices import Steps
 Assignment = Mapping[UUID, frozenset[int]]
 # How many partitions and members one step examines.
 WORK_PER_STEP = 1000
-# Balancing one pool can unbalance another. Kafka gives up after as many rounds.
+# Balancing one `_Pool` of topics can unbalance another, so it is repeated, at most this often, as in Kafka.
 ROUNDS_MAX = 16
 
 
@@ -52,6 +53,7 @@ ASSIGNORS: Mapping[str, Assignor] = {"uniform": assign_uniformly, "range": assig
 
 
 def _in_steps(work: Work) -> Steps[dict[str, Assignment]]:
+    """Run `work`, and pause only after each `WORK_PER_STEP` units of it."""
     done = 0
     while True:
         try:
@@ -65,7 +67,7 @@ def _in_steps(work: Work) -> Steps[dict[str, Assignment]]:
 
 @dataclass(slots=True)
 class _Pool:
-    """Topics that have the same subscribers. A group whose members all subscribe alike has one pool."""
+    """Topics that have the same subscribers. A group whose members all subscribe members_by_topics has one pool."""
 
     subscribers: list[str]
     topics: list[UUID]
@@ -74,16 +76,17 @@ class _Pool:
 
 
 def _pools(members: Mapping[str, Subscriber], partition_counts: Mapping[UUID, int]) -> Generator[int, None, list[_Pool]]:
-    alike: dict[frozenset[UUID], list[str]] = {}
+    """Group the topics by their set of subscribers. Each yielded number is the work done since the last yield."""
+    members_by_topics: dict[frozenset[UUID], list[str]] = {}
     for member_id in sorted(members):
-        alike.setdefault(members[member_id].topics, []).append(member_id)
+        members_by_topics.setdefault(members[member_id].topics, []).append(member_id)
         yield 1
-    subscriptions_of: dict[UUID, list[int]] = {}
-    for number, topics in enumerate(alike):
+    subscriptions_of: dict[UUID, list[int]] = {}  # For each topic, the indexes of the subscriptions that include it.
+    for number, topics in enumerate(members_by_topics):
         for topic in topics:
             subscriptions_of.setdefault(topic, []).append(number)
         yield len(topics)
-    subscribers = list(alike.values())
+    subscribers = list(members_by_topics.values())
     pools: dict[tuple[int, ...], _Pool] = {}
     for topic in sorted(subscriptions_of, key=lambda topic: topic.int):
         if partition_counts.get(topic, 0) > 0:
@@ -126,6 +129,8 @@ def _ranges(members: Mapping[str, Subscriber], partition_counts: Mapping[UUID, i
 
 
 class _Uniform:
+    """The uniform assignor: keep the valid assignments, give unowned partitions to the least loaded members, then balance."""
+
     def __init__(self, members: Mapping[str, Subscriber], partition_counts: Mapping[UUID, int]) -> None:
         self.members = members
         self.partition_counts = partition_counts
@@ -160,12 +165,12 @@ class _Uniform:
         unowned = {topic: set(range(self.partition_counts[topic])) for topic in pool_of}
         for member_id in sorted(self.members):
             member = self.members[member_id]
-            kept: list[tuple[int, int, int, UUID]] = []
+            kept: list[tuple[int, int, int, UUID]] = []  # Sort keys: rank within the topic, topic id, partition.
             for topic, partitions in member.assignment.items():
                 if topic in member.topics and (free := unowned.get(topic)):
                     kept += [(rank, topic.int, partition, topic) for rank, partition in enumerate(sorted(partitions & free))]
                     free -= partitions
-            # This order makes a member give away from the topic of which it has the most, so that each topic stays balanced too.
+            # The last partition is given away first. This order takes it from the member's largest topic, to balance topics too.
             for _, _, partition, topic in sorted(kept):
                 pool_of[topic].held.setdefault(member_id, []).append((topic, partition))
             self.loads[member_id] = len(kept)

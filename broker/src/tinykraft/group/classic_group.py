@@ -1,7 +1,8 @@
 """Holds the state of a group with the classic rebalance protocol: its members, its generation, and the rules about both.
 
 It does no I/O. The leader is always a member, each instance id maps to exactly one member id, and the generation grows with every
-completed join phase. Source: ``ClassicGroup``, ``ClassicGroupMember``.
+completed join phase. Source: ``ClassicGroup``, ``ClassicGroupMember``. A static member is one with an instance id
+(`group.instance.id`), which outlives restarts. A group's "record" is its value in `__consumer_offsets`.
 """
 
 import copy
@@ -22,7 +23,7 @@ from tinykraft.group.records import group_record
 
 CONSUMER_PROTOCOL = "consumer"
 Reply = Callable[[Any], None]
-Protocols = list[tuple[str, bytes]]
+Protocols = list[tuple[str, bytes]]  # Each assignor that a member supports, with its subscription; the preferred one first.
 
 
 class GroupState(StrEnum):
@@ -56,7 +57,7 @@ class Member:
     session_timeout_ms: int
     protocols: Protocols
     assignment: bytes = b""
-    is_new: bool = False
+    is_new: bool = False  # True until its first join completes.
     join_reply: Reply | None = None
     sync_reply: Reply | None = None
     session_timer: Timer | None = None
@@ -87,17 +88,15 @@ class ClassicGroup:
     protocol_name: str | None = None
     leader_id: str | None = None
     members: dict[str, Member] = field(default_factory=dict)
-    static_members: dict[str, str] = field(default_factory=dict)
+    static_members: dict[str, str] = field(default_factory=dict)  # Member ids by instance id.
     # Member ids that were issued but not used yet, with the timers that expire them.
     pending_members: dict[str, Timer] = field(default_factory=dict)
-    pending_sync: dict[str, None] = field(default_factory=dict)
-    # None if the subscriptions are unknown.
-    subscribed_topics: frozenset[str] | None = None
-    # Whether a member joined during the delay before the first rebalance.
-    new_member_added: bool = False
+    pending_sync: dict[str, None] = field(default_factory=dict)  # Members whose SyncGroup is still outstanding.
+    subscribed_topics: frozenset[str] | None = None  # None if the subscriptions are unknown.
+    new_member_added: bool = False  # Whether a member joined during the delay before the first rebalance.
     join_timer: Timer | None = None
     sync_timer: Timer | None = None
-    # Whether its record names no leader, which means that a downgrade left partitions without an owner.
+    # Whether it must rebalance after loading: a conversion from a KIP-848 group signals that by a record without a leader.
     was_loaded_unbalanced: bool = False
     # Its last record, which is what the next coordinator would load. It is kept only if it has static members.
     stored: GroupMetadataValue | None = None
@@ -244,7 +243,7 @@ class ClassicGroup:
 
     def check_commit(self, request: OffsetCommitRequest, version: int, *, transactional: bool) -> None:
         generation = request.generation_id_or_member_epoch
-        if generation < 0 and self.is_empty:
+        if generation < 0 and self.is_empty:  # An admin tool, or a consumer that assigns its own partitions.
             return
         if generation < 0 and not request.member_id and request.group_instance_id is None:
             # Only an empty group accepts a commit without a member id, except from a producer, which sends none before KIP-447.
@@ -270,6 +269,7 @@ class ClassicGroup:
         return self.is_empty and not self.pending_members
 
     def retention_start_ms(self, topic: str, value: OffsetCommitValue) -> int | None:
+        """Return the time from which a committed offset's retention counts, or None while it must not expire."""
         if self.protocol_type is None:
             return value.commit_timestamp
         if self.is_empty:
@@ -352,7 +352,7 @@ class ClassicGroup:
 
 def subscription_topics(metadata: bytes) -> list[str]:
     """Parse the topics out of a ``ConsumerProtocolSubscription``, which starts with a version and an array of names."""
-    (count,) = struct.unpack_from(">i", metadata, 2)
+    (count,) = struct.unpack_from(">i", metadata, 2)  # After the 2-byte version; the names begin at byte 6.
     if count < 0 or count > len(metadata):
         raise ValueError(f"a subscription claims {count} topics")
     topics, position = [], 6

@@ -1,8 +1,10 @@
-"""Removes a shard's offsets in time slices: expired ones, those of deleted topics, and those of a deleted group.
+"""Deletes committed offsets in the background: expired ones, those of deleted topics, and those of a deleted group.
 
-A tombstone is written in the same step that decided on it, because the group may commit again between two steps. Work stops when
-the shard's journal closes, and the next coordinator finds the remaining expired offsets and deleted topics. `offsets` decides
-when an offset has expired, and `deleted_topics` which ones are stale.
+A shard holds the groups of one `__consumer_offsets` partition, and its journal writes to that partition. Jobs are generators that
+yield after each step. An offset's key is (topic, partition). A tombstone is written in the same step that decided on it, because
+the group may commit again between two steps. Work stops when the shard's journal closes, and the next coordinator finds the
+remaining expired offsets and deleted topics. `offsets` decides when an offset has expired, and `deleted_topics` which ones are
+stale.
 """
 
 from collections.abc import Callable, Iterator
@@ -68,6 +70,7 @@ def expire_offsets(shard: Shard, is_expired: IsExpired, now_ms: int) -> Steps[No
                 unwritten = 0
                 yield
         group = shard.groups.get(group_id)
+        # `pending` has the offsets of open transactions.
         has_offsets = shard.pending.of(group_id) or len(shard.offsets.get(group_id, ())) > unwritten
         if group is not None and group.may_expire and not has_offsets:
             for record in group.tombstones():
@@ -150,7 +153,7 @@ class Cleanup:
 
     def _paced(self, steps: Iterator[None]) -> Iterator[None]:
         """Run the steps while the journal is open, with backpressure from the followers."""
-        while self._journal.is_open and next(steps, steps) is None:
+        while self._journal.is_open and next(steps, steps) is None:  # A step yields None; the default means the end.
             yield
             if len(self._journal.uncommitted()) > UNCOMMITTED_MAX:
                 self._journal.on_commit(lambda: self._in_slices(self._paced(steps)))

@@ -29,10 +29,10 @@ from tinykraft.group.rebalance import join_error
 
 
 class ClassicMembers:
-    """Offers the methods of `Membership` for a shard's non-empty consumer groups. A rejected request raises KafkaError."""
+    """Handles the requests of `Membership` (for classic groups) in non-empty consumer groups. Rejections raise KafkaError."""
 
     def __init__(self, consumers: ConsumerMembership, classic: Membership) -> None:
-        self._consumers = consumers
+        self._consumers = consumers  # Manages KIP-848 groups. A member that misses one of its `deadlines` is removed.
         self._classic = classic
         self._joins = consumers.deadlines("it did not join again within its rebalance timeout")
         self._syncs = consumers.deadlines("it did not sync within its rebalance timeout")
@@ -58,9 +58,9 @@ class ClassicMembers:
         owned = by_topic_id(subscription.owned_partitions, consumers.node.image())
         self._joins.cancel(group.group_id, member_id)
         self._syncs.cancel(group.group_id, member_id)
-        member = consumers.advance(group, before, before if described == before else described, owned)
+        member = consumers.advance(group, before, before if described == before else described, owned)  # Reconcile it.
         self._syncs.set(group.group_id, member_id, member.rebalance_timeout_ms)
-        # If it replaced the last member with the consumer protocol, its SyncGroup goes to the downgraded group.
+        # If this join replaced the last KIP-848 member, the group becomes a classic one, which will serve the SyncGroup.
         classic = consumers.downgrade(group, [])
         protocol_name = _protocol_name(member) if classic is None else classic.protocol_name
         response = JoinGroupResponse(
@@ -82,7 +82,7 @@ class ClassicMembers:
             raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
         # A member that must revoke partitions has to learn which, even if the target has changed since it joined.
         if member.epoch < group.assignment_epoch and member.state is not MemberState.UNREVOKED_PARTITIONS:
-            raise self._call_to_join(group, member)
+            raise self._demand_rejoin(group, member)
         self._syncs.cancel(group.group_id, member.member_id)
         self._consumers.heard(group, member)
         assignment = classic_assignment(member, self._consumers.node.image())
@@ -92,10 +92,10 @@ class ClassicMembers:
     def heartbeat(self, request: HeartbeatRequest, reply: Reply) -> None:
         group, member = self._member(request)
         self._consumers.heard(group, member)
-        # There may be no member with the consumer protocol whose heartbeat would update the target.
-        self._consumers.catch_up(group)
+        # KIP-848 heartbeats normally update the target, but the group may have only classic members.
+        self._consumers.catch_up(group)  # Recompute the target assignment if it is out of date.
         if _has_next_step(group, member):
-            raise self._call_to_join(group, member)
+            raise self._demand_rejoin(group, member)
         reply(HeartbeatResponse())
 
     def _member(self, request: SyncGroupRequest | HeartbeatRequest) -> tuple[ConsumerGroup, ConsumerMember]:
@@ -107,7 +107,8 @@ class ClassicMembers:
             raise KafkaError(ErrorCode.ILLEGAL_GENERATION)
         return group, member
 
-    def _call_to_join(self, group: ConsumerGroup, member: ConsumerMember) -> KafkaError:
+    def _demand_rejoin(self, group: ConsumerGroup, member: ConsumerMember) -> KafkaError:
+        """Start the member's deadline for rejoining, and return the error that makes it send JoinGroup."""
         if not self._joins.is_set(group.group_id, member.member_id):
             self._joins.set(group.group_id, member.member_id, member.rebalance_timeout_ms)
         return KafkaError(ErrorCode.REBALANCE_IN_PROGRESS)
@@ -155,7 +156,7 @@ def _protocol_name(member: ConsumerMember) -> str:
 
 
 def _has_next_step(group: ConsumerGroup, member: ConsumerMember) -> bool:
-    """Return whether to rejoin. A member that waits for partitions does so only when all are free, as a join may pause it."""
+    """Return whether the member must rejoin. A join may pause it, so if it awaits partitions, it rejoins once all are free."""
     if member.epoch < group.assignment_epoch or member.state is not MemberState.UNRELEASED_PARTITIONS:
         return not member.is_reconciled_to(group.assignment_epoch)
     target = group.targets.get(member.member_id, NO_ASSIGNMENT)

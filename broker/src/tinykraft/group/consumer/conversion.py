@@ -23,12 +23,12 @@ from tinykraft.metadata.image import MetadataImage
 
 # The values of group.consumer.migration.policy that allow each direction.
 UPGRADING, DOWNGRADING = ("bidirectional", "upgrade"), ("bidirectional", "downgrade")
-# librdkafka's assignor copies a member's own data into its assignment, where nobody reads it.
+# User data in an assignment blocks an upgrade, except with this assignor: librdkafka puts data there that nobody reads.
 NEEDS_NO_USER_DATA = "cooperative-sticky"
 
 
 def with_classic(member: ConsumerMember, classic: Member, subscription: ConsumerProtocolSubscription) -> ConsumerMember:
-    """Return the member with the properties from its JoinGroup request."""
+    """Return a copy of the KIP-848 `member` with the ids, timeouts and subscription of the `classic` member."""
     protocols = [ClassicProtocol(name=name, metadata=metadata) for name, metadata in classic.protocols]
     return replace(
         member,
@@ -76,7 +76,7 @@ def upgrade_records(classic: ClassicGroup, image: MetadataImage, hash_of: Callab
     topics = group.existing_topics((member.subscription for member in members), image)
     assigned = sum(len(indexes) for member in members for indexes in member.assigned.values())
     existing = sum(len(image.topics[name].partitions) for name in topics)
-    # A wrong hash forces a new assignment, even if the joining member only replaces a static member.
+    # If not settled, the topics' hash is stored as 0, which forces a new assignment even if the joiner replaces a static member.
     is_settled = classic.state is GroupState.STABLE and assigned == existing
     return [
         *classic.tombstones(),
@@ -95,7 +95,7 @@ def _upgraded_members(classic: ClassicGroup, image: MetadataImage) -> list[Consu
     taken: dict[UUID, set[int]] = {}
     epoch = classic.generation
 
-    def take(listed: Iterable[TopicPartitions]) -> Holdings:
+    def take(listed: Iterable[TopicPartitions]) -> Holdings:  # Claim the partitions that have no owner yet.
         holdings = {}
         for topic_id, indexes in by_topic_id(listed, image).items():
             if free := indexes - taken.setdefault(topic_id, set()):
@@ -108,7 +108,7 @@ def _upgraded_members(classic: ClassicGroup, image: MetadataImage) -> list[Consu
     for old_member, holdings in zip(classic.members.values(), assigned, strict=True):
         # Before the first generation no protocol is chosen.
         subscription = decode_subscription(old_member.metadata(classic.protocol_name) or old_member.protocols[0][1])
-        # In the middle of a rebalance a cooperative member may still read what its assignment lacks.
+        # During a rebalance a cooperative member may still own partitions outside its assignment. It must revoke them.
         revoking = take(subscription.owned_partitions)
         state = MemberState.UNREVOKED_PARTITIONS if revoking else MemberState.STABLE
         member = ConsumerMember(old_member.member_id, epoch, epoch, state, assigned=holdings, revoking=revoking)

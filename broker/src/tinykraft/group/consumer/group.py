@@ -1,6 +1,8 @@
 """Holds the state of a consumer group (KIP-848): who owns each partition, its topic patterns, and who may commit offsets.
 
-It does no I/O. `static_members` and the partitions' owners are derived from the members. Source: ``ConsumerGroup``.
+It does no I/O, and changes only by replaying `__consumer_offsets` records. The base class `ModernGroup`, shared with share
+groups, holds the members, the epochs and the target assignment. `static_members` and the partitions' owners are derived from the
+members. Source: ``ConsumerGroup``.
 """
 
 from collections import Counter
@@ -23,6 +25,7 @@ from tinykraft.group.modern.group import LEAVE_EPOCH, ModernGroup, Schema, Schem
 # Earlier versions of OffsetCommit know generations, not member epochs.
 MEMBER_EPOCH_SINCE = 9
 REGEX = Schema(stored.ConsumerGroupRegularExpressionKey, stored.ConsumerGroupRegularExpressionValue)
+# An obsolete record type of older Kafka releases. It is never written here, only deleted.
 LEGACY_TOPICS = Schema(stored.ConsumerGroupPartitionMetadataKey, stored.ConsumerGroupPartitionMetadataValue)
 
 
@@ -101,7 +104,7 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
     def check_commit(self, request: OffsetCommitRequest, version: int, *, transactional: bool) -> None:
         """Validate a commit. An earlier epoch is valid for partitions that the member has owned ever since (KIP-1251)."""
         epoch = request.generation_id_or_member_epoch
-        if epoch < 0 and not self.members:
+        if epoch < 0 and not self.members:  # An admin tool, or a consumer that assigns its own partitions.
             return
         # Producers name no member before KIP-447.
         if transactional and epoch == -1 and not request.member_id and request.group_instance_id is None:
@@ -140,7 +143,7 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
         if isinstance(key, stored.ConsumerGroupPartitionMetadataKey):
             self._has_legacy_topics = value is not None
         elif isinstance(key, stored.ConsumerGroupRegularExpressionKey):
-            self._subscribed_topics = None
+            self._subscribed_topics = None  # Invalidate the base class's cache.
             if value is None:
                 self.resolved_regexes.pop(key.regular_expression, None)
             else:
@@ -150,7 +153,7 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
             member = self.members.get(key.member_id) or ConsumerMember(key.member_id)
             if isinstance(key, stored.ConsumerGroupMemberMetadataKey):
                 self._put(key.member_id, None if value is None else member.with_metadata(value))
-            elif value is not None:
+            elif value is not None:  # The remaining record type is a member's current assignment.
                 self._put(key.member_id, member.with_current(value))
             elif key.member_id in self.members:
                 self._put(key.member_id, replace(member, epoch=LEAVE_EPOCH, previous_epoch=LEAVE_EPOCH, assigned={}, revoking={}))
@@ -189,7 +192,7 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
         value = REGEX.value(topics=sorted(resolved.topics), version=resolved.version, timestamp=resolved.timestamp)
         return self.record(REGEX, value, regular_expression=regex)
 
-    def needless_records(self, subscriptions: Collection[Subscription]) -> list[KeyValue]:
+    def needless_records(self, subscriptions: Collection[Subscription]) -> list[KeyValue]:  # Tombstones of unused records.
         used = {subscription.regex for subscription in subscriptions}
         records = [self.regex_record(regex, None) for regex in self.resolved_regexes if regex not in used]
         return [*records, self.record(LEGACY_TOPICS, None)] if self._has_legacy_topics else records

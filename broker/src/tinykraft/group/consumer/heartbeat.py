@@ -1,7 +1,8 @@
 """Serves ConsumerGroupHeartbeat (KIP-848), with which a member joins, gets its partitions, confirms revocations and leaves.
 
 A request carries only the fields that have changed, and a response has the assignment only if that has changed. The error
-messages are Kafka's. Source: ``GroupMetadataManager.consumerGroupHeartbeat``, ``GroupCoordinatorService``.
+messages are Kafka's. Source: ``GroupMetadataManager.consumerGroupHeartbeat``, ``GroupCoordinatorService``. The member epoch also
+signals intent: 0 joins, -1 leaves, and -2 (`AWAY_EPOCH`) is a static member that leaves temporarily.
 """
 
 from collections.abc import Collection
@@ -28,8 +29,7 @@ from tinykraft.group.group import SHOWN_CHARACTERS, GroupType, not_found
 from tinykraft.group.membership import Client
 from tinykraft.group.modern.group import JOIN_EPOCH, LEAVE_EPOCH, MemberState
 
-# From this version on, a member generates its own id.
-OWN_MEMBER_ID_SINCE = 1
+OWN_MEMBER_ID_SINCE = 1  # From this version on, a member generates its own id.
 UNCHANGED_TIMEOUT = -1
 # The heartbeat interval of a member that waits for others to revoke partitions (docs/adr/0065).
 WAITING_INTERVAL_MS = 250
@@ -43,7 +43,7 @@ def check_heartbeat(request: ConsumerGroupHeartbeatRequest, version: int, assign
     for name, text in zip(("MemberId", "GroupId", "InstanceId", "RackId"), ids, strict=True):
         if text is not None and not text.strip():
             raise KafkaError(ErrorCode.INVALID_REQUEST, f"{name} can't be empty.")
-    if (reason := _why_not_in_this_epoch(request)) is not None:
+    if (reason := _invalid_for_epoch(request)) is not None:
         raise KafkaError(ErrorCode.INVALID_REQUEST, reason)
     if request.server_assignor is not None and request.server_assignor not in assignors:
         reason = f"ServerAssignor {request.server_assignor} is not supported. Supported assignors: {', '.join(assignors)}."
@@ -52,7 +52,7 @@ def check_heartbeat(request: ConsumerGroupHeartbeatRequest, version: int, assign
         check_regex(request.subscribed_topic_regex)
 
 
-def _why_not_in_this_epoch(request: ConsumerGroupHeartbeatRequest) -> str | None:
+def _invalid_for_epoch(request: ConsumerGroupHeartbeatRequest) -> str | None:
     if request.member_epoch == JOIN_EPOCH:
         if request.rebalance_timeout_ms == UNCHANGED_TIMEOUT:
             return "RebalanceTimeoutMs must be provided in first request."
@@ -95,7 +95,7 @@ class Heartbeats:
         group = self._consumers.find(request.group_id)
         member = self._consumers.known_member(group, request.member_id, request.instance_id)
         if request.member_epoch == AWAY_EPOCH:
-            self._consumers.step_out(group, member)
+            self._consumers.step_out(group, member)  # Its partitions stay reserved for its return.
         else:
             self._consumers.remove_members(group, [member], "it left")
         return ConsumerGroupHeartbeatResponse(member_id=member.member_id, member_epoch=request.member_epoch)
@@ -111,7 +111,7 @@ class Heartbeats:
         else:
             before = consumers.known_member(group, request.member_id, request.instance_id)
             _check_epoch(before, request.member_epoch, owned)
-        member = consumers.advance(group, before, _as_described(before, request, client), owned, is_visible)
+        member = consumers.advance(group, before, _as_described(before, request, client), owned, is_visible)  # Reconcile.
         interval = consumers.setting(group, "heartbeat.interval.ms")
         regex = member.subscribed_topic_regex
         if (regex and regex not in group.resolved_regexes) or member.state is MemberState.UNRELEASED_PARTITIONS:
@@ -165,7 +165,7 @@ def _owned(request: ConsumerGroupHeartbeatRequest) -> Owned:
 
 
 def _check_epoch(member: ConsumerMember, epoch: int, owned: Owned) -> None:
-    """Fence a wrong epoch. The previous one is valid if the member claims only its own partitions: a response may be lost."""
+    """Reject a wrong epoch. A response may be lost, so the previous epoch passes if the member claims only its own partitions."""
     if epoch == member.epoch:
         return
     if epoch == member.previous_epoch and epoch < member.epoch and owned is not None:

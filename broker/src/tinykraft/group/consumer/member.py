@@ -1,4 +1,4 @@
-"""Defines a member of a consumer group (KIP-848), and its two records in `__consumer_offsets`, as ``ConsumerGroupMember``."""
+"""Defines a member of a KIP-848 consumer group, and converts it to and from its two records in `__consumer_offsets`."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
@@ -21,13 +21,12 @@ Holdings = Mapping[UUID, Mapping[int, int]]
 
 @dataclass(frozen=True, slots=True)
 class ConsumerMember(ModernMember):
-    """A member owns its `assigned` partitions, and those that it is `revoking` until it confirms their revocation."""
+    """Like Kafka's ``ConsumerGroupMember``. It owns its `assigned` partitions, and those in `revoking` until it confirms."""
 
     rebalance_timeout_ms: int = -1
     subscribed_topic_regex: str = ""
     server_assignor: str | None = None
-    # This is set only for a member that uses the classic protocol.
-    classic_metadata: ClassicMemberMetadata | None = None
+    classic_metadata: ClassicMemberMetadata | None = None  # Set only for a member that uses the classic protocol.
     assigned: Holdings = field(default_factory=dict)
     revoking: Holdings = field(default_factory=dict)
 
@@ -44,7 +43,7 @@ class ConsumerMember(ModernMember):
         since = self.assigned.get(topic_id, {}).get(partition)
         return self.revoking.get(topic_id, {}).get(partition) if since is None else since
 
-    def metadata_value(self) -> ConsumerGroupMemberMetadataValue:
+    def metadata_value(self) -> ConsumerGroupMemberMetadataValue:  # The first record: identity and subscription.
         return ConsumerGroupMemberMetadataValue(
             instance_id=self.instance_id,
             rack_id=self.rack_id,
@@ -71,7 +70,7 @@ class ConsumerMember(ModernMember):
             classic_metadata=value.classic_member_metadata,
         )
 
-    def current_value(self) -> ConsumerGroupCurrentMemberAssignmentValue:
+    def current_value(self) -> ConsumerGroupCurrentMemberAssignmentValue:  # The second record: epoch and partitions.
         return ConsumerGroupCurrentMemberAssignmentValue(
             member_epoch=self.epoch,
             previous_member_epoch=self.previous_epoch,

@@ -1,6 +1,8 @@
 """Implements how members join a consumer group (KIP-848), reconcile with their target assignment, and leave.
 
-The requests that trigger these steps are in `heartbeat` and `classic_members`. Source: ``GroupMetadataManager``.
+The requests that trigger these steps are in `heartbeat` and `classic_members`. Source: ``GroupMetadataManager``. A shard holds
+the groups of one `__consumer_offsets` partition; writing a record there also applies it to the group. To reconcile is to move a
+member one step towards its target. `owned` has the partitions that the member reports, or None if they are unchanged.
 """
 
 from collections.abc import Sequence
@@ -61,7 +63,7 @@ class ConsumerMembership(ModernMembership[ConsumerGroup, ConsumerMember]):
             log.info("upgraded group %r with %d members to a consumer group", classic.group_id, len(classic.members))
         group = self.find(classic.group_id)
         self.on_loaded(group)
-        self._classic.give_up(classic)
+        self._classic.give_up(classic)  # Tell its waiting members to rejoin.
         return group
 
     def downgrade(self, group: ConsumerGroup, leaving: Sequence[ConsumerMember]) -> ClassicGroup | None:
@@ -124,6 +126,7 @@ class ConsumerMembership(ModernMembership[ConsumerGroup, ConsumerMember]):
 
     def step_out(self, group: ConsumerGroup, member: ConsumerMember) -> None:
         """Let a static member leave temporarily. Its partitions stay reserved until its session expires."""
+        # Each partition's assignment epoch is reset to 0, the epoch in which the member will rejoin.
         assigned = {topic_id: dict.fromkeys(epochs, 0) for topic_id, epochs in member.assigned.items()}
         self.write([group.current_record(replace(member, epoch=AWAY_EPOCH, assigned=assigned, revoking={}))])
         self._revocations.cancel(group.group_id, member.member_id)
@@ -152,13 +155,14 @@ class ConsumerMembership(ModernMembership[ConsumerGroup, ConsumerMember]):
     def subscribe(self, group: ConsumerGroup, old: ConsumerMember, new: ConsumerMember) -> None:
         """Write a member's subscription. A new pattern raises the group epoch only later, when it has been matched."""
         regex = new.subscribed_topic_regex
-        has_other_matches = regex != old.subscribed_topic_regex and (not regex or regex in group.resolved_regexes)
+        regex_topics_changed = regex != old.subscribed_topic_regex and (not regex or regex in group.resolved_regexes)
         is_new = new.member_id not in group.members
-        self.update_member(group, new, new_epoch=has_other_matches or new.subscribed_topic_names != old.subscribed_topic_names)
+        self.update_member(group, new, new_epoch=regex_topics_changed or new.subscribed_topic_names != old.subscribed_topic_names)
         if is_new:
             log.info("member %r joined group %r in epoch %d", new.member_id, group.group_id, group.epoch)
 
     def reconcile(self, group: ConsumerGroup, member: ConsumerMember, owned: Owned, *, resubscribed: bool) -> ConsumerMember:
+        """Move the member one step towards its target, store any change, and return the resulting member."""
         after = reconciled(group, member, owned, self.node.image(), resubscribed=resubscribed)
         if after is not member and after != member:
             self.write([group.current_record(after)])
@@ -166,6 +170,7 @@ class ConsumerMembership(ModernMembership[ConsumerGroup, ConsumerMember]):
         return after
 
     def _watch_revocation(self, group: ConsumerGroup, member: ConsumerMember) -> None:
+        """Start the timer that removes a member which does not revoke its partitions in time, or cancel it if none is due."""
         if member.state is MemberState.UNREVOKED_PARTITIONS and member.revoking and not member.is_classic:
             self._revocations.set(group.group_id, member.member_id, member.rebalance_timeout_ms)
         else:
