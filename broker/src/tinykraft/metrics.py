@@ -12,8 +12,8 @@ from operator import add
 
 # These are the quantiles of Kafka's histograms.
 QUANTILES = ("0.50", "0.75", "0.95", "0.98", "0.99", "0.999")
-# Values below 16 have a bucket each, then each power of two has 8: a quantile is at most an eighth too large. Enough for 2^34:
-# half a year in milliseconds, 16 GiB in bytes.
+# The histogram is log-linear: values below 16 have a bucket each, and each further power of two has 8, so a quantile is at most
+# an eighth too large. The buckets cover values up to 2^34: half a year in milliseconds, or 16 GiB in bytes.
 BUCKETS = 256
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 
@@ -52,7 +52,7 @@ class Summary:
 
 
 def _bucket(value: int) -> int:
-    shift = value.bit_length() - 4
+    shift = value.bit_length() - 4  # The top four bits (8 to 15) select one of the 8 buckets of the value's power of two.
     return value if shift <= 0 else shift * 8 + (value >> shift)
 
 
@@ -71,7 +71,7 @@ class ApiMetrics:
         self.queued_ms, self.total_ms, self.bytes = Summary(), Summary(), 0
 
     def observe(self, queued_ms: int, total_ms: int, size: int) -> None:
-        """Record an answered request. This is a hot path, so those under a millisecond, the majority, make no further call."""
+        """Record an answered request. This is a hot path, and most take under 1 ms, so those go straight into bucket 0."""
         self.bytes += size
         if total_ms:
             self.total_ms.observe(total_ms)

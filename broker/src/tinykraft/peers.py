@@ -2,8 +2,8 @@
 
 A broker handles the requests of a connection one at a time, so each kind of request has its own connection, with one request in
 flight. Those that queue up meanwhile are merged into one, and each sender gets its own part of the response. A request to this
-node goes straight to its handler. The sender retries after a failure, because only it can tell who leads by then. Source:
-``InterBrokerSendThread``.
+node goes straight to its handler. The sender retries after a failure, because only the sender can tell which broker leads its
+partition by then. Source: ``InterBrokerSendThread``.
 """
 
 from collections import deque
@@ -28,9 +28,9 @@ RunLocally = Callable[[Request, OnDone], None]
 
 
 class Purpose(NamedTuple):
-    """A kind of request, with the field names for merging: its `items`, the response's `results`, and the `key` that pairs them.
+    """A kind of request, and how to merge it. `items` names the request's list field, or is "" if this kind is never merged.
 
-    Requests of a kind without `items` are not merged.
+    `results` names the response's list field, and `key` the field that pairs a result with its item.
     """
 
     name: str
@@ -52,7 +52,7 @@ PURPOSES: dict[int, Purpose] = {
 }
 
 
-class _Asked(NamedTuple):
+class _PendingRequest(NamedTuple):
     """One sender's request, and the keys of its items."""
 
     request: Request
@@ -79,7 +79,7 @@ class Peers:
         self._clock = clock
         self._run_locally = run_locally
         self._metadata = metadata
-        self._lines: dict[tuple[int, int], _Line] = {}
+        self._lines: dict[tuple[int, int], _Line] = {}  # By node id and API key.
         self._stopped = False
 
     def send(self, node_id: int, request: Request, on_done: OnDone) -> None:
@@ -96,7 +96,7 @@ class Peers:
             line.add(request, respond)
 
     def follow(self, before: MetadataImage, after: MetadataImage) -> None:
-        """Stop waiting for a broker that was fenced or has started again."""
+        """On a metadata change, close the connections to brokers that were fenced (considered dead) or have restarted."""
         for key in list(self._lines) if after.brokers is not before.brokers else ():
             old, new = before.brokers.get(key[0]), after.brokers.get(key[0])
             if old is None or new is None or new.fenced or new.epoch != old.epoch:
@@ -139,7 +139,7 @@ class _Line:
         self._purpose = purpose
         self._connection = connection
         self._clock = clock
-        self._waiting: deque[_Asked] = deque()
+        self._waiting: deque[_PendingRequest] = deque()
         # A request is in flight, or leaves after this turn of the loop.
         self._busy = False
 
@@ -149,7 +149,7 @@ class _Line:
             return
         items = getattr(request, self._purpose.items) if self._purpose.items else ()
         keys = {getattr(item, self._purpose.key) for item in items}
-        self._waiting.append(_Asked(request, keys, on_done))
+        self._waiting.append(_PendingRequest(request, keys, on_done))
         if not self._busy:
             self._busy = True
             self._clock.call_soon(self._send_next)
@@ -160,7 +160,7 @@ class _Line:
 
     def _send_next(self) -> None:
         """Merge and send the oldest requests, stopping at one that repeats a key, which would make the response ambiguous."""
-        merged: list[_Asked] = []
+        merged: list[_PendingRequest] = []
         keys: set[Any] = set()
         most = MERGED_MAX if self._purpose.items else 1
         while self._waiting and len(merged) < most and keys.isdisjoint(self._waiting[0].keys):
@@ -170,23 +170,23 @@ class _Line:
         if merged:
             name, request = self._purpose.items, merged[0].request
             if name:
-                request = type(request)(**{name: [item for asked in merged for item in getattr(asked.request, name)]})
+                request = type(request)(**{name: [item for pending in merged for item in getattr(pending.request, name)]})
             self._connection.submit(request, self._purpose.timeout_ms, partial(self._on_response, merged))
 
-    def _on_response(self, merged: list[_Asked], outcome: Outcome) -> None:
-        # Send in the next turn, because a failed connection is dropped only after this call.
+    def _on_response(self, merged: list[_PendingRequest], outcome: Outcome) -> None:
+        # Send in the next iteration of the event loop, because a failed connection is dropped only after this call.
         self._clock.call_soon(self._send_next)
         if isinstance(outcome, RequestFailed):
             self._fail(merged, outcome)
             return
-        for asked in merged:
-            asked.on_done(outcome if len(merged) == 1 else self._part_of(outcome, asked.keys))
+        for pending in merged:
+            pending.on_done(outcome if len(merged) == 1 else self._part_of(outcome, pending.keys))
 
-    def _fail(self, merged: list[_Asked], failure: RequestFailed) -> None:
+    def _fail(self, merged: list[_PendingRequest], failure: RequestFailed) -> None:
         """Fail these requests and all queued ones, so that none waits for more than two timeouts of a silent broker."""
         waiting, self._waiting = self._waiting, deque()
-        for asked in (*merged, *waiting):
-            asked.on_done(failure)
+        for pending in (*merged, *waiting):
+            pending.on_done(failure)
 
     def _part_of(self, response: Response, keys: set[Any]) -> Response:
         values = {field.name: getattr(response, field.name) for field in response.FIELDS}

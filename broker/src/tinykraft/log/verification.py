@@ -1,9 +1,9 @@
 """Guards a transaction's first write to a partition while the coordinator verifies it (KIP-890).
 
-The coordinator confirms that the partition is part of an open transaction. But before its response arrives, a marker may end that
-transaction, and the write would then open one that nobody ends. So a write takes a guard before the verification and presents it
-at the append, and a marker invalidates the guard. The package `server` asks the coordinator. This corresponds to Kafka's
-``VerificationStateEntry`` and ``VerificationGuard``.
+The coordinator confirms that the partition is part of an open transaction. But before its response arrives, a commit or abort
+marker may end that transaction, and the write would then open one that nobody ends. So a write takes a guard (a token) before the
+verification and presents it at the append, and a marker invalidates the guard. The package `server` asks the coordinator. This
+corresponds to Kafka's ``VerificationStateEntry`` and ``VerificationGuard``.
 """
 
 from dataclasses import dataclass
@@ -56,14 +56,14 @@ class Verifications:
             )
 
     def check_sequence(self, header: BatchHeader, *, has_batches: bool) -> None:
-        """Raise KafkaError if a producer without known batches (`has_batches`) starts with a wrong sequence number."""
+        """Raise KafkaError if a producer's first batch has a wrong sequence number. `has_batches` means it is not the first."""
         guard = self.guards.get(header.producer_id)
         if guard is None:
             return
         if guard.supports_epoch_bump and header.base_sequence != 0 and not has_batches:
             why = "the first one must be 0"
         elif header.base_sequence > guard.lowest_sequence and not has_batches:
-            # Known batches determine the next sequence. Kafka checks the guard even then, so a late duplicate stops its producer.
+            # Unlike Kafka, skip this check if batches are known: they fix the next sequence, and a late duplicate would fail it.
             why = f"{guard.lowest_sequence} has not been written yet"
         else:
             return
@@ -77,7 +77,7 @@ class Verifications:
         guard = self.guards.get(header.producer_id)
         if guard is None:
             return
-        # In version 2 a marker has the epoch of the next transaction, whose guard may already exist and must stay.
+        # In transaction version 2 a marker has the epoch of the next transaction, whose guard may already exist and must stay.
         if not (header.is_control and guard.supports_epoch_bump and header.producer_epoch == guard.epoch):
             del self.guards[header.producer_id]
 

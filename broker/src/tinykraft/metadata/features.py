@@ -1,7 +1,8 @@
-"""Tells what the feature levels in a metadata image allow (KIP-584). `controller/features.py` changes the levels.
+"""Tells what the feature levels (cluster-wide version switches, KIP-584) allow. `controller/features.py` changes the levels.
 
 Transactions work at every `transaction.version`: 1 selects the flexible records of `__transaction_state`, and 2 lets clients use
-the protocol of KIP-890. Every broker must support transactions, since any of them may come to lead a partition of one.
+the protocol of KIP-890. Every broker must support transactions, since any of them may become the leader of a partition that a
+transaction writes to.
 """
 
 from collections.abc import Iterable, Mapping
@@ -34,12 +35,12 @@ def supported_levels(features: Iterable[FeatureRange], name: str) -> tuple[int, 
 
 
 def metadata_version(image: MetadataImage) -> int:
-    """The finalised `metadata.version`; the newest one while the log is empty."""
+    """The finalised `metadata.version`; the newest one while the metadata log is still empty."""
     return image.features.get(METADATA_VERSION_FEATURE, METADATA_VERSION)
 
 
 def has_elr(image: MetadataImage) -> bool:
-    """Whether partitions have eligible leader replicas (KIP-966); they do while the log is empty."""
+    """Whether partitions have eligible leader replicas (KIP-966); true by default while the metadata log is still empty."""
     return not image.features or ELR_FEATURE in image.features
 
 

@@ -32,7 +32,7 @@ class PartitionImage:
     leader_epoch: int
     partition_epoch: int
     directories: tuple[uuid.UUID, ...] = ()
-    elr: tuple[int, ...] = ()
+    elr: tuple[int, ...] = ()  # Eligible leader replicas: outside the ISR, but with all committed records (KIP-966).
     last_known_elr: tuple[int, ...] = ()
     # 1 after an unclean election, until the ISR changes again (KIP-704).
     leader_recovery_state: int = 0
@@ -75,7 +75,7 @@ class BrokerImage:
     fenced: bool = True
     in_controlled_shutdown: bool = False
     directories: tuple[uuid.UUID, ...] = ()
-    # The directories that get no new partitions; None if the broker has never reported any (KIP-1066).
+    # Cordoned directories get no new partitions; None if the broker has never reported any (KIP-1066).
     cordoned_directories: tuple[uuid.UUID, ...] | None = None
     features: tuple[FeatureRange, ...] = ()
     # The offset of its registration in the metadata log.
@@ -115,7 +115,7 @@ class MetadataImage:
     next_producer_id: int = 0
     # SCRAM credentials by user and mechanism code.
     scram: Mapping[tuple[str, int], records.UserScramCredentialRecord] = field(default_factory=dict)
-    kept: Mapping[Key, Record] = field(default_factory=dict)
+    kept: Mapping[Key, Record] = field(default_factory=dict)  # The records that are only stored (`metadata.passthrough`).
     # During a metadata transaction, the image that is restored if it is aborted (KIP-868).
     before_transaction: "MetadataImage | None" = None
     acls: Mapping[uuid.UUID, Acl] = field(default_factory=dict)

@@ -10,7 +10,7 @@ from tinykraft_wire.protocol.messages import metadata_records as records
 
 # The type of a record, and the values of the fields that identify it.
 Key = tuple[Any, ...]
-FIELDS: dict[type[Record], tuple[str, ...]] = {
+FIELDS: dict[type[Record], tuple[str, ...]] = {  # The passthrough record types, and the names of their identifying fields.
     records.DelegationTokenRecord: ("token_id",),
     records.ZkMigrationStateRecord: (),
 }

@@ -1,4 +1,4 @@
-"""Holds the current metadata image, and passes every new one to its subscribers, in the order of their subscription."""
+"""Holds the current metadata image (an immutable view of the cluster), and passes each new one to its subscribers in order."""
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
@@ -10,7 +10,7 @@ Subscriber = Callable[[MetadataImage, MetadataImage], None]
 
 
 class MetadataPublisher:
-    """Listens to the Raft driver, and keeps in `image` the metadata that this node knows to be committed.
+    """Keeps in `image` the metadata that this node knows to be committed. The Raft driver calls the `handle_*` methods.
 
     Subscribers are not called before `begin`: a starting node first replays its whole log, and acts only on the result.
     """

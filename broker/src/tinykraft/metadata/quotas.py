@@ -8,7 +8,7 @@ from typing import Protocol
 
 USER, CLIENT_ID, IP = "user", "client-id", "ip"
 PRODUCER_BYTE_RATE, CONSUMER_BYTE_RATE = "producer_byte_rate", "consumer_byte_rate"
-# Pairs of a type and a name, sorted by type. The name None stands for the default of its type.
+# A quota's owner as sorted (type, name) pairs: (("client-id", "app"), ("user", "alice")). The name None is the type's default.
 Entity = tuple[tuple[str, str | None], ...]
 
 

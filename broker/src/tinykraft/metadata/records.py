@@ -1,6 +1,7 @@
 """Encodes and decodes metadata records: frame version, record type, version, message. Source: ``AbstractApiMessageSerde``.
 
-The finalised metadata.version selects the version in which a record is written, so that every node of the cluster can read it.
+The cluster's `metadata.version` (a feature level: a number that all nodes agree on) selects the version in which a record is
+written, so that every node of the cluster can read it.
 """
 
 from bisect import bisect_right
@@ -30,21 +31,21 @@ SUPPORTED_FEATURES = {
     GROUP_FEATURE: (0, 1),
     SHARE_FEATURE: (0, 1),
 }
-# The metadata versions from which controllers register, replicas have log directories, and partitions an ELR.
+# The metadata versions from which controllers register, replicas have log directories, and partitions eligible leaders (ELR).
 CONTROLLER_RECORDS_SINCE, DIRECTORY_RECORDS_SINCE, ELR_RECORDS_SINCE = 15, 17, 23
 # The metadata version from which a broker's registration has its cordoned log directories.
 CORDON_RECORDS_SINCE = 30
 TYPES: dict[int, type[Record]] = {
     cls.API_KEY: cls for cls in vars(records).values() if isinstance(cls, type) and issubclass(cls, Record) and cls is not Record
 }
-# For each version of a record after its first: the metadata version from which it is written.
+# The metadata versions from which a record type is written in its version 1, 2, and so on. Below the first, version 0 is written.
 VERSIONS_SINCE: dict[type[Record], tuple[int, ...]] = {
     records.RegisterBrokerRecord: (7, 8, DIRECTORY_RECORDS_SINCE, CORDON_RECORDS_SINCE),
     records.BrokerRegistrationChangeRecord: (7, DIRECTORY_RECORDS_SINCE, CORDON_RECORDS_SINCE),
     records.PartitionRecord: (DIRECTORY_RECORDS_SINCE, ELR_RECORDS_SINCE),
     records.PartitionChangeRecord: (DIRECTORY_RECORDS_SINCE, ELR_RECORDS_SINCE),
 }
-RECORD_VERSIONS = {cls: len(since) for cls, since in VERSIONS_SINCE.items()}
+RECORD_VERSIONS = {cls: len(since) for cls, since in VERSIONS_SINCE.items()}  # The newest version of each of those types.
 
 
 def encode_record(record: Record, metadata_version: int = METADATA_VERSION) -> bytes:
@@ -55,7 +56,7 @@ def encode_record(record: Record, metadata_version: int = METADATA_VERSION) -> b
     try:
         return _encode(record, bisect_right(VERSIONS_SINCE[cls], metadata_version))
     except codec.UnsupportedField:
-        # Earlier releases wrote the newest record versions at any metadata version, and their fields must not be lost.
+        # The record has a field that this version lacks, since earlier releases always wrote the newest one. Keep that field.
         return _encode(record, RECORD_VERSIONS[cls])
 
 

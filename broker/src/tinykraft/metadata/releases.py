@@ -1,6 +1,6 @@
 """Maps Apache Kafka's releases to feature levels: the name of each metadata.version, and its default levels (KIP-1022).
 
-The levels that this broker supports are in `records.SUPPORTED_FEATURES`. Source: ``MetadataVersion``, ``Feature``.
+The levels that this broker supports are in `records.SUPPORTED_FEATURES`. Kafka's classes: ``MetadataVersion``, ``Feature``.
 """
 
 from collections.abc import Mapping
@@ -15,7 +15,7 @@ from tinykraft.metadata.records import (
 )
 
 KRAFT_FEATURE = "kraft.version"
-RELEASES = dict(
+RELEASES = dict(  # Kafka's name for each metadata.version from level 7 on. "IV" numbers the internal versions of a release.
     enumerate(
         (
             *("3.3-IV3", "3.4-IV0", "3.5-IV0", "3.5-IV1", "3.5-IV2", "3.6-IV0", "3.6-IV1", "3.6-IV2"),

@@ -1,6 +1,7 @@
 """Converts a metadata image into the records of a snapshot, whose replay restores it. Source: ``MetadataImage.write``.
 
-The offset of a broker's registration is not preserved. It lies before the end of the snapshot, which is all that matters.
+The image is a node's in-memory view of the cluster; the snapshot replaces the metadata log up to the image's offset. Only
+`BrokerImage.registered_at` is not restored exactly: it is enough to know that this offset lies before the snapshot's end.
 """
 
 from collections.abc import Iterator
@@ -28,8 +29,7 @@ from tinykraft.metadata.features import metadata_version
 from tinykraft.metadata.image import BrokerImage, ControllerImage, MetadataImage, PartitionImage, TopicImage
 from tinykraft.metadata.records import METADATA_VERSION_FEATURE, encode_record
 
-# The number of records in one batch.
-BATCH_RECORDS = 250
+BATCH_RECORDS = 250  # The number of records in one batch.
 NO_BROKER = -1
 
 
@@ -54,7 +54,7 @@ def image_records(image: MetadataImage) -> Iterator[Record]:
         yield from (ClientQuotaRecord(entity=parts, key=key, value=value) for key, value in limits.items())
     for acl_id, acl in image.acls.items():
         yield AccessControlEntryRecord(id=acl_id, **acl._asdict())
-    yield from image.kept.values()
+    yield from image.kept.values()  # Records that this broker stores but does not use, such as delegation tokens.
 
 
 def image_batches(image: MetadataImage) -> Iterator[list[bytes]]:

@@ -11,6 +11,7 @@ INTERNAL = frozenset({CONSUMER_OFFSETS, TRANSACTION_STATE, SHARE_GROUP_STATE})
 
 
 def problem(name: str) -> str | None:
+    """Return why a topic name is invalid, or None if it is valid."""
     if not name:
         return "Topic name is invalid: the empty string is not allowed"
     if name in (".", ".."):

@@ -11,7 +11,7 @@ log = logging.getLogger("tinykraft.network")
 
 
 class BackgroundJob:
-    """Runs a job, one run at a time. Each new error is logged once, so its text must not contain a secret."""
+    """Runs a job, one run at a time. An error is logged unless it repeats the last one, so its text must not contain a secret."""
 
     def __init__(self, name: str, job: Callable[[], None]) -> None:
         self._name = name

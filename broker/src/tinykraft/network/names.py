@@ -12,8 +12,7 @@ from collections.abc import Callable
 USE_CACHED_AFTER_MS = 50
 # The most names that are looked up at a time, in case the name server hangs. Further names fail, and may be retried.
 LOOKUPS_MAX = 64
-# The most connections that wait for one name.
-WAITING_MAX = 1000
+WAITING_MAX = 1000  # The most connections that wait for one name.
 CACHED_MAX = 1000
 
 Addresses = tuple[str, ...]
@@ -39,11 +38,10 @@ class Names:
         self._lookup = lookup
         self._call_later = call_later
         self._cache: dict[str, Addresses] = {}
-        # The requests that wait for each name.
-        self._waiting: dict[str, list[OnFound]] = {}
+        self._waiting: dict[str, list[OnFound]] = {}  # The requests that wait for each name.
 
     def resolve(self, host: str, on_found: OnFound) -> None:
-        """`on_found` gets the addresses or an error, exactly once; addresses possibly before this returns."""
+        """Call `on_found` exactly once, with the addresses or an error. Addresses may be delivered before this returns."""
         if is_address(host):
             on_found((host,))
             return
@@ -53,7 +51,7 @@ class Names:
             error = OSError(errno.EAGAIN, f"too many DNS lookups are in progress to look up {host}")
             self._call_later(lambda: on_found(self._cache.get(host, error)), 0)
             return
-        deliver = _once(on_found)
+        deliver = _once(on_found)  # The lookup races with the timer for the cached addresses; the first one wins.
         cached = self._cache.get(host)
         if cached is not None:
             # Use the addresses as they are now, since the cache may have evicted the name by then.
@@ -68,7 +66,7 @@ class Names:
         if isinstance(found, OSError):
             found = self._cache.get(host, found)
         else:
-            self._cache.pop(host, None)
+            self._cache.pop(host, None)  # Reinserting moves the name to the end, so the least recently resolved is evicted.
             self._cache[host] = found
             if len(self._cache) > CACHED_MAX:
                 del self._cache[next(iter(self._cache))]

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import Protocol
 
 ProtocolFactory = Callable[[], asyncio.BufferedProtocol]
-# The `get_extra_info` key of a transport's own `FileSender`. One that transforms the bytes, such as TLS, must not be bypassed.
+# The `get_extra_info` key under which a transport such as TLS offers its own `FileSender`, since sendfile(2) would bypass it.
 FILE_SENDER = "file_sender"
 
 

@@ -1,4 +1,4 @@
-"""The real implementation of the network port: sockets on an asyncio loop."""
+"""Implements a node's network interface (`network.port.Network`) with real sockets on an asyncio loop."""
 
 import asyncio
 import contextlib
@@ -14,8 +14,8 @@ from tinykraft.network.names import Addresses, Names, OnFound
 from tinykraft.network.port import ProtocolFactory, SentFile
 
 BACKLOG = 1024
-# The share of the file descriptor limit (RLIMIT_NOFILE, `ulimit -n`) for connections. One whose client stops reading needs a
-# second descriptor (`RealFileSender`), and logs need the rest.
+# The share of the file descriptor limit (RLIMIT_NOFILE, `ulimit -n`) for connections. A connection whose client stops reading
+# needs a second descriptor (`RealFileSender`), and log files need the rest.
 CONNECTIONS_SHARE = 1 / 3
 CONNECTIONS_MAX = 1_000_000
 # The connect time-out of an address; the system's would be minutes. Long enough to resend two lost packets.
@@ -184,6 +184,6 @@ def look_up(host: str) -> Addresses | OSError:
         return error
     except UnicodeError:
         return socket.gaierror(socket.EAI_NONAME, f"{host!r} is not a host name")
-    # A link-local IPv6 address is usable only with its interface.
+    # A link-local IPv6 address is usable only with its interface. That is the scope id in (host, port, flow info, scope id).
     scoped = (f"{address[0]}%{address[3]}" if len(address) == 4 and address[3] else str(address[0]) for *_, address in found)
     return tuple(sorted(dict.fromkeys(scoped), key=lambda address: ":" in address))

@@ -55,18 +55,16 @@ class Wires:
         self.rng = rng
         self.delay_ms_max = delay_ms_max
         self.watch = watch
-        # Gets each list of buffers that is written, with the end that writes it.
+        # A hook that observes traffic: it gets the writing end of a connection and the buffers of each write.
         self.tap: Callable[[SimulatedTransport, Any], None] | None = None
         self.listeners: dict[Address, SimulatedListener] = {}
         # The open ends by (local, remote) address, in the order of their creation.
         self.transports: dict[tuple[Address, Address], SimulatedTransport] = {}
-        # Listeners that behave as if their backlog were full.
-        self.full: set[Address] = set()
+        self.full: set[Address] = set()  # Listeners that behave as if their backlog were full.
         # Machines without power: nothing there responds, not even with a refusal.
         self.dark: set[str] = set()
-        self._parted: set[tuple[str, str]] = set()
-        # Nodes whose connections to or from a port number carry nothing.
-        self._cut_off: set[Address] = set()
+        self._parted: set[tuple[str, str]] = set()  # The (source, target) hosts between which `part` blocks traffic.
+        self._cut_off: set[Address] = set()  # The (host, port) pairs that `cut_off` blocks.
         # By paused node: the callbacks of its protocols to run when it resumes.
         self._held: dict[str, list[Callable[[], None]]] = {}
 
@@ -80,7 +78,7 @@ class Wires:
         self._parted.add((source, target))
 
     def mend(self, source: str, target: str) -> None:
-        """Undo `part`."""
+        """Undo `part`: let traffic pass from `source` to `target` again."""
         self._parted.discard((source, target))
 
     def cut_off(self, host: str, port: int) -> None:
@@ -161,7 +159,7 @@ class SimulatedListener:
     def accept(self) -> None:
         self._accepting = True
         for _ in self._backlog:
-            self._wires.later(self._take, 0)
+            self._wires.later(self._accept_next, 0)
 
     def arrived(self, near: SimulatedTransport) -> bool:
         """Queue a connection from the client's end `near`. Return False if the backlog is full."""
@@ -169,11 +167,11 @@ class SimulatedListener:
             return False
         self._backlog.append(near.accepted())
         if self._accepting:
-            self._wires.later(self._take, 0)
+            self._wires.later(self._accept_next, 0)
         return True
 
-    def _take(self) -> None:
-        if self._wires.holds(self.host, self._take) or not self._backlog:
+    def _accept_next(self) -> None:
+        if self._wires.holds(self.host, self._accept_next) or not self._backlog:
             return
         transport = self._backlog.popleft()
         if not transport.is_closing():
@@ -230,7 +228,7 @@ class SimulatedNetwork:
 
         def found(addresses: Addresses | OSError) -> None:
             if names is not self._names:
-                return  # The asking node has died.
+                return  # The asking node has died: `crash` has replaced its resolver.
             if self._wires.holds(self.host, lambda: found(addresses)):
                 return
             if isinstance(addresses, OSError):
@@ -267,7 +265,7 @@ class SimulatedNetwork:
             if not wires.holds(self.host, made) and not near.is_closing():
                 near.start(protocol_factory())
 
-        def ask(waited_ms: int = 0) -> None:
+        def send_syn(waited_ms: int = 0) -> None:
             """Send a SYN, and retransmit it while there is no response."""
             again_ms = min(waited_ms + SYN_RETRANSMIT_MS, CONNECT_TIMEOUT_MS - waited_ms)
             if near.is_closing():
@@ -278,11 +276,11 @@ class SimulatedNetwork:
             elif listener is not None and wires.responds(self.host, remote) and listener.arrived(near):
                 wires.later(made)
             elif again_ms > 0:
-                wires.later(lambda: ask(waited_ms + again_ms), again_ms)
+                wires.later(lambda: send_syn(waited_ms + again_ms), again_ms)
             else:
                 fail(TimeoutError(errno.ETIMEDOUT, "Connection timed out"))
 
-        wires.later(ask)
+        wires.later(send_syn)
 
     def pause(self) -> None:
         """Hold back the node's callbacks until `resume`, while its sockets keep receiving."""
@@ -293,7 +291,7 @@ class SimulatedNetwork:
 
     def crash(self, *, silently: bool = False) -> None:
         """Kill the node, so that none of its callbacks runs again. Peers notice, unless the whole machine died (`silently`)."""
-        self._names = Names(self._look_up, self._wires.later)
+        self._names = Names(self._look_up, self._wires.later)  # A new resolver, so `connect` drops the pending lookups.
         if silently:
             self._wires.dark.add(self.host)
         self._wires.resume(self.host)

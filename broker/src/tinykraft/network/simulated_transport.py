@@ -25,20 +25,20 @@ class Medium(Protocol):
     """The network that carries the bytes between nodes; `simulated.Wires` implements it."""
 
     transports: "dict[tuple[Address, Address], SimulatedTransport]"
-    watch: Callable[[str], None]
-    tap: "Callable[[SimulatedTransport, Any], None] | None"
+    watch: Callable[[str], None]  # Gets a line of text for each event.
+    tap: "Callable[[SimulatedTransport, Any], None] | None"  # A hook that sees every write.
 
-    def later(self, callback: Callable[[], None], delay_ms: int | None = None) -> None: ...
+    def later(self, callback: Callable[[], None], delay_ms: int | None = None) -> None: ...  # The default delay is random.
 
-    def holds(self, host: str, callback: Callable[[], None]) -> bool: ...
+    def holds(self, host: str, callback: Callable[[], None]) -> bool: ...  # True: the node is paused; it calls back on resuming.
 
-    def passes(self, source: str, target: str) -> bool: ...
+    def passes(self, source: str, target: str) -> bool: ...  # False during a network partition.
 
-    def is_cut_off(self, local: Address, other: Address) -> bool: ...
+    def is_cut_off(self, local: Address, other: Address) -> bool: ...  # Whether a firewall blocks the connection.
 
     def is_up(self, host: str) -> bool: ...
 
-    def piece(self, available: int) -> int: ...
+    def piece(self, available: int) -> int: ...  # How many of the available bytes arrive at once.
 
 
 class SimulatedFileSender:
@@ -66,24 +66,20 @@ class SimulatedTransport(asyncio.Transport):
         # Gets the error if no connection is made; None once there is one.
         self.on_failure: Callable[[OSError], None] | None = None
         self._protocol: asyncio.BufferedProtocol | None = None
-        # The bytes that the socket has not taken yet, that it has taken, and that have arrived here but are not read yet.
-        self._buffer = bytearray()
-        self._socket = bytearray()
-        self._inbox = bytearray()
+        self._buffer = bytearray()  # Written, but waiting for room in the socket.
+        self._socket = bytearray()  # The socket's send buffer.
+        self._inbox = bytearray()  # The socket's receive buffer: arrived here, but not read yet.
         self._high, self._low = HIGH_WATER_BYTES, HIGH_WATER_BYTES // 4
         self._write_paused = False
-        # Called once when the socket has room.
-        self.on_room: Callable[[], None] | None = None
-        self._moving = False
+        self.on_room: Callable[[], None] | None = None  # Called once when the socket has room.
+        self._moving = False  # Whether a call of `_move` is scheduled.
         self._reading = True
         self._read_due = False
-        # Whether this end closes after its pending bytes, and whether the peer's EOF has arrived.
-        self._ending = False
-        self._end_seen = False
-        # Whether the protocol or a crash has closed the connection, whether the socket is released, and whether the machine died.
-        self._closing = False
-        self._left = False
-        self._silent = False
+        self._ending = False  # Whether this end sends an EOF after its pending bytes.
+        self._eof_arrived = False
+        self._closing = False  # Whether the protocol or a crash has closed the connection.
+        self._released = False  # Whether the socket is released (`_release`).
+        self._machine_died = False  # Whether the machine died, so that the peer gets no response at all.
         medium.transports[local, remote] = self
 
     def accepted(self) -> "SimulatedTransport":
@@ -169,10 +165,10 @@ class SimulatedTransport(asyncio.Transport):
         if peer is None:
             return
         is_blocked = not self._medium.passes(self.local[0], self.remote[0]) or self._medium.is_cut_off(self.local, self.remote)
-        if peer._silent or is_blocked:
-            if peer._silent and self._medium.is_up(self.remote[0]):
+        if peer._machine_died or is_blocked:
+            if peer._machine_died and self._medium.is_up(self.remote[0]):
                 self.reset()  # The machine is back, and knows of no such connection.
-            elif not self._left:
+            elif not self._released:
                 self._move_soon(RETRANSMIT_MS)
             return
         if peer._closing:
@@ -188,23 +184,23 @@ class SimulatedTransport(asyncio.Transport):
             self._fill_socket()
             peer._read_soon()
             self._drained()
-        elif not self._socket and self._ending and not peer._end_seen:
-            peer._end_seen = True
+        elif not self._socket and self._ending and not peer._eof_arrived:
+            peer._eof_arrived = True
             self._medium.watch(f"{self.name}: the end")
             peer._read_soon()
 
     def _drained(self) -> None:
         """Notify the writers that the socket has room again."""
         if self.on_room is not None:
-            self._medium.later(self._tell_of_room, 0)
+            self._medium.later(self._notify_writable, 0)
         if self._closing and not self._buffer:
-            self._leave(None)
+            self._release(None)
         elif self._write_paused and len(self._buffer) <= self._low and self._protocol is not None:
             self._write_paused = False
             self._protocol.resume_writing()
 
-    def _tell_of_room(self) -> None:
-        if not self._medium.holds(self.local[0], self._tell_of_room):
+    def _notify_writable(self) -> None:
+        if not self._medium.holds(self.local[0], self._notify_writable):
             callback, self.on_room = self.on_room, None
             if callback is not None and not self._closing:
                 callback()
@@ -222,7 +218,7 @@ class SimulatedTransport(asyncio.Transport):
         return self._reading and not self._closing
 
     def _read_soon(self) -> None:
-        if self._protocol is not None and not self._read_due and self.is_reading() and (self._inbox or self._end_seen):
+        if self._protocol is not None and not self._read_due and self.is_reading() and (self._inbox or self._eof_arrived):
             self._read_due = True
             self._medium.later(self._read, 0)
 
@@ -244,7 +240,7 @@ class SimulatedTransport(asyncio.Transport):
                 self.peer._move_soon()
             self._read_soon()
             protocol.buffer_updated(count)
-        elif self._end_seen:
+        elif self._eof_arrived:
             self._reading = False
             if not protocol.eof_received():
                 self.close()
@@ -262,22 +258,22 @@ class SimulatedTransport(asyncio.Transport):
         if self._buffer:
             self._move_soon()
         else:
-            self._leave(None)
+            self._release(None)
 
     def abort(self) -> None:
         """Close at once. The bytes in the socket still arrive, and the others are lost."""
         self._closing = self._ending = True
         self._buffer.clear()
-        self._leave(None)
+        self._release(None)
 
     def reset(self) -> None:
         self._buffer.clear()
         self._socket.clear()
         self._inbox.clear()
-        if not self._left:
+        if not self._released:
             self._medium.watch(f"{self.name}: reset")
             self._closing = self._ending = True
-            self._leave(ConnectionResetError(errno.ECONNRESET, "Connection reset by peer"))
+            self._release(ConnectionResetError(errno.ECONNRESET, "Connection reset by peer"))
 
     def cut(self) -> None:
         """Reset the connection for both sides; bytes in flight are lost."""
@@ -286,19 +282,20 @@ class SimulatedTransport(asyncio.Transport):
                 end.reset()
 
     def die(self, *, silently: bool) -> None:
+        """End this side because its process was killed or, with `silently`, its machine died without notifying the peer."""
         self._protocol = self.on_failure = None
         if silently:
-            self._silent = self._closing = self._left = True
+            self._machine_died = self._closing = self._released = True
             self._socket.clear()
             self._medium.transports.pop((self.local, self.remote), None)
         else:
             self.abort()
 
-    def _leave(self, error: OSError | None) -> None:
+    def _release(self, error: OSError | None) -> None:
         """Close the socket and notify the protocol. If there are unread bytes, the peer gets a reset instead of an EOF."""
-        if self._left:
+        if self._released:
             return
-        self._left = True
+        self._released = True
         if self._inbox and self.peer is not None:
             self._socket.clear()
             self._ending = False

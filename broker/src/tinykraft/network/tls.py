@@ -2,7 +2,7 @@
 
 Unlike with asyncio's own TLS, the protocol gets `connection_made` before the handshake, so a handshake counts towards the
 connection limits and can be aborted. Its time and bytes are bounded. The layer hides its socket, so that nothing can bypass the
-encryption. A peer that does not read ties up at most one piece of a file here.
+encryption. Files are encrypted in pieces of `PIECE_BYTES`, so a peer that does not read ties up the memory of at most one piece.
 """
 
 import asyncio
@@ -22,7 +22,7 @@ from tinykraft.network.port import FILE_SENDER, SentFile
 HANDSHAKE_MS, HANDSHAKE_MS_MAX = 10_000, 30_000
 # Java allows 32 kB for the largest message, a certificate chain.
 HANDSHAKE_BYTES_MAX = 64 * 1024
-# This exceeds one piece of a file, so that one unread piece does not count as piled-up responses, just as without TLS.
+# The write buffer size above which the protocol is paused. One unread piece of a file must not pause it, just as without TLS.
 HIGH_WATER_BYTES = PIECE_BYTES + 1024
 # The first byte of every TLS connection. A plaintext Kafka request starts with the high byte of its length instead.
 HANDSHAKE_RECORD = 0x16
@@ -49,7 +49,7 @@ class Clock(Protocol):
 class Side:
     """The resources shared by the connections of one listener, or by those to other nodes.
 
-    `scratch` receives encrypted bytes. `add_work` runs a step of a handshake, now or in a later time slice.
+    `scratch` is the shared buffer for encrypted input. `add_work` runs a handshake step, now or in a later event loop iteration.
     """
 
     clock: Clock
@@ -103,10 +103,10 @@ class TlsLayer(asyncio.BufferedProtocol, asyncio.Transport):
         self._raw = transport  # type: ignore[assignment]
         # With this limit the transport calls `resume_writing` when the socket has taken the last byte.
         self._raw.set_write_buffer_limits(0)
-        self._allow_time()
+        self._restart_stall_timer()
         self._inner.connection_made(self)
         if self._host is not None:
-            self._take_part(b"")
+            self._queue_handshake_step(b"")
 
     def connection_lost(self, exc: Exception | None) -> None:
         if exc is not None:
@@ -132,7 +132,7 @@ class TlsLayer(asyncio.BufferedProtocol, asyncio.Transport):
         elif self._session is None and not self._step_due and data[0] != HANDSHAKE_RECORD:
             self._fail(NO_TLS)
         else:
-            self._take_part(bytes(data))
+            self._queue_handshake_step(bytes(data))
 
     def eof_received(self) -> bool:
         self._note_early_end()
@@ -152,7 +152,7 @@ class TlsLayer(asyncio.BufferedProtocol, asyncio.Transport):
 
     # The handshake.
 
-    def _allow_time(self) -> None:
+    def _restart_stall_timer(self) -> None:
         """Restart the stall timeout, so that under load the handshakes that still advance are not aborted just before their end.
 
         A handshake whose step is queued here does not count as stalled.
@@ -165,21 +165,21 @@ class TlsLayer(asyncio.BufferedProtocol, asyncio.Transport):
             deadline_ms = min(deadline_ms, clock.monotonic_ms() + HANDSHAKE_MS)
         self._handshake_timer = clock.call_at(deadline_ms, lambda: self._fail(TOO_SLOW))
 
-    def _take_part(self, data: bytes) -> None:
+    def _queue_handshake_step(self, data: bytes) -> None:
         """Queue a handshake step, and pause reading. A step can take milliseconds, and many clients may connect at once."""
         self._handshake_bytes += len(data)
         self._step_due = True
-        self._allow_time()
+        self._restart_stall_timer()
         self._side.add_work(self._step(data))
-        self._steer_reading()
+        self._pause_or_resume_raw()
 
     def _step(self, data: bytes) -> Iterator[None]:
         self._step_due = False
         if not self.is_closing():
-            self._allow_time()
+            self._restart_stall_timer()
             self._shake_hands(data)
-            self._steer_reading()
-        yield from ()
+            self._pause_or_resume_raw()
+        yield from ()  # This makes the method a generator, which `add_work` runs when it has time.
 
     def _shake_hands(self, data: bytes) -> None:
         try:
@@ -241,31 +241,31 @@ class TlsLayer(asyncio.BufferedProtocol, asyncio.Transport):
         if session is not None:
             self._send(session.take_output())
 
-    def _steer_reading(self) -> None:
+    def _pause_or_resume_raw(self) -> None:
         """Read the socket only while nothing is buffered here. Otherwise its EOF could overtake the last requests."""
         if self.is_closing():
             return
-        waits = self._secured and self._session is not None and self._session.has_input
-        if self._reading and waits:
-            self._side.clock.call_soon(self._deliver_kept)
-        if self._step_due or waits or not self._reading:
+        has_buffered = self._secured and self._session is not None and self._session.has_input
+        if self._reading and has_buffered:
+            self._side.clock.call_soon(self._deliver_buffered)
+        if self._step_due or has_buffered or not self._reading:
             self._raw.pause_reading()
         elif not self._raw.is_reading():
             self._raw.resume_reading()
 
-    def _deliver_kept(self) -> None:
+    def _deliver_buffered(self) -> None:
         self._deliver()
-        self._steer_reading()
+        self._pause_or_resume_raw()
 
     # As the transport of `inner`.
 
     def pause_reading(self) -> None:
         self._reading = False
-        self._steer_reading()
+        self._pause_or_resume_raw()
 
     def resume_reading(self) -> None:
         self._reading = True
-        self._steer_reading()
+        self._pause_or_resume_raw()
 
     def is_reading(self) -> bool:
         return self._reading and not self.is_closing()

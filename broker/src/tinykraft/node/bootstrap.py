@@ -1,7 +1,8 @@
 """Reads and writes `bootstrap.checkpoint`: the feature levels and SCRAM users chosen when a log directory was formatted.
 
-They apply only if this node is the first controller of its cluster. The file has the format of a metadata snapshot, and
-`kafka-storage.sh format` writes it too. Source: ``BootstrapDirectory``.
+A feature level is a cluster-wide version number, such as `metadata.version`. The levels and users apply only if this node is the
+first controller of its cluster. The file has the format of a metadata snapshot, and `kafka-storage.sh format` writes it too.
+Source: ``BootstrapDirectory``.
 """
 
 import logging
@@ -27,7 +28,7 @@ def write_bootstrap(storage: Storage, directory: str, levels: Mapping[str, int],
     """Write and fsync the file, in a directory that is about to be formatted."""
     file = storage.open(f"{directory}/{FILE}")
     try:
-        writer = SnapshotWriter(file, EpochEnd(0, 0), 0, 0)
+        writer = SnapshotWriter(file, EpochEnd(epoch=0, end_offset=0), last_contained_ms=0, now_ms=0)
         writer.append([encode_record(record) for record in [*level_records(levels), *users]])
         writer.finish()
         file.fsync()

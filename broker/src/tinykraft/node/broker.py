@@ -53,7 +53,7 @@ log = logging.getLogger("tinykraft.node")
 START_ERRORS = (OSError, DirectoryError, ElectionStateError)
 # How long a stopping node lets its clients take their last responses.
 STOP_GRACE_MS = 500
-# How long it waits for the controller to move its leaders away.
+# How long a stopping broker waits for the controller to move its partition leaderships to other brokers.
 LEAVE_TIMEOUT_MS = 3_000
 STOP_POLL_MS = 10
 # How often a controller-only node that starts checks whether it has caught up with the quorum.
@@ -90,7 +90,7 @@ class Broker:
     driver: RaftDriver = field(init=False)
 
     def __post_init__(self) -> None:
-        self._slices = Slices(self.world.clock)
+        self._slices = Slices(self.world.clock)  # Runs background work in short time slices on the event loop.
         self.logs = LogManager(
             self.world.storage, self.world.clock, self.config.log_directory, self._log_directory_failed, slices=self._slices
         )
@@ -110,24 +110,25 @@ class Broker:
         """Begin to start; `on_ready` is called when clients are served. Raises OSError or DirectoryError if it cannot start."""
         self._on_ready = on_ready
         config = self.config
-        self.logs.claim()
+        self.logs.claim()  # Create and lock the log directory, and read its identity.
         was_formatted = self.logs.meta is not None
         if not was_formatted:
-            check_may_found(config, self.cluster_id)
+            check_may_found(config, self.cluster_id)  # Refuse to create a new cluster by accident.
         meta = identify(
             self.logs, self.world.storage, self.cluster_id, config.node_id, self.world.randomness, alone=config.is_alone
         )
         self.cluster_id = meta.cluster_id
         check_kraft_version(config, self.world.storage)
-        check_location(config, self.world.storage)
+        check_location(config, self.world.storage)  # Refuse a copy of a directory that would join its original's cluster.
         self.logs.open()
-        self.logs.reserve.start()
+        self.logs.reserve.start()  # Set disk space aside for essential writes on a full disk.
         self.disk_watch.start()
         self._make_quorum(meta)
         self._make_controller(meta.cluster_id)
         self._make_server(meta)
         self.acceptor.listen()
         self.acceptor.accept(CONTROLLER)
+        # The voters of a dynamic quorum are in the metadata log, not in the settings (KIP-853).
         is_dynamic = self.driver.voter_set.is_dynamic or (bool(config.quorum_bootstrap_servers) and not config.voters)
         self.driver.start(self._ports, may_be_reformatted=was_formatted and is_dynamic)
         if self.broker_role is not None:
@@ -142,7 +143,7 @@ class Broker:
         partition = self.logs.get_or_create(CLUSTER_METADATA, 0, METADATA_TOPIC_ID, MetadataLogConfig.of(config))
         voters = static_voters(config, world.storage)
         if list(voters) != [config.node_id] and not partition.log_end_offset:
-            # The first vote is written into this new directory before any fsync of the log has made the directory's name durable.
+            # Make the new metadata directory durable now: the first vote is stored in it before any fsync of the log does so.
             world.storage.fsync_directory(config.log_directory)
         self.failure_detector = FailureDetector(world.network, world.clock, {}, self._node_down)
         self.driver = RaftDriver(
@@ -276,7 +277,7 @@ class Broker:
         self.acceptor.accept(BROKER)
         self._on_ready()
 
-    # Following the quorum.
+    # The callbacks of the Raft driver (`raft.publication.MetadataListener`), and of the metadata.
 
     def handle_commit(self, values: Sequence[bytes], last_offset: int) -> None:
         if self.broker_role is not None:
@@ -300,7 +301,7 @@ class Broker:
             if self.broker_role is not None:
                 self.broker_role.reconfigure(changed)
 
-    # Failures. `Failover` needs the parts that report to it, so it is created after them.
+    # Failures. These methods only forward, because `_failover` does not exist yet when the parts that call them are created.
 
     def _controller_active(self) -> None:
         self._failover.controller_active()

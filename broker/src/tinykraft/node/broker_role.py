@@ -1,7 +1,8 @@
 """Runs the parts that only a node with the broker role has: its registration, partitions, coordinators and periodic work.
 
 At the start it registers, replays the metadata up to its registration, recovers its logs, and serves once the controller has
-unfenced it. This corresponds to Kafka's ``BrokerServer``.
+unfenced it (allowed it to lead partitions). Methods named `follow` get the metadata before and after each change. A cordoned log
+directory takes no new replicas. This corresponds to Kafka's ``BrokerServer``.
 """
 
 import logging
@@ -47,7 +48,7 @@ log = logging.getLogger("tinykraft.node")
 
 
 class BrokerRole:
-    """Adds a broker to `node`. `suspect(node_id)` requests a probe, and `on_serving` is called once, when clients may connect."""
+    """Adds a broker to `node`. `suspect(node_id)` has a node checked for failure; `on_serving` is called when serving begins."""
 
     def __init__(
         self,
@@ -207,7 +208,7 @@ class BrokerRole:
     def _open_logs(self) -> Iterator[None]:
         """Recover the logs in steps. The broker stays fenced meanwhile, while the node keeps voting and serving its metrics."""
         steps = self.services.replicas.preload(self._metadata.image)
-        while not self._stopping and next(steps, steps) is None:
+        while not self._stopping and next(steps, steps) is None:  # Each step yields None; `steps` itself signals the end.
             yield
         if self._stopping:
             return
@@ -231,7 +232,7 @@ class BrokerRole:
     def _follow_coordinators(self, before: MetadataImage, after: MetadataImage) -> None:
         """Coordinate the partitions of internal topics that this node leads; forget the offsets of deleted topics."""
         groups = self.services.groups
-        # Before any election: a shard that is loaded now may already have offsets of a new topic with the same name.
+        # Do this before loading newly led partitions, which may already have offsets of a new topic with the same name.
         if deleted := [name for name, topic in before.topics.items() if topic.topic_id not in after.names_by_id]:
             groups.forget_topic(*deleted)
         groups.runtime.follow(before, after, may_lead=not self._stopping)
@@ -241,10 +242,10 @@ class BrokerRole:
 
     def _follow_leaders(self, before: MetadataImage, after: MetadataImage) -> None:
         if has_lost_a_leader(before, after):
-            self.lifecycle.report()
+            self.lifecycle.report()  # Send our log end offsets, so that the controller can elect the most complete log.
 
     def _follow_brokers(self, before: MetadataImage, after: MetadataImage) -> None:
-        """Send a heartbeat early while another broker shuts down, since it waits for all brokers to catch up."""
+        """Send a heartbeat early while another broker shuts down, since that broker waits until all have the latest metadata."""
         if after.brokers is before.brokers:
             return
         for node_id, known in after.brokers.items():
@@ -256,7 +257,7 @@ class BrokerRole:
                 self._warn_if_set_up_alone(known, after)
 
     def _warn_if_set_up_alone(self, other: BrokerImage, image: MetadataImage) -> None:
-        """Warn if this node, which founded its cluster alone, has settings with which it cannot replicate."""
+        """Warn if this node, which founded its cluster alone, has settings that prevent replication with `other`."""
         name, own = self._config.inter_broker_listener_name, image.brokers.get(self._config.node_id)
         here, there = own.endpoint(name) if own else None, other.endpoint(name)
         if here and there and is_loopback(here.host) and not is_loopback(there.host):
@@ -281,9 +282,9 @@ class BrokerRole:
         return [self._directory_id] if self._is_cordoned else []
 
     def _wants_fence(self) -> bool:
-        """Return whether this broker cannot store metadata, even with its disk's reserve, and no partition depends on it.
+        """Return whether to ask to be fenced: the disk is too full to store metadata, and no partition depends on this broker.
 
-        It would not learn of the partitions that it is given. A leader stays unfenced, so that its partitions can be read.
+        Without new metadata it would not learn of partitions that it is given. A leader stays unfenced, so that it can be read.
         """
         quorum = self.services.quorum
         if not (self._logs.reserve.is_full and quorum.log.is_blocked) or quorum.is_leader:

@@ -1,7 +1,8 @@
-"""Keeps an idle connection to every other unfenced broker, so that this one notices its death as soon as the clients do.
+"""Keeps an idle connection to every other unfenced broker, to notice that broker's death as soon as its clients do.
 
-A broker that follows no partition of a dead leader would otherwise still report it as the leader to a client, and librdkafka
-would wait a second before it asks again (docs/adr/0014, docs/adr/0086).
+A broker that replicates no partition of the dead broker has no other connection to it. It would still name the dead broker as a
+leader in its Metadata responses, and the client library librdkafka would wait a second before it asks again (docs/adr/0014,
+docs/adr/0086).
 """
 
 from collections.abc import Callable
@@ -19,8 +20,7 @@ from tinykraft.server.services import NodeServices
 # In a smaller cluster, replication and the quorum connect the nodes already.
 NODES_MIN = 4
 RECONNECT_MS = 5_000
-# A broker's id and epoch.
-Incarnation = tuple[int, int]
+Incarnation = tuple[int, int]  # A broker's id and epoch.
 
 
 class BrokerWatch:
@@ -36,7 +36,7 @@ class BrokerWatch:
         self._timer: Timer | None = None
         self._stopped = False
 
-    def follow(self, before: MetadataImage, after: MetadataImage) -> None:
+    def follow(self, before: MetadataImage, after: MetadataImage) -> None:  # Called for each change of the metadata.
         if after.brokers is not before.brokers:
             self._update()
 
@@ -71,7 +71,7 @@ class BrokerWatch:
             if not isinstance(outcome, RequestFailed):
                 self._answered.add(key)
 
-        # A follower's Fetch, for no partition, marks the connection as a node's, which is not closed for being idle.
+        # An empty Fetch with a replica id tells the peer that this connection is a broker's, so it is not closed for being idle.
         request = FetchRequest(replica_state=ReplicaState(replica_id=node.node_id), max_wait_ms=0, min_bytes=0)
         connection.submit(request, RECONNECT_MS, on_response)
 

@@ -1,9 +1,9 @@
 """Sends requests to the active controller: directly if this node leads the quorum, and otherwise over the network.
 
 Clients' requests are forwarded in an Envelope with their principal and host, and are retried during a controller failover until
-they time out. So are the topics that this broker creates for itself, but without an Envelope, since they need its own
-permissions. Its other requests are sent once, and their sender decides on retries. Responses arrive in the order of the requests,
-so heartbeats, ISR changes and clients have separate connections and cannot delay each other. Source:
+they time out. Requests for topics that this broker creates for itself are retried too, but have no Envelope, since they need the
+broker's own permissions. `OWN_REQUESTS` are sent once, and their sender decides on retries. Responses arrive in the order of the
+requests, so heartbeats, ISR changes and clients have separate connections (`Line`) and cannot delay each other. Source:
 ``NodeToControllerChannelManager``, ``ForwardingManager``, KIP-590.
 """
 
@@ -38,7 +38,7 @@ OWN_REQUESTS = (*LIVENESS_REQUESTS, AlterPartitionRequest, AllocateProducerIdsRe
 OWN_TIMEOUT_MS = 4_000
 FORWARD_TIMEOUT_MS = 30_000
 RETRY_MS = 50
-# `User:ANONYMOUS` at 127.0.0.1, encoded for an Envelope.
+# `User:ANONYMOUS` at 127.0.0.1, as `_sender` encodes it: version 0, two strings with their length + 1, and no tagged fields.
 ANONYMOUS = b"\0\0\x05User\x0aANONYMOUS\0\0"
 ANONYMOUS_HOST = b"\x7f\x00\x00\x01"
 # The stand-in for a host without an IP address, as in the simulation.
@@ -81,7 +81,7 @@ class ControllerChannel:
         self._stopped = False
 
     def submit(self, request: Request, version: int, on_done: OnDone, caller: Caller | None = None) -> None:
-        """Call `on_done` with the response, exactly once. It has NOT_CONTROLLER or REQUEST_TIMED_OUT if no controller decided."""
+        """Call `on_done` once with the response, which says NOT_CONTROLLER or REQUEST_TIMED_OUT if no controller handled it."""
         if isinstance(request, OWN_REQUESTS):
             self._ask(request, version, on_done)
             return
@@ -152,7 +152,7 @@ class ControllerChannel:
 
 
 class _Forwarding:
-    """Retries one client request until a controller has decided it, or it times out."""
+    """Retries one client request until the response is something other than NOT_CONTROLLER, or the time is up."""
 
     def __init__(
         self,
@@ -204,6 +204,7 @@ def _envelope(
 
 
 def _opened(request: Request, version: int, outcome: Outcome) -> Response:
+    """Return the response inside an Envelope response, or an error response if the forwarding failed."""
     if isinstance(outcome, RequestFailed):
         return refuse(request, ErrorCode.NOT_CONTROLLER)
     if not isinstance(outcome, EnvelopeResponse):

@@ -1,4 +1,4 @@
-"""Connects a coordinator to its internal topic: it creates the topic, and reads and writes this node's partitions of it."""
+"""Gives a group, transaction or share coordinator its internal topic: creates it, and reads and writes the local partitions."""
 
 import logging
 from collections.abc import Callable, Iterator, Mapping
@@ -23,8 +23,8 @@ from tinykraft.replication.manager import ReplicaManager
 from tinykraft.server.services import Controller
 
 log = logging.getLogger("tinykraft.node")
-CREATE_VERSION = 7
-# After this long a producer is told to ask again; what it has asked for may still be committed.
+CREATE_VERSION = 7  # The version of the CreateTopics request.
+# A write to the transaction log times out after this long, and the producer must retry. The write may still be committed.
 TRANSACTION_WRITE_TIMEOUT_MS = 5_000
 READ_BYTES = 1 << 20
 
@@ -72,7 +72,7 @@ def transaction_topic(config: BrokerConfig) -> InternalTopic:
 
 
 class NodeCoordinatorLog:
-    """Implements `CoordinatorLog` on this node's partitions."""
+    """Implements `coordinator.ports.CoordinatorLog`, which documents the methods, on this node's partitions."""
 
     def __init__(
         self, topic: InternalTopic, node_id: int, metadata: MetadataPublisher, replicas: ReplicaManager, controller: Controller
@@ -142,9 +142,9 @@ class NodeCoordinatorLog:
             done(ErrorCode.NOT_LEADER_OR_FOLLOWER)
             return
         last = found.log.log_end_offset - 1
-        self._replicas.when_committed(found, AppendInfo(last, last, -1), self._topic.write_timeout_ms, done)
+        self._replicas.when_committed(found, AppendInfo(last, last, log_append_time_ms=-1), self._topic.write_timeout_ms, done)
 
-    def on_commit(self, partition: int, committed: Callable[[], None]) -> None:
+    def on_commit(self, partition: int, committed: Callable[[], None]) -> None:  # Like `when_committed`, without a timeout.
         found = self._replicas.partitions.get((self.name, partition))
         if found is not None and found.is_leader:
             self._replicas.on_commit(found, found.log.log_end_offset, committed)
@@ -158,5 +158,5 @@ class NodeCoordinatorLog:
                 for header, batch in iter_batches(buffer):
                     offset = header.next_offset
                     yield header, batch
-            if offset == began:
+            if offset == began:  # The read returned nothing, so stop instead of looping forever.
                 return

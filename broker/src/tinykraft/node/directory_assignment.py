@@ -20,7 +20,7 @@ from tinykraft.metadata.image import RESERVED_DIRECTORIES
 from tinykraft.server.services import NodeServices
 
 REPLICAS_PER_REQUEST = 1000
-# The pause after each response, in which the metadata catches up with it.
+# The pause before checking again, in which the change reaches the metadata. Responses are ignored: the check also retries errors.
 PAUSE_MS = 500
 
 
@@ -43,7 +43,7 @@ class DirectoryAssignment:
             return
         node, directory = self._node, DirectoryData(id=self._directory_id, topics=topics)
         request = AssignReplicasToDirsRequest(broker_id=node.node_id, broker_epoch=self._own_epoch(), directories=[directory])
-        node.controller.submit(request, 0, self._on_response)
+        node.controller.submit(request, 0, self._on_response)  # 0 is the request's version.
 
     def stop(self) -> None:
         self._stopped = True
@@ -52,6 +52,7 @@ class DirectoryAssignment:
         self._node.clock.call_at(self._node.clock.monotonic_ms() + PAUSE_MS, self.start)
 
     def _misplaced(self) -> Iterator[tuple[UUID, int]]:
+        """Yield the topic id and partition of each own replica in another directory. Reserved ids name no real directory."""
         for topic in self._node.metadata.image.topics.values():
             for index, partition in topic.partitions.items():
                 # Old metadata versions have no directories.

@@ -1,7 +1,7 @@
 """Detects a disk that hangs: fsyncs are in flight, and none has completed for a long time.
 
 A broker with a slow disk keeps serving: heartbeats do not wait for it, and acknowledged records are in the page caches of the
-ISR. A disk that hangs has failed, as if an fsync had returned an error (docs/adr/0012). Not in Kafka, which waits.
+ISR. A disk that hangs is reported to `on_failure`, as if an fsync had returned an error (docs/adr/0012). Kafka just waits.
 """
 
 import errno
@@ -23,12 +23,12 @@ class DiskWatch:
         self._directory = directory
         self._on_failure = on_failure
         self._timer: Timer | None = None
-        # By lane: the number of completed fsyncs at the last check, and when progress was last seen.
+        # By lane (a queue of fsyncs, for partitions or for the quorum): the completed count, and the time of the last progress.
         self._done = dict.fromkeys(Lane, 0)
-        self._moved_ms = dict.fromkeys(Lane, 0)
+        self._progress_ms = dict.fromkeys(Lane, 0)
 
     def start(self) -> None:
-        self._moved_ms = dict.fromkeys(Lane, self._clock.monotonic_ms())
+        self._progress_ms = dict.fromkeys(Lane, self._clock.monotonic_ms())
         self._check()
 
     def stop(self) -> None:
@@ -41,8 +41,8 @@ class DiskWatch:
         for lane in Lane:
             waiting, done = self._storage.fsyncs(lane)
             if not waiting or done != self._done[lane]:
-                self._done[lane], self._moved_ms[lane] = done, now
-        if now - min(self._moved_ms.values()) >= HANGS_MS:
+                self._done[lane], self._progress_ms[lane] = done, now
+        if now - min(self._progress_ms.values()) >= HANGS_MS:
             why = f"no fsync completed for {HANGS_MS // 1000} s: the disk hangs"
             self._on_failure(LogDirFailure(self._directory, OSError(errno.ETIMEDOUT, why)))
             return

@@ -1,7 +1,9 @@
 """Reacts when a node seems dead: the quorum stops waiting for it, and the active controller fences it.
 
-`failure_detector` makes the probes. This file chooses which nodes to probe and where, and when a result may replace the session
-timeout (docs/adr/0010, docs/adr/0086).
+Fencing takes a broker out of all leaderships and ISRs. Normally that waits for its session timeout. A probe is a test connection,
+made by `failure_detector`; if it fails, the broker can be fenced early. This file chooses which nodes to probe, at which address,
+and when to trust the result (docs/adr/0010, docs/adr/0086). A broker is "reached" once a test connection to it has succeeded,
+which proves that a later failure is not just a missing route. A "silent" node neither accepted nor refused its last probe.
 """
 
 from collections.abc import Callable
@@ -65,7 +67,7 @@ class Failover:
             self._reach_all()
 
     def _addresses_of(self, known: BrokerImage) -> list[Address]:
-        """Return where a broker can be probed. A controller-only node need not know which listener is that between brokers."""
+        """Return where a broker can be probed. A controller-only node may not know the inter-broker listener, so it tries all."""
         if known.broker_id in self._driver.voters and known.broker_id in self._driver.addresses:
             return [self._driver.addresses[known.broker_id]]
         if endpoint := known.endpoint(self._config.inter_broker_listener_name):
@@ -79,22 +81,22 @@ class Failover:
         self._timer = self._clock.call_at(self._clock.monotonic_ms() + REACH_AGAIN_MS, self._reach_all)
 
     def _reach(self, known: BrokerImage) -> None:
-        """Find an address at which a broker can be probed. Standby controllers do too, as it may die with the active one."""
+        """Find a working address of a broker. Standby controllers do too, since the broker may die along with the active one."""
         if self._config.is_controller and self._must_be_reached(known.broker_id):
             self._detector.reach(known.broker_id, self._addresses_of(known))
 
     def _must_be_reached(self, node_id: int) -> bool:
-        return not self._config.is_broker or node_id not in self._driver.voters
+        return not self._config.is_broker or node_id not in self._driver.voters  # A combined node knows its route to a voter.
 
     # Nodes that are gone.
 
     def peer_lost(self, node_id: int) -> None:
         """Probe a node, because a connection with it has ended."""
-        self._controller.doubt(node_id)
+        self._controller.doubt(node_id)  # Its old session no longer keeps it from registering again after a restart.
         self._detector.suspect(node_id)
 
     def controller_active(self) -> None:
-        """Probe the brokers that this node has just found dead, and those that send no heartbeat.
+        """On becoming the active controller, probe the brokers that were just found dead, and those that send no heartbeat.
 
         The former are not fenced without a new probe, since it may have been this node that was cut off.
         """
@@ -116,7 +118,7 @@ class Failover:
         if node_id not in self._detector.silent or self._reaches_a_majority():
             self._controller.node_down(node_id)
         else:
-            # The fence would take effect only after the network has healed.
+            # This node may be the one cut off, and its fencing would be committed after the network heals. Probe again instead.
             self._clock.call_at(self._clock.monotonic_ms() + UNHEARD_MS, lambda: self._detector.confirm(node_id))
 
     def is_cut_off(self) -> bool:
@@ -141,9 +143,9 @@ class Failover:
     def _may_fence_early(self, node_id: int) -> bool:
         """Return whether a broker may be fenced before its session expires.
 
-        Until a restarted broker has registered, ISRs count it as a complete replica, which it may not be. A broker that left them
-        before that would not become an eligible leader replica, though it may be the only one with all records. So a combined
-        node waits for its own registration, and a controller-only node fences early only the brokers that it has reached since it
-        started. Either may also lack a route to a broker that does not vote.
+        A restarted broker may have lost records, but stays in the ISRs until it registers. Another broker that is fenced in that
+        time is not kept as an eligible leader replica (KIP-966), though it may be the only one with all records. So a combined
+        node (broker and controller) waits for its own registration, and a controller-only node fences early only the brokers that
+        it has reached since it started. Both must have reached a broker that is no voter, since they may lack a route to it.
         """
         return not self._is_registering() and (not self._must_be_reached(node_id) or self._detector.has_reached(node_id))

@@ -1,12 +1,12 @@
 """Detects at once that a node has died: its connections end, and its port refuses new ones.
 
-A process that dies closes its connections, and the port of its controller listener refuses the next one, or that of its broker
-listener if it is no voter. So when a connection with a node is lost, this node probes it: it connects again. The result
-(docs/adr/0010):
+When a connection with a node is lost, this node probes it: it opens a test connection to that node's controller listener, or to
+its broker listener if the node is no voter of the metadata quorum. "Closed" in the names below means found dead. The possible
+results (docs/adr/0010):
 
 - refused twice, or closed immediately: the process is dead;
-- no response for `UNREACHABLE_AFTER_MS`, long enough to resend a lost packet: the node is unreachable, and considered dead. The
-  last moments of that time belong to a new probe, so that a network that has healed meanwhile is noticed;
+- no response for `UNREACHABLE_AFTER_MS`, long enough to resend a lost packet: the node is unreachable, and considered dead. A
+  second probe uses the last `SECOND_PROBE_MS` of that time, so that a network that has healed meanwhile is noticed;
 - no address, or a local error: nothing is known, and the session timeout decides.
 
 Kafka waits for broker.session.timeout.ms instead. A false alarm is harmless, because fencing and pre-votes are always safe.
@@ -24,7 +24,7 @@ from tinykraft.network.port import Network
 log = logging.getLogger("tinykraft.node")
 # TCP retransmits an unanswered SYN after one second.
 UNREACHABLE_AFTER_MS = 1_500
-# The second probe follows soon. After a refusal it needs only a short timeout, as a stopping container loses its address next.
+# The second probe's delay and short timeout. After a refusal, silence means death too: a stopping container loses its address.
 SECOND_PROBE_AFTER_MS = 50
 SECOND_PROBE_MS = 150
 # A probe is inconclusive unless its name resolves within this time. A cached name always does (`network/names.py`).
@@ -36,18 +36,17 @@ CONSIDERED_DEAD_MS = 2_000
 # Errors that come from the peer, or from the route to it. All others, except a reset, are local.
 REFUSALS = frozenset({errno.ECONNREFUSED, errno.EHOSTUNREACH})
 OnClosed = Callable[[int], None]
-# Host and port.
-Address = tuple[str, int]
+Address = tuple[str, int]  # Host and port.
 
 
 class ProbeResult(Enum):
     OPEN = "open"
     REFUSED = "refused"
-    ENDED = "ended"
-    # A reset after a long wait, as in a full backlog. Its cause is more recent, so the next probe decides.
+    ENDED = "ended"  # The connection was accepted, but closed or reset at once.
+    # A reset after a long wait, as in a full backlog. The node may have died only just now, so the next probe decides.
     BROKEN_OFF = "broken off"
     NO_RESPONSE = "no response"
-    NONE = "none"
+    NONE = "none"  # Inconclusive: a DNS failure or a local error.
 
 
 # The results that prove a node dead: for the first probe, after a connection that ended at once, after a refusal, and when
@@ -82,8 +81,7 @@ class _Probe(asyncio.BufferedProtocol):
     def resolved(self) -> None:
         """Start the connect timeout, now that the address is known.
 
-        Its last moments are a separate timer: if this process was paused meanwhile, a response may have arrived but not been
-        read.
+        Its end is a second timer, so that after a pause of this process the loop first reads a response that arrived meanwhile.
         """
         if not self._over:
             self._began_ms = self._clock.monotonic_ms()
@@ -137,9 +135,8 @@ class FailureDetector:
         self._clock = clock
         self._addresses = dict(addresses)
         self._on_closed = on_closed
-        # The probes that are running or scheduled.
-        self._probing: dict[int, _Probe | Timer] = {}
-        self._closed_at_ms: dict[int, int] = {}
+        self._probing: dict[int, _Probe | Timer] = {}  # The probes that are running or scheduled.
+        self._found_dead_at_ms: dict[int, int] = {}
         # Nodes that were alive when they were last heard: only their death is logged.
         self._alive: dict[int, None] = {}
         # Nodes whose last probe got no response: unlike a refusal, that may be because this node is cut off.
@@ -190,13 +187,13 @@ class FailureDetector:
             self._probe(node_id, CONFIRMING)
 
     def heard(self, node_id: int) -> None:
-        """Note that a node is alive, and restart any probe, whose result would concern its former incarnation or address.
+        """Note that a node is alive, and restart any probe, whose result would concern its former process or address.
 
-        The probe cannot simply be dropped: the message may be old, and the node may have died since.
+        The probe cannot simply be dropped: the sign of life may be old, and the node may have died since.
         """
         if node_id in self._addresses:
             self._alive[node_id] = None
-        self._closed_at_ms.pop(node_id, None)
+        self._found_dead_at_ms.pop(node_id, None)
         probe = self._probing.pop(node_id, None)
         if probe is not None:
             probe.cancel()
@@ -209,7 +206,7 @@ class FailureDetector:
     def recently_closed(self) -> list[int]:
         """Nodes that were found dead a moment ago."""
         since = self._clock.monotonic_ms() - CONSIDERED_DEAD_MS
-        return sorted(node_id for node_id, at_ms in self._closed_at_ms.items() if at_ms >= since)
+        return sorted(node_id for node_id, at_ms in self._found_dead_at_ms.items() if at_ms >= since)
 
     def stop(self) -> None:
         self._stopped = True
@@ -229,18 +226,18 @@ class FailureDetector:
         if result is ProbeResult.OPEN:
             self.heard(node_id)
         elif result in proof:
-            self._closed(node_id)
+            self._declare_dead(node_id)
         elif result is ProbeResult.NO_RESPONSE:
             self._probe(node_id, CONFIRMING)
         elif result is not ProbeResult.NONE:
-            # Its next incarnation may be about to listen.
+            # Wait a moment before the second probe, since the node may be restarting and about to listen.
             at_ms = self._clock.monotonic_ms() + SECOND_PROBE_AFTER_MS
             second = AFTER_A_REFUSAL if result is ProbeResult.REFUSED else AFTER_AN_END
             self._probing[node_id] = self._clock.call_at(at_ms, lambda: self._probe(node_id, second))
 
-    def _closed(self, node_id: int) -> None:
+    def _declare_dead(self, node_id: int) -> None:
         if node_id in self._alive:
             del self._alive[node_id]
             log.warning("node %d has closed its connections and accepts no new ones: considered dead", node_id)
-        self._closed_at_ms[node_id] = self._clock.monotonic_ms()
+        self._found_dead_at_ms[node_id] = self._clock.monotonic_ms()
         self._on_closed(node_id)

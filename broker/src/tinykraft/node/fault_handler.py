@@ -1,8 +1,8 @@
 """Handles uncaught exceptions: they stop the node, unless they concern one connection only.
 
-A failed callback has not scheduled the next one: logs would never be flushed again, or a leader never be fetched from, and
-nothing would show it. A supervisor restarts the node, and acknowledged records are in its files. An exception in a request
-handler only closes the client's connection (`server.connections`). Source: ``ProcessTerminatingFaultHandler``.
+Periodic work reschedules itself, so a callback that raises would silently end it: logs would never be flushed again, or a leader
+never be fetched from. Stopping is safe: a supervisor restarts the node, and acknowledged records are in its files. An exception
+in a request handler only closes the client's connection (`server.connections`). Source: ``ProcessTerminatingFaultHandler``.
 """
 
 import logging

@@ -1,9 +1,10 @@
 """Keeps the pauses of Python's garbage collector short in a broker with thousands of partitions.
 
-A full collection visits every object, which takes 140 ms with 5,000 partitions. So in a large heap, the survivors of one are
-frozen (`gc.freeze`) and not visited again. Reference counting still frees them. Only frozen cycles wait for a collection of
-everything, which runs when the heap reaches `THAW_BLOCKS_MIN` and has doubled since the last one. That takes half a second for a
-million offsets, so growth that stored data explains does not count (docs/adr/0073).
+A full collection visits every object, which takes 140 ms with 5,000 partitions. So in a large heap, its survivors are frozen
+(`gc.freeze`) and not visited again. Reference counting still frees them, but frozen cycles need a thaw: `gc.unfreeze` and a
+collection of everything. A thaw happens when the heap reaches `THAW_BLOCKS_MIN` and has doubled since the last thaw. It takes
+half a second with a million committed offsets, so growth that is explained by live data (`stored_blocks`) does not trigger it
+(docs/adr/0073).
 """
 
 import gc
@@ -15,7 +16,7 @@ from tinykraft.server.services import BrokerServices
 OLDEST_GENERATION = 2
 # A full collection runs after this many of the middle generation, instead of Python's 10, so that it finds fewer new objects.
 OLDEST_THRESHOLD = 3
-# In blocks of Python's allocator.
+# The heap sizes from which to freeze and to thaw, as counted by `sys.getallocatedblocks`.
 FREEZE_BLOCKS_MIN = 250_000
 THAW_BLOCKS_MIN = 2_500_000
 # Upper estimates: for an offset, a group or a transactional id; and for a producer with its last five batches.
@@ -34,10 +35,9 @@ class Freezer:
     """A callback for `gc.callbacks` that keeps the pauses of the garbage collector short."""
 
     def __init__(self) -> None:
-        # Set when the broker serves.
-        self.stored_blocks: Callable[[], int] = lambda: 0
+        self.stored_blocks: Callable[[], int] = lambda: 0  # Set when the broker serves.
         self._thaw_at_blocks = THAW_BLOCKS_MIN
-        # The most that stored data has taken since the last collection of everything. Data that is dropped is freed gradually.
+        # The peak of `stored_blocks` since the last thaw. The peak counts, because data that is dropped is freed only gradually.
         self._explained_blocks = 0
         self._thawed = False
 
@@ -45,7 +45,7 @@ class Freezer:
         if info["generation"] != OLDEST_GENERATION:
             return
         blocks = sys.getallocatedblocks()
-        if phase == "start":
+        if phase == "start":  # Python calls this before ("start") and after ("stop") each collection.
             if blocks >= self._thaw_at_blocks + self._explained_blocks:
                 self._explained_blocks = max(self._explained_blocks, self.stored_blocks())
             self._thawed = blocks >= self._thaw_at_blocks + self._explained_blocks

@@ -1,4 +1,4 @@
-"""Formats a log directory, and checks its identity at the start. Source: ``StorageTool``, ``MetaPropertiesEnsemble``."""
+"""Formats a log directory, and checks its cluster and node id at start (Kafka: ``StorageTool``, ``MetaPropertiesEnsemble``)."""
 
 import logging
 import uuid
@@ -17,8 +17,7 @@ from tinykraft.raft.voter_set import VoterSet
 from tinykraft.storage.port import Storage
 
 log = logging.getLogger("tinykraft.node")
-# What may be in a directory that counts as empty.
-HARMLESS = frozenset({".lock", "lost+found"})
+HARMLESS = frozenset({".lock", "lost+found"})  # What may be in a directory that counts as empty.
 CLUSTER_ID_LENGTH_MAX = 1000
 
 
@@ -43,7 +42,7 @@ def format_directory(
     users: Sequence[Record] = (),
     voters: VoterSet | None = None,
 ) -> MetaProperties:
-    """Write a directory's identity, and any `levels`, `users` and `voters`. Raises DirectoryError if it is not empty."""
+    """Write meta.properties, and any feature `levels`, SCRAM `users` and quorum `voters`. Raises DirectoryError unless empty."""
     if logs.meta is not None:
         raise DirectoryError(f"{logs.directory} is already formatted for cluster {logs.meta.cluster_id}")
     found = [name for name in storage.list_directory(logs.directory) if name not in HARMLESS]
@@ -64,7 +63,7 @@ def format_directory(
 def identify(
     logs: LogManager, storage: Storage, cluster_id: str | None, node_id: int, randomness: Randomness, *, alone: bool
 ) -> MetaProperties:
-    """Return the identity of the claimed directory, after formatting it if it is empty.
+    """Return the meta.properties of the directory that `logs` has locked, after formatting it if it is empty.
 
     Raises DirectoryError if it contradicts `cluster_id` or `node_id`. `alone` means that this node is the whole quorum, and may
     then generate a cluster id; several nodes must be given the same one.

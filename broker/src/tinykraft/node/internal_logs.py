@@ -1,7 +1,9 @@
 """Keeps the coordinators' logs short on every replica, since a new coordinator reads its whole partition (docs/adr/0052).
 
-Their segments are small, whatever segment.bytes says. A separate cleaner checks them whenever one is rolled, so that they never
-wait behind a large topic. Transaction markers are removed after seconds, and tombstones after delete.retention.ms as usual.
+These are the internal topics, such as `__consumer_offsets`. Their segments are small, whatever segment.bytes says. A separate log
+cleaner compacts them whenever a segment is rolled, so that they never wait behind a large topic. Tombstones are removed after
+delete.retention.ms as usual. Transaction markers (commit and abort records) are removed after seconds, but only once every
+replica has them on disk: a replica that missed a marker would see its transaction as open forever.
 """
 
 from collections.abc import Callable
@@ -15,10 +17,9 @@ from tinykraft.log.partition_log import PartitionLog
 from tinykraft.metadata.topic_names import CONSUMER_OFFSETS, INTERNAL, SHARE_GROUP_STATE, TRANSACTION_STATE
 from tinykraft.replication.manager import ReplicaManager
 
-# A log has its active segment, one that is being cleaned, and the live records. The rest is room for a cleaner that lags.
+# Segments per load buffer: the active one, one that is being cleaned, one of live records, and room for a cleaner that lags.
 SEGMENTS_PER_LOAD = 5
-# How soon a marker is fsynced.
-MARKER_FLUSH_MS = 3_000
+MARKER_FLUSH_MS = 3_000  # How soon a marker is fsynced.
 
 
 class InternalLogs:
@@ -43,21 +44,21 @@ class InternalLogs:
         self._logs = logs
         self._replicas = replicas
         self._clock = slices.clock
-        # By then each follower has fsynced a marker, or has died and left the ISR, which keeps the marker for it.
+        # After this long each follower has fsynced a marker, or has died and left the ISR, in which case markers are kept.
         self._marker_retention_ms: int = 2 * MARKER_FLUSH_MS + config.value("broker.session.timeout.ms")
-        # The partition epoch that was seen last, and since when.
+        # By (topic, partition): the last partition epoch seen, which changes with the ISR, and since when.
         self._epochs: dict[Key, tuple[int, int]] = {}
         self._load_bytes: dict[str, int] = {
             CONSUMER_OFFSETS: config.value("offsets.load.buffer.size"),
             TRANSACTION_STATE: config.value("transaction.state.log.load.buffer.size"),
-            # It is not compacted but trimmed, and only whole segments leave the disk.
+            # This topic is not compacted, but needs small segments too: its start is deleted in whole segments.
             SHARE_GROUP_STATE: config.value("offsets.load.buffer.size"),
         }
         self._cleaner = LogCleaner(
             logs,
             slices,
-            (),
-            lambda key: self._may_lack_markers(key) or is_loading(key),
+            left_out=(),
+            is_under_replicated=lambda key: self._may_lack_markers(key) or is_loading(key),  # While true, markers are kept.
             only=INTERNAL,
             marker_retention_ms=self._marker_retention_ms,
         )
@@ -71,7 +72,7 @@ class InternalLogs:
             self._has_logs = True
 
     def _may_lack_markers(self, key: Key) -> bool:
-        """Whether a replica is outside the ISR, or has not been in it for long enough: it has only just fetched old markers.
+        """Whether a replica may not have all markers on disk: it is outside the ISR, or joined too recently to have fsynced.
 
         A node with stale metadata must assume so: it goes on replicating, and does not learn that the ISR has shrunk.
         """
@@ -87,7 +88,7 @@ class InternalLogs:
         if not self._has_logs:
             return
         for (topic, _), log in self._logs.logs.items():
-            # Apache Kafka leaves up to 100 MB in the active segment. If the disk is full, the next append retries and reports it.
+            # Roll a large segment left by Apache Kafka (up to 100 MB). On a full disk the next append retries and reports.
             if topic in INTERNAL and log.active.size > self._load_bytes[topic] and not log.durability.closed:
                 with suppress(OSError):
                     log.roll(self._clock.wall_ms())

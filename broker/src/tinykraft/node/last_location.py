@@ -1,9 +1,9 @@
 """Records where a log directory last ran, so that a copy of it does not join the cluster that it came from.
 
-A copy has the ids of its original. In the original's quorum it would count as that voter, and acknowledge metadata that the voter
-lacks. So a directory is rejected if three conditions hold: it is a copy, its controller listens elsewhere, and another voter is
-still at its old address. A restored backup, a node with other listeners, and a copy of a whole cluster on other addresses each
-miss one of them. Kafka has no such check, and ignores the file (docs/adr/0039).
+A copy has the ids of its original. In the original's metadata quorum (Raft) it would count as the same voter, and acknowledge
+metadata that the original lacks. So a directory is rejected if three conditions hold: it is a copy, its controller listens
+elsewhere, and another voter is still at its old address. A restored backup, a node with other listeners, and a copy of a whole
+cluster on other addresses each miss one of them. Kafka has no such check, and ignores the file (docs/adr/0039).
 """
 
 import json
@@ -20,8 +20,7 @@ from tinykraft.storage.port import Storage
 
 log = logging.getLogger("tinykraft.node")
 FILE = "origin.json"
-# Two names of one host.
-ALIASES = {"localhost": "127.0.0.1"}
+ALIASES = {"localhost": "127.0.0.1"}  # Names of the same host must compare equal.
 
 
 @dataclass(frozen=True)
@@ -41,7 +40,7 @@ class Location:
 def check_location(config: BrokerConfig, storage: Storage) -> None:
     """Record where the directory runs now. Raises DirectoryError if it is a copy that would join the original's cluster."""
     path = posixpath.join(config.log_directory, FILE)
-    before, now = _read(storage, path), _present(config, storage)
+    before, now = _read(storage, path), _current_location(config, storage)
     if before == now:
         return
     if before is not None:
@@ -68,11 +67,12 @@ def check_location(config: BrokerConfig, storage: Storage) -> None:
 
 
 def _would_contact_recorded_voters(config: BrokerConfig, storage: Storage) -> bool:
+    """Whether the metadata log names other voters, and the settings do not redirect all of them to new addresses."""
     voters = last_recorded_voters(storage, config.log_directory)
     return bool(set(voters.ids) - {config.node_id}) and not moved_addresses(config, voters, config.quorum_listener_name)
 
 
-def _present(config: BrokerConfig, storage: Storage) -> Location:
+def _current_location(config: BrokerConfig, storage: Storage) -> Location:
     voters = [voter for voter in config.voters if voter.node_id == config.node_id]
     own = {_address(voter.host, voter.port) for voter in voters}
     for listener in config.listeners:

@@ -1,7 +1,8 @@
 """Runs this broker's side of its life cycle at the controller: registration, heartbeats, and controlled shutdown.
 
 One request is in flight at a time. A heartbeat carries the broker epoch of its registration, and a stale epoch leads to a new
-registration. `on_unfenced` is called each time the controller unfences this broker. Source: ``BrokerLifecycleManager``.
+registration. A broker starts fenced (it may lead no partition), and `on_unfenced` is called each time the controller lifts that.
+Source: ``BrokerLifecycleManager``.
 """
 
 import logging
@@ -23,7 +24,7 @@ REGISTRATION_VERSION = 4
 HEARTBEAT_VERSION = 2
 # The pause after an error, or while the broker is unregistered or fenced.
 RETRY_MS = 50
-# How long a broker that shuts down looks for a controller.
+# A broker that shuts down stops waiting for permission when no controller has responded for this long.
 NOBODY_MS = 700
 NO_EPOCH = -1
 # Errors that no retry resolves, and what to change.
@@ -53,8 +54,9 @@ class Controller(Protocol):
 class Lifecycle:
     """Registers this broker with the controller, sends its heartbeats, and requests its controlled shutdown.
 
-    `metadata_offset()` returns how far this broker has replayed the metadata, `cordoned()` the ids of its cordoned log
-    directories or None while they are unknown, and `wants_fence()` whether it should be fenced although it runs.
+    Callbacks fill each heartbeat: `metadata_offset()` is how far this broker has replayed the metadata, `log_ends()` where its
+    logs of leaderless partitions end (for elections), `cordoned()` the ids of its log directories that take no new replicas or
+    None while they are unknown, and `wants_fence()` whether it should be fenced although it runs.
     """
 
     def __init__(
@@ -100,12 +102,12 @@ class Lifecycle:
 
     def start(self) -> None:
         """Register as soon as there is a controller."""
-        self._next(0)
+        self._schedule_request(0)
 
     def hurry(self) -> None:
         """Send the next request now, because the controller has changed or more metadata has arrived."""
         if self._timer is not None and self.phase is not Phase.STOPPED:
-            self._next(0)
+            self._schedule_request(0)
 
     def report(self) -> None:
         """Send changed `log_ends()` or `cordoned()` now, or right after the heartbeat in flight."""
@@ -116,12 +118,12 @@ class Lifecycle:
         """Request a controlled shutdown, which moves the leaders away first. `on_stopped` is called within `timeout_ms`."""
         self._on_stopped = on_stopped
         if self.phase is not Phase.SERVING:
-            self._left()
+            self._finish_shutdown()
             return
         self.phase = Phase.STOPPING
         self._last_heard_ms = self._clock.monotonic_ms()
-        self._clock.call_at(self._last_heard_ms + timeout_ms, self._left)
-        self._next(0)
+        self._clock.call_at(self._last_heard_ms + timeout_ms, self._finish_shutdown)
+        self._schedule_request(0)
 
     def stop(self) -> None:
         self.phase = Phase.STOPPED
@@ -129,12 +131,12 @@ class Lifecycle:
             self._timer.cancel()
             self._timer = None
 
-    def _left(self) -> None:
+    def _finish_shutdown(self) -> None:
         if self.phase is not Phase.STOPPED:
             self.stop()
             self._on_stopped()
 
-    def _next(self, delay_ms: int) -> None:
+    def _schedule_request(self, delay_ms: int) -> None:
         if self._timer is not None:
             self._timer.cancel()
         self._timer = self._clock.call_at(self._clock.monotonic_ms() + delay_ms, self._on_timer)
@@ -145,7 +147,7 @@ class Lifecycle:
             return
         self._in_flight = True
         if self.phase is Phase.REGISTERING:
-            self._controller.submit(self._registration(), REGISTRATION_VERSION, self._registered)
+            self._controller.submit(self._registration(), REGISTRATION_VERSION, self._on_registration_response)
             return
         request = BrokerHeartbeatRequest(
             broker_epoch=self.epoch,
@@ -157,9 +159,9 @@ class Lifecycle:
             cordoned_log_dirs=self._cordoned(),
         )
         self._has_update = False
-        self._controller.submit(request, HEARTBEAT_VERSION, self._heard)
+        self._controller.submit(request, HEARTBEAT_VERSION, self._on_heartbeat_response)
 
-    def _registered(self, response: BrokerRegistrationResponse) -> None:
+    def _on_registration_response(self, response: BrokerRegistrationResponse) -> None:
         self._in_flight = False
         code = error_of(response.error_code)
         if self.phase is not Phase.REGISTERING:
@@ -170,13 +172,13 @@ class Lifecycle:
             if code is ErrorCode.DUPLICATE_BROKER_REGISTRATION and not self._may_wait_for_duplicate():
                 self._on_fatal(f"another broker with node.id={self._node_id} is registered; give this one an id of its own")
                 return
-            self._next(RETRY_MS)
+            self._schedule_request(RETRY_MS)
         else:
             self._duplicate_since_ms = None
             self.epoch, self.phase = response.broker_epoch, Phase.FENCED
             log.info("registered with broker epoch %d", self.epoch)
             self._on_registered()
-            self._next(0)
+            self._schedule_request(0)
 
     def _may_wait_for_duplicate(self) -> bool:
         """Return whether to keep waiting. Our registration from before a restart expires, but another broker's stays."""
@@ -186,7 +188,7 @@ class Lifecycle:
             log.warning("a broker with node.id=%d is already registered; waiting for its session to expire", self._node_id)
         return now - self._duplicate_since_ms < self._registration_timeout_ms
 
-    def _heard(self, response: BrokerHeartbeatResponse) -> None:
+    def _on_heartbeat_response(self, response: BrokerHeartbeatResponse) -> None:
         self._in_flight = False
         code = error_of(response.error_code)
         if self.phase is Phase.STOPPED:
@@ -194,29 +196,29 @@ class Lifecycle:
         if code is ErrorCode.STALE_BROKER_EPOCH:
             log.warning("broker epoch %d is stale; registering again", self.epoch)
             if self.phase is Phase.STOPPING:
-                self._left()
+                self._finish_shutdown()
                 return
             self.phase = Phase.REGISTERING
-            self._next(0)
+            self._schedule_request(0)
         elif self.phase is Phase.STOPPING:
-            self._heard_while_stopping(code, response)
+            self._on_response_while_stopping(code, response)
         elif code is not ErrorCode.NONE:
-            self._next(RETRY_MS)
+            self._schedule_request(RETRY_MS)
         elif response.is_fenced:
             self.phase = Phase.FENCED
-            self._next(RETRY_MS)
+            self._schedule_request(RETRY_MS)
         else:
             if self.phase is Phase.FENCED:
                 self.phase = Phase.SERVING
                 self._on_unfenced()
-            self._next(0 if self._has_update else self._interval_ms)
+            self._schedule_request(0 if self._has_update else self._interval_ms)
 
-    def _heard_while_stopping(self, code: ErrorCode, response: BrokerHeartbeatResponse) -> None:
+    def _on_response_while_stopping(self, code: ErrorCode, response: BrokerHeartbeatResponse) -> None:
         """Stop when the controller allows it, or when none responds, since the other nodes may have stopped as well."""
         if code is ErrorCode.NONE:
             self._last_heard_ms = self._clock.monotonic_ms()
-        nobody = self._clock.monotonic_ms() - self._last_heard_ms > NOBODY_MS
-        if (code is ErrorCode.NONE and response.should_shut_down) or nobody:
-            self._left()
+        no_controller = self._clock.monotonic_ms() - self._last_heard_ms > NOBODY_MS
+        if (code is ErrorCode.NONE and response.should_shut_down) or no_controller:
+            self._finish_shutdown()
         else:
-            self._next(RETRY_MS)
+            self._schedule_request(RETRY_MS)

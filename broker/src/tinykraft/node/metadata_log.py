@@ -1,16 +1,16 @@
-"""Defines the log settings of `__cluster_metadata`. Retention deletes nothing from it; snapshots do (`raft`)."""
+"""Defines the log settings of `__cluster_metadata`. Retention is off: records are deleted once a snapshot covers them."""
 
 import uuid
 from dataclasses import dataclass
 
 from tinykraft.config import BrokerConfig
 
-METADATA_TOPIC_ID = uuid.UUID(int=1)
+METADATA_TOPIC_ID = uuid.UUID(int=1)  # The fixed id that Kafka gives this topic.
 
 
 @dataclass
 class MetadataLogConfig:
-    """The `log.log_config.LogConfig` of the metadata log."""
+    """The metadata log's `LogConfig`. The fields are Kafka's topic settings; 2**63 - 1 and a retention of -1 mean no limit."""
 
     segment_bytes: int = 2**30
     segment_ms: int = 2**63 - 1

@@ -2,7 +2,8 @@
 
 The names are those that the JMX exporter derives from Kafka's with its example `kafka-kraft-3_0_0.yml`. Metrics that Kafka lacks
 begin with `tinykraft_`, and those with `process_` are standard in Prometheus's client libraries. Times are in milliseconds, as in
-Kafka. docs/metrics.md explains them for operators.
+Kafka. docs/metrics.md explains them for operators. Each private function adds the metrics of one area, with their help texts. A
+coordinator has one state machine (a "shard") for each partition of its internal topic that this node leads.
 """
 
 from collections import Counter
@@ -69,16 +70,16 @@ def _broker_role(page: Page, broker: Broker) -> None:
 
 
 def _requests(page: Page, acceptor: Acceptor) -> None:
-    kinds = acceptor.requests
+    apis = acceptor.requests
     name, label = "kafka_network_requestmetrics", "request"
     page.counter(
-        f"{name}_requests_total", "Answered requests.", {api: stats.total_ms.count for api, stats in kinds.items()}, label
+        f"{name}_requests_total", "Answered requests.", {api: stats.total_ms.count for api, stats in apis.items()}, label
     )
-    total_ms = {api: stats.total_ms for api, stats in kinds.items()}
+    total_ms = {api: stats.total_ms for api, stats in apis.items()}
     page.summary(f"{name}_totaltimems", "From the last byte of a request to its response.", total_ms, label)
-    queued_ms = {api: stats.queued_ms for api, stats in kinds.items()}
+    queued_ms = {api: stats.queued_ms for api, stats in apis.items()}
     page.summary(f"{name}_requestqueuetimems", "Of that, the wait for earlier requests of the connection.", queued_ms, label)
-    page.counter("tinykraft_request_bytes_total", "Bytes of requests.", {api: stats.bytes for api, stats in kinds.items()}, label)
+    page.counter("tinykraft_request_bytes_total", "Bytes of requests.", {api: stats.bytes for api, stats in apis.items()}, label)
     connections = Counter(dict.fromkeys(acceptor.listeners, 0))
     connections.update(connection.listener_name for connection in acceptor.connections)
     page.gauge("tinykraft_connections", "Open connections.", connections, "listener")
@@ -120,7 +121,7 @@ def _partitions(page: Page, replicas: ReplicaManager, others: Iterable[int], now
     behind = dict.fromkeys(others, 0)
     for partition in replicas.partitions.values():
         leader = partition.leader
-        if leader is None:
+        if leader is None:  # This node is a follower of the partition.
             max_lag = max(max_lag, partition.lag)
             continue
         leaders += 1
@@ -166,7 +167,7 @@ def _stable_offsets(page: Page, broker: Broker) -> None:
 
 def _transactions(page: Page, coordinator: TransactionCoordinator) -> None:
     metrics, shards = coordinator.metrics, coordinator.runtime.machines.values()
-    deliveries = [ending.markers for shard in shards for ending in shard.endings.values()]
+    deliveries = [ending.markers for shard in shards for ending in shard.endings.values()]  # Per ending transaction: its markers.
     page.gauge("tinykraft_transactional_ids", "Ids coordinated here.", sum(len(shard.transactions) for shard in shards))
     page.gauge("tinykraft_transactional_id_bytes", "Their memory, as it counts for its limit.", metrics.id_bytes)
     stages = {"ongoing": sum(len(shard.ongoing) for shard in shards), "prepared": len(deliveries)}

@@ -13,7 +13,7 @@ from tinykraft.storage.port import Lane
 SAMPLE_MS = 200
 # While the broker is idle, a late loop delays nobody, so it is sampled less often.
 QUIET_SAMPLE_MS = 1000
-# Quantiles cover the previous period and the current one.
+# How often the histograms start a new period (`Summary.rotate`). Their quantiles cover the previous period and the current one.
 PERIOD_MS = 60_000
 
 
@@ -44,13 +44,13 @@ class Monitor:
         return page_of(self._broker, self._loop_delay, self._started_ms).text()
 
     def _schedule(self) -> None:
-        is_quiet = self._broker.config.is_broker and self._broker.services.replicas.lull.is_quiet
+        is_quiet = self._broker.config.is_broker and self._broker.services.replicas.lull.is_quiet  # The broker is idle.
         due_ms = self._clock.monotonic_ms() + (QUIET_SAMPLE_MS if is_quiet else SAMPLE_MS)
         self._timer = self._clock.call_at(due_ms, lambda: self._sample(due_ms))
 
     def _sample(self, due_ms: int) -> None:
         now = self._clock.monotonic_ms()
-        self._loop_delay.observe(max(0, now - due_ms))
+        self._loop_delay.observe(max(0, now - due_ms))  # The loop's delay is how late this timer fires.
         if now - self._rotated_ms >= PERIOD_MS:
             self._rotated_ms = now
             self._rotate()
@@ -58,7 +58,7 @@ class Monitor:
 
     def _rotate(self) -> None:
         self._loop_delay.rotate()
-        for lane in Lane:
+        for lane in Lane:  # A lane is a queue of fsyncs: for partitions, or for the quorum.
             self._broker.world.storage.fsync_times(lane).rotate()
         for metrics in self._broker.acceptor.requests.values():
             metrics.queued_ms.rotate()

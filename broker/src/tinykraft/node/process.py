@@ -20,7 +20,7 @@ def open_files() -> int:
 def resident_bytes() -> int:
     """Return the resident set size, or 0 if the system does not report it."""
     try:
-        return int(MEMORY.read_text().split()[1]) * resource.getpagesize()
+        return int(MEMORY.read_text().split()[1]) * resource.getpagesize()  # The second field of statm, in pages.
     except OSError:
         return 0
 

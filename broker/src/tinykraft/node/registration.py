@@ -24,7 +24,7 @@ log = logging.getLogger("tinykraft.node")
 CONTROLLER_REGISTRATION_VERSION = 0
 # The backoff after an error. It can be long, since only tools need a controller's registration.
 RETRY_MS = 500
-# A static quorum rejects a controller that is not among its voters, until it is made dynamic.
+# A quorum with fixed voters rejects any other controller until an operator upgrades it to dynamic voters, so retry rarely.
 REJECTED_RETRY_MS = 5000
 # A listener on one of these hosts is bound to every address, and cannot be advertised as it is.
 EVERY_ADDRESS = frozenset({"", "0.0.0.0", "::"})
@@ -39,7 +39,7 @@ def registration_request(
     previous_broker_epoch: int,
 ) -> BrokerRegistrationRequest:
     """Build the broker's registration. `ports` has the bound ports, for the listeners that asked for any free one."""
-    # Only a node that is alone may advertise localhost. Other nodes would look for their leader on their own machine.
+    # Only a single-node cluster may advertise localhost: other nodes would look for this broker on their own machine.
     known_as = LOCAL_HOST if config.is_alone else _own_host(config)
     listeners = [
         Listener(name=name, host=host, port=port, security_protocol=config.security_protocol(name).id)
@@ -63,7 +63,7 @@ def registration_request(
 def controller_registration_request(
     config: BrokerConfig, ports: Mapping[str, int], incarnation_id: uuid.UUID
 ) -> controllers.ControllerRegistrationRequest:
-    """Build the controller's registration. One bound to every address advertises its host in `controller.quorum.voters`."""
+    """Build the controller's registration. A listener on a wildcard address gets its host from `controller.quorum.voters`."""
     return controllers.ControllerRegistrationRequest(
         controller_id=config.node_id,
         incarnation_id=incarnation_id,
@@ -94,7 +94,7 @@ def _advertised(
 
 
 class ControllerRegistration:
-    """Registers this node's controller once in each incarnation. It subscribes to the metadata (`metadata.publisher`)."""
+    """Registers this node's controller once per incarnation (run of the process). `follow` gets each change of the metadata."""
 
     def __init__(
         self, clock: Clock, controller: Controller, request: Callable[[], controllers.ControllerRegistrationRequest]

@@ -30,10 +30,9 @@ except ImportError:  # PyPy, for instance
     uvloop = None  # type: ignore[assignment]
 
 log = logging.getLogger("tinykraft.node")
-# Host and port.
-Address = tuple[str, int]
-MakeWorld = Callable[[asyncio.AbstractEventLoop], World]
-SWITCH_INTERVAL_S = 0.0005
+Address = tuple[str, int]  # Host and port.
+MakeWorld = Callable[[asyncio.AbstractEventLoop], World]  # A `World` is a node's clock, randomness, disk and network.
+SWITCH_INTERVAL_S = 0.0005  # How long a thread may keep the GIL while another one waits; Python's default is 5 ms.
 # How long a broker that has failed may take to close its loop.
 END_TIMEOUT_S = 10
 
@@ -58,7 +57,7 @@ async def serve(
 ) -> None:
     """Run a broker until `stop` is set. Raises StartError if it cannot start, or its log directory or a callback fails.
 
-    `metrics` is the address at which to serve metrics, if any. `replication.lull` explains `short_waits`.
+    `metrics` is the address at which to serve metrics, if any. `short_waits` caps the wait of fetches, unless the broker is idle.
     """
     loop = asyncio.get_running_loop()
     fatal: list[str] = []
@@ -75,7 +74,7 @@ async def serve(
 
     def ready() -> None:
         gc.collect()
-        gc.freeze()
+        gc.freeze()  # Objects from the start-up live long, so later collections need not visit them.
         on_ready(broker)
 
     with _monitored(broker, metrics) as start_monitor:
@@ -149,12 +148,12 @@ def run(
     """Run a broker in this process until SIGTERM or SIGINT."""
     sys.setswitchinterval(SWITCH_INTERVAL_S)
     freezer, thresholds = Freezer(), gc.get_threshold()
-    gc.callbacks.append(freezer)
+    gc.callbacks.append(freezer)  # It keeps the pauses of the garbage collector short (`node.garbage`).
     # Raise the limit before the world is created, where logs and connections each take their share of it.
     log.info("this process can open %d files", raise_descriptor_limit())
-    # This kills the process if the loop of a failed broker does not end, because it waits for its threads.
-    failed = threading.Timer(END_TIMEOUT_S, os._exit, (1,))
-    failed.daemon = True
+    # After a failure, this timer kills the process if closing the loop hangs, as when the loop waits for a blocked thread.
+    kill_timer = threading.Timer(END_TIMEOUT_S, os._exit, (1,))
+    kill_timer.daemon = True
     thread_hook = threading.excepthook
 
     def ready(broker: Broker) -> None:
@@ -179,13 +178,13 @@ def run(
         try:
             await serve(config, cluster_id, ready, stop, world, metrics=metrics, short_waits=short_waits)
         except Exception:
-            failed.start()
+            kill_timer.start()
             raise
 
     try:
         run_loop(main())
     finally:
-        failed.cancel()
+        kill_timer.cancel()
         gc.callbacks.remove(freezer)
         gc.set_threshold(*thresholds)
         threading.excepthook = thread_hook

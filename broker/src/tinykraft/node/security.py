@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 class NodeSecurity:
-    """`tls` and `sasl` are keyed by listener name. The constructor raises ConfigError if stores or users are unusable."""
+    """`tls` and `sasl` are keyed by listener name. Creating this raises ConfigError for unusable TLS stores or SASL users."""
 
     def __init__(
         self, config: BrokerConfig, slices: Slices, storage: Storage, randomness: Randomness, metadata: MetadataPublisher
@@ -34,11 +34,11 @@ class NodeSecurity:
         self.to_controllers = self._link(config.quorum_listener_name, config, randomness)
 
     def check_stores(self, listener: str, changed: BrokerConfig) -> None:
-        """Raises ConfigError if the listener could not use the stores of these settings."""
+        """Raises ConfigError if the listener could not use the TLS key store or trust store in the `changed` settings."""
         self.tls[listener].check(changed)
 
     def _link(self, listener: str, config: BrokerConfig, randomness: Randomness) -> LinkSecurity:
-        """Return the set-up for connections to this listener of other nodes. As in Kafka, it uses this node's settings for it."""
+        """Return the TLS and login for connections to other nodes' `listener`, from this node's own settings, as in Kafka."""
         login = None
         if listener in config.sasl_listener_names:
             from tinykraft.sasl.listeners import login_of  # noqa: PLC0415 - loaded only when needed
@@ -49,7 +49,7 @@ class NodeSecurity:
 
 def _authorizer(config: BrokerConfig, clock: Clock, metadata: MetadataPublisher) -> Authorizer:
     if not config.value("authorizer.class.name"):
-        return Authorizer()
+        return Authorizer()  # The base class allows everything.
     from tinykraft.authorizer.standard import StandardAuthorizer  # noqa: PLC0415 - loaded only when needed
 
     authorizer = StandardAuthorizer(config, clock)

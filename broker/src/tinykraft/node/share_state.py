@@ -1,4 +1,8 @@
-"""Creates a node's share coordinator on `__share_group_state`, and the persister that calls it and those of other nodes."""
+"""Sets up the storage of share groups (KIP-932), whose consumers acknowledge records individually.
+
+The share coordinator keeps that state in the internal topic `__share_group_state`. The persister is its client: it sends reads
+and writes to the coordinator that is responsible, on this node or another.
+"""
 
 from contextlib import suppress
 
@@ -45,7 +49,7 @@ def share_state_topic(config: BrokerConfig) -> InternalTopic:
 
 
 class NodeShareStateLog(NodeCoordinatorLog):
-    """Implements `ShareStateLog` on this node's partitions."""
+    """The topic as the coordinator uses it. It can also wait for an fsync (`when_durable`), and delete a partition's start."""
 
     def when_durable(self, partition: int, done: Done) -> None:
         found = self._replicas.partitions.get((self.name, partition))
@@ -55,6 +59,6 @@ class NodeShareStateLog(NodeCoordinatorLog):
             found.log.flush_soon(lambda error: done(ErrorCode.NONE if error is None else ErrorCode.NOT_COORDINATOR))
 
     def delete_before(self, partition: int, offset: int) -> None:
-        # The log itself reports a disk error, and the next trim retries.
+        # The log itself reports a disk error, and the coordinator's next deletion retries.
         with suppress(KafkaError):
             self._replicas.delete_before(self._replicas.find(self.name, partition), offset)

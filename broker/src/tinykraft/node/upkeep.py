@@ -25,7 +25,7 @@ class Upkeep:
     ) -> None:
         self._clock = clock
         self._config = config
-        self._timers: dict[int, Timer] = {}
+        self._timers: dict[int, Timer] = {}  # By index in `_tasks`.
         # Pairs of a function that returns the interval from the settings, and the task.
         self._tasks: list[tuple[Callable[[BrokerConfig], int], Callable[[], None]]] = [
             (lambda config: config.log_flush_offset_checkpoint_interval_ms, logs.flush_soon),
@@ -34,7 +34,7 @@ class Upkeep:
             (lambda config: PRODUCER_EXPIRATION_CHECK_MS, lambda: logs.expire_producers(self._config.producer_id_expiration_ms)),
             (lambda config: max(config.log_cleaner_backoff_ms, 1), lambda: cleaner.clean(replicas.high_watermark_of)),
         ]
-        if internal is not None:
+        if internal is not None:  # The coordinators' topics have their own compaction, and fsyncs of transaction markers.
             self._tasks += [
                 (lambda config: max(config.log_cleaner_backoff_ms, 1), internal.clean),
                 (lambda config: MARKER_FLUSH_MS, internal.flush_markers),

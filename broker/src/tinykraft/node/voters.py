@@ -1,6 +1,7 @@
 """Determines the quorum voters that a node starts with: from its settings, or as formatted for a dynamic quorum (KIP-853).
 
-Voters in the log directory take precedence over the settings (`raft.voter_history`). Source: ``Formatter``.
+Voters are the controllers that replicate the metadata by Raft. A static quorum lists them in the settings. A dynamic quorum
+records them in the metadata log, which then takes precedence (`raft.voter_history`). Source: ``Formatter``.
 """
 
 import contextlib
@@ -31,7 +32,7 @@ def metadata_directory(log_directory: str) -> str:
 def check_may_found(config: BrokerConfig, cluster_id: str | None) -> None:
     """Raise DirectoryError if a node with an empty directory would found a cluster that its operator has not asked for.
 
-    The first voter of a dynamic quorum names only itself, and looks the same before its first start and after losing its disk.
+    The first voter of a dynamic quorum names only itself, so after losing its disk it would found a second cluster.
     Apache Kafka's shipped server.properties is exempt while no cluster id is given: it names localhost, and the new cluster gets
     an id of its own.
     """
@@ -47,7 +48,7 @@ def check_may_found(config: BrokerConfig, cluster_id: str | None) -> None:
 def static_voters(config: BrokerConfig, storage: Storage) -> dict[int, Address]:
     """Return the voters that apply while the directory records none. A node that joins a quorum knows none at first.
 
-    A node that names no other node is a quorum of one. It stays one if it has run as one, since its metadata fits no other.
+    A node that names no other node is the sole voter. If it has run so, it stays so, since its metadata fits no other quorum.
     """
     if config.voters:
         return {voter.node_id: (voter.host, voter.port) for voter in config.voters}
@@ -60,13 +61,14 @@ def static_voters(config: BrokerConfig, storage: Storage) -> dict[int, Address]:
             "controller.quorum.bootstrap.servers names another node, but this one goes on as a static quorum of one, as which it "
             "has run before. To let other controllers join it, raise kraft.version to 1; to join theirs, use an empty directory"
         )
-    return {config.node_id: ("", 0)}
+    return {config.node_id: ("", 0)}  # A sole voter needs no address.
 
 
 def last_recorded_voters(storage: Storage, log_directory: str) -> VoterSet:
     """Return the latest voters in the snapshots and segments, without opening the log; none for a static quorum."""
     directory, found = metadata_directory(log_directory), VoterSet.of(())
     names = sorted(storage.list_directory(directory)) if storage.exists(directory) else []
+    # Snapshots first, then log segments, each in the order of offsets: the last set of voters found is the latest.
     for name in (name for suffix in (snapshots.SUFFIX, LOG) for name in names if name.endswith(suffix)):
         with contextlib.suppress(CorruptBatch):
             for batch in snapshots.read_batches(storage, posixpath.join(directory, name)):
@@ -76,12 +78,12 @@ def last_recorded_voters(storage: Storage, log_directory: str) -> VoterSet:
 
 
 def write_initial_voters(storage: Storage, log_directory: str, voters: VoterSet) -> None:
-    """Durably write the first voters of a dynamic quorum, as the snapshot at offset 0."""
+    """Durably write the first voters of a dynamic quorum, as the snapshot at epoch 0 and offset 0 (`NOTHING`)."""
     directory = metadata_directory(log_directory)
     storage.make_directory(directory)
     file = storage.open(snapshots.SnapshotStore(storage, directory).path(NOTHING))
     try:
-        snapshots.SnapshotWriter(file, NOTHING, 0, 0, quorum_records(voters)).finish()
+        snapshots.SnapshotWriter(file, NOTHING, last_contained_ms=0, now_ms=0, quorum_records=quorum_records(voters)).finish()
         file.fsync()
     finally:
         file.close()

@@ -22,36 +22,36 @@ class Pattern:
         self._program = translate(text)
         self._length = len(text)
         self._has_positions = any(instruction.at for instruction in self._program)
-        self._known: dict[tuple[Ways, str, str], Ways] = {}
+        self._transitions: dict[tuple[Ways, str, str], Ways] = {}
         self._cached = 0
         self._work = 0
 
     def matches(self, text: str) -> Steps[bool]:
-        """Return whether the whole text matches, in steps. Work adds up across calls, so callers need not yield too."""
-        ways, before = START, ""
+        """A generator that returns whether the whole text matches. Work adds up across calls, so callers need not yield too."""
+        states, before = START, ""
         # The empty string stands for the end of the text. Only the accepting state, at the program's end, survives it.
         for character in (*text, ""):
-            key = ways, before, character
-            known = self._known.get(key)
-            ways = self._learn(key) if known is None else known
+            key = states, before, character
+            known = self._transitions.get(key)
+            states = self._compute_transition(key) if known is None else known
             # Only assertions such as `^` and `\b` need the previous character. Without them it would just split the cache.
             before = character if self._has_positions else ""
             self._work += 1
             if self._work >= WORK_PER_STEP:
                 self._work = 0
                 yield
-            if not ways:
+            if not states:
                 return False
         return True
 
-    def _learn(self, key: tuple[Ways, str, str]) -> Ways:
+    def _compute_transition(self, key: tuple[Ways, str, str]) -> Ways:
         """Compute and cache the states that follow `key`, which is (active states, previous character, next character).
 
         This walks the epsilon closure of the active states, and keeps the successor of each instruction that accepts the
         character. An empty result means that the text cannot match.
         """
-        ways, before, character = key
-        pending, seen, following = list(ways), set(ways), []
+        states, before, character = key
+        pending, seen, following = list(states), set(states), []
         # A repetition has many instructions with the same test, so each test runs only once.
         passed: dict[Test, bool] = {}
         while pending:
@@ -60,7 +60,7 @@ class Pattern:
             if index == len(self._program):
                 following += [] if character else [index]
                 continue
-            offsets, takes, at = self._program[index]
+            offsets, takes, at = self._program[index]  # Relative jumps, a character test, and a position assertion.
             # An instruction that consumes nothing is a jump or split. Follow it, unless its assertion fails here.
             if takes is None:
                 reached = {index + offset for offset in offsets} - seen if at is None or at(before, character) else set()
@@ -72,6 +72,6 @@ class Pattern:
         self._work += len(seen) + self._length
         self._cached += len(seen)
         if self._cached > REMEMBERED_MAX:
-            self._known, self._cached = {}, len(seen)
-        known = self._known[key] = frozenset(following)
+            self._transitions, self._cached = {}, len(seen)
+        known = self._transitions[key] = frozenset(following)
         return known

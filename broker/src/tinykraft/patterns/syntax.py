@@ -10,9 +10,9 @@ import unicodedata
 from collections.abc import Callable
 from typing import NamedTuple, NoReturn
 
-# The most characters of a pattern, which is compiled in one time slice, and instructions, which one character may all visit.
+# Limits on a pattern's characters, since compiling cannot pause, and on its instructions, since one character may visit them all.
 LENGTH_MAX, SIZE_MAX = 2000, 5000
-DEPTH_MAX, REPEAT_MAX = 100, 1000
+DEPTH_MAX, REPEAT_MAX = 100, 1000  # The deepest nesting of groups, and the largest count in {n,m}.
 WORD = frozenset(string.ascii_letters + string.digits + "_")
 PERL_CLASSES = {"d": frozenset(string.digits), "s": frozenset("\t\n\f\r "), "w": WORD}
 POSIX_CLASSES = {
@@ -43,15 +43,15 @@ POSITIONS: dict[str, Callable[[str, str], bool]] = {
 }
 # The tokens of a pattern. None of them makes `re` backtrack more than once.
 POSITION = re.compile(r"\\[AzbB]|[$^]")
-REPETITION = re.compile(r"(?:([*+?])|\{(0|[1-9][0-9]{0,8})(,(0|[1-9][0-9]{0,8})?)?\})\??")
-FLAGS = re.compile(r"\(\?([imsU]*)(?:-([imsU]+))?([:)])")
-GROUP = re.compile(r"\((?:\?P?<[0-9A-Za-z_]+>|(?!\?))")
-QUOTED = re.compile(r"\\Q(.*?)(?:\\E|\Z)", re.DOTALL)
-NAMED_CLASS = re.compile(r"\\([dswDSW])|\\([pP])(?:\{(\^?)(\w*)\}|(\w))")
-POSIX_CLASS = re.compile(r"\[:(\^?)(\w*):\]")
+REPETITION = re.compile(r"(?:([*+?])|\{(0|[1-9][0-9]{0,8})(,(0|[1-9][0-9]{0,8})?)?\})\??")  # * + ? {n} {n,} {n,m}, maybe lazy
+FLAGS = re.compile(r"\(\?([imsU]*)(?:-([imsU]+))?([:)])")  # (?i-s) or (?i-s: with the groups: on, off, closing character
+GROUP = re.compile(r"\((?:\?P?<[0-9A-Za-z_]+>|(?!\?))")  # ( or (?P<name> or (?<name>
+QUOTED = re.compile(r"\\Q(.*?)(?:\\E|\Z)", re.DOTALL)  # \Q literal text \E
+NAMED_CLASS = re.compile(r"\\([dswDSW])|\\([pP])(?:\{(\^?)(\w*)\}|(\w))")  # \d \W, or Unicode: \pL \p{Lu} \P{^Lu}
+POSIX_CLASS = re.compile(r"\[:(\^?)(\w*):\]")  # [:alpha:] or [:^alpha:]
 CATEGORY = re.compile(r"C[cfos]?|L[lmotu]?|M[cen]?|N[dlo]?|P[cdefios]?|S[ckmo]?|Z[lps]?|Any")
-NUMBER = re.compile(r"\\(?:(0[0-7]{0,2}|[1-7][0-7]{1,2})|x([0-9A-Fa-f]{2})|x\{([0-9A-Fa-f]+)\})")
-RANGE = re.compile(r"-(?!\])")
+NUMBER = re.compile(r"\\(?:(0[0-7]{0,2}|[1-7][0-7]{1,2})|x([0-9A-Fa-f]{2})|x\{([0-9A-Fa-f]+)\})")  # \101 \x41 \x{41}
+RANGE = re.compile(r"-(?!\])")  # The dash of a-z; before ] it is a literal.
 Test = Callable[[str], bool]
 
 
@@ -118,7 +118,7 @@ class _Parser:
             self._check_size(size)
         if len(branches) == 1:
             return branches[0]
-        starts = []
+        starts = []  # The program is a split to all branches, and each branch ends with a jump past the last.
         body: Program = []
         for branch in branches:
             starts.append(len(body) + 1)
@@ -151,10 +151,10 @@ class _Parser:
         if not low <= (low if high is None else high) <= REPEAT_MAX:
             self.fail(f"{repetition[0]} is no count from 0 to {REPEAT_MAX}")
         self._check_size(len(piece) * (high or low))
-        optional = [Instruction((1, len(piece) + 1)), *piece]
+        optional = [Instruction((1, len(piece) + 1)), *piece]  # Enter the piece, or skip it.
         if high is not None:
             return piece * low + optional * (high - low)
-        return [*(piece * low if low else optional), Instruction((-len(piece), 1))]
+        return [*(piece * low if low else optional), Instruction((-len(piece), 1))]  # No upper limit: loop back, or go on.
 
     def _pieces(self, depth: int) -> list[Program]:
         """Parse the next atom. That is one piece, but quoted text gives one per character, and a flag group none."""
@@ -184,7 +184,7 @@ class _Parser:
 
     def _character_test(self) -> Test:
         if self._skip("."):
-            return ("" if "s" in self.flags else "\n").__ne__
+            return ("" if "s" in self.flags else "\n").__ne__  # Any character, but a newline only under the flag `s`.
         if not self._skip("["):
             return self._named_class() or self._folded(self._character().__eq__)
         negated = self._skip("^")

@@ -5,6 +5,11 @@ the resulting effects with `take_ready`. The core only reads the log (`LogView`)
 returns the change, and the driver applies it and calls `log_changed`. All roles share one state, so they are sections of one
 class; `roles` lists the allowed transitions.
 
+An epoch is Raft's term. Besides leader, follower and candidate, a replica can be unattached (it knows no leader), prospective (it
+asks for pre-votes) or resigned. Followers pull the log with Fetch requests, which the leader parks (long polling) until it has
+news. A `token` identifies the request that a reply belongs to. Static voters come from the settings; dynamic voters are recorded
+in the log, each with the id of its log directory, so that a replaced disk does not count as the old voter.
+
 Invariants: the epoch and the high watermark never decrease. A replica votes at most once per epoch, and the vote is durable
 before it is sent. A Fetch, or a candidate's Vote request, is sent only once the sender's log is durable.
 
@@ -57,7 +62,7 @@ from tinykraft.raft.voter_set import NO_DIRECTORY, Voter, VoterSet
 
 # The longest random delay before a pre-vote when the leader is known to be gone, or this replica has just started.
 JITTER_MS = 100
-# That delay doubles with each election that a candidate loses in a row, at most this often and up to `election_backoff_max_ms`.
+# JITTER_MS doubles with each election that a candidate loses in a row, at most this often and up to `election_backoff_max_ms`.
 DOUBLINGS_MAX = 10
 # The backoff before a rejected pre-vote is retried, and before a replica that knows no leader tries the next voter.
 ASK_AGAIN_MS = 50
@@ -77,7 +82,7 @@ class RaftError(Exception):
 class RaftCore:
     """The Raft state machine of one replica. A node that is not among `voters` is an observer: it only fetches."""
 
-    leader_state = QuorumLeader
+    leader_state = QuorumLeader  # Tests substitute another class.
 
     def __init__(
         self,
@@ -146,7 +151,7 @@ class RaftCore:
         self._dead_peers: dict[int, None] = {}
         self._at_once: list[Effect] = []
         self._after_persist: list[Effect] = []
-        self._dirty = False
+        self._dirty = False  # Whether `election` has changed and must be written to disk.
 
     @property
     def epoch(self) -> int:
@@ -253,7 +258,7 @@ class RaftCore:
             self._set_election(replace(self.election, leader_id=NOBODY))
             self._become_unattached(self.epoch, now)
         elif self.role is Role.PROSPECTIVE:
-            self._lose(now)
+            self._on_round_lost(now)
         elif self.role is Role.CANDIDATE and self.is_voter and not self.tally.granted_by(self.node_id):
             # Its own vote is not durable yet, so no request has gone out. A new epoch would only add another slow write.
             self._deadline = now + self._election_timeout()
@@ -277,7 +282,7 @@ class RaftCore:
             self._dead_peers[node_id] = None
             self._leader_gone(node_id, now + self._randomness.randint(0, JITTER_MS))
             if self.role is Role.CANDIDATE and self.tally.lost(self._dead_peers):
-                self._lose(now)
+                self._on_round_lost(now)
         self._poll(now)
 
     def _reply(self, token: int, response: AnyResponse, *, read_from: int = -1, max_bytes: int = 0) -> None:
@@ -311,7 +316,7 @@ class RaftCore:
             self._dirty = True
 
     def _end_catching_up(self) -> None:
-        """Lift the `empty_voter` rule: this replica has every committed record, or the cluster is new and has none."""
+        """End the `empty_voter` restriction: this replica has every committed record, or the cluster is new and has none."""
         if self.election.catching_up:
             self.election = replace(self.election, catching_up=False)
             self._dirty = True
@@ -388,7 +393,7 @@ class RaftCore:
         """Handle a Vote request. A granted vote is sent once it is durable; a rejection or a pre-vote response, at once."""
         error = self._vote_error(vote)
         if error is not ErrorCode.NONE:
-            self._reply(token, VoteResponse(error, self.epoch, self.leader_id, False))
+            self._reply(token, VoteResponse(error, self.epoch, self.leader_id, granted=False))
             return
         self._dead_peers.pop(vote.candidate_id, None)
         candidate = EpochEnd(vote.last_epoch, vote.last_offset)
@@ -412,7 +417,7 @@ class RaftCore:
         self._poll(now)
 
     def _is_of_dynamic_quorum(self, request: Vote | BeginEpoch) -> bool:
-        """Return whether the sender may know newer voters than this replica, which can even have missed the upgrade."""
+        """Return whether the quorum is dynamic, as this replica or the request shows. The sender may then know newer voters."""
         return self.voter_set.is_dynamic or request.voter_directory_id != NO_DIRECTORY
 
     def _is_for_this_directory(self, request: Vote | BeginEpoch) -> bool:
@@ -549,9 +554,9 @@ class RaftCore:
             else:
                 self._become_leader(now)
         elif self.tally.lost(self._dead_peers if self.role is Role.CANDIDATE else ()):
-            self._lose(now)
+            self._on_round_lost(now)
 
-    def _lose(self, now: int) -> None:
+    def _on_round_lost(self, now: int) -> None:
         """Handle a lost round. Ask for pre-votes again after a lost election or if the leader is gone; else follow or wait."""
         if self.role is Role.CANDIDATE:
             # Randomised exponential backoff separates candidates that keep splitting the vote.
@@ -641,7 +646,7 @@ class RaftCore:
 
     @property
     def told_high_watermark(self) -> int:
-        """The high watermark that a leader reports: NOT_TOLD until a record of its own epoch is committed.
+        """The high watermark that a leader reports: NOT_TOLD (-1) until a record of its own epoch is committed.
 
         Until then a follower may know a higher one, and Apache Kafka ends a process whose high watermark would decrease.
         """
@@ -664,7 +669,7 @@ class RaftCore:
     def _on_fetch_response(self, peer: int, response: FetchResponse, now: int) -> LogChange | None:
         if self.role is not Role.FOLLOWER:
             # We are looking for the leader and this voter did not know one: try the next.
-            self._search_on(peer, now, ASK_AGAIN_MS)
+            self._ask_next_peer(peer, now, ASK_AGAIN_MS)
             return None
         if response.error is not ErrorCode.NONE:
             self.requests.pause(peer, now + self.timing.retry_backoff_ms)
@@ -709,12 +714,12 @@ class RaftCore:
         if self.role is Role.FOLLOWER and self._deadline is not None:
             self._deadline = now + self.timing.fetch_timeout_ms
 
-    def _leader_gone(self, node_id: int, stand_at: int) -> None:
-        """If `node_id` is our leader, note that it resigned, restarted or died, and shorten the fetch timeout to `stand_at`."""
+    def _leader_gone(self, node_id: int, deadline: int) -> None:
+        """If `node_id` is our leader, note that it resigned, restarted or died, and shorten the fetch timeout to `deadline`."""
         if node_id == self.leader_id and self.role in (Role.FOLLOWER, Role.PROSPECTIVE):
             self._leader_is_gone = True
             if self.role is Role.FOLLOWER and self._deadline is not None:
-                self._deadline = min(self._deadline, stand_at)
+                self._deadline = min(self._deadline, deadline)
 
     # Requests to peers, and their responses.
 
@@ -758,7 +763,7 @@ class RaftCore:
         peer = peers[self.requests.next_peer % len(peers)]
         return [(peer, Fetch, self.requests.not_before(peer))]
 
-    def _search_on(self, peer: int, now: int, pause_ms: int) -> None:
+    def _ask_next_peer(self, peer: int, now: int, pause_ms: int) -> None:
         """Ask the next peer who leads. Observers can be many, so they pause for a quarter of the time that they have searched."""
         if not self.may_lead:
             pause_ms = max(pause_ms, min((now - self._searching_since) // 4, SEARCH_PAUSE_MS_MAX))
@@ -805,7 +810,7 @@ class RaftCore:
                     f"which node {self._known_leader[1]} has led"
                 )
             self._dead_peers.pop(peer, None)
-            self._observe_leader(answer.epoch, answer.leader_id if self._believes(answer) else NOBODY, now)
+            self._observe_leader(answer.epoch, answer.leader_id if self._may_follow_named_leader(answer) else NOBODY, now)
         # If the request was sent in an earlier role or epoch, only the epoch and leader of its response count.
         if self.requests.close(peer, request, answered=answer is not None):
             if answer is None:
@@ -815,7 +820,7 @@ class RaftCore:
         self._poll(now)
         return change
 
-    def _believes(self, answer: AnyResponse) -> bool:
+    def _may_follow_named_leader(self, answer: AnyResponse) -> bool:
         """Return whether to follow the leader that a response names.
 
         Voters go on naming a dead leader until they have elected another. An observer that has given it up returns only after a
@@ -829,7 +834,7 @@ class RaftCore:
         if isinstance(request, Fetch) and self.role is Role.FOLLOWER:
             self.requests.pause(peer, now + first_ms)
         elif isinstance(request, Fetch):
-            self._search_on(peer, now, first_ms)
+            self._ask_next_peer(peer, now, first_ms)
         else:
             longest_ms = ASK_AGAIN_MS if isinstance(request, Vote) else self.timing.begin_epoch_ms
             self.requests.back_off(peer, now, first_ms, longest_ms)

@@ -1,6 +1,7 @@
 """Finds the offset at which a follower's log diverges from the leader's, by comparing leader epochs.
 
-It corresponds to Kafka's ``ReplicatedLog.validateOffsetAndEpoch`` and ``truncateToEndOffset`` (KIP-101, KIP-595).
+An `EpochEnd` is a leader epoch and the offset after its last record; a snapshot is identified by the one at which it ends. This
+corresponds to Kafka's ``ReplicatedLog.validateOffsetAndEpoch`` and ``truncateToEndOffset`` (KIP-101, KIP-595).
 """
 
 from tinykraft.log.leader_epochs import UNDEFINED_EPOCH, LeaderEpochs
@@ -8,7 +9,7 @@ from tinykraft.raft.messages import EpochEnd
 
 
 def _end_of(epochs: LeaderEpochs, end_offset: int, epoch: int) -> EpochEnd:
-    """Return the largest epoch up to `epoch`, and its end. One older than all in the log ends where the first begins."""
+    """Return the log's largest epoch up to `epoch`, and its end. An epoch before all known ones ends where they begin."""
     known, end = epochs.end_offset(epoch, end_offset)
     return EpochEnd(max(epochs.latest, 0), end_offset) if known == UNDEFINED_EPOCH else EpochEnd(known, end)
 
@@ -41,6 +42,6 @@ def truncation_offset(epochs: LeaderEpochs, end_offset: int, leaders: EpochEnd) 
     If the follower lacks that epoch, it truncates to the end of its preceding one, and the next fetch compares again.
     """
     own = _end_of(epochs, end_offset, leaders.epoch)
-    if leaders.epoch in (0, own.epoch):
+    if leaders.epoch in (0, own.epoch):  # Epoch 0 is that of an empty log.
         return min(own.end_offset, leaders.end_offset)
     return own.end_offset

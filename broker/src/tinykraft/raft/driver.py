@@ -4,8 +4,10 @@ After every event, `pump` performs the effects that `core.RaftCore` asks for and
 write to disk is in flight, and changes made meanwhile share the next one (group commit). Effects that depend on a write are held
 until it is durable. All appends of one turn of the event loop wake the followers once.
 
-This is the I/O half of Kafka's ``KafkaRaftClient``. `requests` receives the requests of other nodes, and `publication` notifies
-the listeners. `voter_history` reads the voters from the log, and `voter_changes` and `membership` change them.
+An effect is a message to send or a record to append. Static voters come from the settings; dynamic voters are recorded in the
+log, each with the id of its log directory (KIP-853). `format` is the command that prepares a new log directory. This is the I/O
+half of Kafka's ``KafkaRaftClient``. `requests` receives the requests of other nodes, and `publication` notifies the listeners.
+`voter_history` reads the voters from the log, and `voter_changes` and `membership` change them.
 """
 
 import errno
@@ -175,20 +177,20 @@ class RaftDriver(Requests):
         self._adopt_voters()
 
     def _init_state(self) -> None:
-        self._history = CommittedHistory(self._storage, self.quorum_log)
-        self._freshness = Freshness()
+        self._history = CommittedHistory(self._storage, self.quorum_log)  # Detects a leader that contradicts our commits.
+        self._freshness = Freshness()  # For how long this node's metadata has been up to date.
         # The bound port of each listener, and the host under which this node was last a voter.
         self._ports: Mapping[str, int] = {}
         self._known_as = ""
         # The number of consecutive failed reads of committed metadata, and when to retry.
         self._failed_reads = self._next_read_ms = 0
         self._durable_epoch = self.core.epoch
-        self._held: list[Effect] = []
-        self._unsaved: ElectionState | None = None
+        self._held: list[Effect] = []  # Effects that wait for the next write to be durable.
+        self._unsaved: ElectionState | None = None  # The election state that must still be written.
         self._persisting = False
-        self._pumping = self._again = False
-        self._grown = False
-        self._misfits = Misfits(self.core.node_id, self.addresses)
+        self._pumping = self._again = False  # Whether `pump` is running, and whether it needs another round.
+        self._has_new_appends = False
+        self._misfits = Misfits(self.core.node_id, self.addresses)  # Logs misconfigured peers.
         # A token that identifies the current snapshot download. A download that holds another token is stale.
         self._download_wanted: object = None
         self._timer: Timer | None = None
@@ -281,7 +283,7 @@ class RaftDriver(Requests):
                 self._give_up_leading(str(error))
             raise
         self._publication.wait(info.last_offset, done)
-        self._wake()
+        self._notify_core_soon()
         return info.last_offset
 
     def _give_up_leading(self, reason: str) -> None:
@@ -337,14 +339,14 @@ class RaftDriver(Requests):
             super().handle_begin_quorum_epoch(request, context)
 
     def handle_vote(self, request: VoteRequest, context: QuorumRequestContext) -> None:
-        # A removed voter that was down may still know a directory that was replaced long ago. Its log is behind this one.
+        # Only a candidate with a longer log may stop this node. A removed voter that was down may know an outdated directory id.
         own = (self.quorum_log.last_epoch, self.quorum_log.end_offset)
         is_ahead = any((data.last_offset_epoch, data.last_offset) > own for topic in request.topics for data in topic.partitions)
         if not (is_ahead and self._stop_second_cluster(request, context)):
             super().handle_vote(request, context)
 
     def _stop_second_cluster(self, request: BeginQuorumEpochRequest | VoteRequest, context: QuorumRequestContext) -> bool:
-        """Stop a sole voter that another voter of the same cluster knows by another directory, and return whether it is one."""
+        """Stop this node and return True if it runs as a sole voter, but a voter of its cluster knows it by another directory."""
         core = self.core
         if not core.is_sole_voter or (request.cluster_id, request.voter_id) != (self.wire.cluster_id, core.node_id):
             return False
@@ -408,14 +410,14 @@ class RaftDriver(Requests):
     def now(self) -> int:
         return self.clock.monotonic_ms()
 
-    def _wake(self) -> None:
-        """Schedule one `_on_grown` for all appends of this turn of the event loop."""
-        if not self._grown:
-            self._grown = True
-            self.clock.call_soon(self._on_grown)
+    def _notify_core_soon(self) -> None:
+        """Schedule one `_notify_core_of_appends` for all appends of this turn of the event loop."""
+        if not self._has_new_appends:
+            self._has_new_appends = True
+            self.clock.call_soon(self._notify_core_of_appends)
 
-    def _on_grown(self) -> None:
-        self._grown = False
+    def _notify_core_of_appends(self) -> None:
+        self._has_new_appends = False
         if not self._stopped:
             self.core.observe_appended(self.now)
             self.pump()
@@ -555,7 +557,7 @@ class RaftDriver(Requests):
         if election is None:
             saved(None)
         else:
-            with self.log.using_reserve():
+            with self.log.using_reserve():  # Disk space is set aside, so that this write succeeds on a full disk.
                 self._store.write_soon(election, saved)
 
     def _persisted(self, held: list[Effect]) -> None:
@@ -567,7 +569,7 @@ class RaftDriver(Requests):
 
     def _not_saved(self, error: OSError, held: list[Effect], election: ElectionState | None) -> None:
         """Keep the effects held and retry if the error may pass (no disk space, no file descriptors); otherwise stop the node."""
-        if is_of_directory(error):
+        if is_of_directory(error):  # The whole log directory has failed, not only this write.
             self._fail(error)
             return
         log.error("failed to write the votes and metadata of this node to disk, will retry: %s", error)
@@ -622,7 +624,7 @@ class RaftDriver(Requests):
             self.core.resign(self.now)
         else:
             self._adopt_voters(batch)
-            self._wake()
+            self._notify_core_soon()
 
     def _send(self, peer: int, request: Request) -> None:
         """Send a request. The first fetch from a leader waits until `history` has compared that leader's log with ours."""
@@ -730,7 +732,7 @@ class RaftDriver(Requests):
                 try:
                     path = self.quorum_log.snapshots.path(load.snapshot)
                     check_file(self._storage, path, f"the quorum that node {load.leader_id} leads", header_only=True)
-                    self.quorum_log.begin_behind(load.snapshot)
+                    self.quorum_log.begin_behind(load.snapshot)  # Discard the log, and restart it at the snapshot's end.
                     self._voters.load()
                     self._adopt_voters()
                     self._publication.load(load.snapshot)

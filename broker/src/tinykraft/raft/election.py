@@ -1,4 +1,4 @@
-"""Counts the votes of one election or one round of pre-votes. It corresponds to Kafka's ``EpochElection``."""
+"""Counts the votes of one Raft election, or of the pre-votes (a trial poll) before it. In Kafka this is ``EpochElection``."""
 
 from collections.abc import Container
 

@@ -1,8 +1,8 @@
-"""Reads and writes the file `quorum-state`, which holds this voter's epoch, its vote and the leader.
+"""Reads and writes the file `quorum-state`, which holds this Raft voter's epoch (term), its vote and the leader.
 
-The format is Kafka's ``QuorumStateData``: version 0 lists the static voters, and version 1 has the directory id of the candidate
-instead. The file must be durable before a vote is sent or an epoch begins; otherwise a voter that restarts could vote twice in
-one epoch.
+The format is Kafka's ``QuorumStateData``: version 0 lists the voters from the settings (a static quorum). Version 1, for voters
+recorded in the log, has instead the log directory id of the candidate that got the vote. The file must be durable before a vote
+is sent or an epoch begins; otherwise a voter that restarts could vote twice in one epoch.
 """
 
 import json
@@ -17,7 +17,7 @@ from tinykraft.storage.port import Lane, Storage
 from tinykraft.storage.replacing import replace_soon
 
 FILE = "quorum-state"
-NOBODY = -1
+NOBODY = -1  # The node id for "no vote" and "no known leader".
 # A field that Apache Kafka does not have, and ignores. It is in the file only while it is true.
 CATCHING_UP = "catchingUp"
 
@@ -69,7 +69,7 @@ class ElectionStore:
 
     def write_soon(self, state: ElectionState, done: Callable[[OSError | None], None]) -> None:
         """Replace the file, then call `done` with None or the error (such as a full disk). Only one write may be in flight."""
-        replace_soon(self._storage, self._path, self._render(state), done, lane=Lane.QUORUM)
+        replace_soon(self._storage, self._path, self._render(state), done, lane=Lane.QUORUM)  # A lane is an fsync queue.
 
     def _render(self, state: ElectionState) -> bytes:
         content: dict[str, object] = {"leaderId": state.leader_id, "leaderEpoch": state.epoch, "votedId": state.voted_id}

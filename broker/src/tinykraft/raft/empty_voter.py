@@ -1,14 +1,14 @@
 """Restricts whom a voter may elect after it has started on an empty directory, until it has caught up.
 
 Raft is safe because every majority includes a voter that has all committed records and rejects candidates that lack them. A voter
-whose disk was replaced has forgotten what it acknowledged, and cannot tell that from being new. So until it has copied the
-committed log from a leader, it also compares a candidate with the logs of the other voters, which it learns from their Vote
+whose disk was replaced has forgotten what it acknowledged, and cannot tell that from being a new voter. So until it has copied
+the committed log from a leader, it also compares a candidate with the logs of the other voters, which it learns from their Vote
 requests. Apache Kafka's static quorum has no such rule (docs/adr/0070).
 """
 
 from tinykraft.raft.messages import EpochEnd
 
-EMPTY_LOG = EpochEnd(0, 0)
+EMPTY_LOG = EpochEnd(0, 0)  # An `EpochEnd` is (last epoch, end offset). The greater tuple is the more complete log.
 
 
 class OtherLogs:

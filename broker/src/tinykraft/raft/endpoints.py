@@ -1,4 +1,7 @@
-"""Knows where the controller listeners of the quorum are: this node's, the voters', the leader's and the bootstrap servers'."""
+"""Tracks the addresses of the Raft quorum's controller listeners: this node's, the voters', the leader's, the bootstrap servers'.
+
+Static voters are configured in `controller.quorum.voters`. Dynamic voters are recorded, with addresses, in the metadata log.
+"""
 
 from collections.abc import Callable, Mapping
 
@@ -13,9 +16,9 @@ FIRST_BOOTSTRAP_ID = -2
 def own_endpoints(config: BrokerConfig, ports: Mapping[str, int], known_as: str = "") -> tuple[Endpoint, ...]:
     """Return this node's controller listeners as others reach them. `ports` has the bound ones, for listeners with port 0.
 
-    A listener on every interface that advertises no host is where `controller.quorum.voters` says. Failing that, its host is
-    `known_as`, which the quorum has for this node, or the bootstrap server that names this node, or the host that it advertises
-    to other brokers, or the name of the machine.
+    A listener on a wildcard address (`ANY_HOST`) gets the first usable host of: this node's entry in `controller.quorum.voters`;
+    `known_as`, the host that the quorum has recorded for it; the bootstrap servers, if they name only this node; the host that it
+    advertises to other brokers; the name of the machine.
     """
     advertised, first = config.advertised, config.quorum_listener_name
     static = [voter for voter in config.voters if voter.node_id == config.node_id]
@@ -39,8 +42,8 @@ def own_endpoints(config: BrokerConfig, ports: Mapping[str, int], known_as: str 
 def moved_addresses(config: BrokerConfig, voters: VoterSet, listener_name: str) -> dict[Address | None, Address]:
     """Return the new address for each recorded one, if `controller.quorum.voters` puts every recorded voter somewhere else.
 
-    Voters report new addresses to the leader, so a quorum that has moved or was copied as a whole needs this to elect one. In any
-    other case the setting is a leftover of the static quorum, and is ignored as by Kafka.
+    Only a leader can record new addresses, so a quorum that was moved or copied as a whole could not elect one without this. In
+    any other case the setting is left over from when the quorum was static, and is ignored, as in Kafka.
     """
     configured = {voter.node_id: (voter.host, voter.port) for voter in config.voters}
     if configured.keys() != voters.voters.keys():
@@ -88,7 +91,7 @@ class AddressBook:
         }
         listed = {node_id: self._moved.get(address, address) for node_id, address in listed.items()}
         current = self._leader | self._own
-        # Recorded voters can be out of date on a node that lags. Configured ones are how this node is meant to reach them.
+        # The right side of `|` wins. Recorded addresses can be stale, so `current` overrides them; configured ones always apply.
         return self.bootstrap | (listed | current if self._voters.is_dynamic else current | listed)
 
     def _update(self) -> None:

@@ -1,7 +1,8 @@
 """Tracks for how long this node's metadata has been up to date.
 
-A node that is cut off from the quorum keeps its last metadata and goes on replicating partitions. Work that is only safe while an
-ISR is complete, such as removing tombstones and transaction markers, must check here before it trusts that ISR.
+A node that is cut off from the quorum (the controllers that replicate the metadata) keeps its last metadata and goes on
+replicating partitions. Work that is only safe while an ISR is complete, such as removing tombstones and transaction markers, must
+check here before it trusts that ISR.
 """
 
 # Metadata that the quorum has not confirmed for this long is stale. An idle follower gets a confirmation twice a second.
@@ -18,7 +19,7 @@ class Freshness:
     def confirm(self, epoch: int, at_ms: int) -> None:
         """Note that this node has applied everything that the leader of `epoch` had committed at `at_ms`.
 
-        A gap restarts the period. So does a new leader: it renews every broker's session, so a dead one stays longer in the ISRs.
+        A gap restarts the period. So does a new leader, which renews all broker sessions and so keeps dead brokers in the ISRs.
         """
         if epoch != self._epoch or at_ms - self._confirmed_ms > STALE_AFTER_MS:
             self._epoch, self._since_ms = epoch, at_ms

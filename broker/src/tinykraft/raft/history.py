@@ -21,7 +21,7 @@ from tinykraft.raft.quorum_log import QuorumLog
 from tinykraft.storage.port import Storage
 
 FILE = "committed-offset"
-# An offset and its CRC-32. Entries are appended, since replacing the file could wait for the disk. A full file is emptied.
+# One entry: an offset and its CRC-32. Entries are appended, since replacing the file could block. A full file is emptied first.
 ENTRY = struct.Struct(">qI")
 FILE_BYTES_MAX = 100 * ENTRY.size
 ADVICE = (
@@ -74,7 +74,7 @@ class CommittedHistory:
             )
 
     def probe_before(self, fetch: Fetch) -> tuple[Fetch, BatchHeader] | None:
-        """Return a Fetch for the last committed batch, and the header of our copy; None if no comparison is needed or possible.
+        """Return a probe (a Fetch of our last committed batch) and our header of it; None if no comparison is needed or possible.
 
         An ordinary fetch compares only offsets and epochs, which two histories can share. The header also has the batch's CRC.
         """
@@ -83,7 +83,7 @@ class CommittedHistory:
         if fetch.epoch == self._compared_epoch:
             return None
         try:
-            own, _ = next(iter_batches(self._log.log.read(self.end_offset - 1, 1, self.end_offset)[0]))
+            own, _ = next(iter_batches(self._log.log.read(self.end_offset - 1, 1, self.end_offset)[0]))  # Read just one batch.
         except KafkaError:
             return None  # The log has reported the read error, and the next fetch tries again.
         probe = Fetch(fetch.replica_id, fetch.epoch, own.base_offset, own.partition_leader_epoch, max_bytes=own.size)
@@ -91,8 +91,8 @@ class CommittedHistory:
 
     def check_probe(self, leader_id: int, epoch: int, own: BatchHeader, answer: FetchResponse) -> None:
         """Raise RaftError if the leader's batch differs from `own`. A leader that has only a snapshot of that offset passes."""
-        leaders = next((header for header, _ in iter_batches(answer.records)), None)
-        if answer.diverging is not None or (leaders is not None and leaders != own):
+        leader_header = next((header for header, _ in iter_batches(answer.records)), None)
+        if answer.diverging is not None or (leader_header is not None and leader_header != own):
             raise RaftError(
                 f"node {leader_id} leads the quorum without the metadata that was committed at offset {own.base_offset} "
                 f"in epoch {own.partition_leader_epoch}"

@@ -1,7 +1,9 @@
 """Writes and reads the control records of a dynamic quorum: KRaftVersionRecord and VotersRecord (KIP-853).
 
-A static quorum has neither. The record that sets `kraft.version=1` shares its batch with the first VotersRecord, in the log and
-in every snapshot, so a quorum is dynamic exactly if it has recorded voters.
+The quorum is the set of controllers (voters) that replicate the metadata. A dynamic quorum records its voters in the log, and can
+change them. A static quorum takes them from the settings, and has neither record. The record that sets `kraft.version` to 1
+(`DYNAMIC`) shares its batch with the first VotersRecord, in the log and in every snapshot, so a quorum is dynamic exactly if it
+has recorded voters.
 """
 
 import contextlib
@@ -53,7 +55,7 @@ def voters_record(voters: VoterSet) -> VotersRecord:
 
 
 def quorum_records(voters: VoterSet) -> Sequence[Record]:
-    """Return the records that state the level and the voters; none for a static quorum."""
+    """Return the records that state `kraft.version` and the voters; none for a static quorum."""
     return [KRaftVersionRecord(k_raft_version=DYNAMIC), voters_record(voters)] if voters.is_dynamic else []
 
 
@@ -65,7 +67,7 @@ def endpoints_of(listeners: Iterable[Any]) -> tuple[Endpoint, ...]:
 def voter_sets(batches: Buffer) -> Iterator[tuple[int, VoterSet]]:
     """Yield the offset and the content of each VotersRecord in these batches."""
     for offset, value in _control_values(batches, ControlType.KRAFT_VOTERS):
-        record, _ = codec.decode_prefix(VotersRecord, 0, value, 0)
+        record, _ = codec.decode_prefix(VotersRecord, 0, value, 0)  # Record version 0, from byte 0.
         yield offset, VoterSet.of(map(_voter, record.voters))
 
 

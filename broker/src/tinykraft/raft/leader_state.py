@@ -2,7 +2,8 @@
 
 The high watermark is the largest offset that a majority of voters has persisted; the leader's own log counts only as far as it is
 fsynced. A leader moves it only past the start of its own epoch, because a record of an older epoch can still be overwritten even
-when a majority has it (Raft paper, section 5.4.2). This corresponds to Kafka's ``LeaderState``.
+when a majority has it (Raft paper, section 5.4.2). An observer is a replica that fetches but does not vote. A voter is identified
+by its node id and the id of its log directory. This corresponds to Kafka's ``LeaderState``.
 """
 
 from dataclasses import dataclass
@@ -32,7 +33,7 @@ class Progress:
     directory_id: UUID = NO_DIRECTORY
 
     @property
-    def asked(self) -> bool:
+    def asked(self) -> bool:  # Whether the replica has fetched from this leader yet.
         return self.last_fetch_ms != UNKNOWN
 
     def observe(self, offset: int, leader_end_offset: int, now: int) -> None:
@@ -57,7 +58,7 @@ class Parked:
 class QuorumLeader:
     """The state that a leader keeps during one epoch. `parked` holds the waiting fetches by request token.
 
-    A node id can be among both `voters` and `observers`: with a directory that was lost, and with the one that replaced it. A
+    After a disk was replaced, a node id can be in both `voters` (with its lost directory) and `observers` (with the new one). A
     leader that has removed itself is among the observers, so it counts for no majority.
     """
 
@@ -125,13 +126,13 @@ class QuorumLeader:
             own.end_offset = max(own.end_offset, end_offset)
 
     def committed(self, high_watermark: int) -> int:
-        """Return the offset that a majority has persisted if it is in this epoch and above `high_watermark`; else the latter."""
+        """Return the new high watermark: what a majority has persisted, if that is in this epoch. It never decreases."""
         by_majority = sorted((progress.end_offset for progress in self.voters.values()), reverse=True)[self.majority - 1]
         return max(high_watermark, by_majority) if by_majority > self.epoch_start_offset else high_watermark
 
     def majority_fetched_ms(self) -> int | None:
         """Return when a majority of the voters last fetched (at first, the epoch's start); None for a sole voter."""
-        others = self.majority - (self.node_id in self.voters)
+        others = self.majority - (self.node_id in self.voters)  # The leader itself counts towards the majority, if it votes.
         if not others:
             return None
         times = (max(progress.last_fetch_ms, self.began_ms) for voter, progress in self.voters.items() if voter != self.node_id)

@@ -1,8 +1,9 @@
 """Keeps this controller's entry among the voters of a dynamic quorum up to date, and joins them if auto-join is enabled.
 
-With `controller.quorum.auto.join.enable`, an observer asks the leader to add it, after removing the voter that has its node id
-and a lost directory. It does so only until it has been a voter, so that a controller can be removed while it runs. In Kafka these
-are the follower's duties in ``KafkaRaftClient.pollFollower``.
+A dynamic Raft quorum records each voter's node id, log directory id and endpoints in the metadata log. With
+`controller.quorum.auto.join.enable`, a controller that does not vote asks the leader to add it. If its node id is recorded with
+another directory (a lost disk), it first asks to remove that entry. Once it has been a voter it stops asking, so that an operator
+can remove a running controller. In Kafka these are the follower's duties in ``KafkaRaftClient.pollFollower``.
 """
 
 import contextlib
@@ -23,8 +24,7 @@ from tinykraft.raft.voter_set import Address, Voter
 from tinykraft.raft.wire import Wire
 
 log = logging.getLogger("tinykraft.raft")
-# The pause between two requests to the leader.
-PAUSE_MS = 250
+PAUSE_MS = 250  # The pause between two requests to the leader.
 
 
 class Membership:
@@ -46,12 +46,12 @@ class Membership:
         self._last_warning = ""
 
     def consider(self, addresses: Mapping[int, Address]) -> None:
-        """Send a request if one is needed. Call this only on a node that has caught up: an older set would mislead it."""
+        """Send a request if one is needed. Call this only on a node that has caught up: stale voters would mislead it."""
         core = self._core
         if not self.own.endpoints or not core.voter_set.is_dynamic or not core.voters_are_committed:
             return
         self._wants_to_join &= not core.is_voter
-        if core.leader is not None:
+        if core.leader is not None:  # This node is the leader, so it changes its entry directly.
             if core.is_voter and not self.own.is_same(core.voter_set.voters[core.node_id]):
                 # If another change is under way, a later call tries again.
                 with contextlib.suppress(KafkaError):

@@ -1,8 +1,9 @@
-"""Defines the messages between the replicas of the quorum, and the effects that the core asks its driver to perform.
+"""Defines the messages between the Raft replicas, and the effects that the state machine (`core`) asks its I/O `driver` for.
 
 `wire` converts the messages to and from Kafka's protocol. A leader id of -1 means that no leader is known, and an end offset is
-the offset after the last record. `directory_id` is that of the sender. `voter_directory_id` is the one that the sender's set of
-voters has for the receiver, so only a dynamic quorum sets it.
+the offset after the last record. An epoch is Raft's term. A directory id identifies a node's disk: `directory_id` is the
+sender's, and `voter_directory_id` the one that the sender expects of the receiver. Only a dynamic quorum, which records its
+voters in the log, sets the latter.
 """
 
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""Logs, without repeating itself, why a quorum does not form: a misconfigured node, or a vote that this node withholds.
+"""Logs, without repeating itself, why the Raft quorum elects no leader: a misconfigured node, or a vote that this node withholds.
 
 This is diagnostics only. `raft.requests` and `raft.core` are what reject the requests of misconfigured nodes.
 """
@@ -16,13 +16,13 @@ ADVICE = {
     ErrorCode.INCONSISTENT_VOTER_SET: "its controller.quorum.voters does not name this node; make it the same on all nodes",
     ErrorCode.INVALID_VOTER_KEY: "it has another node.id; correct the address in controller.quorum.voters",
 }
-DYNAMIC_ADVICE = {
+DYNAMIC_ADVICE = {  # The same for a dynamic quorum, whose voters are recorded in the log instead of the settings.
     ErrorCode.INCONSISTENT_CLUSTER_ID: "it belongs to another cluster; give all nodes the same CLUSTER_ID, or name another node "
     "in controller.quorum.bootstrap.servers",
     ErrorCode.INVALID_VOTER_KEY: "it has another node.id or directory than the voter; if it has lost its disk, remove the voter "
     "and add it again with `tinykraft metadata-quorum`",
 }
-# Peers give up a dead leader within a fetch timeout. If they name this node as leader for this long, its id is a duplicate.
+# If peers wrongly name this node as the leader for this long, its id is a duplicate: they drop a dead leader much sooner.
 TAKEN_FOR_LEADER_MS = 10_000
 # The delay before a withheld vote is logged. With the default timeouts, the running voters have asked for votes by then.
 WITHHELD_VOTE_MS = 3_000
@@ -36,14 +36,14 @@ class Misfits:
         self._addresses = addresses
         self._refusals: dict[int, ErrorCode] = {}
         # Since when a peer wrongly names this node as the leader, and whether that was logged.
-        self._taken_since_ms: int | None = None
+        self._named_leader_since_ms: int | None = None
         self._duplicate_logged = False
         # Since when this node has withheld its vote, and the voters that the last warning named.
         self._withheld_since_ms: int | None = None
         self._awaited: Sequence[int] = ()
 
     def withholds_vote(self, awaited: Sequence[int], now_ms: int) -> None:
-        """Warn that there is no leader, and that this node cannot vote until it hears from `awaited` (see `empty_voter`)."""
+        """Warn that this node, which started empty, cannot vote until it knows the logs of `awaited` (`empty_voter`)."""
         if self._withheld_since_ms is None:
             self._withheld_since_ms = now_ms
         if awaited and awaited != self._awaited and now_ms - self._withheld_since_ms >= WITHHELD_VOTE_MS:
@@ -56,7 +56,7 @@ class Misfits:
             )
 
     def observe_response(self, peer: int, code: ErrorCode, *, is_dynamic: bool = False) -> None:
-        advice = (DYNAMIC_ADVICE if is_dynamic or peer < 0 else ADVICE).get(code)
+        advice = (DYNAMIC_ADVICE if is_dynamic or peer < 0 else ADVICE).get(code)  # A bootstrap server has a negative id.
         if advice is None:
             self._refusals.pop(peer, None)
         elif self._refusals.get(peer) != code:
@@ -70,11 +70,11 @@ class Misfits:
     def told_of_leader(self, peer: int, leader_id: int, *, leads: bool, now_ms: int) -> None:
         """Detect a duplicate `node.id`: peers keep naming this node as the leader though it neither `leads` nor just resigned."""
         if leads or leader_id != self._node_id:
-            self._taken_since_ms, self._duplicate_logged = None, False
+            self._named_leader_since_ms, self._duplicate_logged = None, False
             return
-        if self._taken_since_ms is None:
-            self._taken_since_ms = now_ms
-        elif not self._duplicate_logged and now_ms - self._taken_since_ms >= TAKEN_FOR_LEADER_MS:
+        if self._named_leader_since_ms is None:
+            self._named_leader_since_ms = now_ms
+        elif not self._duplicate_logged and now_ms - self._named_leader_since_ms >= TAKEN_FOR_LEADER_MS:
             self._duplicate_logged = True
             log.error(
                 "%s follows another node with node.id=%d, which is also the id of this node; give this one an id of its own",

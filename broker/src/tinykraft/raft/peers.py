@@ -1,4 +1,4 @@
-"""Holds the connections to the controller listeners of the peers, which are opened by the first request."""
+"""Holds this node's connections to the other nodes of the Raft quorum. Each is opened by its first request."""
 
 from collections.abc import Callable, Mapping
 from functools import partial
@@ -45,14 +45,14 @@ class Peers:
         elif peer not in self._addresses:
             self._clock.call_soon(lambda: on_done(RequestFailed(f"the address of node {peer} is not known")))
         else:
-            # Responses come in order, so a client's request has its own connection, where it does not wait behind a parked fetch.
+            # A forwarded DescribeQuorum gets a second connection, so that its response does not wait behind a long-polling Fetch.
             key = peer, request.API_KEY == ApiKey.DESCRIBE_QUORUM
             if key not in self._connections:
                 self._connections[key] = self._connect(*self._addresses[peer], on_lost=lambda reason: self._lost(peer))
             self._connections[key].submit(request, timeout_ms, on_done)
 
     def _lost(self, peer: int) -> None:
-        # The negative id of a bootstrap server means nothing outside the quorum.
+        # Bootstrap servers have negative placeholder ids, which `on_lost` would not know.
         if peer >= 0:
             self._on_lost(peer)
 

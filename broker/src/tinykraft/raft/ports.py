@@ -1,4 +1,4 @@
-"""Defines what the Raft core is given from outside: a read-only view of the log, and the timeouts."""
+"""Defines the inputs of the Raft state machine (`core`), which does no I/O: a read-only view of the log, and the timeouts."""
 
 from dataclasses import dataclass
 from typing import Protocol
@@ -22,7 +22,8 @@ class LogView(Protocol):
     def compare(self, offset: int, last_epoch: int) -> tuple[EpochEnd | None, EpochEnd | None]:
         """Compare this log with a follower's, which ends at `offset` with a record of `last_epoch`.
 
-        Return (diverging epoch, None), or (None, snapshot to load), or (None, None) if the follower's log is a prefix of this.
+        Return (diverging epoch, None) if the follower must truncate, (None, snapshot) if it must load that snapshot, or
+        (None, None) if its log is a prefix of this one. An `EpochEnd` is a leader epoch and the offset after its last record.
         """
 
     def truncation_offset(self, end: EpochEnd) -> int:

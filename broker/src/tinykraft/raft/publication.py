@@ -1,4 +1,4 @@
-"""Delivers committed records to the quorum's listeners, once and in order, and tells them who the leader is.
+"""Delivers committed records of the metadata log to in-process listeners, once and in order, and tells them the Raft leader.
 
 A leader's own listeners learn that it leads only after they have all records of earlier epochs, so a controller never becomes
 active with incomplete state. A request that waits for an offset completes only after the listeners have that offset. This
@@ -44,7 +44,7 @@ class MetadataListener(Protocol):
 
 
 class Publication:
-    """The listeners of the metadata log, how far they have been served, and the callbacks that wait for a commit."""
+    """The listeners of the metadata log, the offset that they have reached, and the callbacks that wait for a commit."""
 
     def __init__(self, node_id: int, log: QuorumLog) -> None:
         self._node_id = node_id
