@@ -1,8 +1,9 @@
 """Combines a partition's log with its snapshots into the metadata log that the quorum replicates (Kafka's ``KafkaRaftLog``).
 
-Invariants: a snapshot holds everything that was deleted from the log, and no snapshot ends before the log's start offset. The
-second matters because a leader compares the epoch of a follower at the start offset with that of its oldest snapshot; with an
-older snapshot it would send the follower a snapshot again and again.
+A snapshot is identified by an `EpochEnd`: the epoch of its last record, and its end offset. Invariants: a snapshot holds
+everything that was deleted from the log, and no snapshot ends before the log's start offset. A leader compares the epoch of a
+follower at the start offset with its oldest snapshot's epoch. If that snapshot ended earlier, they could differ for ever, and the
+follower would be sent snapshots endlessly.
 """
 
 from tinykraft.log.partition_log import PartitionLog
@@ -11,7 +12,7 @@ from tinykraft.raft import divergence
 from tinykraft.raft.messages import EpochEnd
 from tinykraft.raft.snapshots import SnapshotStore
 
-NOTHING = EpochEnd(0, 0)
+NOTHING = EpochEnd(0, 0)  # Stands in for the newest snapshot while there is none.
 
 
 class QuorumLog:
@@ -58,11 +59,12 @@ class QuorumLog:
         return self.log.persisted_end_offset >= self.log.log_end_offset
 
     def compare(self, offset: int, last_epoch: int) -> tuple[EpochEnd | None, EpochEnd | None]:
+        """Check a follower's log end. Return (the epoch where it diverges, a snapshot that it needs); at most one is set."""
         other = EpochEnd(last_epoch, offset)
         return divergence.compare(self.log.epochs, self.start_offset, self.end_offset, self.snapshots.ids, other)
 
     def truncation_offset(self, end: EpochEnd) -> int:
-        return divergence.truncation_offset(self.log.epochs, self.end_offset, end)
+        return divergence.truncation_offset(self.log.epochs, self.end_offset, end)  # `end` is the leader's diverging epoch.
 
     def truncate_to(self, offset: int) -> None:
         """Truncate what the leader does not have. An empty log continues in the last epoch of its snapshot."""

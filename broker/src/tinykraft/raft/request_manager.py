@@ -14,10 +14,10 @@ class RequestManager:
     """The in-flight requests and the backoffs of one role in one epoch. Times are monotonic milliseconds."""
 
     def __init__(self) -> None:
-        self._open: dict[tuple[int, type], Request] = {}
-        self._not_before: dict[int, int] = {}
-        self._failures: dict[int, int] = {}
-        # The round-robin position among the voters, for a replica that is looking for the leader.
+        self._open: dict[tuple[int, type], Request] = {}  # The in-flight requests, by peer id and request type.
+        self._not_before: dict[int, int] = {}  # By peer id: when the peer's backoff ends.
+        self._failures: dict[int, int] = {}  # By peer id: the number of consecutive failed requests.
+        # Only for the Raft core: the round-robin position among the voters, while this replica looks for the leader.
         self.next_peer = 0
 
     def clear(self) -> None:

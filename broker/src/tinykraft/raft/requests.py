@@ -1,8 +1,9 @@
 """Receives the quorum requests of other nodes from the controller listener, and passes them to the Raft core.
 
-Every `handle_*` method responds through `context.respond`, at once or later. A request is rejected if it comes from another
-cluster (INCONSISTENT_CLUSTER_ID), is meant for another voter (INVALID_VOTER_KEY), or is one that only voters may send and comes
-from outside a static quorum (INCONSISTENT_VOTER_SET).
+The core (`RaftCore`) is the state machine without I/O, and `Wire` converts between its messages and Kafka's. Every `handle_*`
+method responds through `context.respond`, at once or later. A request is rejected if it comes from another cluster
+(INCONSISTENT_CLUSTER_ID), is meant for another voter (INVALID_VOTER_KEY), or is one that only voters may send and comes from
+outside a quorum whose voters are fixed in the configuration (INCONSISTENT_VOTER_SET).
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -50,9 +51,9 @@ class QuorumRequestContext(Protocol):
 
 
 class Requests:
-    """The request handlers of `RaftDriver`. `on_observed` is called after the core has seen a request, to perform its effects."""
+    """The base class of `RaftDriver` with its request handlers. `on_observed` has the driver carry out what the core decided."""
 
-    address_book: AddressBook
+    address_book: AddressBook  # `RaftDriver` sets these two attributes.
     voter_changes: VoterChanges
 
     def __init__(
@@ -75,25 +76,23 @@ class Requests:
         self.settings = settings
         self.addresses = addresses
         self._on_observed = on_observed
-        self._tokens = 0
+        self._tokens = 0  # The last token that was handed out.
         # The requests that await a response, by the token under which the core knows them.
         self._asked: dict[int, tuple[Any, QuorumRequestContext]] = {}
 
-    # Requests between the replicas of the quorum.
-
     def handle_vote(self, request: VoteRequest, context: QuorumRequestContext) -> None:
-        self._take(request, context)
+        self._pass_to_core(request, context)
 
     def handle_begin_quorum_epoch(self, request: BeginQuorumEpochRequest, context: QuorumRequestContext) -> None:
-        self._take(request, context)
+        self._pass_to_core(request, context)
 
     def handle_end_quorum_epoch(self, request: EndQuorumEpochRequest, context: QuorumRequestContext) -> None:
-        self._take(request, context)
+        self._pass_to_core(request, context)
 
     def handle_fetch(self, request: FetchRequest, context: QuorumRequestContext) -> None:
-        self._take(request, context)
+        self._pass_to_core(request, context)
 
-    def _take(self, request: Any, context: QuorumRequestContext) -> None:
+    def _pass_to_core(self, request: Any, context: QuorumRequestContext) -> None:
         """Convert a request to the core's message and pass it on with a token, which the core's `Reply` will carry."""
         try:
             if self.wire.is_foreign(request):
@@ -103,6 +102,7 @@ class Requests:
             context.respond(wire.refusal(request, error.code))
             return
         asker = _asker(asked)
+        # The sender is a cluster node if it is another voter, or fetches with a node id (not negative) other than ours.
         if asker in self.core.peers or (isinstance(asked, Fetch) and 0 <= asker != self.core.node_id):
             context.is_peer(asker)
         self._tokens += 1
@@ -143,14 +143,12 @@ class Requests:
         leader = CurrentLeader(leader_id=self.core.leader_id, leader_epoch=self.core.epoch, host=host, port=port)
         context.respond(UpdateRaftVoterResponse(error_code=code, current_leader=leader))
 
-    # Requests of admin tools.
-
     def handle_describe_quorum(
         self, request: quorum.DescribeQuorumRequest, context: QuorumRequestContext, *, relay: bool
     ) -> None:
         """Report every replica's progress. Only the leader knows it, so with `relay` another node forwards the request there."""
         leader_id = self.core.leader_id
-        if relay and self.core.leader is None and leader_id in self.addresses:
+        if relay and self.core.leader is None and leader_id in self.addresses:  # `leader` is None unless this node leads.
             self.peers.ask(
                 leader_id, request, self.settings.request_timeout_ms, lambda outcome: self._send_description(outcome, context)
             )

@@ -1,6 +1,6 @@
 """Lists the roles of a quorum replica and the allowed transitions, as Kafka's ``QuorumState`` does (KIP-595, KIP-996).
 
-An observer has no vote, so it is only ever unattached or a follower, or resigned after it has removed itself as the leader.
+An observer fetches the log but has no vote, so it is unattached or a follower; or resigned, if it led and removed itself.
 """
 
 from enum import StrEnum

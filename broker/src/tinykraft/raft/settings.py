@@ -17,18 +17,18 @@ class QuorumSettings:
     snapshot_interval_ms: int = 3_600_000
     retention_bytes: int = 100 * 2**20
     retention_ms: int = 7 * 24 * 3_600_000
-    auto_join: bool = False
+    auto_join: bool = False  # Whether a controller that is not a voter asks the leader to add it.
 
     @classmethod
     def of(cls, config: BrokerConfig) -> "QuorumSettings":
         fetch_timeout_ms = config.value("controller.quorum.fetch.timeout.ms")
         return cls(
             timing=Timing(
-                config.value("controller.quorum.election.timeout.ms"),
-                fetch_timeout_ms,
-                config.value("controller.quorum.retry.backoff.ms"),
+                election_timeout_ms=config.value("controller.quorum.election.timeout.ms"),
+                fetch_timeout_ms=fetch_timeout_ms,
+                retry_backoff_ms=config.value("controller.quorum.retry.backoff.ms"),
                 # An idle leader must respond well within the follower's fetch timeout.
-                min(Timing().fetch_wait_ms, fetch_timeout_ms // 4),
+                fetch_wait_ms=min(Timing().fetch_wait_ms, fetch_timeout_ms // 4),
                 election_backoff_max_ms=config.value("controller.quorum.election.backoff.max.ms"),
             ),
             request_timeout_ms=config.value("controller.quorum.request.timeout.ms"),

@@ -1,4 +1,4 @@
-"""Transfers a snapshot to a follower that is too far behind: `give` serves FetchSnapshot, and `Download` is its client.
+"""Transfers a metadata snapshot to a follower that is too far behind: `give` serves FetchSnapshot, and `Download` sends it.
 
 It corresponds to Kafka's ``KafkaRaftClient.handleFetchSnapshotRequest`` and ``handleFetchSnapshotResponse`` (KIP-630).
 """
@@ -30,7 +30,7 @@ from tinykraft.raft.wire import Wire
 from tinykraft.storage.port import File
 
 log = logging.getLogger("tinykraft.raft")
-PIECE_BYTES = 8 << 20
+PIECE_BYTES = 8 << 20  # The largest chunk of the file in one response.
 
 
 def give(request: FetchSnapshotRequest, core: RaftCore, quorum_log: QuorumLog, now: int) -> Response:
@@ -52,7 +52,7 @@ def give(request: FetchSnapshotRequest, core: RaftCore, quorum_log: QuorumLog, n
         _check_leader(core, asked.current_leader_epoch)
         if snapshot not in quorum_log.snapshots.ids:
             raise KafkaError(ErrorCode.SNAPSHOT_NOT_FOUND)
-        core.observe_snapshot_fetch(request.replica_id, now, asked.replica_directory_id)
+        core.observe_snapshot_fetch(request.replica_id, now, asked.replica_directory_id)  # Shows that the follower is alive.
         data.size = quorum_log.snapshots.size(snapshot)
         if not 0 <= asked.position < data.size:
             raise KafkaError(ErrorCode.POSITION_OUT_OF_RANGE)
@@ -77,7 +77,8 @@ def _check_leader(core: RaftCore, epoch: int) -> None:
 class Download:
     """Fetches one snapshot from the leader, chunk by chunk, into a temporary file.
 
-    `done(disk error or None, whether it is complete)` is called once, unless `is_wanted` has become false meanwhile.
+    `load` is the Raft core's order, which names the snapshot and the leader. `done(disk error or None, whether the snapshot is
+    complete)` is called once, unless `is_wanted` has become false meanwhile. `on_progress` is called after each chunk.
     """
 
     def __init__(
@@ -121,7 +122,7 @@ class Download:
             return
         try:
             data = self._piece(outcome, file.size)
-            with self._log.log.using_reserve(len(data.unaligned_records)):
+            with self._log.log.using_reserve(len(data.unaligned_records)):  # On a full disk, use the space set aside.
                 file.append([data.unaligned_records])
         except KafkaError as error:
             log.warning("failed to fetch the snapshot from node %d: %s", self._load.leader_id, error)

@@ -3,8 +3,8 @@
 The name has the snapshot's end offset (exclusive) and the epoch of its last record. The file holds record batches, numbered from
 0: a SnapshotHeader control record, the records of the metadata image, and a SnapshotFooter. Each attempt writes its own file,
 `…-<number>.checkpoint.part`, which is fsynced and then renamed, so a file with its final name is complete. This corresponds to
-Kafka's ``RecordsSnapshotWriter`` and ``FileRawSnapshotWriter`` (KIP-630). In a dynamic quorum the header's batch also has the
-voters.
+Kafka's ``RecordsSnapshotWriter`` and ``FileRawSnapshotWriter`` (KIP-630). If the quorum's voters are kept in the log (KIP-853),
+the header's batch also has them.
 """
 
 import contextlib
@@ -46,8 +46,8 @@ class SnapshotStore:
     def __init__(self, storage: Storage, directory: str) -> None:
         self._storage = storage
         self._directory = directory
-        self.ids: list[EpochEnd] = []
-        self._begun = 0
+        self.ids: list[EpochEnd] = []  # A snapshot is identified by its epoch and end offset.
+        self._begun = 0  # Counts the attempts, to number their temporary files.
         for name in storage.list_directory(directory):
             if name.endswith(SUFFIX + PART):
                 storage.remove(f"{directory}/{name}")
@@ -70,8 +70,6 @@ class SnapshotStore:
         """Return the wall time at which the snapshot was written."""
         return self._storage.modified_ms(self.path(snapshot))
 
-    # Writing.
-
     def begin(self, snapshot: EpochEnd) -> File:
         """Create the temporary file for a new snapshot. Pass it to `finish` or `abandon` afterwards."""
         self._begun += 1
@@ -89,22 +87,20 @@ class SnapshotStore:
                 self.ids.sort(key=lambda snapshot_id: (snapshot_id.end_offset, snapshot_id.epoch))
             done(error)
 
-        put_in_place(self._storage, file, path, renamed, lane=Lane.QUORUM)
+        put_in_place(self._storage, file, path, renamed, lane=Lane.QUORUM)  # The lane selects the quorum's own queue of fsyncs.
 
     def abandon(self, snapshot: EpochEnd, file: File) -> None:
         file.close()
         self._remove_unfinished(file)
 
     def _remove_unfinished(self, file: File) -> None:
-        """Each attempt has a file of its own, so failed ones would fill the disk. The next start removes what this cannot."""
+        """Delete a temporary file, since failed attempts would fill the disk. If that fails, the next start deletes it."""
         with contextlib.suppress(OSError):
             self._storage.remove(file.path)
 
     def remove(self, snapshot: EpochEnd) -> None:
         self.ids.remove(snapshot)
         self._storage.remove(self.path(snapshot))
-
-    # Reading.
 
     def read(self, snapshot: EpochEnd, position: int, max_bytes: int) -> bytes:
         file = self._storage.open(self.path(snapshot))
@@ -205,5 +201,5 @@ class SnapshotWriter:
 def _parse(name: str) -> EpochEnd | None:
     stem = name.removesuffix(SUFFIX)
     offset, _, epoch = stem.partition("-")
-    right = name.endswith(SUFFIX) and len(offset) == OFFSET_DIGITS and len(epoch) == EPOCH_DIGITS
-    return EpochEnd(int(epoch), int(offset)) if right and offset.isdigit() and epoch.isdigit() else None
+    is_snapshot = name.endswith(SUFFIX) and len(offset) == OFFSET_DIGITS and len(epoch) == EPOCH_DIGITS
+    return EpochEnd(int(epoch), int(offset)) if is_snapshot and offset.isdigit() and epoch.isdigit() else None

@@ -1,7 +1,8 @@
 """Writes a snapshot when enough metadata has been committed or enough time has passed, then applies retention to the log.
 
-The snapshot is written one batch at a time, in time slices, so that the event loop stays responsive. This corresponds to Kafka's
-``SnapshotGenerator`` and ``KafkaRaftLog.maybeClean``.
+`Publication` delivers the committed records to the rest of the node; a snapshot ends at the offset that it has `delivered`.
+`Slices` runs the writing one batch at a time between requests, so that the event loop stays responsive. This corresponds to
+Kafka's ``SnapshotGenerator`` and ``KafkaRaftLog.maybeClean``.
 """
 
 import logging
@@ -25,7 +26,7 @@ Records = Callable[[], Iterator[Sequence[bytes]]]
 
 
 class Snapshotting:
-    """Decides when to write a snapshot. `records` yields the committed image as of its call; if it is None, none is written."""
+    """Decides when to write a snapshot. `records()` yields the current metadata as batches; with None, nothing is written."""
 
     def __init__(
         self,
@@ -47,7 +48,7 @@ class Snapshotting:
         self._records = records
         self._on_failure = on_failure
         # The value of `Publication.delivered_bytes` when the last snapshot began.
-        self._bytes_then = 0
+        self._bytes_at_last_snapshot = 0
         # The monotonic time since which there have been records that no snapshot covers.
         self._changed_since_ms: int | None = None
         self._writing = False
@@ -68,7 +69,7 @@ class Snapshotting:
         now = self._clock.monotonic_ms()
         if self._changed_since_ms is None:
             self._changed_since_ms = now
-        enough = self._publication.delivered_bytes - self._bytes_then >= self._settings.snapshot_bytes
+        enough = self._publication.delivered_bytes - self._bytes_at_last_snapshot >= self._settings.snapshot_bytes
         deadline = self.next_deadline()
         if enough or (deadline is not None and deadline <= now):
             self._begin(EpochEnd(self._log.log.epochs.epoch_at(delivered - 1), delivered))
@@ -79,7 +80,7 @@ class Snapshotting:
     def _begin(self, snapshot: EpochEnd) -> None:
         assert self._records is not None
         self._changed_since_ms = None
-        self._bytes_then = self._publication.delivered_bytes
+        self._bytes_at_last_snapshot = self._publication.delivered_bytes
         quorum = quorum_records(self._voters.at(snapshot.end_offset)) if self._voters is not None else ()
         file = None
         try:
@@ -130,7 +131,7 @@ class Snapshotting:
             log.warning("failed to delete old metadata, will retry: %s", error)
 
     def _refused(self, error: OSError) -> None:
-        """Report an error that fails the log directory. After any other, such as a full disk, the next snapshot tries again."""
+        """Call `on_failure` if the whole log directory has failed. After other errors (a full disk) the next snapshot retries."""
         if is_of_directory(error):
             self._on_failure(error)
         else:

@@ -4,8 +4,10 @@ Any majority of one set of voters must overlap with any majority of the next. So
 begins only when the previous one is committed. The leader must also have committed a record of its own epoch, because until then
 a change by an earlier leader, which it has never seen, could still take effect.
 
-It corresponds to Kafka's ``AddVoterHandler``, ``RemoveVoterHandler`` and ``UpdateVoterHandler`` (KIP-853). Unlike Kafka, it
-refuses a removal that would leave no running majority, since such a quorum could not even undo the change.
+A voter's `levels` are the range of `kraft.version` that it supports: at 0 the voters are static (configured), and at 1 dynamic
+(recorded in the log). This module corresponds to Kafka's ``AddVoterHandler``, ``RemoveVoterHandler`` and ``UpdateVoterHandler``
+(KIP-853). Unlike Kafka, it refuses a removal that would leave no running majority, since such a quorum could not even undo the
+change.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -82,10 +84,8 @@ class VoterChanges:
         except KafkaError as error:
             respond(error)
 
-    # Adding and removing.
-
     def _begin_adding(self, request: AddRaftVoterRequest, respond: Respond) -> None:
-        """Ask the node which levels it supports. That also proves that the quorum can connect to its endpoint."""
+        """Ask the new voter for its `kraft.version` range, which also proves that its endpoint is reachable. Then call `_add`."""
         voter = Voter(request.voter_id, request.voter_directory_id, endpoints_of(request.listeners))
         host, port = self._address_of(voter)
         self._check_new(voter)
@@ -135,7 +135,7 @@ class VoterChanges:
         if not rest.voters:
             raise KafkaError(ErrorCode.VOTER_NOT_FOUND, f"{voter} is the only voter; add another one first")
         absent = [voter_id for voter_id in rest.ids if not self._is_following(leader, voter_id)]
-        if 2 * len(absent) >= len(rest.voters):
+        if 2 * len(absent) >= len(rest.voters):  # Half or more of the remaining voters are not fetching.
             raise KafkaError(
                 ErrorCode.REQUEST_TIMED_OUT,
                 f"without node {voter.node_id} no majority of the voters would be running: "
@@ -145,7 +145,7 @@ class VoterChanges:
 
     def _commit(self, voters: VoterSet, respond: Respond, timeout_ms: int) -> None:
         """Append the set, and respond at its commit, when the leadership ends, or at the timeout, whichever comes first."""
-        waiting = [respond]
+        waiting = [respond]  # Emptied by the first call of `done`, so that only one response is sent.
 
         def done(code: ErrorCode) -> None:
             if waiting:
@@ -157,8 +157,6 @@ class VoterChanges:
         self._append([voters_record(voters)], done)
         due_ms = self._clock.monotonic_ms() + (timeout_ms if 0 < timeout_ms < CHANGE_TIMEOUT_MS else CHANGE_TIMEOUT_MS)
         timer = self._clock.call_at(due_ms, lambda: done(ErrorCode.REQUEST_TIMED_OUT))
-
-    # Updating a voter's entry.
 
     def handle_update(self, request: UpdateRaftVoterRequest) -> ErrorCode:
         """Handle UpdateRaftVoter. A static quorum has nothing to store, but reports success, or Apache Kafka would retry."""
@@ -179,8 +177,8 @@ class VoterChanges:
     def update(self, voter: Voter, addresses: Mapping[int, Address] | None = None) -> None:
         """Record a voter's endpoints and levels if they have changed. Raises KafkaError if that is refused.
 
-        The other voters get their `addresses` in the same record. A quorum that has moved as a whole must keep none of its former
-        ones, not even for a voter that is down, because the original of a copy may still listen there.
+        The same record gives the other voters their `addresses`. A cluster that was moved or copied to other hosts must keep no
+        old address, not even of a voter that is down, because the original cluster may still listen there.
         """
         voters = self._changeable_voters()
         self._address_of(voter)
@@ -193,10 +191,8 @@ class VoterChanges:
                     voters = voters.with_voter(voters.voters[voter_id].moved_to(self._settings.listener_name, address))
             self._append([voters_record(voters.with_voter(voter))], lambda code: None)
 
-    # From a static quorum to a dynamic one.
-
     def upgrade(self, own: Voter, *, validate_only: bool = False) -> None:
-        """Record the static voters, with the directory ids from their fetches. Raises KafkaError unless all of them are running.
+        """Make a static quorum dynamic by recording its voters and their directory ids. Raises KafkaError unless all are running.
 
         `own` is this node. The caller has checked that every node supports the level.
         """
@@ -217,8 +213,6 @@ class VoterChanges:
         if not validate_only:
             self._append(quorum_records(voters), lambda code: None)
 
-    # Checks.
-
     def _leader(self) -> QuorumLeader:
         if self._core.leader is None:
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"node {self._core.node_id} does not lead the quorum")
@@ -233,7 +227,7 @@ class VoterChanges:
                 ErrorCode.UNSUPPORTED_VERSION,
                 "the voters are static at kraft.version=0: run `tinykraft features upgrade --feature kraft.version=1` first",
             )
-        if core.told_high_watermark == NOT_TOLD:
+        if core.told_high_watermark == NOT_TOLD:  # This leader has no high watermark to report yet.
             raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, "the leader has not committed a record of its epoch yet")
         if self._is_adding or not core.voters_are_committed or not core.is_voter:
             raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, "the previous change of the voters is not complete yet")

@@ -17,13 +17,13 @@ from tinykraft.storage.port import Buffer
 
 
 class VoterHistory:
-    """The voters since the newest snapshot, or `static` if none are recorded. Raises DirectoryError on a read failure."""
+    """The voter sets since the newest snapshot, or else `static`, the configured voters. Raises DirectoryError if unreadable."""
 
     def __init__(self, quorum_log: QuorumLog, static: VoterSet) -> None:
         self._log = quorum_log
         self._static = static
-        # The voters of an empty log. `format` writes them into a snapshot at offset 0, which is not replicated, so the first
-        # leader copies them into its first batch. A log that begins without them belongs to a static quorum.
+        # The voters of an empty log. The `format` command writes them into a snapshot at offset 0, which is not replicated, so
+        # the first leader copies them into its first batch. A log that begins without them uses the configured voters.
         self._initial = static
         # Each recorded set with its offset, oldest first.
         self._sets: list[tuple[int, VoterSet]] = []
@@ -37,7 +37,7 @@ class VoterHistory:
         try:
             for _, voters in voter_sets(self._log.snapshots.header(snapshot)) if snapshot is not None else ():
                 if offset:
-                    self._sets = [(offset - 1, voters)]
+                    self._sets = [(offset - 1, voters)]  # They count from the snapshot's last offset.
                 else:
                     self._initial = voters
             while offset < log.log_end_offset:
@@ -71,7 +71,7 @@ class VoterHistory:
         return self._sets[-2][1] if len(self._sets) > 1 else self.latest
 
     def follow_log(self, appended: Buffer = b"") -> None:
-        """Catch up after an append or a truncation. Only what is in the log counts, since an append can fail halfway."""
+        """Add the sets in the `appended` batches, and drop sets beyond the log end: after a truncation or a failed append."""
         known = self.latest_offset
         found = [entry for entry in voter_sets(appended) if entry[0] > known]
         self._sets = [entry for entry in (*self._sets, *found) if entry[0] < self._log.end_offset]

@@ -1,4 +1,4 @@
-"""Defines the set of voters, as Kafka's ``VoterSet`` does (KIP-853).
+"""Defines the set of voters, the nodes that elect the leader of the metadata quorum, as Kafka's ``VoterSet`` does (KIP-853).
 
 A static set comes from `controller.quorum.voters`, and knows a voter by its node id. A dynamic set comes from the metadata log
 (`kraft.version=1`), and knows a voter by its node id and the id of its log directory. A node that has lost its disk, and with it
@@ -13,7 +13,7 @@ from tinykraft_wire.protocol.types import uuid_to_base64
 
 from tinykraft.config.broker import Endpoint
 
-NO_DIRECTORY = UUID(int=0)
+NO_DIRECTORY = UUID(int=0)  # The directory id of a static voter, which matches any directory.
 # The levels of `kraft.version`.
 STATIC, DYNAMIC = 0, 1
 Address = tuple[str, int]

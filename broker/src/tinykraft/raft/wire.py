@@ -1,6 +1,7 @@
-"""Converts between the core's messages and Kafka's requests and responses, all about partition 0 of `__cluster_metadata`.
+"""Converts between the messages of the Raft state machine (`raft.messages`) and Kafka's requests and responses.
 
-A malformed message raises KafkaError with the code to respond with. This corresponds to Kafka's ``RaftUtil``.
+All are about partition 0 of `__cluster_metadata`. `asked` is always a request, and `answer` a response, in the state machine's
+form. A malformed message raises KafkaError with the code to respond with. This corresponds to Kafka's ``RaftUtil``.
 """
 
 import uuid
@@ -41,7 +42,7 @@ from tinykraft.storage.port import Buffer
 # Kafka's fixed topic id of `__cluster_metadata`.
 TOPIC_ID = uuid.UUID(int=1)
 NO_REPLICA = -1
-TOPIC_IDS_SINCE, REPLICA_STATES_SINCE = 13, 15
+TOPIC_IDS_SINCE, REPLICA_STATES_SINCE = 13, 15  # The first versions of Fetch with topic ids, and with `replica_state`.
 # The first versions in which a Fetch can report divergence, and in which Fetch and other responses have the leader's endpoint.
 FETCH_VERSION_MIN, FETCH_ENDPOINTS_SINCE, ENDPOINTS_SINCE = 12, 16, 1
 
@@ -143,8 +144,8 @@ class Wire:
             raise KafkaError(error_of(response.error_code))
         if isinstance(response, fetch.FetchResponse):
             data = _only(_only(response.responses).partitions)
-            known = data.diverging_epoch.epoch >= 0
-            diverging = EpochEnd(data.diverging_epoch.epoch, data.diverging_epoch.end_offset) if known else None
+            diverges = data.diverging_epoch.epoch >= 0
+            diverging = EpochEnd(data.diverging_epoch.epoch, data.diverging_epoch.end_offset) if diverges else None
             snapshot = EpochEnd(data.snapshot_id.epoch, data.snapshot_id.end_offset) if data.snapshot_id.epoch >= 0 else None
             return FetchResponse(
                 error_of(data.error_code),
@@ -208,7 +209,7 @@ class Wire:
     # Incoming requests.
 
     def asked_by(self, request: Any, api_version: int) -> Request:
-        """Convert another node's request to the core's message. Raises KafkaError with the code for the response."""
+        """Convert another node's request to the state machine's message. Raises KafkaError with the code for the response."""
         if isinstance(request, fetch.FetchRequest):
             return self._fetch_of(request, api_version)
         data = _partition(request)
@@ -252,11 +253,11 @@ class Wire:
         )
 
     def _check_voter(self, voter_id: int) -> None:
-        if voter_id not in (NO_REPLICA, self._node_id):
+        if voter_id not in (NO_REPLICA, self._node_id):  # The request is addressed to another voter.
             raise KafkaError(ErrorCode.INVALID_VOTER_KEY)
 
     def is_foreign(self, request: Any) -> bool:
-        return request.cluster_id is not None and request.cluster_id != self.cluster_id
+        return request.cluster_id is not None and request.cluster_id != self.cluster_id  # It comes from another cluster.
 
     # Outgoing responses.
 
@@ -277,6 +278,7 @@ class Wire:
             messages = vote
             fields["vote_granted"] = answer.granted
         topic = messages.ResponseTopicData(topic_name=METADATA_TOPIC, partitions=[messages.ResponsePartitionData(**fields)])
+        # `messages` is the module of the API. Find its response class, such as `VoteResponse`, but not the imported base class.
         cls = next(value for name, value in vars(messages).items() if name.endswith("Response") and name != "Response")
         endpoints = self._endpoints(messages, answer.leader_id) if api_version >= ENDPOINTS_SINCE else []
         return cls(topics=[topic], node_endpoints=endpoints)  # type: ignore[no-any-return]

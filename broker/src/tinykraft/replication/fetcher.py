@@ -5,8 +5,8 @@ leader can tell where the logs diverge; records that the leader lacks are trunca
 used only if the partition still follows in the leader epoch of the request.
 
 A partition is left out of the requests while it backs off after an error, while it waits for the throttle
-(`throttled_partitions`), and while an fsync is due, because a fetch offset acknowledges everything before it.
-While the disk is full, every partition asks for 0 bytes. That tells the leader, and still brings the log start offset.
+(`throttled_partitions`), and while an fsync is due, because a fetch offset would acknowledge records that are not on disk yet.
+While the disk is full, every partition asks for 0 bytes: the leader learns of the full disk, and still sends its log start.
 
 This corresponds to Kafka's ``AbstractFetcherThread``, ``ReplicaFetcherThread`` and ``FetchSessionHandler``.
 """
@@ -39,10 +39,10 @@ from tinykraft.replication.throttled_partitions import ThrottledPartitions
 from tinykraft.storage.port import Buffer
 
 log = logging.getLogger("tinykraft.replication")
-VERSION = 17
+VERSION = 17  # The highest version of Fetch to send.
 NO_SESSION, INITIAL_EPOCH = 0, 0
 EPOCH_MAX = 2**31 - 1
-# The first backoff after an error in `SKEW`, which means that the leader or this node has stale metadata. It doubles each time.
+# `SKEW` lists the errors which mean that the leader or this node has stale metadata. Their backoff starts at this and doubles.
 SKEW_REST_MS = 10
 SKEW = (
     ErrorCode.UNKNOWN_LEADER_EPOCH,
@@ -53,9 +53,9 @@ SKEW = (
 # The request timeout is the time for which the leader may hold the fetch, plus this.
 REQUEST_SLACK_MS = 30_000
 # A fetch that waits at the leader cannot be recalled when an fsync ends. So the next fetch is delayed up to this long for
-# running fsyncs, unless other partitions have traffic. While fsyncs are running, this is also its maximum wait.
+# running fsyncs, unless other partitions have traffic. A fetch that is sent during fsyncs may wait only this long at the leader.
 FLUSH_WAIT_MS = 5
-Key = tuple[UUID, int]
+Key = tuple[UUID, int]  # (topic id, partition index)
 # (fetch offset, last fetched epoch, log start offset, leader epoch, whether the disk is full), as last sent to the leader.
 FetchPosition = tuple[int, int, int, int, bool]
 
@@ -94,7 +94,7 @@ class ReplicaFetcher:
         # The partitions that are backing off after an error, and until when.
         self._paused_until: dict[Key, int] = {}
         # Each partition's next exponential backoff. A successful fetch resets it.
-        self._skew_ms: dict[Key, int] = {}
+        self._next_backoff_ms: dict[Key, int] = {}
         # The partitions that wait for an fsync, and the timer that limits how long the next fetch waits for them.
         self._flushing: set[Key] = set()
         self._hold: Timer | None = None
@@ -102,7 +102,7 @@ class ReplicaFetcher:
         self.on_fetched: Callable[[Partition], None] = lambda partition: None
         # Maps the configured maximum wait to the one to request, which may be shorter.
         self.wait_ms: Callable[[int], int] = lambda configured_ms: configured_ms
-        # Tells whether this node's disk is full, and what it said for the last request.
+        # Tells whether this node's disk is full. `_asks_for_nothing` is its result when the last request was built.
         self.is_disk_full: Callable[[], bool] = lambda: False
         self._asks_for_nothing = False
         # The replica manager replaces the throttle and the metrics with those of the whole node.
@@ -146,7 +146,7 @@ class ReplicaFetcher:
         if self._partitions.get(key) is partition:
             del self._partitions[key]
             self._paused_until.pop(key, None)
-            self._skew_ms.pop(key, None)
+            self._next_backoff_ms.pop(key, None)
             self._flushing.discard(key)
             self.throttled.remove(partition)
             self._drop(key)
@@ -177,7 +177,7 @@ class ReplicaFetcher:
                 self._pause(key, partition, "its producer state is being rebuilt", self._doubled_backoff_ms(key))
 
     def _apply_throttle(self, keys: Iterable[Key]) -> bool:
-        """Leave out the partitions that must wait, and include those whose turn it is. Return whether there are any of these."""
+        """Leave out the partitions that wait for the throttle, and include those it admits. Return whether it admitted any."""
         for key in list(keys):
             if self._is_fetchable(key) and self.throttled.hold(self._partitions[key]):
                 self._drop(key)
@@ -208,7 +208,7 @@ class ReplicaFetcher:
             self._timer = self._clock.call_at(self._clock.monotonic_ms() + delay_ms, self._send)
 
     def _send(self) -> None:
-        """Send the next Fetch. If every partition is left out, wait until the first returns instead."""
+        """Send the next Fetch. If every partition is left out, send nothing until one of them may be fetched again."""
         for timer in (self._timer, self._hold):
             if timer is not None:
                 timer.cancel()
@@ -227,17 +227,17 @@ class ReplicaFetcher:
         left_out = len(self._paused_until) + len(self._flushing) + len(self.throttled.waiting)
         if left_out == len(self._partitions):
             if left_out > len(self._flushing):
-                self._schedule(self._until_one_returns_ms(max(1, self._limits.backoff_ms)))
+                self._schedule(self._until_next_resume_ms(max(1, self._limits.backoff_ms)))
             return
         wait_ms = self.wait_ms(self._limits.max_wait_ms)
         if left_out:
-            # An admitted partition may have nothing to copy, and must not keep the queue waiting.
-            wait_ms = 0 if has_admitted else self._until_one_returns_ms(wait_ms)
+            # A partition that the throttle admitted may have nothing to copy, and must not block those queued behind it.
+            wait_ms = 0 if has_admitted else self._until_next_resume_ms(wait_ms)
         self._in_flight = True
         timeout_ms = self._limits.max_wait_ms + REQUEST_SLACK_MS
         self._connection.submit(self._request(wait_ms), timeout_ms, self._on_response, version_max=VERSION)
 
-    def _until_one_returns_ms(self, longest_ms: int) -> int:
+    def _until_next_resume_ms(self, longest_ms: int) -> int:
         """Return the time until a partition that is left out may be fetched again, at most `longest_ms`."""
         waits = [longest_ms]
         if self._flushing:
@@ -320,7 +320,7 @@ class ReplicaFetcher:
             self._schedule(0 if lost_track else self._limits.backoff_ms)
             return
         self._advance_session(outcome.session_id)
-        to_flush = busy = False
+        to_flush = busy = False  # Whether a partition that got records needs an fsync, and whether one needs none.
         for topic in outcome.responses:
             for data in topic.partitions:
                 self._take(topic.topic_id, data)
@@ -377,10 +377,10 @@ class ReplicaFetcher:
                     partition.restart_at(data.log_start_offset)
             else:
                 assert not isinstance(data.records, list | tuple)
-                self._skew_ms.pop(key, None)
+                self._next_backoff_ms.pop(key, None)
                 self._append(partition, data.records or b"", data)  # type: ignore[arg-type]
         except KafkaError as error:
-            # If the disk has just become full, producers wait until the next fetch tells the leader.
+            # If the disk has just become full, retry soon: producers are blocked until the next fetch tells the leader so.
             rest_ms = SKEW_REST_MS if self.is_disk_full() and not was_full else None
             self._pause(key, partition, f"{error.code.name}: {error.message}", rest_ms)
         self.on_fetched(partition)
@@ -400,8 +400,8 @@ class ReplicaFetcher:
 
     def _doubled_backoff_ms(self, key: Key) -> int:
         """Return the next exponential backoff, at most the configured one, for a cause that usually ends within milliseconds."""
-        rest_ms = min(self._skew_ms.get(key, SKEW_REST_MS), self._limits.backoff_ms)
-        self._skew_ms[key] = rest_ms * 2
+        rest_ms = min(self._next_backoff_ms.get(key, SKEW_REST_MS), self._limits.backoff_ms)
+        self._next_backoff_ms[key] = rest_ms * 2
         return rest_ms
 
     def _pause(self, key: Key, partition: Partition, reason: str, rest_ms: int | None = None) -> None:
@@ -414,7 +414,7 @@ class ReplicaFetcher:
         self._drop(key)
 
     def _out_of_range(self, partition: Partition, data: PartitionData) -> None:
-        """Restart the log at the leader's start if that is past our end, or else back off (``fetchOffsetAndTruncate``)."""
+        """Restart the log at the leader's start if that is past our end, else back off (Kafka's ``fetchOffsetAndTruncate``)."""
         if data.log_start_offset > partition.log.log_end_offset:
             # It is normal for a new replica, which begins at offset 0.
             level = logging.INFO if partition.is_being_added else logging.WARNING

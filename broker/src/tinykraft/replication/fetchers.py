@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable
 
 from tinykraft.config import BrokerConfig
-from tinykraft.metadata.image import MetadataImage
+from tinykraft.metadata.image import MetadataImage  # The cluster's metadata; `partition.image` is one partition's part.
 from tinykraft.replication.fetcher import ReplicaFetcher
 from tinykraft.replication.partition import Partition
 
@@ -32,7 +32,7 @@ class Fetchers:
         self._addresses: dict[int, tuple[str, int]] = {}
 
     def update(self, partitions: Iterable[Partition], image: MetadataImage) -> None:
-        """Give each followed partition to its leader's fetcher. Close fetchers that are unused or whose leader has moved."""
+        """Give each followed partition to its leader's fetcher. Close unused fetchers, and those with an outdated address."""
         wanted: dict[int, list[Partition]] = {}
         for partition in partitions:
             if not partition.is_leader and partition.image is not None and partition.image.leader >= 0:
@@ -44,7 +44,7 @@ class Fetchers:
         for leader_id, followed in sorted(wanted.items()):
             self.follow(leader_id, followed, image)
         for fetcher in self._fetchers.values():
-            fetcher.release_unthrottled()
+            fetcher.release_unthrottled()  # The new metadata may have lifted the replication throttle from some partitions.
 
     def follow(self, leader_id: int, partitions: Iterable[Partition], image: MetadataImage) -> None:
         fetcher = self._fetchers.get(leader_id) or self._open(leader_id, image)
@@ -58,7 +58,7 @@ class Fetchers:
     def flushed(self, partition: Partition) -> None:
         fetcher = self._fetchers.get(partition.image.leader) if partition.image is not None else None
         if fetcher is not None:
-            fetcher.flushed(partition)
+            fetcher.flushed(partition)  # An fsync has ended, so the partition may be fetched again.
 
     def close(self) -> None:
         for fetcher in self._fetchers.values():

@@ -1,7 +1,7 @@
-"""Schedules the fsyncs that flush.messages, flush.ms and moves require, and reports when they are done (docs/adr/0040).
+"""Schedules the fsyncs that flush.messages, flush.ms and reassignments require, and reports their end (docs/adr/0040).
 
-This is group commit: a partition has at most one fsync for flush.messages in flight, which begins at the end of a turn of the
-event loop and covers everything appended by then. Kafka's ``UnifiedLog.append`` instead fsyncs once for each append, on the
+This is group commit: a partition has at most one fsync for flush.messages in flight, which begins at the end of an event loop
+iteration and covers everything appended by then. Kafka's ``UnifiedLog.append`` instead fsyncs once for each append, on the
 request's thread; flush.ms corresponds to ``LogManager.flushDirtyLogs``.
 
 `Partition.flushed_offset` says what may be acknowledged, `log.durability` performs the fsync, and `group_commit` decides how long
@@ -13,7 +13,7 @@ from collections.abc import Callable
 from tinykraft.clock.port import Clock
 from tinykraft.replication.partition import NEVER, Partition
 
-# The backoff after an fsync that could not start, as for lack of file descriptors. One that fails takes the directory offline.
+# The backoff if an fsync cannot start, as for lack of file descriptors. An fsync that fails takes the log directory offline.
 RETRY_MS = 100
 # A flush.ms timer is never set further ahead than this, because the event loop cannot schedule centuries ahead.
 TIMER_MAX_MS = 24 * 60 * 60_000
@@ -31,8 +31,8 @@ class Flusher:
 
     def check(self, partition: Partition) -> None:
         """Start an fsync, or set a timer for one, if the settings require it. Call this after an append or a config change."""
-        if partition.is_flush_due:
-            # Appends that are held back for a group commit are checked again when they are released.
+        if partition.is_flush_due:  # Because of flush.messages or a reassignment.
+            # `group_commit` holds back the appends from `held_from` on, and calls this again when it releases them.
             if partition.held_from > partition.log.persisted_end_offset:
                 self._flush_soon(partition)
         elif partition.limits.flush_ms != NEVER and partition.log.persisted_end_offset < partition.log.log_end_offset:
@@ -42,7 +42,7 @@ class Flusher:
                 self._clock.call_at(due_ms, lambda: self._time_is_up(partition, due_ms))
 
     def _time_is_up(self, partition: Partition, due_ms: int) -> None:
-        if self._due_ms.get(partition) == due_ms:
+        if self._due_ms.get(partition) == due_ms:  # Otherwise an earlier timer has replaced this one.
             del self._due_ms[partition]
             if partition.log.persisted_end_offset < partition.log.log_end_offset:
                 self._flush(partition, lambda: None)

@@ -2,11 +2,12 @@
 
 A partition that is not in `unread` is *quiet* for this follower: the follower is in the ISR, has every record, and knows the high
 watermark and the log start offset. Fetches skip a quiet partition, yet each one counts as proof that the follower is caught up.
-Only `Partition.served` makes a partition quiet, after a fetch that read nothing, and `changed` or `asked` ends that.
+Only `Partition.served` makes a partition quiet, after a fetch that read nothing, and `changed` or `asked` puts it back into
+`unread`.
 
-Several sessions may claim the same follower: those of its earlier connections, or of another process with its id. They do not end
-each other. A partition notifies only one of them (`Partition.sessions`) and can be quiet only there; the others read it in every
-fetch. `recheck` also reads the quiet partitions now and then, in case a notification was missed.
+Several sessions may claim the same follower: those of its earlier connections, or of another process with its id. A new session
+does not end the older ones. A partition notifies only one of them (`Partition.sessions`) and can be quiet only there; the others
+read it in every fetch. `recheck` also reads the quiet partitions now and then, in case a notification was missed.
 
 `server.fetching` handles the requests themselves, and `leader_state` the ISR.
 """
@@ -24,7 +25,7 @@ RECHECK_MS = 5000
 RECHECK_PARTITIONS = 500
 
 
-class PartitionKeys(NamedTuple):
+class PartitionKeys(NamedTuple):  # Both forms of the key of one partition.
     by_id: PartitionKey
     by_name: PartitionKey
 
@@ -46,8 +47,8 @@ class FollowerSession:
 
     def __init__(self, replica_id: int, *, by_id: bool) -> None:
         self.replica_id = replica_id
-        self._by_id = by_id
-        self.unread: dict[PartitionKey, None] = {}
+        self._by_id = by_id  # Whether the follower names topics by id instead of by name.
+        self.unread: dict[PartitionKey, None] = {}  # An ordered set: the partitions that the next fetch must read.
         self.fetched_ms = LONG_AGO_MS
         # When the next recheck is due, and the partitions that this round of rechecks has not reached yet.
         self._recheck_ms: int | None = None
@@ -95,5 +96,5 @@ class FollowerSession:
 
     def hurry(self) -> Callable[[], None] | None:
         """Take the callback that completes the waiting fetch early. Return None if none waits, or it was already taken."""
-        response, self._complete = self._complete, None
-        return response
+        complete, self._complete = self._complete, None
+        return complete

@@ -1,9 +1,10 @@
-"""Makes a leader linger, so that producers of a partition with flush.messages=1 share one round of fsyncs and fetches.
+"""Group commit: a leader delays its fsync, so that the producers of a partition with flush.messages=1 can share it.
 
-Producers that wait for each acknowledgement tend to split into two groups: one waits while the other is written, and each group
-pays for a round. So the leader holds appends back, from its fsync and from its followers, until it has as many as recently waited
-at the same time, or a time or size limit is reached. A lone producer that waits for each acknowledgement is not delayed, except
-once after the other producers have stopped (docs/adr/0040).
+A round is the leader's fsync plus the followers' fetches and fsyncs. Producers that wait for each acknowledgement tend to split
+into two sets that alternate, and each set pays for a round. So the leader holds appends back, from its fsync and from its
+followers, until it has as many appends as there were recently concurrent Produce requests (`partition.writers`), or a time or
+size limit is reached. A lone producer that waits for each acknowledgement is not delayed, except once after the other producers
+have stopped (docs/adr/0040).
 """
 
 from collections.abc import Callable
@@ -20,7 +21,7 @@ LINGER_BYTES = 64 * 1024
 
 @dataclass(slots=True)
 class _Group:
-    """The appends of one partition that are held back. The group is complete with `wanted` appends, or more if more wait."""
+    """The held appends of one partition. They are released when `count` reaches `wanted` and the number of waiting requests."""
 
     timer: Timer
     wanted: int
@@ -38,7 +39,7 @@ class GroupCommit:
 
     def appended(self, partition: Partition, first_offset: int, size: int) -> None:
         """Add a batch that the leader has just appended to the held group, and release the group if it is complete."""
-        # The number of concurrent requests. This batch's own is not among the waiters yet.
+        # The concurrent Produce requests: those that wait for replicas, those that wait for an fsync, and this batch's own.
         waiting = len(partition.produces) + len(partition.flushes) + 1
         group = self._groups.get(partition)
         if group is None:
@@ -48,8 +49,8 @@ class GroupCommit:
                 return
             timer = self._clock.call_at(self._clock.monotonic_ms() + LINGER_MS, lambda: self._release(partition))
             group = self._groups[partition] = _Group(timer, wanted)
-            partition.held_from = first_offset
-        partition.mark()
+            partition.held_from = first_offset  # Records from here on start no fsync, and followers cannot read them.
+        partition.mark()  # Have the followers' fetch sessions read this partition again.
         partition.writers = max(partition.writers, waiting)
         group.count += 1
         group.size += size
@@ -58,5 +59,5 @@ class GroupCommit:
 
     def _release(self, partition: Partition) -> None:
         self._groups.pop(partition).timer.cancel()
-        partition.held_from = NEVER
+        partition.held_from = NEVER  # Nothing is held back.
         self._on_released(partition)

@@ -1,7 +1,8 @@
 """Opens and deletes the logs of the partitions on this node, and remembers those that failed to open.
 
 If the disk is full or a partition's files cannot be read, requests for it fail with KAFKA_STORAGE_ERROR until a retry opens it
-(docs/adr/0017). Many partitions are deleted in time slices, so that heartbeats continue.
+(docs/adr/0017). Deleting many partitions is spread over iterations of the event loop (`Slices`), so that the broker's heartbeats
+continue.
 """
 
 import logging
@@ -17,7 +18,7 @@ from tinykraft.metadata.image import TopicImage
 log = logging.getLogger("tinykraft.replication")
 # After a failed attempt to open a log, wait this many times as long as it took, so that retries cannot occupy the broker.
 REOPENING_SHARE = 50
-Key = tuple[str, int]
+Key = tuple[str, int]  # (topic name, partition index)
 
 
 class Hosting:
@@ -38,12 +39,12 @@ class Hosting:
         began_ms = self._clock.monotonic_ms()
         if began_ms < self.refused.get(key, 0):
             return None
-        if key in self._deleted:
+        if key in self._deleted:  # An earlier partition of this name still awaits its deletion.
             self._remove(key)
         try:
             opened = self._logs.get_or_create(topic.name, index, topic.topic_id, config)
         except OSError as error:
-            if is_of_directory(error):
+            if is_of_directory(error):  # The whole log directory has failed, and not just this partition.
                 self._logs.fail(LogDirFailure(f"{topic.name}-{index}", error))
             elif key not in self.refused:
                 log.error("failed to open %s-%d, will retry: %s", *key, error)
@@ -57,9 +58,9 @@ class Hosting:
         """Delete a partition's log, now or in a later time slice. Its files are unlinked `delay_ms` after that."""
         self.refused.pop(key, None)
         self._deleted[key] = delay_ms
-        if self._slices.take_step():
+        if self._slices.take_step():  # This iteration of the event loop has time left.
             self._remove(key)
-        elif len(self._deleted) == 1:
+        elif len(self._deleted) == 1:  # Otherwise the background job is already running.
             self._slices.add(self._remove_rest())
 
     def _remove_rest(self) -> Iterator[None]:

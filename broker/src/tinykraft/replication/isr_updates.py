@@ -28,7 +28,7 @@ from tinykraft.replication.leader_state import NO_BROKER_EPOCH
 from tinykraft.replication.partition import Partition
 
 log = logging.getLogger("tinykraft.replication")
-VERSION = 3
+VERSION = 3  # Of AlterPartition.
 RETRY_MS = 50
 # After an error in WITHDRAWN the proposal was definitely not applied, so the committed ISR holds again. After one in ABANDONED it
 # is not sent again, but stays pending until new metadata arrives. Any other error is retried.
@@ -68,8 +68,8 @@ class IsrUpdates:
         self._controller = controller
         self._own_epoch = own_epoch
         self._on_settled = on_settled
-        self._wanted: dict[Key, Partition] = {}
-        self._sent: Mapping[Key, tuple[Partition, int]] = {}
+        self._wanted: dict[Key, Partition] = {}  # The proposals to send next, by topic id and partition index.
+        self._sent: Mapping[Key, tuple[Partition, int]] = {}  # Those in flight, with their leader epoch.
         self._scheduled = False
 
     def propose(self, partition: Partition, isr: tuple[int, ...]) -> None:
@@ -138,16 +138,17 @@ class IsrUpdates:
         assert leader is not None
         code = error_of(response.error_code)
         if code is ErrorCode.NONE:
-            # The response lacks the ELR. Until the metadata tells it, every replica that has left the ISR may be in it.
+            # The response lacks the eligible leader replicas (ELR). Until metadata arrives, assume that all who left the ISR are.
             elr = leader.image.elr
             if response.partition_epoch > leader.image.partition_epoch:
                 elr = tuple(replica for replica in (*elr, *leader.isr) if replica not in response.isr)
             image = replace(leader.image, isr=tuple(response.isr), elr=elr, partition_epoch=response.partition_epoch)
-            if leader.settle(image):
+            if leader.settle(image):  # True if this state is newer than the one that the leader has.
                 self._on_settled(partition)
         elif code in WITHDRAWN:
             log.info("the controller rejected the ISR of %s: %s", partition, code.name)
             leader.withdraw()
+            # Apache Kafka's controller rejects an ISR without its leader as invalid, so stop proposing one to give up leadership.
             leader.may_hand_over = leader.may_hand_over and code is not ErrorCode.INVALID_REQUEST
             self._on_settled(partition)
         elif code in ABANDONED:

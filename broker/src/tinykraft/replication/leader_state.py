@@ -3,7 +3,9 @@
 One ISR change is in flight at a time. Until the controller has decided it, the high watermark follows the *maximal* ISR, the
 union of the old and the proposed one, so that no record is committed that a possible member lacks. A replica joins the ISR only
 if it has everything up to the high watermark, is unfenced, and fetches with its registered broker epoch. The partition epoch
-never decreases. This corresponds to Kafka's ``Partition`` and ``Replica`` (KIP-497, KIP-841, KIP-903).
+never decreases. `image` is the partition's state from the controller: its replicas, ISR, ELR (replicas outside the ISR that may
+still be elected, KIP-966), and those that a reassignment is `adding` or `removing`. This corresponds to Kafka's ``Partition`` and
+``Replica`` (KIP-497, KIP-841, KIP-903).
 """
 
 from collections.abc import Callable
@@ -28,9 +30,9 @@ class Follower:
     caught_up_ms: int = LONG_AGO_MS
     fetched_ms: int = LONG_AGO_MS
     leader_end_at_fetch: int = -1
-    # Set while the partition is quiet in this session (see `follower_session`): each of its fetches proves it caught up.
+    # The follower's fetch session while its fetches skip this unchanged partition; each of them then proves it caught up.
     quiet: FollowerSession | None = None
-    # The ticket of the last throttled transfer (see `throttle`). The follower joins the ISR only when that is paid.
+    # The throttle's byte total after the last transfer. The follower joins the ISR only once the rate has allowed that total.
     ticket: int = 0
     # Whether its last fetch said that its disk is full.
     is_disk_full: bool = False
@@ -91,7 +93,8 @@ class PartitionLeader:
     followers: dict[int, Follower] = field(default_factory=dict)
     # The ISR that was proposed to the controller and is not decided yet.
     pending_isr: tuple[int, ...] | None = None
-    # False once the controller has refused an ISR as invalid, as Apache Kafka's always does for one without its leader.
+    # Whether to give up leadership by proposing an ISR without this node. False once the controller has called an ISR invalid,
+    # as Apache Kafka's controller always does with such a proposal.
     may_hand_over: bool = True
     # Whether the topic lists throttled replicas, on any broker.
     has_throttled_replicas: bool = False
@@ -134,15 +137,13 @@ class PartitionLeader:
         in_sync = len(image.isr)
         if in_sync >= min_insync_replicas or in_sync >= len(image.replicas):
             return False
-        # The members of the ELR must have every committed record, also if a controller has counted the replicas differently.
+        # With an ELR the answer is yes, however a controller has counted the replicas: its members must lack no committed record.
         return bool(image.elr) or in_sync < len(image.replicas) - max(len(image.adding), len(image.removing))
-
-    # The high watermark.
 
     def next_high_watermark(self, current: int, leader_end: int, min_insync_replicas: int, now_ms: int) -> int:
         """Return the offset that all of the maximal ISR has reached, but never less than `current`.
 
-        It also waits for eligible followers that are caught up but not yet in the ISR, which could otherwise never reach it.
+        The high watermark also waits for eligible, caught-up followers outside the ISR, which could otherwise never reach it.
         Below min.insync.replicas it stands still, so that replicas which leave then have all committed records (KIP-966).
         """
         if self.is_under_minimum(min_insync_replicas):
@@ -185,8 +186,6 @@ class PartitionLeader:
         is_moving = bool(self.image.adding or self.image.removing) or self.has_throttled_replicas
         return is_moving and replica not in self.maximal_isr and replica not in self.image.elr
 
-    # The ISR.
-
     def expanded_isr(self, replica: int, high_watermark: int, deleted_before: int = UNKNOWN_OFFSET) -> tuple[int, ...] | None:
         """Return the ISR to propose if `replica`, which has just fetched, may join it now; otherwise None.
 
@@ -223,16 +222,16 @@ class PartitionLeader:
         return tuple(replica for replica in self.image.isr if replica != self.node_id) or None
 
     def isr_with_space(self, leader_end: int, min_insync_replicas: int) -> tuple[int, ...] | None:
-        """Return the ISR with which a leader on a full disk hands over; None unless members with space have all records.
+        """Return the ISR to propose when the leader's disk is full: the other members with free space, if they have all records.
 
-        Members on full disks are left out, since the controller could elect them.
+        Otherwise return None. Members on full disks are left out, since the controller could elect them.
         """
         others = self.isr_without_leader() or ()
         members = tuple(replica for replica in others if not self.followers[replica].is_disk_full)
         followers = [self.followers[replica] for replica in members]
         if not members or any(follower.log_end_offset != leader_end for follower in followers):
             return None
-        # Below the minimum the new leader's high watermark stands still, so it must have learned the current one.
+        # Below the minimum a new leader's high watermark cannot advance, so all must know the current one, as `quiet` proves.
         if len(members) < min_insync_replicas and any(follower.quiet is None for follower in followers):
             return None
         return members

@@ -1,7 +1,8 @@
 """Applies metadata changes to the partitions with a replica on this node: opens or deletes them, and gives each its role.
 
-Many new partitions are opened in time slices, so that heartbeats continue. This corresponds to Kafka's
-``ReplicaManager.applyDelta``. `partition` implements the roles, `hosting` opens the logs, and `manager` serves the requests.
+An image is an immutable snapshot of the metadata, whose unchanged parts keep their identity. Opening many partitions is spread
+over event loop iterations (`Slices`), so that heartbeats continue. This corresponds to Kafka's ``ReplicaManager.applyDelta``.
+`partition` implements the roles, `hosting` opens the logs, and `manager` serves the requests.
 """
 
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping
@@ -19,12 +20,12 @@ from tinykraft.replication.hosting import Hosting, Key
 from tinykraft.replication.leader_state import NO_BROKER_EPOCH
 from tinykraft.replication.metrics import PartitionMetrics
 from tinykraft.replication.partition import Limits, Partition
-from tinykraft.replication.purgatory import Purgatory
+from tinykraft.replication.purgatory import Purgatory  # Wakes the requests that wait for a partition.
 from tinykraft.replication.throttle import listed_partitions
 
 
 class LocalPartitions:
-    """The open partitions of this node. `on_configured` is called with one that was opened, or may need an fsync from now on."""
+    """The open partitions of this node. `on_configured` is called when a partition is opened, or may newly need an fsync."""
 
     def __init__(
         self,
@@ -52,10 +53,10 @@ class LocalPartitions:
         # For each topic that lists throttled replicas, its partitions that this node throttles as leader and as follower.
         self._throttled: dict[str, tuple[Container[int], Container[int]]] = {}
         self.image = MetadataImage()
-        self._dynamic: Mapping[str, str] = {}
+        self._dynamic: Mapping[str, str] = {}  # The dynamic broker settings of the last image.
         # New partitions that wait for a time slice to be opened in.
         self._later: dict[Key, None] = {}
-        self._begun = False
+        self._begun = False  # Whether the first image has been applied.
         self._stopped = False
 
     def stop(self) -> None:
@@ -64,8 +65,6 @@ class LocalPartitions:
         self._later.clear()
         self._hosting.finish()
 
-    # Metadata.
-
     def apply(self, before: MetadataImage, after: MetadataImage) -> None:
         """Apply a new image: open new partitions, delete removed or reassigned ones, and update roles and settings.
 
@@ -73,10 +72,10 @@ class LocalPartitions:
         deleted, and logs that it does not know are renamed to `…-stray`.
         """
         if self._begun:
-            self._follow(before, after)
+            self._apply_changes(before, after)
             return
         with self._logs.first_opening(cluster_has_transactions=TRANSACTION_STATE in after.topics):
-            self._follow(before, after)
+            self._apply_changes(before, after)
         self._begun = True
         assigned, elsewhere = set(), {}
         for topic in after.topics.values():
@@ -89,7 +88,7 @@ class LocalPartitions:
         self._logs.delete_reassigned(elsewhere, 0)
         self._logs.set_strays_aside(assigned)
 
-    def _follow(self, before: MetadataImage, after: MetadataImage) -> None:
+    def _apply_changes(self, before: MetadataImage, after: MetadataImage) -> None:
         self.image = after
         dynamic = dynamic_broker_settings(after, self._config.node_id)
         for name, topic in before.topics.items():
@@ -114,7 +113,7 @@ class LocalPartitions:
             self._throttled.pop(topic.name, None)
         for index, state in topic.partitions.items():
             if self._config.node_id not in state.replicas:
-                # The partition may have been reassigned. A log that stayed would be stale if it were assigned again.
+                # Delete any replica that was reassigned away. A leftover log would be stale if the partition came back here.
                 self._delete((topic.name, index), config.file_delete_delay_ms)
             elif (topic.name, index) not in self.partitions and not self._may_open(topic.name):
                 self._open_later([(topic.name, index)])
@@ -194,7 +193,7 @@ class LocalPartitions:
                 if before.replicas != state.replicas:
                     self._purgatory.reassigned(partition)
             self._purgatory.progressed(partition)
-            self._purgatory.hurry_followers(partition)
+            self._purgatory.hurry_followers(partition)  # Answer waiting fetches that do not cover this partition yet.
         else:
             partition.follow(state)
             if epoch_changed:
@@ -230,15 +229,13 @@ class LocalPartitions:
             return False
         return broker_epoch in (NO_BROKER_EPOCH, known.epoch)
 
-    # Partitions that are not open.
-
     def take_offline(self, key: Key) -> None:
         """Close a partition whose in-memory state no longer matches its files. `checkpoint_high_watermarks` has it reopened."""
         partition = self.partitions.pop(key)
         self._fetchers.remove(partition)
         partition.close()
         self._logs.close_torn(key, partition.high_watermark)
-        self._hosting.refused[key] = 0
+        self._hosting.refused[key] = 0  # Count it as failed to open, with no backoff before the retry.
 
     def why_missing(self, topic: str, index: int) -> KafkaError:
         """Return the error for a request that names a partition which is not open on this node."""

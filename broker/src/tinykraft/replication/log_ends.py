@@ -1,6 +1,6 @@
 """Collects the log ends of partitions without a leader, which this broker reports in its heartbeats to the controller.
 
-With them, an unclean election can choose the most complete log (`controller.recovery`, docs/adr/0041).
+If no in-sync replica is left, the controller uses them to elect the most complete log (`controller.recovery`, docs/adr/0041).
 """
 
 from collections.abc import Iterable
@@ -32,7 +32,7 @@ def has_lost_a_leader(before: MetadataImage, after: MetadataImage) -> bool:
     """Return whether some partition has changed and has no leader, so that there may be a new log end to report."""
     for name, topic in after.topics.items():
         old = before.topics.get(name)
-        if old is not None and old is not topic:
+        if old is not None and old is not topic:  # Metadata is immutable, so an unchanged topic or partition is the same object.
             for index, state in topic.partitions.items():
                 if state.leader == NO_LEADER and state is not old.partitions.get(index):
                     return True

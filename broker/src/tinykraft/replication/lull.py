@@ -1,16 +1,16 @@
-"""Shortens the wait of fetches unless this broker is idle. `tinykraft start --short-waits` turns it on (docs/adr/0060).
+"""Caps the long polling of fetches, except in a lull: while the broker is idle. `tinykraft start --short-waits` turns it on.
 
 A client has one Fetch in flight to each broker, and cannot ask that broker for another partition or offset until the response. So
 a long `fetch.wait.max.ms` saves CPU time, but delays reading after a leader change, a rebalance or a seek. Each of those comes
-with a metadata change or an append, if only to `__consumer_offsets`, which is the signal used here. Apache Kafka has no
-equivalent.
+with a metadata change or an append (if only to `__consumer_offsets`), so either of the two ends the lull (docs/adr/0060). Apache
+Kafka has no equivalent.
 """
 
 from collections.abc import Callable
 
 from tinykraft.clock.port import Clock
 
-# The default maximum wait of consumers and followers.
+# The cap on waits while the broker is busy. It is the default maximum wait of consumers and followers.
 SHORT_WAIT_MS = 500
 # The broker counts as idle this long after the last activity, which is longer than clients need to learn of a change.
 QUIET_AFTER_MS = 10_000
@@ -45,7 +45,7 @@ class Lull:
         return min(asked_ms, SHORT_WAIT_MS) if self.is_on and not self.is_quiet else asked_ms
 
     def join(self, asked_ms: int, finish: Callable[[], None]) -> int:
-        """Return the fetch's wait. If it is long, the next `disturb` calls `finish`, unless `leave` was called before."""
+        """Return how long a fetch may wait. If that is long, register `finish` for the next `disturb`; `leave` unregisters it."""
         wait_ms = self.wait_ms(asked_ms)
         if self.is_on and wait_ms > SHORT_WAIT_MS:
             self._waiting[finish] = None

@@ -1,9 +1,9 @@
 """The entry point of requests to this node's partitions: look one up, append to it, wait for its replicas, serve followers.
 
-The manager connects parts that do not know it: `local_partitions` applies the metadata, `fetchers` copy from other leaders,
-`purgatory` wakes waiting requests, `flushing` schedules fsyncs, and `isr_updates` talks to the controller. `partition` implements
-the roles, and `leader_state` decides who belongs in the ISR. If this node cannot read a partition that it leads, or its disk is
-full, it hands leadership to another replica (docs/adr/0017 and 0111). This corresponds to Kafka's ``ReplicaManager``.
+The manager wires these modules together: `local_partitions` applies the metadata, `fetchers` copy from other leaders, `purgatory`
+wakes waiting requests, `flushing` schedules fsyncs, and `isr_updates` talks to the controller. `partition` implements the roles,
+and `leader_state` decides who belongs in the ISR. If this node cannot read a partition that it leads, or its disk is full, it
+hands leadership to another replica (docs/adr/0017 and 0111). This corresponds to Kafka's ``ReplicaManager``.
 """
 
 import uuid
@@ -73,7 +73,7 @@ class ReplicaManager:
         self._purgatory = Purgatory(clock, followers_serve_consumers=self.is_rack_aware)
         self._flusher = Flusher(clock, self._flushed)
         self._group_commit = GroupCommit(clock, self._pass_on)
-        self.lull = Lull(clock)
+        self.lull = Lull(clock)  # Caps how long fetches wait, unless the broker is idle. `disturb` reports activity.
         self._make_fetcher = make_fetcher
         self._fetchers = Fetchers(config, self._new_fetcher, self._fetched, self.lull.wait_ms)
         self._local = LocalPartitions(
@@ -89,7 +89,7 @@ class ReplicaManager:
         # Read-only here: `LocalPartitions` keeps both up to date.
         self.partitions = self._local.partitions
         self.topic_configs = self._local.topic_configs
-        logs.on_unreadable, logs.on_torn = self._hand_over, self._local.take_offline
+        logs.on_unreadable, logs.on_torn = self._hand_over, self._local.take_offline  # Torn: a change of files stopped halfway.
         logs.on_full = self._relieve_full_disk
         self._lag_timer: Timer | None = None
 
@@ -161,11 +161,11 @@ class ReplicaManager:
     def start_verification(
         self, partition: Partition, producer_id: int, epoch: int, sequence: int, *, supports_epoch_bump: bool
     ) -> VerificationGuard:
-        """Return the guard to pass to a transactional append. Unless it is `ONGOING`, verify with the coordinator first.
+        """Return the token that a transactional append needs. Unless it is `ONGOING`, first ask the coordinator (KIP-890).
 
         Raises KafkaError if this node does not lead, or the producer epoch is stale.
         """
-        partition.leading()
+        partition.leading()  # Raises unless this node leads.
         return partition.log.producers.start_verification(
             producer_id, epoch, sequence, supports_epoch_bump=supports_epoch_bump, now_ms=self._clock.wall_ms()
         )
@@ -246,7 +246,7 @@ class ReplicaManager:
     def delete_before(self, partition: Partition, offset: int) -> None:
         """Raise the log start offset of a partition that this node leads. Followers learn it from their next fetch."""
         partition.log.advance_start(offset)
-        partition.mark()
+        partition.mark()  # Have the followers' fetch sessions read this partition again.
 
     def when_deleted(self, partition: Partition, timeout_ms: int, answer: OnResponse) -> None:
         """Call back with NONE once every live replica has reached the current log start offset, or with an error."""
@@ -298,17 +298,17 @@ class ReplicaManager:
             if fetch.is_disk_full and (shrunk := leader.shrunk_isr(partition.log.log_end_offset, now)) is not None:
                 self._isr_updates.propose(partition, shrunk)
             return
-        # A full replica would have to leave again with the next record, unless the leader cannot append one either.
+        # A follower on a full disk may not join: it would drop out with the next record, unless the leader is full as well.
         if fetch.is_disk_full and not (self._logs.reserve.is_full and fetch.offset == partition.log.log_end_offset):
             return
         deleted_before = partition.log.log_start_offset if deletes(partition.log.config) else UNKNOWN_OFFSET
         isr = leader.expanded_isr(fetch.replica_id, partition.high_watermark, deleted_before)
-        # Waiting for the last ticket holds the rate even for a move of a few batches.
+        # A throttled follower joins only when the rate has covered its last transfer (`ticket`), so small moves obey it too.
         if isr is not None and not (partition.is_leader_throttled and self.leader_throttle.until_paid_ms(follower.ticket)):
             self._isr_updates.propose(partition, isr)
 
     def follower_waits(self, session: FollowerSession, look: Callable[[], None], answer: Callable[[], None]) -> None:
-        """Park a follower's fetch until `follower_left`. The first callback makes it read again, the second ends its wait."""
+        """Park a follower's fetch until `follower_left`. `look` makes the fetch read again, and `answer` ends its wait."""
         session.wait(look, answer)
         self._purgatory.follower_waits(session)
 
@@ -333,7 +333,7 @@ class ReplicaManager:
         self._schedule_lag_check()
 
     def _hand_over(self, key: Key) -> None:
-        """Ask that another ISR member lead, because this disk fails to read. With no other, this node serves what it can."""
+        """Give up leadership because this disk fails to read. If the ISR has no other member, keep serving what is readable."""
         partition = self.partitions.get(key)
         if partition is not None and partition.leader is not None:
             isr = partition.leader.isr_without_leader()

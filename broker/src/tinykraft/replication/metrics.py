@@ -44,6 +44,6 @@ class PartitionMetrics:
         """Count the election or ISR change between two states of a partition that this node now leads."""
         self.elections += before.leader != after.leader
         # A replica that a reassignment removes has not fallen behind.
-        kept = sum(replica in after.replicas for replica in before.isr)
+        kept = sum(replica in after.replicas for replica in before.isr)  # Members of the old ISR that are still replicas.
         self.isr_shrinks += len(after.isr) < kept
         self.isr_expands += len(after.isr) > kept

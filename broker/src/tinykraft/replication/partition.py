@@ -5,7 +5,8 @@ leader epoch, and requests that name another epoch are refused. This corresponds
 ``UnifiedLog``.
 
 `leader_state` derives the ISR from the followers' fetches, `fetcher` gets a follower its records, and `purgatory` wakes waiting
-fetches, at most once per turn of the event loop.
+fetches. The leader's fetch session for a follower skips a partition that is *quiet*: one in which that follower is known to be up
+to date (`follower_session`).
 """
 
 import uuid
@@ -27,7 +28,7 @@ from tinykraft.replication.leader_state import PartitionLeader
 from tinykraft.replication.waiting import ProduceWaiters
 from tinykraft.storage.port import Buffer
 
-ALL_REPLICAS = -1
+ALL_REPLICAS = -1  # The value of acks=all.
 NO_EPOCH = -1
 # The replica id with which a tool asks a replica about its own log, whether or not it is the leader.
 DEBUGGING_REPLICA_ID = -2
@@ -84,8 +85,8 @@ class Partition:
         self._keys = PartitionKeys(by_id=(topic_id, "", index), by_name=(ZERO_UUID, topic, index))
         self.log = log
         self.limits = limits
-        self.image: PartitionImage | None = None
-        self.leader: PartitionLeader | None = None
+        self.image: PartitionImage | None = None  # Its leader, replicas and ISR according to the metadata.
+        self.leader: PartitionLeader | None = None  # The leader's state; None unless this node leads.
         self.high_watermark = min(high_watermark, log.log_end_offset)
         # For a follower: how many committed records it lacks, according to the leader's last response.
         self.lag = 0
@@ -93,7 +94,7 @@ class Partition:
         self.continues_older_copy = False
         # For a follower: whether it is outside the ISR during a reassignment, which may complete as soon as it joins.
         self._may_complete_move = False
-        # Whether the topic lists this replica in leader. and in follower.replication.throttled.replicas.
+        # Whether the topic lists this replica in leader.replication.throttled.replicas, and in its follower counterpart.
         self.is_leader_throttled = self.is_follower_throttled = False
         self._node_id = node_id
         self._eligible = eligible
@@ -217,13 +218,13 @@ class Partition:
         return self.image is not None and self._node_id in self.image.adding
 
     def check_readable(self, claimed_epoch: int, *, even_out_of_sync: bool = False) -> None:
-        """As `leading`, but a follower in the ISR passes too (KIP-392). Any other would leave its consumers behind.
+        """Raise KafkaError unless consumers may read here: on the leader, or on a follower that is in the ISR (KIP-392).
 
-        `even_out_of_sync` is for tools that inspect a replica, which pass wherever there is one.
+        Another follower would leave its consumers behind. `even_out_of_sync` allows it anyway, for tools that inspect replicas.
         """
         may_serve = self.is_in_isr or even_out_of_sync
         if not may_serve or claimed_epoch not in (NO_EPOCH, self.leader_epoch) or self.log.is_rebuilding_producers:
-            self.leading(claimed_epoch)
+            self.leading(claimed_epoch)  # Raises the fitting error, unless this node can serve as the leader.
 
     def leading(self, claimed_epoch: int = NO_EPOCH, *, for_follower: bool = False) -> PartitionLeader:
         """Return the leader's state. Raises KafkaError if this node does not lead, or not in `claimed_epoch` (-1 for any).
@@ -279,8 +280,8 @@ class Partition:
     def is_flush_due(self) -> bool:
         """Whether this replica must fsync before it acknowledges its log end, because of flush.messages or a reassignment.
 
-        A new replica that has caught up joins the ISR with its next fetch, and the old replicas are then deleted. They may have
-        the only durable copy of the records.
+        A new replica that has caught up joins the ISR with its next fetch, and the old replicas are then deleted. Without this
+        fsync, the only durable copy of the records could be deleted with them.
         """
         unflushed = self.log.log_end_offset - self.log.durability.persisted_end_offset
         return unflushed >= self.limits.flush_messages or (self._may_complete_move and not self.lag and unflushed > 0)
@@ -306,14 +307,14 @@ class Partition:
             return False
         self.high_watermark = after
         if not self.log.is_rebuilding_producers:
-            self.log.producers.transactions.replicated(after)
+            self.log.producers.transactions.replicated(after)  # Lets the last stable offset pass the committed markers.
         self.mark()
         return True
 
     def complete_produces(self) -> None:
         """Complete the Produce requests whose records are committed. Below min.insync.replicas, fail the others at once.
 
-        The high watermark then stands still, so Kafka would let them wait for their timeout (docs/adr/0011).
+        Below the minimum the high watermark cannot advance, so those would time out, as they do in Kafka (docs/adr/0011).
         """
         if self.commits:
             self.commits.advance(self.high_watermark, ErrorCode.NONE)

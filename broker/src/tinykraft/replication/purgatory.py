@@ -1,7 +1,8 @@
 """Wakes the requests that wait for partitions, and times them out, as Kafka's ``DelayedOperationPurgatory`` does.
 
-A waiting request is stored in its partition (see `waiting`) or in its follower's session. Fetches are woken once per turn of the
-event loop, however many appends there were. One timer serves the timeouts of all Produce and DeleteRecords requests.
+A waiting request is stored in its partition (see `waiting`) or in its follower's session. To *wake* a fetch makes it read again,
+once per event loop iteration however many appends there were. To *hurry* a follower answers its fetch at once, so that it sends a
+new one, which may name more partitions. One timer serves the timeouts of all Produce and DeleteRecords requests.
 """
 
 from tinykraft.clock.port import Clock, Timer
@@ -37,11 +38,9 @@ class Purgatory:
         if self._sweep_timer is not None:
             self._sweep_timer.cancel()
 
-    # Events of a partition.
-
     def appended(self, partition: Partition) -> None:
         """Wake the followers after an append, and also producers and consumers: a leader alone in the ISR commits at once."""
-        partition.mark()
+        partition.mark()  # Have the followers' fetch sessions read this partition again.
         if partition.leader is not None and partition.leader.followers:
             self._wake_soon(self._woken_followers, partition)
         self.progressed(partition)
@@ -59,8 +58,6 @@ class Purgatory:
         self._wake_soon(self._woken_consumers, partition)
         self._wake_soon(self._woken_followers, partition)
 
-    # Waking.
-
     def follower_waits(self, session: FollowerSession) -> None:
         self._waiting.setdefault(session.replica_id, {})[session] = None
 
@@ -72,9 +69,9 @@ class Purgatory:
                 del self._waiting[session.replica_id]
 
     def hurry_followers(self, partition: Partition) -> None:
-        """Complete the waiting fetches of followers whose session this partition does not notify, so that they fetch again.
+        """Answer the waiting fetches of followers whose session is not the one in `partition.sessions`, so that they fetch anew.
 
-        The follower may by now know that it should fetch this partition, or another session may have fetched it under its id.
+        Such a session is not told of changes here: it has not fetched this partition yet, or another with its id did so later.
         """
         for replica_id in partition.leader.followers if partition.leader is not None else ():
             for session in self._waiting.get(replica_id, ()):
@@ -83,7 +80,7 @@ class Purgatory:
                     self._clock.call_soon(respond)
 
     def reassigned(self, partition: Partition) -> None:
-        """Keep hurrying the followers for a while: one that learns of the change later cannot recall its waiting fetch."""
+        """Keep hurrying for a while: a follower that learns of the move late cannot add the partition to its waiting fetch."""
         if not self._reassigned:
             self._clock.call_at(self._clock.monotonic_ms() + HURRY_MS, self._hurry_again)
         self._reassigned[partition] = HURRIES
@@ -112,8 +109,6 @@ class Purgatory:
             self.hurry_followers(partition)
         for waiter in {waiter: None for partition in consumers for waiter in partition.take_consumers()}:
             waiter()
-
-    # Timeouts.
 
     def wait(self, partition: Partition, waiters: ProduceWaiters, offset: int, timeout_ms: int, answer: OnResponse) -> None:
         """Add a request that waits for `offset` to one of the partition's queues, `waiters`, with a timeout."""

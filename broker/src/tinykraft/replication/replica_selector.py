@@ -8,7 +8,7 @@ NO_REPLICA = -1
 
 
 def preferred_read_replica(leader: PartitionLeader, offset: int, in_rack: Container[int]) -> int:
-    """Return the most advanced follower among the brokers `in_rack` that is in the ISR and has `offset`.
+    """Return the in-sync follower with the longest log that has `offset`, among `in_rack`, the brokers in the consumer's rack.
 
     Return `NO_REPLICA` if there is none, or the leader itself is in the rack.
     """

@@ -14,11 +14,11 @@ from collections.abc import Container, Sequence
 from tinykraft.clock.port import Clock
 
 UNLIMITED = 2**63 - 1
-# One transfer is this much of the rate, or one batch. An idle throttle saves up no more than that.
+# One transfer has the bytes that the rate allows in this time, or one batch. An idle bucket holds no more credit than that.
 TRANSFER_MS = 100
-# Until it has been idle this long, it saves up more, so that a move makes up for a moment in which a broker was busy.
+# Within `IDLE_AFTER_MS` of a transfer the bucket holds up to `SAVED_MS` of credit, to make up for a broker that was briefly busy.
 IDLE_AFTER_MS, SAVED_MS = 1_000, 500
-# In-sync replicas use at most this share of the rate, so that the others always advance, and are charged for at most this long.
+# In-sync replicas use at most this share of the rate, so that the others always advance. Their debt is capped at 2 s of the rate.
 IN_SYNC_SHARE, IN_SYNC_DEBT_MS = 0.9, 2_000
 # A wait is computed again after this long, since the rate may have changed.
 WAIT_MAX_MS = 500
@@ -42,7 +42,7 @@ class Throttle:
         self._tickets: dict[int, int] = {}
 
     def configure(self, bytes_per_second: int) -> None:
-        """Pay what is owed at this rate from now on. `UNLIMITED` turns the throttle off, and cancels all debts."""
+        """Set the rate, which also applies to existing debts. `UNLIMITED` turns the throttle off, and cancels all debts."""
         self._refill()
         self.is_on = bytes_per_second != UNLIMITED
         self._bytes_per_ms = max(bytes_per_second, 1) / 1000 if self.is_on else 0.0
@@ -72,6 +72,7 @@ class Throttle:
         owed = ticket - self._allowed
         if owed <= 0:
             return 0
+        # The rate must cover this ticket and the in-sync debt, but the ticket always gets at least the remaining share of it.
         needed = min(owed + self._in_sync_debt, owed / (1 - IN_SYNC_SHARE))
         return min(math.ceil(needed / self._bytes_per_ms), WAIT_MAX_MS)
 
@@ -84,7 +85,7 @@ class Throttle:
         return self._transferred
 
     def record_in_sync(self, size: int) -> None:
-        """Count the bytes of a listed replica that was exempt."""
+        """Count the bytes of a replica that is configured as throttled, but did not have to wait because it is in sync."""
         self._refill()
         if self._in_sync_debt < IN_SYNC_DEBT_MS * self._bytes_per_ms:
             self._in_sync_debt += size
@@ -93,6 +94,6 @@ class Throttle:
 def listed_partitions(entries: Sequence[str], node_id: int) -> Container[int]:
     """Return the partitions that a valid `….replication.throttled.replicas` names for a broker."""
     if "*" in entries:
-        return range(2**31)
+        return range(2**31)  # Contains every partition index.
     pairs = (entry.split(":") for entry in entries)
     return {int(partition) for partition, broker in pairs if int(broker) == node_id}

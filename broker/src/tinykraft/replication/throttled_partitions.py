@@ -1,4 +1,4 @@
-"""Applies the follower's throttle to one fetcher: the listed partitions that are catching up take turns in its requests.
+"""Applies follower.replication.throttled.rate to one fetcher: throttled partitions outside the ISR take turns in its requests.
 
 Such a partition waits in a queue, outside the fetch session. When the throttle allows a transfer, the first ones are admitted,
 each for one response with records. So the cost of a fetch does not grow with the number of partitions that wait. This corresponds
@@ -9,7 +9,7 @@ from tinykraft.replication.follower_session import LONG_AGO_MS
 from tinykraft.replication.partition import Partition
 from tinykraft.replication.throttle import JOIN_MS, Throttle
 
-# Longer than the leader's high watermark waits for a follower that has caught up.
+# A partition that has caught up is not throttled for this long, so that it can join the ISR. The leader waits `JOIN_MS` for it.
 EXEMPT_MS = 2 * JOIN_MS
 
 
@@ -38,7 +38,7 @@ class ThrottledPartitions:
 
     def admit(self) -> list[Partition]:
         """Take as many partitions from the queue as fill one transfer, if the throttle allows one now."""
-        left = self.throttle.allowance(self._leader_id) - sum(self.admitted.values())
+        left = self.throttle.allowance(self._leader_id) - sum(self.admitted.values())  # In bytes.
         taken = []
         while self.waiting and left > 0:
             partition = next(iter(self.waiting))
@@ -56,9 +56,9 @@ class ThrottledPartitions:
         return released
 
     def fetched(self, partition: Partition, size: int) -> None:
-        """Count the bytes of a response for a listed partition. Its turn ends unless the leader has held its records back."""
+        """Charge a response's bytes to the throttle. The partition's turn ends, unless it lags and the leader sent nothing."""
         if partition not in self.admitted:
-            self.throttle.record_in_sync(size)
+            self.throttle.record_in_sync(size)  # It did not have to wait, but its bytes use up the rate too.
         elif size or not partition.lag:
             del self.admitted[partition]
             if size:

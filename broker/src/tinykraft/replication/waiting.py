@@ -1,4 +1,4 @@
-"""A partition's queue of requests that wait until an offset, such as the high watermark, has passed theirs.
+"""A partition's queue of requests, each of which waits until the high watermark (or a similar offset) reaches its target offset.
 
 Each entry is completed exactly once. Entries succeed in the order of their arrival. `purgatory` looks for expired ones every
 SWEEP_MS, so a timeout can be that much late. The queue needs no limit of its own for requests, because a connection has at most
@@ -37,7 +37,7 @@ class ProduceWaiters:
         """
         # A callback may call `fail` or `expire`, which replace the deque, so it is not kept in a local variable.
         while self._entries and self._entries[0][0] <= high_watermark:
-            self._entries.popleft()[2](code)
+            self._entries.popleft()[2](code)  # Call the entry's callback.
 
     def fail(self, code: ErrorCode) -> None:
         entries, self._entries = self._entries, deque()

@@ -12,6 +12,7 @@ from tinykraft.sasl.mechanisms import SASL_NAME, Proven, Rejected
 
 INVALID_TOKEN = '{"status":"invalid_token"}'  # noqa: S105 - an error
 TOKEN_BYTES_MAX = 64 << 10
+# Captures the token of the pair `auth=Bearer TOKEN`. The byte 0x01 separates the key-value pairs of a message.
 _BEARER = re.compile(rb"(?:^|\x01)auth=(?i:bearer) +([-\w~+/.]+=*)\x01")
 
 
@@ -23,7 +24,8 @@ class BearerExchange(ABC):
     _refusal: Rejected | None = None
 
     def evaluate(self, token: bytes) -> bytes | Proven | None:
-        if self._refusal is not None:
+        """Return `Proven` on success, an error challenge for a bad token, or None to be called again later. Raises Rejected."""
+        if self._refusal is not None:  # This message is the client's acknowledgement of the error.
             raise self._refusal
         message = self._message.fullmatch(token) if len(token) <= TOKEN_BYTES_MAX else None
         bearer = _BEARER.search(message[2]) if message is not None else None
@@ -32,12 +34,12 @@ class BearerExchange(ABC):
         try:
             proven = self._validate(bearer[1])
         except Rejected as error:
-            client_message = error.told or INVALID_TOKEN
+            client_message = error.told or INVALID_TOKEN  # `told` is the text meant for the client.
             self._refusal = Rejected(str(error), client_message)
             return client_message.encode()
         acts_as = unescape_name((message[1] or b"").decode(errors="replace"))
         if proven is not None and acts_as not in ("", proven.user):
-            # The names are cut because the response's string has a limit.
+            # The names are cut to 200 characters, because the error message in the response has a length limit.
             raise Rejected(
                 f"user {proven.user!r} asks to act as another",
                 f"Authentication failed: Client requested an authorization id ({acts_as:.200}) "
@@ -47,4 +49,4 @@ class BearerExchange(ABC):
 
     @abstractmethod
     def _validate(self, token: bytes) -> Proven | None:
-        """Return the token's user, or None if it is too early to say. Raises Rejected if the token is invalid."""
+        """Return the token's user, or None while signing keys are being fetched. Raises Rejected if the token is invalid."""

@@ -1,8 +1,9 @@
 """Builds from a node's settings the mechanisms of each SASL listener, and this node's own login at other nodes.
 
-A missing or unsupported setting raises ConfigError at the start, with its name but no secret. The JAAS entry of a mechanism is
-`listener.name.LISTENER.MECHANISM.sasl.jaas.config`, else a section of the JAAS file, else (unlike in Kafka) a `sasl.jaas.config`
-that names no mechanism. Source: ``JaasContext``, ``ChannelBuilders``.
+A missing or unsupported setting raises ConfigError at the start, with its name but no secret. JAAS is Java's format for login
+settings, which Kafka uses. The JAAS entry of a mechanism is `listener.name.LISTENER.MECHANISM.sasl.jaas.config`, else a section
+of the JAAS file, else (unlike in Kafka) a `sasl.jaas.config` that names no mechanism. This corresponds to Kafka's ``JaasContext``
+and ``ChannelBuilders``.
 """
 
 import logging
@@ -57,22 +58,22 @@ def offers_of(
 
     session_ms = partial(config.listener_value, listener, "connections.max.reauth.ms")
 
-    def beginning(mechanism: str) -> Callable[[], Mechanism]:
+    def factory_of(mechanism: str) -> Callable[[], Mechanism]:
         modules = _modules(config, listener, mechanism)
         if mechanism == PLAIN:
             return partial(PlainMechanism, _passwords(modules, listener))
         if mechanism == OAUTHBEARER and not config.listener_value(listener, JWKS_URL, mechanism):
             return partial(UnsignedMechanism, _unsigned_options(config, listener, modules), clock, session_ms(mechanism))
         if mechanism == OAUTHBEARER:
-            return _bearer(partial(config.listener_value, listener, mechanism=mechanism), listener, clock)
+            return _signed_bearer_factory(partial(config.listener_value, listener, mechanism=mechanism), listener, clock)
         scram, policy = SCRAMS[mechanism], ScramPolicy(config.listener_value(listener, STRICT_SCRAM, mechanism))
         return partial(ScramMechanism, scram, lambda user: image().scram.get((user, scram.code)), randomness, policy)
 
-    return {name: Offer(beginning(name), session_ms(name)) for name in enabled_mechanisms(config, listener)}
+    return {name: Offer(factory_of(name), session_ms(name)) for name in enabled_mechanisms(config, listener)}
 
 
 def login_of(config: BrokerConfig, listener: str, randomness: Randomness) -> SaslLogin | None:
-    """Return this node's login at the same listener of other nodes. A node that is alone may have none."""
+    """Return how this node logs in at the same listener of other nodes. None if it cannot, but knows of no other node either."""
     in_quorum = listener in config.controller_listener_names
     setting = CONTROLLER_MECHANISM if in_quorum else INTER_BROKER_MECHANISM
     mechanism = config.value(setting).upper()
@@ -107,7 +108,7 @@ def _modules(config: BrokerConfig, listener: str, mechanism: str) -> list[jaas.L
     """Return the JAAS entries that apply, with those of the mechanism's own login module first."""
     name = override_name(listener, JAAS_CONFIG, mechanism)
     modules = config.jaas_sections.get(f"{listener.lower()}.{SERVER_SECTION}") or config.jaas_sections.get(SERVER_SECTION)
-    if name in config.given or not modules:
+    if name in config.given or not modules:  # `given` has the settings that were set explicitly.
         text = config.listener_value(listener, JAAS_CONFIG, mechanism).value
         try:
             modules = [jaas.parse_module(text)] if text else []
@@ -124,7 +125,7 @@ def _modules(config: BrokerConfig, listener: str, mechanism: str) -> list[jaas.L
 def _passwords(modules: list[jaas.LoginModule], listener: str) -> Mapping[str, Password]:
     passwords = {
         option.removeprefix("user_"): Password(value)
-        for module in reversed(modules)
+        for module in reversed(modules)  # Reversed, so that the first entry for a user wins.
         for option, value in module.options.items()
         if module.name == MODULES[PLAIN] and option.startswith("user_")
     }
@@ -161,12 +162,12 @@ def _unsigned_options(config: BrokerConfig, listener: str, modules: list[jaas.Lo
 def _settings_for_signed_tokens(config: BrokerConfig, module: jaas.LoginModule) -> Iterator[str]:
     """The names of the settings and JAAS options which suggest that a listener without keys is meant to check signatures.
 
-    A misspelt variable is among them. A misspelling in a file or an override has already stopped the start (`config.unknown`).
+    This includes environment variables that look like a misspelt SASL setting. Other misspellings have already stopped the start.
     """
     for variable, name in config.unknown_variables.items():
         if (misspelt_protection(name, "") or "").startswith("sasl."):
             yield variable
-    # A prefix may be misspelt, so a setting counts unless it belongs to another listener that does check signatures.
+    # A setting's listener prefix may be misspelt, so it counts unless it belongs to another listener that checks signatures.
     signed = [listener for listener in config.sasl_listener_names if checks_signatures(config, listener)]
     for name, value in config.given.items():
         if any(is_override_of(name, other) for other in signed):
@@ -174,7 +175,7 @@ def _settings_for_signed_tokens(config: BrokerConfig, module: jaas.LoginModule) 
         setting = BY_NAME.get(name) or find_override(name)
         is_changed = "sasl.oauthbearer." in name and setting is not None and value != setting.default
         is_handler = str(value).endswith((".OAuthBearerValidatorCallbackHandler", ".OAuthBearerLoginCallbackHandler"))
-        # An empty URL counts too, since Compose turns an unset variable into one.
+        # An empty URL counts too, since Docker Compose turns an unset variable into one.
         if is_changed or is_handler or name.endswith(JWKS_URL):
             yield name
     yield from (option for option in module.options if _ABOUT_SIGNATURES.search(option) and not option.startswith("unsecured"))
@@ -186,7 +187,7 @@ def checks_signatures(config: BrokerConfig, listener: str) -> bool:
     return OAUTHBEARER in mechanisms and bool(config.listener_value(listener, JWKS_URL, OAUTHBEARER))
 
 
-def _bearer(value: Callable[[str], Any], listener: str, clock: Clock) -> Callable[[], Mechanism]:
+def _signed_bearer_factory(value: Callable[[str], Any], listener: str, clock: Clock) -> Callable[[], Mechanism]:
     if value(JWKS_URL).partition(":")[0] not in ("https", "http", "file"):
         raise ConfigError(f"the listener {listener} has OAUTHBEARER: set {JWKS_URL} to the https or file URL of the signing keys")
     if value(SERVER_HANDLER) == UNSECURED_VALIDATOR:

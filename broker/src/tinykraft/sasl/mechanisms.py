@@ -2,7 +2,7 @@
 
 One object checks one login, which costs microseconds, since the client computes SCRAM's slow hash. Clients get Kafka's error
 messages, which do not distinguish an unknown user from a wrong password. The log gets the reason, but a name only if that user
-exists, because people type passwords into the wrong field. Source: ``PlainSaslServer``, ``ScramSaslServer``.
+exists, because people type passwords into the wrong field. Kafka's equivalents are ``PlainSaslServer`` and ``ScramSaslServer``.
 """
 
 import base64
@@ -26,12 +26,14 @@ WARNINGS_MAX = 1000
 OTHER_IDENTITY = "Authentication failed: Client requested an authorization id that is different from username"
 # The largest SCRAM message. A login holds parts of the first one in memory until the second arrives.
 SCRAM_MESSAGE_BYTES_MAX = 4096
-SASL_NAME = rb"(?:[^\0=,]|=2C|=3D)+"
-_NONCE = rb"[\x21-\x2b\x2d-\x7e]+"
-_EXTENSIONS = rb"(?:,(?!p=)[A-Za-z]+=[^\0,]+)*"
+SASL_NAME = rb"(?:[^\0=,]|=2C|=3D)+"  # A user name, in which "," and "=" are escaped as =2C and =3D.
+_NONCE = rb"[\x21-\x2b\x2d-\x7e]+"  # Printable ASCII except the comma.
+_EXTENSIONS = rb"(?:,(?!p=)[A-Za-z]+=[^\0,]+)*"  # Any further `,key=value` pairs, up to the proof.
+# `n,[a=AUTHORIZATION_ID],n=USER,r=NONCE[,extensions]`. The client's proof covers `bare`, and `signed` of the final message.
 _CLIENT_FIRST = re.compile(
     rb"n,(?:a=(?P<as>%b))?,(?P<bare>n=(?P<user>%b),r=(?P<nonce>%b)(?P<more>%b))" % (SASL_NAME, SASL_NAME, _NONCE, _EXTENSIONS)
 )
+# `c=CHANNEL_BINDING,r=NONCE[,extensions],p=PROOF`
 _CLIENT_FINAL = re.compile(
     rb"(?P<signed>c=(?P<binding>[^,]*),r=(?P<nonce>%b)(?P<more>%b)),p=(?P<proof>[^,]*)" % (_NONCE, _EXTENSIONS)
 )
@@ -67,7 +69,7 @@ class PlainMechanism:
         self._passwords = passwords
 
     def evaluate(self, token: bytes) -> Proven:
-        parts = token.split(b"\0", 4)
+        parts = token.split(b"\0", 4)  # Authorization id, user name, password; a fourth part is an error.
         if len(parts) != 3:
             raise Rejected("a malformed message", f"Invalid SASL/PLAIN response: expected 3 tokens, got {min(len(parts), 4)}")
         acts_as, name, password = parts
@@ -108,7 +110,7 @@ class ScramPolicy:
             raise Rejected(f"a login of user {user!r} that Apache Kafka 4 refuses ({STRICT_SCRAM}=true): {cause}; {fix}", told)
 
     def warn(self, user: str, found: list[Incompatibility]) -> None:
-        """Call this only after the password is proven, so that strangers cannot use up the warnings."""
+        """Log each incompatibility once. Call this only after a proven password, or anybody could use up `WARNINGS_MAX`."""
         for cause, fix, _ in found:
             if (user, cause) not in self._warned and len(self._warned) < WARNINGS_MAX:
                 self._warned.add((user, cause))
@@ -155,7 +157,7 @@ class ScramMechanism:
         self._incompatibilities += _incompatibilities_of_first(found)
         self._policy.enforce(credential.name, self._incompatibilities)
         nonce = found["nonce"] + self._randomness.uuid4().hex.encode()
-        # librdkafka before 2.6.1 prepends its own nonce a second time.
+        # The final message may have either nonce: librdkafka before 2.6.1 prepends its own nonce a second time.
         self._credential, self._nonces = credential, (nonce, found["nonce"] + nonce)
         challenge = b"r=%b,s=%b,i=%d" % (nonce, base64.b64encode(credential.salt), credential.iterations)
         self._first_messages = found["bare"] + b"," + challenge

@@ -2,7 +2,7 @@
 
 PyJWT checks the signature, times, audience and issuer, and an unsigned token is never accepted. The JWKS is read in a background
 thread when a login finds it stale or lacking its key; that login waits for at most `WAIT_MS`. The cached keys stay in use while
-their source fails. Source: ``BrokerJwtValidator``.
+their source fails. This corresponds to Kafka's ``BrokerJwtValidator``.
 """
 
 import json
@@ -43,7 +43,7 @@ class KeySet:
         self._clock = clock
         self._keys: tuple[Key, ...] = ()
         self._job = BackgroundJob("read the JWKS of sasl.oauthbearer.jwks.endpoint.url", self._read)
-        self._asked_ms = clock.monotonic_ms()
+        self._asked_ms = clock.monotonic_ms()  # When the last read of the JWKS began.
         if url.startswith("file:"):
             self._refresh_ms = READ_EVERY_MS
             self._read()
@@ -61,15 +61,15 @@ class KeySet:
         if keys is not self._noticed:
             self._noticed, self._fresh_ms = keys, self._asked_ms
         found = [key for key in keys if key_id in (None, key.key_id)]
-        if (found and now - self._fresh_ms < self._refresh_ms) or now - since_ms >= WAIT_MS:
+        if (found and now - self._fresh_ms < self._refresh_ms) or now - since_ms >= WAIT_MS:  # Fresh keys, or waited long enough.
             return found
         if is_reading:
             return None
-        if self._asked_ms > since_ms:
+        if self._asked_ms > since_ms:  # A read began after this login did, and has ended: waiting brings no newer keys.
             return found
-        if now - self._asked_ms < READ_EVERY_MS:
+        if now - self._asked_ms < READ_EVERY_MS:  # Too soon for another read: use stale keys if any match, or else wait.
             return found or None
-        self._asked_ms = max(now, since_ms + 1)
+        self._asked_ms = max(now, since_ms + 1)  # Always after the start of the login, for the check above.
         self._job.start()
         return None
 
@@ -88,6 +88,7 @@ def _key_of(entry: Any) -> Key | None:
         algorithms = tuple(algorithm for algorithm in ALGORITHMS[entry["kty"]] if entry.get("alg", algorithm) == algorithm)
         if not algorithms or entry.get("use", "sig") != "sig":
             return None
+        # "d" is the private part of a key. Without it PyJWT builds a public key, which is what verification needs.
         return Key(entry.get("kid"), algorithms, jwt.PyJWK({name: entry[name] for name in entry if name != "d"}).key)
     except (KeyError, TypeError, ValueError, jwt.PyJWTError):
         return None
@@ -108,7 +109,7 @@ class BearerMechanism(BearerExchange):
     def __init__(self, expected: Expectations, clock: Clock) -> None:
         self._expected = expected
         self._clock = clock
-        self._since_ms: int | None = None
+        self._since_ms: int | None = None  # When this login first tried to validate its token.
 
     def _validate(self, token: bytes) -> Proven | None:
         try:

@@ -1,7 +1,7 @@
 """OAUTHBEARER with unsigned JWTs (KIP-255), which is Kafka's default and is meant for tests: anybody can make such a token.
 
 Like Kafka, it refuses a token that has a signature, and ignores `nbf`, `aud` and `iss`. `listeners` decides whether a listener
-may use it. Source: ``OAuthBearerUnsecuredValidatorCallbackHandler``, ``OAuthBearerUnsecuredJws``.
+may use it. It follows Kafka's ``OAuthBearerUnsecuredValidatorCallbackHandler`` and ``OAuthBearerUnsecuredJws``.
 """
 
 import base64
@@ -16,13 +16,13 @@ from tinykraft.config.setting import ConfigError, Setting
 from tinykraft.sasl.bearer import BearerExchange
 from tinykraft.sasl.mechanisms import Proven, Rejected
 
-# The name goes into logs and forwarded requests.
+# The user name is limited, because it goes into logs and forwarded requests.
 USER_CHARACTERS_MAX = 1024
 # Kafka fails a login whose session is too long for 64 bits of nanoseconds.
 _SESSION_MS_MAX = 2**63 // 1_000_000
 _CLOCK_SKEW = Setting("unsecuredValidatorAllowableClockSkewMs", "int", 0, "How far the client's clock may differ.", low=0)
-_UNSIGNED_JWT = re.compile(rb"([-\w]+)\.([-\w]+)\.")
-_SCOPES = re.compile(r"[ !#-\[\]-~]*")
+_UNSIGNED_JWT = re.compile(rb"([-\w]+)\.([-\w]+)\.")  # `HEADER.PAYLOAD.` in base64url, with an empty signature.
+_SCOPES = re.compile(r"[ !#-\[\]-~]*")  # Printable ASCII except the double quote and the backslash.
 
 
 @dataclass(frozen=True)
@@ -53,7 +53,7 @@ class ValidatorOptions:
 class UnsignedMechanism(BearerExchange):
     """One login with an unsigned token. `session_ms` is the listener's limit for a session, or 0."""
 
-    # Kafka takes only ASCII here, and does not unescape the authorization id.
+    # Replaces the base class's pattern (authorization id, then key-value pairs): Kafka takes only ASCII here, and no escapes.
     _message = re.compile(rb"n,(?:a=([^\0=,\x80-\xff]+))?,\x01((?:[A-Za-z]+=[ -~\t\r\n]+\x01)*)\x01")
 
     def __init__(self, options: ValidatorOptions, clock: Clock, session_ms: int) -> None:
@@ -102,7 +102,7 @@ class UnsignedMechanism(BearerExchange):
 def _decode(part: bytes) -> dict[str, Any]:
     """Return the members of a JWT's header or payload. Raises ValueError if it is not a JSON object in base64url."""
     # `int` raises ValueError for NaN and Infinity, which are not JSON.
-    members = json.loads(base64.urlsafe_b64decode(part + b"=="), parse_constant=int)
+    members = json.loads(base64.urlsafe_b64decode(part + b"=="), parse_constant=int)  # Excess padding is ignored.
     if not isinstance(members, dict):
         raise ValueError("not a JSON object")
     return {name: _as_in_kafka(value) for name, value in members.items()}

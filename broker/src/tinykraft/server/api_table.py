@@ -42,7 +42,7 @@ from tinykraft.authorizer.port import (
 )
 from tinykraft.server.services import BrokerServices, RequestContext
 
-BROKER, CONTROLLER = "broker", "controller"
+BROKER, CONTROLLER = "broker", "controller"  # The two kinds of listener. The sets below say which kinds serve an API.
 BOTH = frozenset({BROKER, CONTROLLER})
 CLIENTS = frozenset({BROKER})
 NODES = frozenset({CONTROLLER})
@@ -57,7 +57,7 @@ def each(*permissions: Permission) -> tuple[Permission, ...]:
     return permissions
 
 
-OPEN = each()
+OPEN = each()  # No permission is needed.
 
 
 @dataclass(frozen=True)
@@ -65,9 +65,9 @@ class Api:
     """A row of the table. It repeats the versions, so that ApiVersions needs no codec; a test compares them with the codecs."""
 
     key: ApiKey
-    first: int
+    first: int  # The lowest and the highest version that is served.
     last: int
-    flexible_from: int | None
+    flexible_from: int | None  # The first version with the flexible encoding (KIP-482); None if there is none.
     listeners: frozenset[str] = CLIENTS
     permission: Permission | tuple[Permission, ...] = field(default=UNSTATED, kw_only=True)
 
@@ -112,6 +112,7 @@ class Api:
         if broker.authorizer.allows(context, permission, name):
             return None
         error = permission.denial()
+        # A handler module defines `refuse` if its denial needs more than a top-level error code, such as one for each item.
         if refuse := getattr(self._handlers, "refuse", None):
             refusal: Response = refuse(request, context.api_version, error)
             return refusal
@@ -121,6 +122,7 @@ class Api:
 
 
 TABLE = (
+    # Columns: API key, lowest version, highest version, first flexible version, listeners (default CLIENTS), permission.
     Api(ApiKey.PRODUCE, 3, 13, 9, permission=each(WRITE_TOPIC, WRITE_TRANSACTION)),
     Api(ApiKey.FETCH, 4, 18, 12, BOTH, permission=each(READ_TOPIC, CLUSTER_ACTION)),
     Api(ApiKey.LIST_OFFSETS, 1, 11, 6, permission=each(DESCRIBE_TOPIC)),
@@ -204,7 +206,8 @@ TABLE = (
     Api(ApiKey.DELETE_SHARE_GROUP_OFFSETS, 0, 0, 0, permission=DELETE_GROUP),
     Api(ApiKey.GET_TELEMETRY_SUBSCRIPTIONS, 0, 0, 0, permission=OPEN),
     Api(ApiKey.PUSH_TELEMETRY, 0, 0, 0, permission=OPEN),
-    # Served only to be refused: clients wait for these, send them anyway, or guess the release by them (docs/adr/0056).
+    # These APIs always return an error. They are listed because clients wait for them, send them anyway, or infer the Kafka
+    # release from them (docs/adr/0056).
     Api(ApiKey.STREAMS_GROUP_HEARTBEAT, 0, 0, 0, permission=READ_GROUP),
     Api(ApiKey.STREAMS_GROUP_DESCRIBE, 0, 0, 0, permission=each(DESCRIBE_GROUP)),
     Api(ApiKey.CREATE_DELEGATION_TOKEN, 1, 3, 2, BOTH, permission=each(CREATE_TOKENS)),

@@ -1,6 +1,6 @@
 """Accepts a node's connections, holds the state that they share, and periodically closes idle and stalled ones.
 
-Connections from other nodes may stay idle, because closing one would look like the death of this node.
+Connections from other nodes (`is_peer`) may stay idle, because the other node would take their closing for this node's death.
 """
 
 import asyncio
@@ -24,9 +24,10 @@ if TYPE_CHECKING:
     from tinykraft.server.connections.tls_listener import TlsListener
 
 log = logging.getLogger("tinykraft.connection")
-# Eight batches of 128 kB, the size at which clients send at full speed: most arrive whole, and their responses go out together.
+# The size of the read buffer that all connections share. It fits eight batches of 128 kB, so most requests arrive in one read,
+# and their responses go out together. Clients send batches of that size at full speed.
 SCRATCH_BYTES = 1024 * 1024
-SWEEP_MS = 1000
+SWEEP_MS = 1000  # The interval of the sweep, which looks for connections to close.
 # Hostile clients must not flood the log, so closings beyond this number in one sweep are only counted.
 CLOSING_LINES_PER_SWEEP = 10
 
@@ -49,14 +50,14 @@ class Acceptor:
         self.config = config
         self.clock = clock
         self.services = services
-        self.budget = Budget(config.queued_max_request_bytes)
+        self.budget = Budget(config.queued_max_request_bytes)  # The memory for requests that are being received or are queued.
         self.requests = RequestMetrics()
         self.scratch = memoryview(bytearray(SCRATCH_BYTES))
         self.connections: dict[Connection, None] = {}
         self.listeners: dict[str, Listener] = {}
         self.network = network
         self._quotas = ConnectionQuotas(config, network.connections_max)
-        self._closing_lines = 0
+        self._closing_lines = 0  # Closings since the last sweep, and below, those of them that were not logged.
         self._closing_unlogged = 0
 
     def reconfigure(self, config: BrokerConfig) -> None:
@@ -117,8 +118,9 @@ class Acceptor:
             log.warning("closed %d more connections", self._closing_unlogged)
         self._closing_lines = self._closing_unlogged = 0
         now = self.clock.monotonic_ms()
-        self._quotas.enforce(self.connections, now)
+        self._quotas.enforce(self.connections, now)  # Close the connections that exceed the limits.
         for connection in list(self.connections):
+            # Since when writes are blocked, and a request is incomplete. `transfer` sends files; `is_held`: we paused reading.
             stalled, frame = connection.stalled_since_ms, connection.frame_since_ms
             if stalled is not None and now - stalled > WRITE_STALL_MS:
                 connection.abort(f"client did not read for {WRITE_STALL_MS} ms")

@@ -1,10 +1,10 @@
 """SASL authentication of a connection: the login exchange, re-authentication, and the expiry of the session.
 
 Before it has logged in, a client may send one ApiVersions, a SaslHandshake and its tokens, within `LOGIN_MS` and with little
-memory. After handshake version 0 the tokens have no request header. A failure is answered after a delay, and closes the
-connection. A session with a lifetime is renewed by another login as the same user; any other request after its expiry closes the
-connection (KIP-368). The steps run as time-sliced background work, so that many logins do not delay other requests. Source:
-``SaslServerAuthenticator``, ``KafkaChannel``.
+memory. After a SaslHandshake of version 0 the tokens are *raw*: they have no request header. A failure is answered after a delay,
+and closes the connection. A session with a lifetime is renewed by another login as the same user; any other request after its
+expiry closes the connection (KIP-368). The steps run as time-sliced background work, so that many logins do not delay other
+requests. This corresponds to Kafka's ``SaslServerAuthenticator`` and ``KafkaChannel``.
 """
 
 import logging
@@ -39,7 +39,7 @@ log = logging.getLogger("tinykraft.connection")
 LOGIN_MS = 10_000
 # The memory for large frames of a listener's unauthenticated clients. It is separate from the budget for requests.
 LOGIN_BUDGET_BYTES = 4 << 20
-# The limit for the rest of a frame. A token is cheap to decode, but as many bytes of tagged fields would block the event loop.
+# The most bytes that a request may have besides its token. Decoding many bytes of tagged fields would block the event loop.
 BESIDE_TOKEN_BYTES_MAX = 8192
 # A client may renew its session once in this time, or twice in a session that is shorter.
 RENEW_EVERY_MS = 1000
@@ -95,14 +95,14 @@ class Session:
         self._client: Client | None = client
         self._clock = broker.clock
         self.principal: Principal | None = None
-        self._has_versions = self._is_raw = False
+        self._has_versions = self._is_raw = False  # Whether ApiVersions was answered, and whether tokens are raw.
         self._mechanism_name = ""
         # Set only while a login is in progress.
         self._mechanism: Mechanism | None = None
-        self._ends_ms: int | None = None
-        self._renewable_ms = 0
-        self._timer: Timer | None = None
-        self._deadline: Timer | None = None
+        self._ends_ms: int | None = None  # When the session expires; None if it never does.
+        self._renewable_ms = 0  # The earliest time for re-authentication.
+        self._timer: Timer | None = None  # For the next poll of the mechanism, or the delay after a failure.
+        self._deadline: Timer | None = None  # For the login timeout.
 
     def start_timeout(self) -> None:
         """Start the login timeout. With TLS this is called after the handshake, which has its own timeout."""
@@ -137,7 +137,7 @@ class Session:
             self._timer.cancel()
 
     def _step(self, frame: bytes) -> Iterator[None]:
-        yield from ()
+        yield from ()  # Makes this a generator with a single step, which `slices` runs when the event loop has time.
         if self._client is None:
             return
         try:
@@ -212,7 +212,7 @@ class Session:
             raise _Failure(self._reason_of(error), _framed(received, response)) from None
         if token is None:
             return None
-        has_end = self._mechanism is None and self._ends_ms is not None
+        has_end = self._mechanism is None and self._ends_ms is not None  # The login is complete, and its session expires.
         lifetime_ms = max(1, (self._ends_ms or 0) - self._clock.monotonic_ms()) if has_end else 0
         return _framed(received, SaslAuthenticateResponse(auth_bytes=token, session_lifetime_ms=lifetime_ms))
 
@@ -236,12 +236,10 @@ class Session:
         limits = [self._listener.offers[self._mechanism_name].session_ms or None]
         if proven.expires_ms is not None:
             limits.append(max(1, proven.expires_ms - self._clock.wall_ms()))
-        if lifetime_ms := min(filter(None, limits), default=0):
+        if lifetime_ms := min(filter(None, limits), default=0):  # The shorter limit; 0 if there is none.
             now = self._clock.monotonic_ms()
             self._ends_ms = now + min(lifetime_ms, SESSION_MS_MAX)
             self._renewable_ms = now if self.principal is None else now + min(RENEW_EVERY_MS, lifetime_ms // 2)
-
-    # Failures.
 
     def _reason_of(self, error: Rejected) -> str:
         return f"{self._mechanism_name} with {error}"

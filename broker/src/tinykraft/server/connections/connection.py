@@ -2,8 +2,10 @@
 
 Bytes are split into frames (`frames`), each frame is decoded (`requests`), its handler runs, and the responses are sent in the
 order of the requests (`responses`). Produce requests run as they arrive, even while earlier ones wait for replicas; any other
-request waits until everything before it is answered. A malformed request closes the connection with a logged reason. Bounds:
-`queued.max.requests`, the node's memory budget for requests, `WRITE_STALL_MS`, `FRAME_MS`, `connections.max.idle.ms`.
+request waits until everything before it is answered. A handler may return a generator, whose *steps* run in the background
+between other work. A frame holds a `Share` of the node's memory `Budget`. A malformed request closes the connection with a logged
+reason. Bounds: `queued.max.requests`, the node's memory budget for requests, `WRITE_STALL_MS`, `FRAME_MS`,
+`connections.max.idle.ms`.
 """
 
 import asyncio
@@ -44,8 +46,8 @@ if TYPE_CHECKING:
     from tinykraft.server.connections.authentication import SaslListener, Session
 
 log = logging.getLogger("tinykraft.connection")
-# Close the connection of a client that has not read its responses for this long, or has not finished a frame. A response with
-# parts of files holds no memory, so its client has `connections.max.idle.ms`.
+# Close the connection of a client that has not read its responses for this long, or has not finished a frame. A response that is
+# sent from log files holds no memory, so its client may stall for the longer `connections.max.idle.ms`.
 WRITE_STALL_MS = 60_000
 FRAME_MS = 60_000
 
@@ -83,27 +85,27 @@ class Connection(asyncio.BufferedProtocol):
         self._frames = FrameReader(
             acceptor.scratch, acceptor.budget, acceptor.clock, acceptor.config.socket_request_max_bytes, self._throttle
         )
-        self._slots = ResponseQueue()
+        self._slots = ResponseQueue()  # One `Slot` for each request that has run, until its response is sent.
         # Complete frames that wait for earlier ones, each with its share of the budget and its time of arrival.
         self._waiting: deque[tuple[Buffer, Share | None, int]] = deque()
         self._write_paused = False
-        # A response with parts of files, until it is sent. No request runs meanwhile.
+        # The response that is being sent from log files (sendfile), if any. No request runs meanwhile.
         self.transfer: Transfer | None = None
         # While a handler works in steps, nothing is run or read: later batches, and the end of the stream, must come after it.
         self._in_steps = False
-        self._steps_share: Share | None = None
-        self._running = False
+        self._steps_share: Share | None = None  # The memory of that handler's request.
+        self._running = False  # Keeps `_advance` from being re-entered.
         # On a SASL listener: the login, and whether one of its frames waits for the response. Nothing is run or read meanwhile.
         self._sasl = sasl
         self._session: Session | None = None
         self._in_login = False
-        self._pace = pace.Pace(acceptor.clock, self._advance)
+        self._pace = pace.Pace(acceptor.clock, self._advance)  # Pauses for fairness (`is_yielding`) or for a quota (`muted`).
         # True while the frames of one read are being split and run.
         self._splitting = False
         # The id of the node at the other end, once known, and whether the other end is a node at all.
         self._peer_id: int | None = None
         self._is_node = False
-        self._on_close: dict[Callable[[], None], None] = {}
+        self._on_close: dict[Callable[[], None], None] = {}  # Callbacks that handlers have registered.
         self.opened_ms = self.last_active_ms = acceptor.clock.monotonic_ms()
         self.stalled_since_ms: int | None = None
 
@@ -135,7 +137,7 @@ class Connection(asyncio.BufferedProtocol):
         slots, self._slots = self._slots, ResponseQueue()
         slots.abandon()
         while self._on_close:
-            self._on_close.popitem()[0]()
+            self._on_close.popitem()[0]()  # Remove a callback and call it.
         self._acceptor.closed(self)
         if self._peer_id is not None:
             self._acceptor.services.on_peer_lost(self._peer_id)
@@ -148,7 +150,7 @@ class Connection(asyncio.BufferedProtocol):
         try:
             if self._frames.partial is None:
                 self._take(nbytes)
-            elif complete := self._frames.fill(nbytes):
+            elif complete := self._frames.fill(nbytes):  # The frame that had arrived in part is now complete.
                 self._arrived(*complete, in_scratch=False)
         except (MalformedMessage, CloseConnection) as error:
             self.abort(str(error), once=isinstance(error, NotServed))
@@ -185,7 +187,7 @@ class Connection(asyncio.BufferedProtocol):
         """Run a complete frame now, or keep it until earlier ones are answered."""
         if self._waiting or not self._may_run(frame):
             kept: Buffer = frame
-            if in_scratch:
+            if in_scratch:  # The next read overwrites the shared buffer, so keep a copy.
                 kept, share = bytes(frame), self._frames.share_of_copy(frame)
             self._waiting.append((kept, share, self.last_active_ms))
             self._throttle()
@@ -228,7 +230,7 @@ class Connection(asyncio.BufferedProtocol):
                 share.give_back()
 
     def _run(self, frame: Buffer, arrived_ms: int, queued_ms: int) -> None:
-        if self._session is not None and self._session.takes(frame):
+        if self._session is not None and self._session.takes(frame):  # The frame belongs to a SASL login.
             self._session.take(bytes(frame))
             self._throttle()
             return
@@ -262,11 +264,11 @@ class Connection(asyncio.BufferedProtocol):
             mute=self._mute,
             on_close=self._on_close,
         )
-        if api.listeners == NODES or counted_as == FETCH_FOLLOWER:
+        if api.listeners == NODES or counted_as == FETCH_FOLLOWER:  # Only cluster nodes send such requests.
             self._is_node = self._acceptor.services.authorizer.allows(context, CLUSTER_ACTION, quiet=True)
         slot = Slot(api.key, self._acceptor.requests[counted_as], len(frame), arrived_ms, queued_ms)
         self._slots.append(slot)
-        intercept = self._acceptor.services.intercept
+        intercept = self._acceptor.services.intercept  # A hook for tests.
         self._handle(api.handler if intercept is None else intercept(api, self.abort), request, context, slot)
 
     def _peer_found(self, node_id: int) -> None:
@@ -287,7 +289,7 @@ class Connection(asyncio.BufferedProtocol):
             return
         self._in_steps = True
         runner = self._acceptor.services.decoders if context.decodes else self._acceptor.services.slices
-        if isinstance(reply, Waiting):
+        if isinstance(reply, Waiting):  # The steps may begin only when another broker has responded.
             reply.on_over = partial(runner.add, self._run_steps(reply.steps, request, context, slot))
         else:
             runner.add(self._run_steps(reply, request, context, slot))
@@ -311,7 +313,7 @@ class Connection(asyncio.BufferedProtocol):
             self._respond(slot, [])
         elif isinstance(reply, Response):
             context.respond(reply)
-        elif slot.parts is None:
+        elif slot.parts is None:  # The handler responds later.
             slot.context = context
 
     # Callbacks of the SASL login (`authentication`).
@@ -352,7 +354,7 @@ class Connection(asyncio.BufferedProtocol):
 
     def _flush(self) -> None:
         """Send the responses at the head of the queue. Those to Produce requests that arrived together go out together."""
-        lingers = self._splitting and self._slots and self._slots[-1].api_key == ApiKey.PRODUCE
+        lingers = self._splitting and self._slots and self._slots[-1].api_key == ApiKey.PRODUCE  # More responses may follow.
         if self._transport is None or (lingers and len(self._slots) < self._acceptor.config.queued_max_requests):
             return
         ready = self._slots.take_ready(self._acceptor.clock.monotonic_ms())
@@ -392,7 +394,7 @@ class Connection(asyncio.BufferedProtocol):
         self._throttle()
 
     def _throttle(self) -> None:
-        """Stop reading while requests wait; resume when none does."""
+        """Apply backpressure: pause reading from the socket while requests wait, and resume when none does."""
         transport = self._transport
         if transport is None or transport.is_closing():
             return
@@ -406,7 +408,7 @@ class Connection(asyncio.BufferedProtocol):
                 self._frames.since_ms = self._acceptor.clock.monotonic_ms()
 
     def _hurry(self) -> None:
-        """Ask a waiting handler to respond early if a request of another API is queued, since a disconnect now goes unseen."""
+        """Ask a waiting handler to respond early if a request of another API is queued: a paused socket shows no disconnect."""
         context = self._slots[0].context if self._waiting and self._slots else None
         if context is not None and context.hurry is not None and peek_api(self._waiting[0][0])[0] != self._slots[0].api_key:
             self._acceptor.clock.call_soon(context.hurry)

@@ -2,7 +2,8 @@
 
 Frames are parsed directly from a scratch buffer that all connections share; an incomplete frame gets its own buffer. These
 buffers, and copies of waiting frames, count against a node-wide memory `Budget`, of which each frame holds a `Share`. While the
-budget is exhausted, large frames are not read any further. Source: ``NetworkReceive``.
+budget is exhausted, large frames are not read any further. *Room* means such memory. This corresponds to Kafka's
+``NetworkReceive``.
 """
 
 import struct
@@ -22,14 +23,14 @@ LENGTH_BYTES = 4
 FRAME_BYTES_MIN = 8
 # The first two bytes from a client that speaks TLS.
 TLS_HANDSHAKE = 0x1603
-# The first size of a large frame's buffer, which doubles whenever it is full: a client can claim any length. It holds whatever
-# part of the frame the scratch buffer brings.
+# The initial size of a large frame's buffer, enough for one whole read of the scratch buffer. The buffer doubles whenever it is
+# full, instead of being allocated at once, because a client can claim any length.
 FRAME_ROOM_BYTES = 1024 * 1024
 # Frames up to this size need no room in the budget, so that small requests are served even when it is used up.
 SMALL_FRAME_BYTES = 64 * 1024
 # The minimum charge for a copy of a waiting frame, which covers its Python objects.
 WAITING_BYTES_MIN = 256
-# The minimum rate of a large frame while others wait for its room: at this rate 1 MB arrives within `FRAME_MS`.
+# While others wait for memory, a large frame must arrive at this rate (about 1 MB a minute), once `SLOW_AFTER_MS` have passed.
 SLOW_BYTES_PER_MS = 16
 SLOW_AFTER_MS = 5_000
 # The size of one read from an unauthenticated client, and the initial size of the buffer for its frame.
@@ -37,7 +38,7 @@ LOGIN_READ_BYTES = 4096
 
 
 class Limits(NamedTuple):
-    """The sizes of frames that `setting` allows, the budget for large ones, and the first size of their buffers."""
+    """The allowed frame sizes, the name of the `setting` for error messages, and the budget and first buffer of large frames."""
 
     setting: str
     bytes_min: int
@@ -59,7 +60,7 @@ class FrameReader:
         self._clock = clock
         self.limits = self.usual_limits = Limits("socket.request.max.bytes", FRAME_BYTES_MIN, bytes_max, budget, FRAME_ROOM_BYTES)
         self._on_wait = on_wait
-        # The start of a frame whose length is not known yet.
+        # The first bytes of a frame, while its 4-byte length is incomplete.
         self._head = b""
         # A frame that has arrived in part: its own buffer, its room in the budget, and since when the client sends it.
         self.partial: memoryview | None = None
@@ -73,7 +74,7 @@ class FrameReader:
         """Return the buffer for the next read. Afterwards call `fill` if there is a `partial` frame, and `cut` otherwise."""
         if self.partial is not None:
             return self.partial[self._filled :]
-        if self.limits is not self.usual_limits:
+        if self.limits is not self.usual_limits:  # The client has not logged in yet.
             return self._scratch[: self.limits.room_bytes]
         # While there is no room for large frames, read only as much of one as a small frame may have.
         return self._scratch[:SMALL_FRAME_BYTES] if self.limits.budget.is_full else self._scratch
@@ -126,7 +127,7 @@ class FrameReader:
             self.share = Share(self.limits.budget, self._on_room)
         self._ask_for_room()
         if self.share is not None and self.share.is_waiting:
-            self.partial = memoryview(bytes(part))
+            self.partial = memoryview(bytes(part))  # Copy it out of the scratch buffer, which the next read overwrites.
 
     def _ask_for_room(self) -> None:
         """Make the frame's buffer larger, or stop reading until the budget has room; small frames need none."""

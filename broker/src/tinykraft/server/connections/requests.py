@@ -1,4 +1,4 @@
-"""Decodes a frame into a Kafka request, and checks that its listener serves the API and version. Source: ``RequestContext``."""
+"""Decodes a frame (the bytes of one request) into a Kafka request, and checks that its listener serves the API and version."""
 
 from typing import NamedTuple
 
@@ -15,7 +15,7 @@ from tinykraft.server.missing import NotServed, client_named
 
 # Kafka has separate metrics for the fetches of consumers and of followers.
 FETCH_CONSUMER, FETCH_FOLLOWER = "FetchConsumer", "FetchFollower"
-# Decoded requests other than Produce take many times their size in memory, and none needs to be larger than this.
+# The size limit of requests other than Produce. Decoded, they take many times their size in memory, and none needs more.
 OTHER_REQUEST_BYTES_MAX = 8 * 1024 * 1024
 
 
@@ -33,7 +33,7 @@ class Received(NamedTuple):
 
 
 def read_request(frame: Buffer, listener_name: str, listener_kind: str) -> Received:
-    """Raise MalformedMessage unless the listener serves the request. ApiVersions is accepted in any version (KIP-511)."""
+    """Decode a request. Raises MalformedMessage unless the listener serves it; ApiVersions is served in any version (KIP-511)."""
     key, version, correlation_id = peek_api(frame)
     api = BY_KEY.get(key)
     if api is None or listener_kind not in api.listeners:
@@ -45,14 +45,14 @@ def read_request(frame: Buffer, listener_name: str, listener_kind: str) -> Recei
     if not supported and key != ApiKey.API_VERSIONS:
         raise _not_served(f"version {version} of {api.key.name} is not supported; supported are {api.first} to {api.last}", frame)
     header, position = decode_request_header(frame, api.flexible_from if supported else None)
-    response_version = version if supported else 0
-    flexible = api.flexible_from is not None and response_version >= api.flexible_from
+    response_version = version if supported else 0  # An unknown version of ApiVersions is answered in version 0.
+    flexible = api.flexible_from is not None and response_version >= api.flexible_from  # With tagged fields (KIP-482).
     head = encode_response_header(correlation_id, key, flexible=flexible)
     # Bytes after the message are ignored, as in Kafka: librdkafka sends some after a Metadata request for all topics.
     body = codec.decode_prefix(api.request, version, frame, position)[0] if supported else api.request()
     counted_as = api.title
     if isinstance(body, FetchRequest):
-        is_follower = max(body.replica_id, body.replica_state.replica_id) >= 0
+        is_follower = max(body.replica_id, body.replica_state.replica_id) >= 0  # The field moved in version 15.
         counted_as = FETCH_FOLLOWER if is_follower else FETCH_CONSUMER
     return Received(api, version, header.client_id, body, counted_as, head, response_version)
 

@@ -8,8 +8,8 @@ from tinykraft_wire.protocol.message import Response
 from tinykraft_wire.protocol.pieces import encode_in_pieces
 from tinykraft_wire.protocol.types import Buffer, Field
 
-from tinykraft.clock.slices import Steps
-from tinykraft.log.file_slice import FileSlice
+from tinykraft.clock.slices import Steps  # A generator that yields to let other work run, and returns its result.
+from tinykraft.log.file_slice import FileSlice  # A byte range of a log file, which is sent without being loaded.
 from tinykraft.metrics import ApiMetrics
 from tinykraft.server.connections.frames import LENGTH
 from tinykraft.server.services import RequestContext
@@ -30,7 +30,7 @@ class Slot:
         self.frame_bytes = frame_bytes
         self.arrived_ms = arrived_ms
         self.queued_ms = queued_ms
-        # None until the request is answered; empty when there is no response to send.
+        # The encoded response, as a list of buffers. None until the request is answered; empty when there is no response to send.
         self.parts: Sequence[Buffer | FileSlice] | None = None
         # Set only while the request waits, so that no reference cycle is left for the garbage collector.
         self.context: RequestContext | None = None
@@ -57,7 +57,7 @@ class ResponseQueue(deque[Slot]):
 
     @property
     def held_bytes(self) -> int:
-        """Memory of the responses that wait for earlier ones. Parts of files need none."""
+        """Memory of the responses that wait for earlier ones. A `FileSlice` needs none."""
         return sum(len(part) for slot in self for part in slot.parts or () if not isinstance(part, FileSlice))
 
 

@@ -41,9 +41,10 @@ class TlsListener:
         # With SASL, the principal comes from the login instead.
         self._uses_certificate_names = not config.security_protocol(name).uses_sasl
         scratch = memoryview(bytearray(SCRATCH_BYTES))
+        # A `Side` has what the TLS connections of one direction share. The pool of size 1 runs their handshake steps in turn.
         self._accepting = Side(clock, scratch, certificates.server_context, WorkPool(slices, 1).add)
-        self._backoff_until_ms: dict[str, int] = {}
-        self._logged: deque[tuple[int, str]] = deque()
+        self._backoff_until_ms: dict[str, int] = {}  # By the other node's address.
+        self._logged: deque[tuple[int, str]] = deque()  # (time, text) of the recently logged failures.
 
     def reconfigure(self, config: BrokerConfig) -> None:
         self._certificates.reconfigure(config)
@@ -62,10 +63,10 @@ class TlsListener:
         """Wrap an outgoing connection to another node in TLS."""
         address = f"{host}:{port}"
         side = Side(self._clock, self._accepting.scratch, self._certificates.client_context, partial(self._take_step, address))
-        return TlsLayer(protocol, side, partial(self._failed, address), host=host.strip("[]"))
+        return TlsLayer(protocol, side, partial(self._failed, address), host=host.strip("[]"))  # IPv6 addresses have brackets.
 
     def _take_step(self, address: str, step: Iterator[None]) -> None:
-        """Run a step of a handshake with another node, after any backoff. It does not queue behind those of clients."""
+        """Run a one-step generator of a handshake with another node, after any backoff. It does not queue behind clients."""
         due_ms = self._backoff_until_ms.get(address)
         if due_ms is not None and due_ms > self._clock.monotonic_ms():
             self._clock.call_at(due_ms, lambda: next(step, None))
@@ -82,7 +83,7 @@ class TlsListener:
         except ValueError as error:
             connection.abort(str(error), once=True)
             return
-        name = self._rules.name_of(subject)
+        name = self._rules.name_of(subject)  # Applies ssl.principal.mapping.rules.
         if name is None:
             connection.abort(f"no rule of {principal_rules.SETTING} applies to the subject {subject!r}", once=True)
         else:

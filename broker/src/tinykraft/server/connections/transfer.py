@@ -34,15 +34,15 @@ class Transfer:
         clock: Clock,
         ended: Callable[[str | None], None],
     ) -> None:
-        self._parts = deque(parts)
+        self._parts = deque(parts)  # What is left to send: buffers, and byte ranges of log files.
         self._transport = transport
         self._network = network
-        # Created for the first part that is not copied.
+        # Performs sendfile. It is created only when a part cannot be sent with a plain write.
         self._sender: FileSender | None = None
         self._clock = clock
         self._ended = ended
         self._closed = False
-        # Bytes of the first part that were just read, and so count as in memory whatever the system reports.
+        # How many bytes of the next part a worker thread has just loaded. They count as cached, whatever the system reports.
         self._read_bytes = 0
         # When the client last accepted bytes.
         self.progress_ms = clock.monotonic_ms()
@@ -67,7 +67,7 @@ class Transfer:
             # The client has disconnected; that is normal.
             self.close()
             self._transport.abort()
-        except (StaleSlice, OSError) as error:
+        except (StaleSlice, OSError) as error:  # Stale: the log was truncated or deleted after the response was built.
             self._end(f"failed to send the rest of a response: {error}")
         else:
             self._end(None)
@@ -116,7 +116,7 @@ class Transfer:
         file = part.file()
         count = min(len(part), PIECE_BYTES)
         ready, self._read_bytes = max(self._read_bytes, file.cached_bytes(count, part.position)), 0
-        if not ready:
+        if not ready:  # Nothing is in the page cache, so have a worker thread load it.
             part.read_soon(count, lambda error: self._read(part, count, error))
             return
         try:
@@ -124,13 +124,13 @@ class Transfer:
         except ConnectionError:
             raise
         except OSError as error:
-            if error.errno == errno.EIO:
+            if error.errno == errno.EIO:  # The disk has failed, and not the socket, so tell the log.
                 part.failed(error)
             raise
         if not sent:
             self._sender.when_ready(self.advance)
             return
-        part.sent(sent)
+        part.sent(sent)  # Removes the sent bytes from the front of the part.
         if not len(part):
             self._parts.popleft()
         self.progress_ms = self._clock.monotonic_ms()

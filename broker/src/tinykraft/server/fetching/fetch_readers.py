@@ -34,7 +34,7 @@ class Found:
     """The result of reading one partition. It is lighter than a response message, because most results are never sent."""
 
     key: PartitionKey
-    wanted: Wanted
+    wanted: Wanted  # The request's parameters for this partition, such as its fetch offset.
     # None when this broker has no such partition.
     partition: Partition | None = None
     error: ErrorCode = ErrorCode.NONE
@@ -103,7 +103,7 @@ class ConsumerReader:
         return self._asked.partitions.items()
 
     def read(self, partition: Partition, wanted: Wanted, max_bytes: int, *, at_least_one: bool) -> Batches | Redirect | None:
-        partition.leading(wanted.current_leader_epoch)
+        partition.leading(wanted.current_leader_epoch)  # Raises KafkaError unless this node leads in that epoch.
         read = partition.read_stable if self.read_committed else partition.read
         return read(wanted.fetch_offset, max_bytes, at_least_one=at_least_one)
 
@@ -120,7 +120,7 @@ class ConsumerReader:
 
     def _register(self) -> None:
         for partition in self._seen:
-            partition.consumers[self._wake] = None
+            partition.consumers[self._wake] = None  # The partition calls this once, when it has more to read or a new leader.
 
     def _wake(self) -> None:
         if any(self._is_gone(partition) for partition in self._seen):
@@ -176,7 +176,7 @@ class DebuggingReader(ConsumerReader):
 
 
 def _known_size(partition: Partition) -> int:
-    """Bytes of the log that a consumer may read; 0 when that is unknown because replicas lag or a transaction is open."""
+    """The baseline for `_grown`: the log's size if consumers can read all of it; otherwise 0, which overestimates the growth."""
     log = partition.log
     return log.size_bytes if partition.high_watermark == log.log_end_offset and not log.producers.transactions.open else 0
 
@@ -196,7 +196,7 @@ class FollowerReader:
             session.asked(asked.partitions)
             if asked.session is not None:
                 asked.session.follower = session
-        session.asked(asked.named)
+        session.asked(asked.named)  # The partitions that the request lists must be read again.
         for topic in request.forgotten_topics_data:
             name = replicas.name_of(topic.topic_id) if by_id else topic.topic
             for partition in filter(None, (replicas.partitions.get((name or "", index)) for index in topic.partitions)):
@@ -207,7 +207,7 @@ class FollowerReader:
         self._broker_epoch = request.replica_state.replica_epoch
 
     def due(self) -> Iterable[tuple[PartitionKey, Wanted]]:
-        partitions, unread = self._asked.partitions, self._session.unread
+        partitions, unread = self._asked.partitions, self._session.unread  # `unread` has the partitions that have changed.
         due = []
         for key in list(unread):
             wanted = partitions.get(key)
@@ -224,7 +224,7 @@ class FollowerReader:
             wanted.fetch_offset,
             wanted.last_fetched_epoch,
             wanted.log_start_offset,
-            wanted.max_bytes == 0,
+            is_disk_full=wanted.max_bytes == 0,
         )
 
     def read(
@@ -244,6 +244,7 @@ class FollowerReader:
     def after_read(self, found: Sequence[Found]) -> None:
         for result in found:
             if result.partition is not None and not (result.error or result.size or result.diverging):
+                # Nothing was read, so later fetches may skip the partition until it changes.
                 result.partition.served(self._session, result.wanted.fetch_offset, result.wanted.told)
 
     def wait(self, found: Sequence[Found], lacking: int, look: Callable[[], None], answer: Callable[[], None]) -> None:
@@ -254,7 +255,7 @@ class FollowerReader:
 
     def sent(self, result: Found) -> None:
         image = result.partition.image if result.partition is not None else None
-        if image is not None and self._session.replica_id in image.adding:
+        if image is not None and self._session.replica_id in image.adding:  # A reassignment is adding this follower.
             self._replicas.metrics.reassignment_bytes_out += result.size
 
 
@@ -297,7 +298,7 @@ class ThrottledReader(FollowerReader):
         return partition.leader.is_catching_up(self._session.replica_id, partition.log.log_end_offset, now_ms)
 
     def wait(self, found: Sequence[Found], lacking: int, look: Callable[[], None], answer: Callable[[], None]) -> None:
-        """Also set a timer, because no partition wakes the fetch when the throttle lets it read on or join the ISR."""
+        """Also set a timer for the end of the throttling, since no change of a partition would wake the fetch then."""
         super().wait(found, lacking, look, answer)
         clock = self._throttle.clock
         if self._left <= 0 and self._throttle.is_on:
@@ -314,7 +315,7 @@ class ThrottledReader(FollowerReader):
         partition, replica_id = result.partition, self._session.replica_id
         if partition is None or partition.leader is None or not (partition.is_leader_throttled and self._throttle.is_on):
             return
-        if partition in self._taken:
+        if partition in self._taken:  # It was throttled. The follower joins the ISR only once the rate has covered this `ticket`.
             partition.leader.followers[replica_id].ticket = self._throttle.record(replica_id, result.size)
         else:
             self._throttle.record_in_sync(result.size)

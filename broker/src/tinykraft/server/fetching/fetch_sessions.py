@@ -2,7 +2,7 @@
 
 A session has an epoch that grows with each request; a client with another epoch is refused and opens a new session. The cache is
 bounded; when it is full, it evicts a session that was unused for `EVICTION_MS`, or else an old one that is smaller than the new
-one. Source: ``FetchSession``, ``FetchSessionCacheShard``.
+one. This corresponds to Kafka's ``FetchSession`` and ``FetchSessionCacheShard``.
 """
 
 from dataclasses import dataclass, field
@@ -15,8 +15,8 @@ from tinykraft.clock.randomness import Randomness
 from tinykraft.replication.follower_session import FollowerSession, PartitionKey
 
 NO_SESSION = 0
-INITIAL_EPOCH = 0
-FINAL_EPOCH = -1
+INITIAL_EPOCH = 0  # A request with this epoch opens a new session.
+FINAL_EPOCH = -1  # A request with this epoch closes its session, or uses none.
 EVICTION_MS = 120_000
 EPOCH_MAX = 2**31 - 1
 # The value of `Wanted.told` before the first response.
@@ -73,7 +73,7 @@ class FetchSessions:
     """The cache of all fetch sessions of a broker."""
 
     def __init__(self, slots: int, randomness: Randomness) -> None:
-        self._slots = slots
+        self._slots = slots  # The most sessions that the cache holds.
         self._randomness = randomness
         self._sessions: dict[int, FetchSession] = {}
 
@@ -90,7 +90,7 @@ class FetchSessions:
         session = self.resume(request.session_id, request.session_epoch, now_ms, by_id=by_id)
         for key, wanted in named.items():
             known = session.partitions.get(key)
-            # After a change of the leader epoch, a follower may have ignored the last response (`ReplicaFetcher._take`).
+            # Keep what the client was last sent, except across a leader epoch change: a follower may have ignored that response.
             if known is not None and known.current_leader_epoch == wanted.current_leader_epoch:
                 wanted.told = known.told
             session.partitions[key] = wanted
@@ -106,7 +106,7 @@ class FetchSessions:
         """Open a session for a full fetch; returns its id, or 0 when the cache has no room."""
         if len(self._sessions) >= self._slots and not self._evict(len(partitions), now_ms):
             return NO_SESSION
-        session = FetchSession(self._new_id(), 1, by_id, now_ms, now_ms, partitions)
+        session = FetchSession(self._new_id(), 1, by_id, now_ms, now_ms, partitions)  # The next request has epoch 1.
         self._sessions[session.session_id] = session
         return session.session_id
 
@@ -117,7 +117,7 @@ class FetchSessions:
         return session_id
 
     def _evict(self, size: int, now_ms: int) -> bool:
-        """Make room for a session of `size` partitions."""
+        """Evict a session to make room for one of `size` partitions. Return False if none may be evicted."""
         oldest = min(self._sessions.values(), key=lambda session: session.used_at_ms, default=None)
         if oldest is None:
             return False

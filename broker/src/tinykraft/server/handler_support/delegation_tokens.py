@@ -1,6 +1,6 @@
-"""Chooses the error for a request about delegation tokens, as Kafka does without `delegation.token.secret.key`.
+"""Chooses the error for requests about delegation tokens, which this broker lacks. It acts like Kafka with them turned off.
 
-Source: ``allowTokenRequests`` in ``KafkaApis`` and ``ControllerApis``, and ``DelegationTokenControlManager``.
+See Kafka's ``allowTokenRequests`` in ``KafkaApis`` and ``ControllerApis``, and ``DelegationTokenControlManager``.
 """
 
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -12,7 +12,7 @@ from tinykraft.server.services import NodeServices, RequestContext
 
 def refusal(context: RequestContext, broker: NodeServices) -> ErrorCode:
     """Log the request and return its error. Only an authenticated client learns that the feature is off."""
-    broker.missing.note(context, DELEGATION_TOKENS)
+    broker.missing.note(context, DELEGATION_TOKENS)  # Warns once for each client.
     uses_sasl = broker.config.security_protocol(context.listener_name).uses_sasl
     # A broker of Apache Kafka forwards these requests only for authenticated clients.
     if uses_sasl or context.principal != ANONYMOUS or context.is_forwarded:

@@ -1,7 +1,7 @@
 """Forwards admin requests to the controller, splitting one with very many topics into parts and joining the responses.
 
 The controller decides a request in one step, and every broker applies its records in one step, so a large one would block them.
-Each topic has its own result anyway, so clients see no difference. A single topic is never split.
+Each item (a topic, an ACL, a quota) has its own result anyway, so clients see no difference. Items are never split.
 """
 
 from collections import deque
@@ -16,7 +16,7 @@ from tinykraft_wire.protocol.message import Request
 from tinykraft.controller.manager import refuse
 from tinykraft.server.services import NodeServices, RequestContext
 
-# The cost limit of one part, in partitions. A topic with its settings costs as much as `TOPIC_COST` partitions.
+# The cost limit of one part. An item costs `TOPIC_COST`, plus what the `partitions` callback returns: one for each partition.
 PART_COST_MAX, TOPIC_COST = 1000, 10
 # After these errors the remaining parts are not sent, because each would wait just as long.
 NO_CONTROLLER = (ErrorCode.NOT_CONTROLLER, ErrorCode.REQUEST_TIMED_OUT)
@@ -43,9 +43,9 @@ def submit_in_order(
     is_late: Callable[[Any], bool],
     partitions: Callable[[Any], int] = lambda item: 0,
 ) -> None:
-    """Like `submit_in_parts`, for results that match their items by position. `is_late` items are sent last."""
+    """Like `submit_in_parts`, but send the `is_late` items last, and put the results back into the order of the request."""
     items = getattr(request, lists.asked)
-    order = sorted(range(len(items)), key=lambda number: is_late(items[number]))
+    order = sorted(range(len(items)), key=lambda number: is_late(items[number]))  # The original positions, in sending order.
     setattr(request, lists.asked, [items[number] for number in order])
 
     def respond(response: Any) -> None:
@@ -85,6 +85,7 @@ def submit_in_parts(
         results.extend(latest)
         if parts and latest and latest[0].error_code in NO_CONTROLLER:
             rest = with_items([item for part in parts for item in part])
+            # Give the unsent items the same error; `refuse` builds the error response to a request.
             results.extend(getattr(refuse(rest, ErrorCode(latest[0].error_code)), lists.answered))
         elif parts:
             broker.clock.call_soon(submit)

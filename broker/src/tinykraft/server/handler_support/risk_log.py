@@ -1,4 +1,7 @@
-"""Warns of risky admin operations (`controller.risks`) that bypass the controller: offset resets and record deletion."""
+"""Logs warnings when an offset reset or DeleteRecords puts a consumer group at risk, such as of skipping unread records.
+
+`controller.risks` judges the operations. These two never reach the controller, so their handlers call this module.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping
 
@@ -24,11 +27,11 @@ def of_commit(request: OffsetCommitRequest, broker: BrokerServices) -> list[Risk
 
     A consumer that assigns partitions to itself sends the same request, but its group has no protocol.
     """
-    if request.generation_id_or_member_epoch >= 0:
+    if request.generation_id_or_member_epoch >= 0:  # A member of the group commits.
         return []
     try:
         shard = broker.groups.runtime.find(request.group_id).shard
-    except KafkaError:
+    except KafkaError:  # This broker is not the group's coordinator, or is still loading.
         return []
     group = shard.groups.get(request.group_id)
     if group is None or (isinstance(group, ClassicGroup) and group.protocol_type is None):
@@ -40,7 +43,7 @@ def of_commit(request: OffsetCommitRequest, broker: BrokerServices) -> list[Risk
 
 def of_deleted_records(starts: Mapping[TopicPartition, int], broker: BrokerServices) -> Iterator[Risk]:
     """Compare new start offsets with the offsets of the groups that this broker coordinates. It knows no others."""
-    for coordinator in broker.groups.runtime.all_machines():
+    for coordinator in broker.groups.runtime.all_machines():  # One for each partition of `__consumer_offsets` that is led here.
         for group, stored in coordinator.shard.offsets.items():
             if common := stored.keys() & starts.keys():
                 yield from risks.of_deleted_records(group, {key: stored[key].offset for key in common}, starts)

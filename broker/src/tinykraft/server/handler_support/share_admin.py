@@ -14,6 +14,7 @@ NO_SUCH_PARTITION = "This server does not host this topic-partition."
 
 
 def check_request(named: int, broker: BrokerServices) -> None:
+    """Raise KafkaError if share groups are off, or if `named`, the number of items in the request, is too large."""
     if (why := why_no_share_groups(broker.metadata.image)) is not None:
         raise KafkaError(ErrorCode.UNSUPPORTED_VERSION, why)
     if named > NAMED_MAX:
@@ -22,7 +23,7 @@ def check_request(named: int, broker: BrokerServices) -> None:
 
 
 def shares_of(group_id: str, broker: BrokerServices) -> ShareMembership:
-    """Return the share groups of this id's coordinator shard. Raises KafkaError if the shard is elsewhere or still loading."""
+    """Return the object that manages this group on its coordinator. Raises KafkaError if that is elsewhere or still loading."""
     if not group_id:
         raise KafkaError(ErrorCode.INVALID_GROUP_ID)
     return broker.groups.runtime.find(group_id).shares

@@ -1,6 +1,7 @@
 """The code that ShareFetch and ShareAcknowledge have in common: validation, permissions, acknowledgements and leader hints.
 
-The acknowledgements of a partition succeed or fail together, and are answered when they are stored. Source: ``KafkaApis``.
+Members of a share group (KIP-932) acknowledge records one by one: they accept, release or reject each, or renew its lock. The
+acknowledgements of a partition succeed or fail together, and are answered when they are stored, as in Kafka's ``KafkaApis``.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -26,9 +27,9 @@ from tinykraft.share.sessions import PARTITIONS_MAX, ShareSession
 
 # The limit for one request. A member holds at most 10,000 records of a partition, and adjacent records share a batch.
 ACKNOWLEDGEMENT_BATCHES_MAX = 20_000
-# A large request is handled in steps of about this many acknowledge types. Each partition adds a fixed cost.
+# A large request yields to the event loop after this much work. An acknowledge type counts 1, and a partition 20.
 WORK_PER_STEP, WORK_OF_PARTITION = 2_000, 20
-Named = Mapping[SharePartitionKey, Sequence[AcknowledgementBatch]]
+Named = Mapping[SharePartitionKey, Sequence[AcknowledgementBatch]]  # The acknowledgements of each partition in a request.
 Outcomes = dict[SharePartitionKey, KafkaError | None]
 
 
@@ -85,6 +86,7 @@ class ShareRequest:
     def acknowledge(self, session: ShareSession, named: Named, done: Callable[[Outcomes], None]) -> None:
         """Store the acknowledgements, end the session on its final epoch, and pass each partition's outcome to `done`."""
         steps = self._acknowledge(session, named, done)
+        # Run the first step now. None means that the generator has yielded, so the rest runs in the background.
         if next(steps, steps) is None:
             self._broker.slices.add(steps)
 
@@ -134,7 +136,7 @@ class ShareRequest:
 
 def _validate(batches: Sequence[AcknowledgementBatch], *, may_renew: bool) -> None:
     highest = AcknowledgeType.RENEW if may_renew else AcknowledgeType.REJECT
-    before = -1
+    before = -1  # The previous batch's last offset.
     for batch in batches:
         first, last, types = batch.first_offset, batch.last_offset, batch.acknowledge_types
         if not before <= first <= last:

@@ -1,6 +1,6 @@
-"""The common handler of the five share coordinator APIs, which brokers use to store the state of share partitions.
+"""The common handler of the five ShareGroupState APIs (KIP-932), which store how far a share group has consumed a partition.
 
-Each partition goes to its coordinator shard, and the response waits for all of them. Source: ``ShareCoordinatorService``.
+Each partition goes to the share coordinator, and the response waits for all of them, as in Kafka's ``ShareCoordinatorService``.
 """
 
 from functools import partial
@@ -17,8 +17,9 @@ from tinykraft.share.state_requests import make_response, read_request
 
 
 def ask_coordinator(request: Any, context: RequestContext, broker: BrokerServices) -> Reply | Steps[Reply]:
+    """Handle a small request at once (`finish`). For a large one return a generator, which runs between other requests."""
     if not request.group_id or not all(topic.partitions for topic in request.topics):
-        return _response_class(request)()
+        return _response_class(request)()  # An invalid request gets an empty response.
     steps = _run_all(request, context, broker)
     return finish(steps) if sum(len(topic.partitions) for topic in request.topics) <= PARTITIONS_AT_ONCE else steps
 
@@ -56,4 +57,4 @@ def _run_all(request: Any, context: RequestContext, broker: BrokerServices) -> S
             left -= 1
             outcomes[key] = error
     left -= 1
-    return DEFERRED if left else make_response(cls, outcomes.items())
+    return DEFERRED if left else make_response(cls, outcomes.items())  # With DEFERRED, `settled` responds later.

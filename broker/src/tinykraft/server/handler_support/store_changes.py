@@ -1,6 +1,6 @@
-"""Validates a config change to this broker's TLS stores, cordoned log directories or listeners before it is forwarded.
+"""Validates changes to this broker's TLS key and trust stores, listeners and `cordoned.log.dirs` (closed to new replicas).
 
-The controller cannot do that, because the files are on this broker. Source: ``ConfigAdminManager.preprocess``.
+It runs before the request goes to the controller, which cannot see this broker's files (Kafka's ``ConfigAdminManager``).
 """
 
 from collections.abc import Callable
@@ -37,11 +37,12 @@ def refuse_bad_stores(
         return
     stored = broker.metadata.image.config(*key)
     is_incremental = isinstance(request, IncrementalAlterConfigsRequest)
-    before = _of_stores(dict(stored))
+    before = _store_settings(dict(stored))
     configs = own[0].configs
-    named = _of_stores({config.name: None if _applies(config, Operation.DELETE) else config.value for config in configs})
+    # The store settings that the request names; None stands for a deletion.
+    named = _store_settings({config.name: None if _applies(config, Operation.DELETE) else config.value for config in configs})
     after = before | named if is_incremental else named
-    touched = [*named, *(before.keys() - after.keys())]
+    touched = [*named, *(before.keys() - after.keys())]  # The store settings that the request sets or removes.
     cordons = [new for new in configs if new.name == CORDONED_LOG_DIRS and _applies(new, Operation.SET, Operation.APPEND)]
     listeners = {new.name: new.value or "" for new in configs if new.name in LISTENER_SETTINGS and _applies(new, Operation.SET)}
     try:
@@ -54,18 +55,18 @@ def refuse_bad_stores(
             broker.config.check_cordon(BY_NAME[CORDONED_LOG_DIRS].parse(cordon.value or ""))
         given = {name: text for name, text in after.items() if text is not None}
         for name, text in given.items():
-            if setting := find_override(name):
-                setting.parse(text)
+            if setting := find_override(name):  # The definition behind `listener.name.LISTENER.NAME`.
+                setting.parse(text)  # Raises ConfigError if the value is invalid.
         for listener in broker.config.tls_listener_names:
             if any(is_override_of(name.lower(), listener) for name in touched):
-                broker.check_stores(listener, broker.config.changed_by(given))
+                broker.check_stores(listener, broker.config.changed_by(given))  # Tries to load the files.
     except (ConfigError, KafkaError) as error:
         code = error.code if isinstance(error, KafkaError) else ErrorCode.INVALID_REQUEST
         request.resources = [resource for resource in request.resources if resource is not own[0]]  # type: ignore[assignment]
         context.respond = _with_refusal(context.respond, str(broker.node_id), code, str(error))
 
 
-def _of_stores(settings: dict[str, str | None]) -> dict[str, str | None]:
+def _store_settings(settings: dict[str, str | None]) -> dict[str, str | None]:
     return {name: text for name, text in settings.items() if name.endswith(_STORES) and find_override(name)}
 
 

@@ -1,4 +1,4 @@
-"""Checks that a client may describe the topics that it subscribes to, or that the description of a group would reveal."""
+"""ACL checks for group APIs: a client needs Describe on the topics that it subscribes to, or that a group's description shows."""
 
 from collections.abc import Iterable
 

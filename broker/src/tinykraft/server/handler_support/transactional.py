@@ -1,4 +1,4 @@
-"""Helpers for the transaction coordinator's handlers: routing to the shard of a transactional id, and errors for old clients."""
+"""Helpers for transaction handlers. A shard coordinates the transactional ids of one `__transaction_state` partition."""
 
 from collections.abc import Callable
 from functools import partial
@@ -10,12 +10,12 @@ from tinykraft.server.services import BrokerServices
 from tinykraft.transaction.decisions import Decide, OnResponse, ResponseData
 
 if TYPE_CHECKING:
-    # Idempotent producers use this module too, and should not pay for this import.
+    # Only for typing: InitProducerId of idempotent producers uses this module too, and needs no transaction code.
     from tinykraft.transaction.shard import TransactionShard
 
 
 def submit(broker: BrokerServices, transactional_id: str, decide: Decide, on_answer: OnResponse) -> None:
-    """Call `TransactionShard.submit` on the id's shard, or report an error if this broker is not its coordinator."""
+    """Have the id's shard apply `decide` (a pure function of its state), and pass the result, once committed, to `on_answer`."""
     try:
         shard = broker.transactions.find(transactional_id)
     except KafkaError as error:

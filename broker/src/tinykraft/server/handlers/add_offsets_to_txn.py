@@ -1,6 +1,6 @@
 """AddOffsetsToTxn (API key 25), versions 0-4: add a group's partition of `__consumer_offsets` to a transaction.
 
-The offsets themselves go to the group's coordinator, by TxnOffsetCommit. With transaction version 2, clients send only that.
+The offsets themselves go to the group's coordinator, by TxnOffsetCommit. With transaction version 2, clients skip this API.
 """
 
 from functools import partial
@@ -17,7 +17,7 @@ from tinykraft.transaction import decisions
 from tinykraft.transaction.decisions import ResponseData
 from tinykraft.transaction.metadata import VERSION_0, Producer
 
-PRODUCER_FENCED_SINCE = 2
+PRODUCER_FENCED_SINCE = 2  # Older request versions lack this error, so `known_error` substitutes an older one.
 
 
 def handle(
@@ -30,11 +30,12 @@ def handle(
         error = known_error(response.error, knows_fenced=context.api_version >= PRODUCER_FENCED_SINCE)
         context.respond(AddOffsetsToTxnResponse(error_code=error))
 
-    # The topic is created only when the producer goes on to look for the group's coordinator.
+    # The offsets topic may not exist yet: it is created when the producer goes on to look for the group's coordinator.
     topic = broker.metadata.image.topics.get(CONSUMER_OFFSETS)
     count = len(topic.partitions) if topic is not None else broker.config.offsets_topic_num_partitions
     partitions = frozenset({(CONSUMER_OFFSETS, partition_of(request.group_id, count))})
     producer = Producer(request.producer_id, request.producer_epoch)
+    # The transaction coordinator applies `decide` to the state of the transaction. VERSION_0 is the protocol before KIP-890.
     decide = partial(decisions.add_partitions, producer=producer, partitions=partitions, version=VERSION_0)
     submit(broker, request.transactional_id, decide, respond)
-    return DEFERRED
+    return DEFERRED  # The response is sent later, through `context.respond`.

@@ -18,7 +18,7 @@ from tinykraft_wire.protocol.messages.add_partitions_to_txn import (
 )
 
 from tinykraft.authorizer.port import CLUSTER_ACTION, WRITE_TOPIC, WRITE_TRANSACTION
-from tinykraft.clock.slices import Steps, finish
+from tinykraft.clock.slices import Steps, finish  # `finish` runs a `Steps` generator to its end at once.
 from tinykraft.metadata.topic_names import INTERNAL
 from tinykraft.server.handler_support.transactional import known_error, submit
 from tinykraft.server.services import DEFERRED, BrokerServices, Reply, RequestContext
@@ -26,8 +26,8 @@ from tinykraft.transaction import decisions
 from tinykraft.transaction.decisions import ResponseData
 from tinykraft.transaction.metadata import VERSION_0, VERSION_2, Producer, TopicPartition
 
-PRODUCER_FENCED_SINCE, FROM_BROKERS_SINCE = 2, 4
-TRANSACTIONS_PER_STEP = 10
+PRODUCER_FENCED_SINCE, FROM_BROKERS_SINCE = 2, 4  # The first request versions with that error code, and that brokers send.
+TRANSACTIONS_PER_STEP = 10  # A larger request is handled by a generator, which lets other requests run at each `yield`.
 OnResults = Callable[[list[AddPartitionsToTxnTopicResult]], None]
 
 
@@ -51,7 +51,7 @@ def handle(request: AddPartitionsToTxnRequest, context: RequestContext, broker: 
         _add(transaction, context, broker, respond)
     else:
         respond(_results(transaction, lambda key: ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED))
-    return DEFERRED
+    return DEFERRED  # The response is sent later, through `context.respond`.
 
 
 def _add_each(transactions: list[AddPartitionsToTxnTransaction], context: RequestContext, broker: BrokerServices) -> Steps[Reply]:
@@ -74,7 +74,7 @@ def _add(
 ) -> None:
     version = context.api_version
     partitions = frozenset((topic.name, index) for topic in transaction.topics for index in topic.partitions)
-    if refused := _refusals(partitions, context, broker):
+    if refused := _refusals(partitions, context, broker):  # If any partition is refused, none is added.
         on_results(_results(transaction, lambda key: refused.get(key, ErrorCode.OPERATION_NOT_ATTEMPTED)))
         return
 
@@ -88,7 +88,7 @@ def _add(
     else:
         protocol = VERSION_2 if version >= FROM_BROKERS_SINCE else VERSION_0
         decide = partial(decisions.add_partitions, producer=producer, partitions=partitions, version=protocol)
-    submit(broker, transaction.transactional_id, decide, on_response)
+    submit(broker, transaction.transactional_id, decide, on_response)  # The coordinator applies `decide` to the transaction.
 
 
 def _refusals(

@@ -1,4 +1,4 @@
-"""AddRaftVoter (API key 80), versions 0-1: make an observer a voter of the quorum. A broker forwards it to the leader."""
+"""AddRaftVoter (API key 80), versions 0-1: give a node a vote in the metadata quorum. A broker forwards it to the controller."""
 
 from tinykraft_wire.protocol.messages.add_raft_voter import AddRaftVoterRequest
 
@@ -11,4 +11,4 @@ def handle(request: AddRaftVoterRequest, context: RequestContext, broker: NodeSe
         broker.quorum.voter_changes.submit(request, context.respond)
     else:
         forward(request, context, broker)
-    return DEFERRED
+    return DEFERRED  # The response is sent later, through `context.respond`.

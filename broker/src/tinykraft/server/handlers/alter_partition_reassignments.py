@@ -13,8 +13,9 @@ from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, Reques
 
 def handle(request: AlterPartitionReassignmentsRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
     forward(request, context, broker)
-    return DEFERRED
+    return DEFERRED  # The response is sent later, through `context.respond`.
 
 
 def refuse(request: AlterPartitionReassignmentsRequest, version: int, error: KafkaError) -> AlterPartitionReassignmentsResponse:
+    """Build the error response. `api_table` calls this instead of `handle` if the client lacks the API's permission."""
     return refuse_alter(request, error)

@@ -21,7 +21,7 @@ def handle(request: AlterReplicaLogDirsRequest, context: RequestContext, broker:
         if path != broker.logs.directory:
             return ErrorCode.LOG_DIR_NOT_FOUND
         registration = broker.metadata.image.brokers.get(broker.node_id)
-        if registration is not None and registration.is_cordoned:
+        if registration is not None and registration.is_cordoned:  # The directory is closed to new replicas.
             return ErrorCode.INVALID_REPLICA_ASSIGNMENT
         topic = broker.metadata.image.topics.get(name)
         if topic is None or index not in topic.partitions:
@@ -33,6 +33,7 @@ def handle(request: AlterReplicaLogDirsRequest, context: RequestContext, broker:
 
 
 def refuse(request: AlterReplicaLogDirsRequest, version: int, error: KafkaError) -> AlterReplicaLogDirsResponse:
+    """Build the error response. `api_table` calls this instead of `handle` if the client lacks the API's permission."""
     return _response(request, lambda *_: error.code)
 
 

@@ -1,6 +1,7 @@
 """AlterShareGroupOffsets (API key 91), version 0: set the start offsets of a share group without members.
 
-The delivery counts of each partition are reset. As in Kafka, an offset is not checked against the bounds of its log.
+A share group (KIP-932) reads like a queue. Its delivery counts are reset too. As in Kafka, an offset is not checked against the
+bounds of its log.
 """
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
@@ -20,29 +21,29 @@ from tinykraft.server.services import DEFERRED, BrokerServices, Reply, RequestCo
 
 
 def handle(request: AlterShareGroupOffsetsRequest, context: RequestContext, broker: BrokerServices) -> Reply:
-    def altered(code: ErrorCode, codes: Codes) -> None:
+    def altered(code: ErrorCode, codes: Codes) -> None:  # Gets the error of the whole request, and that of each partition.
         for topic in topics:
             for result in topic.partitions:
                 result.error_code = result.error_code or codes.get((topic.topic_id, result.partition_index), ErrorCode.NONE)
         if exists and ErrorCode.NONE in codes.values():
-            warn(of_share_offset_reset(request.group_id))
+            warn(of_share_offset_reset(request.group_id))  # Logs that an existing group was reset, which is risky.
         context.respond(AlterShareGroupOffsetsResponse(error_code=code, responses=[] if code else topics))
 
     try:
-        check_request(sum(1 + len(topic.partitions) for topic in request.topics), broker)
+        check_request(sum(1 + len(topic.partitions) for topic in request.topics), broker)  # Checks feature and size.
         topics, start_offsets = _checked(request, context, broker)
-        shares = shares_of(request.group_id, broker)
+        shares = shares_of(request.group_id, broker)  # The group's coordinator on this broker.
         exists = request.group_id in shares.shard.groups
         shares.alter_offsets(request.group_id, start_offsets, altered)
     except KafkaError as error:
         return AlterShareGroupOffsetsResponse(error_code=error.code, error_message=error.message)
-    return DEFERRED
+    return DEFERRED  # The response is sent later, through `context.respond`.
 
 
 def _checked(
     request: AlterShareGroupOffsetsRequest, context: RequestContext, broker: BrokerServices
 ) -> tuple[list[AlterShareGroupOffsetsResponseTopic], dict[Partition, int]]:
-    """The response's topics, with the errors that are known already, and the offsets of the other partitions."""
+    """Validate the request. Return the response's topics with the errors found, and the new offsets of the valid partitions."""
     topics, start_offsets = [], {}
     for asked in request.topics:
         response = AlterShareGroupOffsetsResponseTopic(topic_name=asked.topic_name)

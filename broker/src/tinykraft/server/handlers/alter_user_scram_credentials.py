@@ -13,8 +13,9 @@ from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestC
 
 def handle(request: AlterUserScramCredentialsRequest, context: RequestContext, broker: NodeServices) -> Deferred:
     forward(request, context, broker)
-    return DEFERRED
+    return DEFERRED  # The response is sent later, through `context.respond`.
 
 
 def refuse(request: AlterUserScramCredentialsRequest, version: int, error: KafkaError) -> AlterUserScramCredentialsResponse:
+    """Build the error response. `api_table` calls this instead of `handle` if the client lacks the API's permission."""
     return refuse_alter(request, error)

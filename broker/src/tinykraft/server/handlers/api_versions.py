@@ -1,6 +1,6 @@
 """ApiVersions (API key 18), versions 0-4: list the APIs and versions of this listener, and the cluster's feature levels.
 
-A version the broker does not know is answered in version 0 with error 35 and the range of ApiVersions itself (KIP-511).
+A version the broker does not know is answered in version 0 with UNSUPPORTED_VERSION and the range of ApiVersions (KIP-511).
 """
 
 from tinykraft_wire.protocol.api_keys import ApiKey
@@ -22,13 +22,13 @@ NAME_CHARACTERS = frozenset("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXY
 
 
 def handle(request: ApiVersionsRequest, context: RequestContext, broker: NodeServices) -> ApiVersionsResponse:
-    row = BY_KEY[ApiKey.API_VERSIONS]
+    row = BY_KEY[ApiKey.API_VERSIONS]  # This API's own row in the table of APIs.
     if not row.first <= context.api_version <= row.last:
         return ApiVersionsResponse(error_code=ErrorCode.UNSUPPORTED_VERSION, api_keys=[_range(row)])
     if context.api_version >= 3 and not (_is_name(request.client_software_name) and _is_name(request.client_software_version)):
         return ApiVersionsResponse(error_code=ErrorCode.INVALID_REQUEST)
     kind = CONTROLLER if context.listener_name in broker.config.controller_listener_names else BROKER
-    image = broker.metadata.image
+    image = broker.metadata.image  # The cluster's current metadata. It lacks `kraft.version`, which the quorum keeps.
     supported = [
         # Before version 4 a client cannot read a minimum of 0.
         SupportedFeatureKey(name=name, min_version=first, max_version=last)

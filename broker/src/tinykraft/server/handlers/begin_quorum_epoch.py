@@ -7,4 +7,4 @@ from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestC
 
 def handle(request: BeginQuorumEpochRequest, context: RequestContext, broker: NodeServices) -> Deferred:
     broker.quorum.handle_begin_quorum_epoch(request, context)
-    return DEFERRED
+    return DEFERRED  # The response is sent later, through `context.respond`.

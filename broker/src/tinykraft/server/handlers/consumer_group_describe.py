@@ -26,7 +26,7 @@ def handle(request: ConsumerGroupDescribeRequest, context: RequestContext, broke
     groups: list[DescribedGroup] = []
     for group_id in dict.fromkeys(request.group_ids):
         if groups:
-            yield
+            yield  # Lets other requests run between two groups.
         try:
             group = _describe(group_id, context, broker)
         except KafkaError as error:
@@ -46,9 +46,9 @@ def _describe(group_id: str, context: RequestContext, broker: BrokerServices) ->
         raise KafkaError(ErrorCode.GROUP_AUTHORIZATION_FAILED)
     if not group_id:
         raise KafkaError(ErrorCode.INVALID_GROUP_ID)
-    consumers = broker.groups.runtime.find(group_id).consumers
+    consumers = broker.groups.runtime.find(group_id).consumers  # Raises unless this broker is the group's coordinator.
     group = described(consumers.find(group_id), consumers.assignors, broker.metadata.image)
-    check_described(_topics(group), context, broker)
+    check_described(_topics(group), context, broker)  # Raises unless the client may describe all of these topics.
     return group
 
 

@@ -20,14 +20,15 @@ def handle(
     request: ConsumerGroupHeartbeatRequest, context: RequestContext, broker: BrokerServices
 ) -> ConsumerGroupHeartbeatResponse | Deferred:
     if (why := why_no_consumer_groups(broker.metadata.image, broker.config)) is not None:
-        broker.missing.note(context, why)
+        broker.missing.note(context, why)  # Logs once for each client that the protocol is turned off.
         return heartbeat_error(KafkaError(ErrorCode.UNSUPPORTED_VERSION, why))
     try:
-        check_subscribed(request.subscribed_topic_names or [], context, broker)
+        check_subscribed(request.subscribed_topic_names or [], context, broker)  # The client must be allowed to describe them.
         check_heartbeat(request, context.api_version, broker.config.value("group.consumer.assignors"))
-        heartbeats = broker.groups.runtime.find(request.group_id).heartbeats
+        heartbeats = broker.groups.runtime.find(request.group_id).heartbeats  # Raises unless this broker coordinates the group.
     except KafkaError as error:
         return heartbeat_error(error)
-    client = Client(context.client_id or "", f"/{context.client_host}")
+    client = Client(context.client_id or "", f"/{context.client_host}")  # Kafka shows hosts with a leading slash.
+    # The last argument limits a regex subscription to the topics that the client may describe, without logging denials.
     heartbeats.handle(request, client, context.respond, partial(broker.authorizer.allows, context, DESCRIBE_TOPIC, quiet=True))
-    return DEFERRED
+    return DEFERRED  # The response is sent later, through `context.respond`.

@@ -6,5 +6,5 @@ from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestC
 
 
 def handle(request: ControllerRegistrationRequest, context: RequestContext, broker: NodeServices) -> Deferred:
-    broker.local_controller.submit(request, context.api_version, context.respond)
-    return DEFERRED
+    broker.local_controller.submit(request, context.api_version, context.respond)  # Refused unless this controller is active.
+    return DEFERRED  # The response is sent later, through `context.respond`.

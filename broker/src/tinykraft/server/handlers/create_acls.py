@@ -15,12 +15,13 @@ from tinykraft.server.services import DEFERRED, NodeServices, Reply, RequestCont
 
 def handle(request: CreateAclsRequest, context: RequestContext, broker: NodeServices) -> Reply:
     if not broker.authorizer.is_enabled:
-        broker.missing.note(context, ACLS)
+        broker.missing.note(context, ACLS)  # Logs the message `ACLS` (no authorizer is configured) once for each client.
         return refuse_create(request, KafkaError(ErrorCode.SECURITY_DISABLED, ACLS))
-    lists = Lists("creations", "results")
+    lists = Lists("creations", "results")  # The request's list field to split, and the response's to join.
     submit_in_order(request, context, broker, lists, is_late=lambda acl: acl.permission_type == AclPermissionType.ALLOW)
-    return DEFERRED
+    return DEFERRED  # The response is sent later, through `context.respond`.
 
 
 def refuse(request: CreateAclsRequest, version: int, error: KafkaError) -> CreateAclsResponse:
+    """Build the error response. `api_table` calls this instead of `handle` if the client lacks the API's permission."""
     return refuse_create(request, error)

@@ -1,4 +1,4 @@
-"""CreateDelegationToken (API key 38), versions 1-3: refused, as by Kafka with delegation tokens switched off."""
+"""CreateDelegationToken (API key 38), versions 1-3: always refused, as Kafka does when delegation tokens are turned off."""
 
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.create_delegation_token import CreateDelegationTokenRequest, CreateDelegationTokenResponse
@@ -13,7 +13,7 @@ def handle(request: CreateDelegationTokenRequest, context: RequestContext, broke
     owner = requester = context.principal
     if request.owner_principal_name:
         owner = Principal(request.owner_principal_name, request.owner_principal_type or "")
-    code = refusal(context, broker)
+    code = refusal(context, broker)  # AUTH_DISABLED for an authenticated client, and otherwise REQUEST_NOT_ALLOWED.
     if code is ErrorCode.DELEGATION_TOKEN_AUTH_DISABLED:
         # Kafka checks the owner, and its brokers also the renewers, before it finds that the feature is off.
         on_broker = context.listener_name not in broker.config.controller_listener_names

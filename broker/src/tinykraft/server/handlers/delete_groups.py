@@ -8,7 +8,7 @@ from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, Reques
 
 
 def handle(request: DeleteGroupsRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
-    allowed, denied = broker.authorizer.divide(context, DELETE_GROUP, dict.fromkeys(request.groups_names))
+    allowed, denied = broker.authorizer.divide(context, DELETE_GROUP, dict.fromkeys(request.groups_names))  # By permission.
 
     def respond(response: DeleteGroupsResponse) -> None:
         code = ErrorCode.GROUP_AUTHORIZATION_FAILED
@@ -16,4 +16,4 @@ def handle(request: DeleteGroupsRequest, context: RequestContext, broker: Broker
         context.respond(response)
 
     broker.groups.delete_groups(DeleteGroupsRequest(groups_names=allowed), respond)
-    return DEFERRED
+    return DEFERRED  # The response is sent later, through `context.respond`.

@@ -21,11 +21,12 @@ from tinykraft.replication.partition import Partition
 from tinykraft.server.handler_support import risk_log
 from tinykraft.server.services import DEFERRED, PARTITIONS_AT_ONCE, PARTITIONS_PER_STEP, BrokerServices, Reply, RequestContext
 
-HIGH_WATERMARK = -1
-UNKNOWN = -1
+HIGH_WATERMARK = -1  # As the offset in a request: delete everything up to the high watermark.
+UNKNOWN = -1  # The low watermark (the lowest start offset among the replicas) of a partition with an error.
 
 
 def handle(request: DeleteRecordsRequest, context: RequestContext, broker: BrokerServices) -> Reply | Steps[Reply]:
+    """Handle a small request at once (`finish`). For a large one return a generator, which runs between other requests."""
     steps = _delete_all(request, context, broker)
     return finish(steps) if sum(len(topic.partitions) for topic in request.topics) <= PARTITIONS_AT_ONCE else steps
 
@@ -66,11 +67,11 @@ def _delete_all(request: DeleteRecordsRequest, context: RequestContext, broker: 
             starts[topic.name, item.partition_index] = partition.log.log_start_offset
             broker.replicas.when_deleted(partition, request.timeout_ms, partial(settled, partition, result))
     if starts:
-        risk_log.warn_once(risk_log.of_deleted_records(starts, broker), context, broker)
+        risk_log.warn_once(risk_log.of_deleted_records(starts, broker), context, broker)  # If a group has not read them yet.
         # Persist the new start offsets, so that the records stay deleted after a crash.
         broker.logs.write_recovery_points()
     left -= 1
-    return DEFERRED if left else response
+    return DEFERRED if left else response  # With DEFERRED, `settled` responds later.
 
 
 def _delete(topic: str, index: int, offset: int, broker: BrokerServices) -> Partition:
@@ -78,8 +79,8 @@ def _delete(topic: str, index: int, offset: int, broker: BrokerServices) -> Part
     if topic in INTERNAL:
         raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION)
     partition = broker.replicas.find(topic, index)
-    partition.leading()
-    if not deletes(partition.log.config):
+    partition.leading()  # Raises unless this node leads the partition.
+    if not deletes(partition.log.config):  # The cleanup.policy lacks "delete".
         raise KafkaError(ErrorCode.POLICY_VIOLATION)
     if offset == HIGH_WATERMARK:
         offset = partition.high_watermark

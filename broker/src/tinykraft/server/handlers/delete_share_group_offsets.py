@@ -15,22 +15,22 @@ from tinykraft.server.services import DEFERRED, BrokerServices, Reply, RequestCo
 
 
 def handle(request: DeleteShareGroupOffsetsRequest, context: RequestContext, broker: BrokerServices) -> Reply:
-    def deleted(code: ErrorCode, codes: Codes) -> None:
+    def deleted(code: ErrorCode, codes: Codes) -> None:  # Gets the error of the whole request, and that of each partition.
         failures = {topic_id: failure for (topic_id, _), failure in codes.items() if failure is not ErrorCode.NONE}
         for topic in topics:
             topic.error_code = failures.get(topic.topic_id, topic.error_code)
         context.respond(DeleteShareGroupOffsetsResponse(error_code=code, responses=[] if code else topics))
 
     try:
-        check_request(len(request.topics), broker)
-        shares = shares_of(request.group_id, broker)
+        check_request(len(request.topics), broker)  # Raises if share groups (KIP-932) are off, or the request is too large.
+        shares = shares_of(request.group_id, broker)  # The group's coordinator on this broker.
         group = shares.find(request.group_id)
-        known = group.partitions.topics
+        known = group.partitions.topics  # The ids of the topics in which the group has offsets.
         topics = [_checked(name, known, context, broker) for name in dict.fromkeys(topic.topic_name for topic in request.topics)]
         shares.delete_offsets(group, frozenset(topic.topic_id for topic in topics if not topic.error_code), deleted)
     except KafkaError as error:
         return DeleteShareGroupOffsetsResponse(error_code=error.code, error_message=error.message)
-    return DEFERRED
+    return DEFERRED  # The response is sent later, through `context.respond`.
 
 
 def _checked(

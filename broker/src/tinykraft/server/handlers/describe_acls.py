@@ -19,19 +19,19 @@ ACLS_PER_STEP = 500
 
 def handle(request: DescribeAclsRequest, context: RequestContext, broker: NodeServices) -> Reply | Steps[Reply]:
     if not broker.authorizer.is_enabled:
-        broker.missing.note(context, ACLS)
+        broker.missing.note(context, ACLS)  # Logs the message `ACLS` (no authorizer is configured) once for each client.
         return DescribeAclsResponse(error_code=ErrorCode.SECURITY_DISABLED, error_message=ACLS)
     return _describe(request, broker)
 
 
 def _describe(request: DescribeAclsRequest, broker: NodeServices) -> Steps[Reply]:
     wanted = filter_of(request)
-    if wrong := problem(wanted):
+    if wrong := problem(wanted):  # Why the filter is invalid, if it is.
         return DescribeAclsResponse(error_code=ErrorCode.INVALID_REQUEST, error_message=wrong)
     resources: dict[tuple[int, str, int], DescribeAclsResource] = {}
     for number, acl in enumerate(broker.metadata.image.acls.values(), 1):
         if number % ACLS_PER_STEP == 0:
-            yield
+            yield  # Lets other requests run; the connection resumes this generator.
         if not wanted.matches(acl):
             continue
         kind, name, pattern_type, principal, host, operation, permission_type = acl

@@ -1,4 +1,4 @@
-"""DescribeClientQuotas (API key 48), versions 0-1: the quotas of the entities that match. Source: ``ClientQuotasImage``."""
+"""DescribeClientQuotas (API key 48), versions 0-1: list the quotas of the users, client ids or IPs (entities) that match."""
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.describe_client_quotas import (
@@ -14,7 +14,7 @@ from tinykraft.clock.slices import Steps
 from tinykraft.metadata.quotas import CLIENT_ID, IP, USER, Entity
 from tinykraft.server.services import BrokerServices, Reply, RequestContext
 
-# A component matches one name, the default, or all of its type.
+# A filter component matches one name, the default entity, or every entity of its type (Kafka's ``ClientQuotasImage``).
 EXACT, DEFAULT, SPECIFIED = 0, 1, 2
 ENTITIES_PER_STEP = 200
 
@@ -27,7 +27,7 @@ def handle(request: DescribeClientQuotasRequest, context: RequestContext, broker
     entries = []
     for number, (entity, limits) in enumerate(broker.metadata.image.quotas.items(), 1):
         if number % ENTITIES_PER_STEP == 0:
-            yield
+            yield  # Lets other requests run; the connection resumes this generator.
         if _matches(entity, request):
             parts = [EntityData(entity_type=kind, entity_name=name) for kind, name in entity]
             entries.append(EntryData(entity=parts, values=[ValueData(key=key, value=value) for key, value in limits.items()]))
@@ -35,6 +35,7 @@ def handle(request: DescribeClientQuotasRequest, context: RequestContext, broker
 
 
 def refuse(request: DescribeClientQuotasRequest, version: int, error: KafkaError) -> DescribeClientQuotasResponse:
+    """Build the error response. `api_table` calls this instead of `handle` if the client lacks the API's permission."""
     return DescribeClientQuotasResponse(error_code=error.code, error_message=error.message, entries=None)
 
 
@@ -57,8 +58,8 @@ def _check(components: list[ComponentData]) -> None:
 
 
 def _matches(entity: Entity, request: DescribeClientQuotasRequest) -> bool:
-    names = dict(entity)
-    if request.strict and len(names) != len(request.components):
+    names = dict(entity)  # The name for each entity type. None is the default entity, and also a DEFAULT component's `match`.
+    if request.strict and len(names) != len(request.components):  # Strict: the entity has no types beyond the filter's.
         return False
     return all(
         component.entity_type in names and (component.match_type == SPECIFIED or names[component.entity_type] == component.match)

@@ -1,7 +1,7 @@
-"""DescribeCluster (API key 60), versions 0-2: the brokers as a broker's listener reaches them, or the controllers (KIP-919).
+"""DescribeCluster (API key 60), versions 0-2: list the cluster's brokers or, on a controller listener, its controllers (KIP-919).
 
-A listener describes nodes of its own kind only: controllers are those that have registered, with their endpoint for the same
-listener. Source: ``AuthHelper.computeDescribeClusterResponse``, ``ControllerRegistrationsPublisher``.
+Each registered node is listed with its address on the listener that the request came in on. This corresponds to Kafka's
+``AuthHelper.computeDescribeClusterResponse`` and ``ControllerRegistrationsPublisher``.
 """
 
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -30,6 +30,7 @@ def handle(request: DescribeClusterRequest, context: RequestContext, broker: Nod
         return _mismatch(request.endpoint_type, kind, context)
     if kind == BROKERS:
         found = _brokers(request, context, broker)
+        # A broker names itself as the controller, since it forwards admin requests. -1 means none.
         controller = broker.node_id if any(node.broker_id == broker.node_id for node in found) else -1
     else:
         # Clients of a controller listener send their next requests to the active controller.

@@ -1,6 +1,6 @@
 """DescribeConfigs (API key 32), versions 1-4: settings of topics, brokers and groups, and where each value comes from.
 
-Source: ``ConfigHelper``. Loggers and client metrics are not supported as resources.
+This corresponds to Kafka's ``ConfigHelper``. Loggers and client metrics are not supported as resources.
 """
 
 from tinykraft_wire.protocol.acls import AclOperation
@@ -20,7 +20,7 @@ from tinykraft.metadata import topic_names
 from tinykraft.metadata.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
 from tinykraft.server.services import NodeServices, Reply, RequestContext
 
-# A request for more resources than the first limit is handled in steps, so that it does not block the event loop.
+# A small request is handled at once (`finish`). For a larger one `handle` returns a generator, which yields to other requests.
 RESOURCES_AT_ONCE, RESOURCES_PER_STEP = 50, 5
 
 
@@ -69,7 +69,7 @@ def _entries(kind: int, name: str, broker: NodeServices) -> list[ConfigEntry]:
     if kind != BROKER_RESOURCE:
         problem = f"Unsupported resource type: {kind}; topics (2), brokers (4) and groups (32) can be described."
         raise KafkaError(ErrorCode.INVALID_REQUEST, problem)
-    if name == "":
+    if name == "":  # The empty name stands for the defaults of all brokers.
         return cluster_entries(broker.config, dynamic)
     if name != str(broker.node_id):
         raise KafkaError(

@@ -1,4 +1,4 @@
-"""DescribeDelegationToken (API key 41), versions 1-3: refused, as by Kafka with delegation tokens switched off."""
+"""DescribeDelegationToken (API key 41), versions 1-3: always refused, as Kafka does when delegation tokens are turned off."""
 
 from tinykraft_wire.protocol.messages.describe_delegation_token import (
     DescribeDelegationTokenRequest,

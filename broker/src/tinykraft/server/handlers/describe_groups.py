@@ -1,4 +1,4 @@
-"""DescribeGroups (API key 15), versions 0-6: state, members and assignments of classic groups."""
+"""DescribeGroups (API key 15), versions 0-6: state, members and assignments of groups with the classic (JoinGroup) protocol."""
 
 from tinykraft_wire.protocol.acls import ResourceType
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -9,7 +9,7 @@ from tinykraft.server.services import BrokerServices, RequestContext
 
 
 def handle(request: DescribeGroupsRequest, context: RequestContext, broker: BrokerServices) -> DescribeGroupsResponse:
-    request.groups, denied = broker.authorizer.divide(context, DESCRIBE_GROUP, request.groups)
+    request.groups, denied = broker.authorizer.divide(context, DESCRIBE_GROUP, request.groups)  # Keep only the permitted groups.
     response = broker.groups.describe_groups(request, context.api_version)
     if request.include_authorized_operations:
         for group in response.groups:

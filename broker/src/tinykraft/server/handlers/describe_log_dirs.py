@@ -1,4 +1,4 @@
-"""DescribeLogDirs (API key 35), versions 1-5: sizes of the partitions on disk, and of the volume."""
+"""DescribeLogDirs (API key 35), versions 1-5: sizes of the partitions in this broker's only log directory, and of its disk."""
 
 from tinykraft_wire.protocol.messages.describe_log_dirs import (
     DescribeLogDirsPartition,
@@ -27,6 +27,6 @@ def handle(request: DescribeLogDirsRequest, context: RequestContext, broker: Bro
         topics=list(topics.values()),
         total_bytes=total,
         usable_bytes=usable,
-        is_cordoned=registration is not None and registration.is_cordoned,
+        is_cordoned=registration is not None and registration.is_cordoned,  # Cordoned: closed to new replicas.
     )
     return DescribeLogDirsResponse(results=[result])

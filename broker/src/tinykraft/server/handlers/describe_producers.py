@@ -1,7 +1,7 @@
-"""DescribeProducers (API key 61), version 0: the producers that this broker's replicas remember, as leader or as follower.
+"""DescribeProducers (API key 61), version 0: the state of idempotent and transactional producers in this broker's replicas.
 
 A partition that is named twice is described once, so the response is bounded by the state of this broker.
-Source: ``ReplicaManager.activeProducerState``.
+Leaders and followers both answer. This corresponds to Kafka's ``ReplicaManager.activeProducerState``.
 """
 
 from collections.abc import Iterable
@@ -28,7 +28,7 @@ def handle(request: DescribeProducersRequest, context: RequestContext, broker: B
 
 
 def _topic(name: str, indexes: Iterable[int], context: RequestContext, broker: BrokerServices) -> TopicResponse:
-    if topic_names.problem(name) is not None:
+    if topic_names.problem(name) is not None:  # The name is not a valid topic name.
         code = ErrorCode.INVALID_TOPIC_EXCEPTION
     elif not broker.authorizer.allows(context, READ_TOPIC, name):
         code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
@@ -42,7 +42,7 @@ def _partition(topic: str, index: int, broker: BrokerServices) -> PartitionRespo
         partition = broker.replicas.find(topic, index)
     except KafkaError as error:
         return PartitionResponse(partition_index=index, error_code=error.code)
-    if partition.log.is_rebuilding_producers:
+    if partition.log.is_rebuilding_producers:  # The state is incomplete after a truncation, so return a retriable error.
         return PartitionResponse(partition_index=index, error_code=ErrorCode.NOT_LEADER_OR_FOLLOWER)
     producers = [
         ActiveProducer(
