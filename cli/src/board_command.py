@@ -1,7 +1,7 @@
 """The installed command `board`: starts `python -m board_cli` again, without what the shell has set for other Python programs.
 
-It does what `clean_environment` of the launcher does. It is outside the package, and imports only what Python has loaded already,
-because PYTHONPATH may lead to another project's `board_cli`.
+In a checkout, `clean_environment` in the script `./board` does the same. This module is outside the package, and imports only
+what Python has loaded already, because PYTHONPATH may lead to another project's `board_cli`.
 """
 
 import os

@@ -1,4 +1,4 @@
-"""What differs between a checkout and an installed board: the command's name, the data directory, the broker's program."""
+"""What differs between a git checkout and a pip installation: the command's name, the data directory, the broker's program."""
 
 import os
 import shutil
@@ -9,7 +9,7 @@ from pathlib import Path
 from board_cli.errors import CliError
 from board_cli.services import IN_CHECKOUT, ROOT
 
-# The command as the user calls it, for messages and help. `board_command` sets the variable.
+# The command as the user calls it, for messages and help. The installed entry point, `board_command`, sets BOARD_COMMAND.
 PROGRAM = os.environ.get("BOARD_COMMAND") or ("./board" if IN_CHECKOUT else "board")
 
 

@@ -13,14 +13,13 @@ from pathlib import Path
 from typing import Any
 
 PACKAGE = Path(__file__).resolve().parent
-# The checkout; it means nothing unless IN_CHECKOUT.
-ROOT = PACKAGE.parent.parent.parent
+ROOT = PACKAGE.parent.parent.parent  # The checkout; it means nothing unless IN_CHECKOUT.
 IN_CHECKOUT = PACKAGE == ROOT / "cli/src/board_cli"
 DIRECTORY = ROOT / "services"
 # The manifests that wheels carry, below a directory of `sys.path`; setup.py puts them there, each beside its manage.py.
 INSTALLED = "board_services/*/service.toml"
-# Offsets from the port base. A service also takes the ports 10 and 20 above its own, and Valkey has 6.
-# No service of the board will ever take one of the users' ports: new ones get theirs from 60 to 69.
+# Ports are offsets from the port base (8000 by default). A service also takes those 10 and 20 above its own; Valkey has 6.
+# USER_PORTS are reserved for services that users add. New built-in services get their ports from 60 to 69.
 USER_PORTS = (8, 9, *range(30, 40))
 PORTS = tuple(sorted((0, 1, 2, 3, 4, 5, 7, *range(60, 70), *USER_PORTS)))
 ADVICE = "8, 9 and 30 to 39 are reserved for your own services"
@@ -32,31 +31,21 @@ class BadManifest(Exception):
 
 @dataclass(frozen=True)
 class Service:
-    # Also the name of its directory, process, container and database.
-    name: str
-    # The Python package, whose `settings` are Django's.
-    package: str
+    name: str  # Also the name of its directory, process, container and database.
+    package: str  # The Python package, whose `settings` are Django's.
     description: str
-    # The distance of its port from the port base; with the default base, 1 is port 8001.
-    port: int
+    port: int  # The distance of its port from the port base; with the default base, 1 is port 8001.
     database: bool = False
-    # Whether it has periodic jobs.
-    jobs: bool = False
-    # Whether it creates the keys for signing tokens; only this service can read the private one.
-    keys: bool = False
-    # The topics to which it publishes.
-    topics: tuple[str, ...] = ()
-    # Its consumer group, which reads the board's events. Such a service has `manage.py rebuild`.
-    group: str | None = None
-    # Where its manage.py is.
-    directory: Path = field(default=Path(), compare=False)
-    # The topics that its group reads, if not all: a secured board lets it read no other.
+    jobs: bool = False  # Whether it has periodic jobs.
+    keys: bool = False  # Whether it creates the keys for signing tokens; only this service can read the private one.
+    topics: tuple[str, ...] = ()  # The topics to which it publishes.
+    group: str | None = None  # Its consumer group, which reads the board's events. Such a service has `manage.py rebuild`.
+    directory: Path = field(default=Path(), compare=False)  # Where its manage.py is.
+    # The topics that its group reads; None means all. A secured board's ACLs allow no others.
     reads: tuple[str, ...] | None = None
-    # Topics of other services to which it publishes too.
-    writes: tuple[str, ...] = ()
-    # Whether its worker runs Celery tasks.
-    tasks: bool = False
-    # Where it moves when another service asks for `port`, which was free for users' services in an earlier release.
+    writes: tuple[str, ...] = ()  # Topics of other services to which it publishes too.
+    tasks: bool = False  # Whether its worker runs Celery tasks.
+    # Its port if a user's service asks for `port`, which an earlier release left free for users.
     fallback_port: int | None = None
 
     @property

@@ -2,7 +2,7 @@
 
 from tinykraft_wire.aliases import install
 
-ALIASES = {
+ALIASES = {  # Former path -> current path, as "module" or "module:name". `install` makes imports resolve them.
     "demo.__main__": "board_cli.__main__",
     "demo.address": "board_cli.deployment.address",
     "demo.apache_kafka": "board_cli.deployment.apache_kafka",

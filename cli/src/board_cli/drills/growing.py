@@ -1,4 +1,8 @@
-"""The drill (experiment) that adds a broker while simulated users post, rebalances the topics, and removes the broker again."""
+"""The drill (experiment) that adds a broker while simulated users post, rebalances the topics, and removes the broker again.
+
+Its quiz question is when a new broker gets replicas of existing topics. The result is `Outcome(index of the answer, whether the
+lesson's statement holds, measurements)`. `drill.view` polls the cluster, and `drill.report` prints a step.
+"""
 
 from tinykraft_cluster.values import Cluster
 
@@ -10,11 +14,10 @@ from board_cli.scaling import brokers
 from board_cli.scaling.running import RunningCluster
 from board_cli.services import TOPICS
 
-# How long the new broker is given to get replicas by itself.
-EMPTY_SECONDS = 3.0
+EMPTY_SECONDS = 3.0  # How long to watch whether the new broker gets replicas without a rebalance.
 REBALANCE = ("rebalance", *(f"--topic={topic}" for topic in TOPICS))
 
-AT_ONCE, AFTER_REASSIGNMENT, NEVER = range(3)
+AT_ONCE, AFTER_REASSIGNMENT, NEVER = range(3)  # Indexes of the answers in `board_lessons.drills`.
 
 
 def new_broker(drill: Drill) -> Outcome:
@@ -36,7 +39,7 @@ def new_broker(drill: Drill) -> Outcome:
         drill.report(texts.REMOVE_BROKER, broker=broker_id)
         brokers.remove(cluster, broker_id)
         drill.view.skip_changes()
-        facts = drill.settle(posting)
+        facts = drill.settle(posting)  # Waits until the posts are visible, and counts those that are lost.
     answer = gets_replicas(before=before, after=after)
     shares = {"replicas_before": before, "replicas_after": after, "leaders_after": leaders}
     return Outcome(answer, answer == AFTER_REASSIGNMENT and not facts["lost"], {**shares, **facts})
@@ -50,11 +53,12 @@ def gets_replicas(*, before: int, after: int) -> int:
 
 
 def _report_share(drill: Drill, broker_id: int) -> tuple[int, int]:
+    """Wait until all replicas are in sync, then report and return the broker's numbers of replicas and of leaderships."""
     drill.in_sync()
     snapshot = drill.view.watch(lambda snapshot: snapshot.in_sync, SHORT_SECONDS, "every replica is in the ISR")
     replicas, leaders = _share(snapshot, broker_id)
     drill.report(texts.BROKER_SHARE, broker=broker_id, replicas=replicas, leaders=leaders)
-    drill.linger()
+    drill.linger()  # Pauses if a user follows the drill on a web page.
     return replicas, leaders
 
 

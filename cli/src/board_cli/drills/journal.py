@@ -13,8 +13,7 @@ from pathlib import Path
 from board_cli.errors import CliError
 from board_cli.files import write_atomically
 
-# Indexes of fields in /proc/PID/stat, counted after the program's name.
-STATE, START_TIME = 0, 19
+STATE, START_TIME = 0, 19  # Indexes of fields in /proc/PID/stat, counted after the program's name.
 
 
 class Journal:
@@ -22,10 +21,8 @@ class Journal:
 
     def __init__(self, path: Path) -> None:
         self._path = path
-        # Process id -> start time of each process that is stopped by SIGSTOP.
-        self._suspended: dict[int, str] = {}
-        # The names of processes that the supervisor must not restart.
-        self._held: list[str] = []
+        self._suspended: dict[int, str] = {}  # Process id -> start time of each process that is stopped by SIGSTOP.
+        self._held: list[str] = []  # The names of processes that the supervisor must not restart.
 
     def suspend(self, pid: int) -> None:
         """Stop a process with SIGSTOP. Raises ProcessLookupError if it has ended."""
@@ -90,20 +87,20 @@ def _stat(pid: int, field: int) -> str:
 
 
 def _resume(pid: int, started: str) -> None:
-    """Continue the process, unless its id belongs to another one by now."""
+    """Send SIGCONT, unless a different start time shows that another process has reused the pid."""
     if start_time(pid) == started:
         with contextlib.suppress(ProcessLookupError):
             os.kill(pid, signal.SIGCONT)
 
 
 def _place(path: Path) -> list[int]:
-    """Return the device and inode of the file's directory, which survive a rename but differ in a copy."""
+    """Identify the journal's directory by device and inode, which survive a rename but differ in a copy."""
     found = path.parent.stat()
     return [found.st_dev, found.st_ino]
 
 
 def _read(path: Path) -> tuple[dict[str, str], list[str]]:
-    """Return the suspended and the held processes. If a power cut has damaged the file, it has ended them too."""
+    """Return the suspended and the held processes. A damaged file is ignored, as a power cut also ends processes."""
     try:
         found = json.loads(path.read_text())
         if "place" in found and found["place"] != _place(path):

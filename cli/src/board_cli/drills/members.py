@@ -1,7 +1,9 @@
 """The drill (experiment) that adds a fourth consumer to a group on three partitions, under both group protocols at once.
 
-Two groups read a steady stream of records. A member's pause is its longest gap between two records, from the start of the fourth
-consumer until both groups are stable and read again. So it is never less than the time between two writes.
+The quiz question is whether the fourth consumer helps, idles or is refused. The result is `Outcome(index of the answer, whether
+the lesson's statement holds, measurements)`. One group per protocol (classic, and KIP-848's "consumer") reads a steady stream. A
+member's pause is its longest gap between two records, from the start of the fourth consumer until both groups are stable and read
+again. So it is never less than the time between two writes.
 """
 
 import threading
@@ -29,15 +31,14 @@ GROUPS = {CLASSIC: GROUP, CONSUMER: f"{GROUP}-new"}
 RECORDS = 30
 POLL_SECONDS = 0.1
 SESSION_TIMEOUT_MS = 6000
-# Classic members learn of a rebalance by their next heartbeat, and all wait for the last of them.
-HEARTBEAT_INTERVAL_MS = 200
-# Under the consumer protocol the brokers decide these. `range` is the default of Kafka's clients, and revokes everything.
+HEARTBEAT_INTERVAL_MS = 200  # Classic members learn of a rebalance by their next heartbeat, and all wait for the last of them.
+# Under the consumer protocol these are broker settings. `range`, the default of Kafka's clients, revokes every partition.
 CLASSIC_SETTINGS = {
     "session.timeout.ms": SESSION_TIMEOUT_MS,
     "heartbeat.interval.ms": HEARTBEAT_INTERVAL_MS,
     "partition.assignment.strategy": "range",
 }
-TICK, TICK_MS = b"tick", 20
+TICK, TICK_MS = b"tick", 20  # The value and the interval of the steady stream's records.
 HELPS, IDLES, REFUSED = range(3)  # Indexes of the answers in `board_lessons.drills`.
 
 
@@ -50,8 +51,7 @@ class Member:
         # When it read each record, and when each partition was taken from it.
         self.read_at: list[float] = []
         self.revoked_at: list[float] = []
-        # The group is full, or the brokers have its protocol turned off.
-        self.is_refused = False
+        self.is_refused = False  # The group is full, or the brokers have its protocol turned off.
         own = {"group.id": GROUPS[protocol], "group.protocol": protocol, "client.id": name}
         # With auto-commit, the next owner of a revoked partition continues where this member stopped.
         settings = kafka_clients.for_consumer(
@@ -89,7 +89,7 @@ class Member:
         self._consumer.close()
 
 
-# Both are keyed by protocol: the members of its group, and the number of partitions of each member by name.
+# Both are keyed by protocol. Teams has each group's members; Shares has each member's number of partitions (not share groups).
 Teams = dict[str, list[Member]]
 Shares = dict[str, dict[str, int]]
 
@@ -111,7 +111,7 @@ def four_consumers(drill: Drill) -> Outcome:
 
         with _ticking(servers, topic):
             before = grow(PARTITIONS)
-            teams = {protocol: teams[protocol] for protocol in before}
+            teams = {protocol: teams[protocol] for protocol in before}  # Drops a group that has refused all its members.
             if CONSUMER not in teams:
                 drill.report(texts.ONLY_CLASSIC)
             drill.report(texts.FOURTH_JOINS, milliseconds=TICK_MS)
@@ -123,7 +123,7 @@ def four_consumers(drill: Drill) -> Outcome:
     each = " + ".join(str(len(values)) for values in read[-1])
     drill.report(texts.RECORDS_READ, written=len(written), read=each)
     answers = {use_of_last(list(shares[name].values()), refused=team[-1].is_refused) for name, team in teams.items()}
-    answer = answers.pop() if len(answers) == 1 else None
+    answer = answers.pop() if len(answers) == 1 else None  # No answer fits if the two protocols disagree.
     twice, unread = map(sum, zip(*(compare(written, values) for values in read), strict=True))
     facts: Facts = {
         "consumers": min(map(len, shares.values())),
@@ -144,7 +144,7 @@ def compare(written: Collection[bytes], read: Sequence[Sequence[bytes]]) -> tupl
 
 
 def use_of_last(shares: Sequence[int], *, refused: bool) -> int:
-    """Choose the answer from the number of partitions of each consumer."""
+    """Choose the answer: what became of the last consumer, given the number of partitions of each consumer."""
     if refused:
         return REFUSED
     return IDLES if 0 in shares else HELPS

@@ -1,4 +1,9 @@
-"""Drills (experiments) that migrate the board's brokers to Apache Kafka and back, one by one, while simulated users post."""
+"""Drills (experiments) that migrate the board's brokers to Apache Kafka and back, one by one, while simulated users post.
+
+The quiz question is whether the board stops, the log files are copied, or the same files are used. The result is `Outcome(index
+of the answer, whether the lesson's statement holds, measurements)`. `ApacheKafka` is a stored setting: its `brokers` are the ids
+that the supervisor starts as Apache Kafka instead of tinykraft, this project's broker.
+"""
 
 import os
 import re
@@ -20,11 +25,10 @@ from board_cli.errors import CliError
 from board_cli.installation import PROGRAM, tinykraft
 from board_cli.waiting import attempts
 
-# A JVM starts slowly on a busy machine.
-MOVE_SECONDS = 180.0
-# A replica of another topic may be behind for a moment.
+MOVE_SECONDS = 180.0  # A JVM starts slowly on a busy machine.
+# `migrate check` is retried, because it fails while a replica of any topic is behind for a moment.
 CHECK_SECONDS, CHECK_AGAIN_SECONDS = 30.0, 1.0
-ORDER = re.compile(r"^order: ([\d, ]+) ", re.MULTILINE)
+ORDER = re.compile(r"^order: ([\d, ]+) ", re.MULTILINE)  # The line of `migrate check` that lists the brokers still to move.
 
 
 def move_to_kafka(drill: Drill) -> Outcome:
@@ -63,7 +67,7 @@ def _move_all(drill: Drill, move_next: Callable[[Sequence[int]], None], *options
         if not moves:
             raise CliError("every broker has been moved already, so there is nothing to measure")
         copied = not all(_is_same(path, file) for path, file in segments.items())
-        facts = drill.settle(posting)
+        facts = drill.settle(posting)  # Waits until the posts are visible, and counts those that are lost.
     # Each move is compared with its own posts, because one move can take several times as long as another.
     stopped = bool(posting.refused) or any(posting.longest_wait(began, ended) > ended - began for began, ended in moves)
     answer = after_move(stopped=stopped, copied=copied)
@@ -82,7 +86,7 @@ def _is_same(path: Path, file: BinaryIO) -> bool:
 
 
 def after_move(*, stopped: bool, copied: bool) -> int:
-    """`stopped` means that posts were refused, or that one stayed invisible for as long as a broker was down."""
+    """Choose the answer. `stopped`: posts were refused, or a post stayed invisible for as long as a broker was down."""
     if stopped:
         return BOARD_STOPS
     return FILES_ARE_COPIED if copied else SAME_FILES

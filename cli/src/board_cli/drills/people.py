@@ -8,7 +8,7 @@ from board_cli.clients.people import ensure_board, log_in
 from board_cli.deployment.layout import Layout
 from board_cli.waiting import attempts
 
-# What the drills write is on a board of its own, and is deleted at their end.
+# The slug, Korean name and English name of the drills' own board. Their posts (articles, in the API) are deleted at the end.
 BOARD = ("drills", "훈련", "Drills")
 NAMES = ("drill", *(f"drill-{number}" for number in range(2, 9)))
 TITLE = "drill"
@@ -22,10 +22,10 @@ class People:
     def __init__(self, layout: Layout, count: int = 1) -> None:
         self._layout = layout
         # All users log in, so that the posts of an earlier drill can be deleted too.
-        self._tokens = log_in(layout, *NAMES, sample=True)
+        self._tokens = log_in(layout, *NAMES, sample=True)  # Maps each user id to an access token.
         self.ids = tuple(self._tokens)[:count]
         self.board_id = ensure_board(layout, *BOARD)
-        self.board = self.open()
+        self.board = self.open()  # The REST client for all services.
 
     def open(self) -> Board:
         """Return a new client, for use in another thread."""
@@ -57,8 +57,9 @@ class People:
         return deleted
 
     def seconds_until_shown(self, article_id: str, timeout_seconds: float) -> float | None:
-        """Return how long read-view takes to list the article, or None on timeout. A read by id would bypass the projection."""
+        """Return how long the read-view service takes to list the article, or None on timeout."""
         began = time.monotonic()
+        # The list is polled, because a read by id would fall back to the article service and bypass read-view's projection.
         for _ in attempts(timeout_seconds, POLL_SECONDS):
             passed = time.monotonic() - began
             page = self.board.call("read-view", "GET", "articles", board_id=self.board_id, page_size="10").json()

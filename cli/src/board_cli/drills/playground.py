@@ -17,6 +17,7 @@ from board_cli.startup.prepare import PARTITIONS
 from board_cli.waiting import attempts
 
 NAME = PLAYGROUND
+# SINGLE has one replica, STRICT needs all three in sync, ORDERS is for transactions; the rest are the Celery queue's topics.
 TOPICS = (NAME, SINGLE, STRICT, ORDERS, *(topic.name for topic in QueueTopics.of(Options((), NAME), TASKS_QUEUE).always))
 RETENTION_MS = 24 * 3600 * 1000
 TIMEOUT_SECONDS = 20.0
@@ -24,7 +25,7 @@ POLL_SECONDS = 0.1
 
 
 def ensure(bootstrap_servers: str, replicas: int) -> str:
-    """Create the topic with one replica, or else with the default number, and return its name. Raises CliError."""
+    """Create and return SINGLE if `replicas` is 1, else NAME with the brokers' default replication (-1). Raises CliError."""
     name, factor = (SINGLE, 1) if replicas == 1 else (NAME, -1)
     return _create(bootstrap_servers, name, PARTITIONS, factor, {})
 

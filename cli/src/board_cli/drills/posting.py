@@ -12,28 +12,23 @@ INTERVAL_SECONDS = 0.2
 
 
 class Posting:
-    """A context manager that runs a thread for each writer, and one that polls read-view for their posts.
+    """A context manager that runs a thread for each writer, and one that polls the read-view service for their posts.
 
     It polls the board's list, because a read by id would fall back to the article service and hide a stalled projection.
     """
 
-    SUMMARY = texts.POSTS_MEANWHILE
+    SUMMARY = texts.POSTS_MEANWHILE  # The message with which `Drill.settle` reports the counts.
 
     def __init__(self, people: People, interval_seconds: float = INTERVAL_SECONDS) -> None:
         """Each user pauses for `interval_seconds` between two posts."""
-        # The numbers of accepted posts, and of those that got an error or no response.
-        self.taken = self.refused = 0
-        # The number of posts that read-view lists.
-        self.shown = 0
-        # The longest delay between writing a post and seeing it.
-        self.silence_seconds = 0.0
-        # When the newest post that is shown was written, by time.monotonic().
-        self.newest_shown = 0.0
+        self.taken = self.refused = 0  # The numbers of accepted posts, and of those that got an error or no response.
+        self.shown = 0  # The number of posts that read-view lists.
+        self.silence_seconds = 0.0  # The longest delay between writing a post and seeing it in the list.
+        self.newest_shown = 0.0  # When the newest post that is shown was written, by time.monotonic().
         self._people, self._interval_seconds = people, interval_seconds
         # Maps the id of each post that is not visible yet to the time at which it was written.
         self._waiting: dict[str, float] = {}
-        # When each post that is shown was written, and how long it waited.
-        self._waits: list[tuple[float, float]] = []
+        self._waits: list[tuple[float, float]] = []  # When each post that is shown was written, and how long it waited.
         self._lock = threading.Lock()
         self._stop, self._all_written = threading.Event(), threading.Event()
         self._writers = [threading.Thread(target=self._write, args=(user,), daemon=True) for user in people.ids]
@@ -55,7 +50,7 @@ class Posting:
         return len(self._waiting)
 
     def longest_wait(self, began: float, ended: float) -> float:
-        """Like `silence_seconds`, for the posts that were written between these times of time.monotonic()."""
+        """Return the longest delay until a post was visible, of the posts written between these times of time.monotonic()."""
         return max((seconds for written, seconds in self._waits if began <= written < ended), default=0.0)
 
     def stop(self) -> None:

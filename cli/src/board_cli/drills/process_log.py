@@ -6,7 +6,7 @@ from pathlib import Path
 
 from board_cli.drills.tail import Place
 
-# What `servicekit.consuming.runner` writes when its consumer gets partitions.
+# `servicekit.consuming.runner` logs ASSIGNED, then "TOPIC-PARTITION from OFFSET" for each partition that its consumer gets.
 ASSIGNED = "assigned "
 PARTITION = re.compile(r"([\w.-]+)-(\d+) from (\d+)")
 

@@ -1,6 +1,8 @@
 """Drills (experiments) with Kafka producers: bootstrapping from one address, replication to three brokers, and `acks`.
 
-Each drill picks the answer to its question in `board_lessons.drills`, by the indexes defined above it, or None if none fits.
+Each drill settles a quiz question of `board_lessons.drills`, and returns `Outcome(answer, whether the lesson's statement holds,
+measurements)`. The answer is one of the indexes defined above the drill, or None if none fits. `Writer.write` produces one
+record, and returns the seconds until its acknowledgement, or None on failure. `drill.view` polls the cluster.
 """
 
 import uuid
@@ -22,16 +24,15 @@ from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.waiting import attempts
 
-# A follower that hangs leaves the ISR when its session expires, after about nine seconds.
-SESSION_SECONDS = 40.0
-AT_ONCE_SECONDS = 3.0
-# A new record is within this distance of a segment's end, because only drills write to these topics.
-END_BYTES = 64 << 10
+SESSION_SECONDS = 40.0  # A follower that hangs leaves the ISR when its session expires, after about nine seconds.
+AT_ONCE_SECONDS = 3.0  # Anything faster counts as immediate.
+END_BYTES = 64 << 10  # A new record is within this distance of a segment's end, because only drills write to these topics.
 
 CANNOT_WRITE, NEEDS_ALL_ADDRESSES, CAN_WRITE = range(3)
 
 
 def one_address(drill: Drill) -> Outcome:
+    """Write to a partition with a client whose only bootstrap address is a broker that does not lead that partition."""
     topic = playground.ensure(drill.layout.bootstrap_servers, drill.replicas)
     partition = _led_by(drill, topic, _last_preferred_leader(drill, topic))
     first = next(node for node in drill.layout.broker_ids if node != partition.leader)
@@ -72,7 +73,7 @@ def _led_by(drill: Drill, topic: str, wanted: int) -> Partition:
     partitions = [TopicPartition(*place) for place in drill.view.ends(topic)]
 
     def is_spread(snapshot: Cluster) -> bool:
-        if by_leader(snapshot).keys() > {wanted}:
+        if by_leader(snapshot).keys() > {wanted}:  # A proper superset: `wanted` and at least one other broker lead.
             return True
         # Leaders that have moved return to the first replica, once that is in the ISR.
         admin.elect_leaders(ElectionType.PREFERRED, partitions).result(SHORT_SECONDS)
@@ -118,7 +119,7 @@ def _file_with(text: bytes, directory: Path) -> Path | None:
     return None
 
 
-ALL_AT_ONCE, WITHOUT_FOLLOWERS, NOBODY_ASKED = range(3)
+ALL_AT_ONCE, WITHOUT_FOLLOWERS, NOBODY_ASKED = range(3)  # Which writes return at once: all three, acks=0 and 1, or only acks=0.
 ACKS = ("0", "1", "all")
 
 
@@ -150,7 +151,7 @@ def acks(drill: Drill) -> Outcome:
                 drill.report(texts.ACKNOWLEDGED, acks=name, seconds=seconds)
     facts = {f"acks_{name}_seconds": round(seconds, 3) for name, seconds in took.items() if seconds is not None}
     answer = answered_at_once(took)
-    # A write that is never answered, or while the follower is still in the ISR, has waited for something else.
+    # The lesson holds only if acks=all was acknowledged after the follower left the ISR; otherwise it waited for something else.
     return Outcome(answer, answer == WITHOUT_FOLLOWERS and left, facts)
 
 

@@ -1,6 +1,8 @@
 """Drills (experiments) that write posts, comments and likes, and find their records, which are keyed by the post's id.
 
-Each drill picks the answer to its multiple-choice question in `board_lessons.drills`, by the indexes defined above it.
+Each drill settles a quiz question of `board_lessons.drills`, and returns `Outcome(answer, whether the lesson's statement holds,
+measurements)`. The answer is one of the indexes defined above the drill. `drill.tail` consumes topics from their present end, and
+`tail.of(keys, n)` waits for n records with these keys. `drill.linger` pauses for a user who is watching. Posts are articles.
 """
 
 import os
@@ -19,15 +21,13 @@ from board_cli.services import GROUPS
 from board_cli.waiting import attempts
 
 COMMENT_TOPIC = "comment-topic"
-READER = "popular"
+READER = "popular"  # The service that ranks popular posts.
 POSTS = 6
 LIKERS = 5
-# Posts may land in one partition by chance, so a drill tries up to this many rounds.
-ROUNDS_MAX = 20
-# Another record that the same request causes would arrive within this time.
-SETTLE_SECONDS = 1.0
+ROUNDS_MAX = 20  # Posts may land in one partition by chance, so a drill tries up to this many rounds.
+SETTLE_SECONDS = 1.0  # Another record that the same request causes would arrive within this time.
 
-CALLED, READ_DATABASE, READ_EVENT = range(3)
+CALLED, READ_DATABASE, READ_EVENT = range(3)  # How READER learns of a post: an HTTP call, the article database, or an event.
 
 
 def one_post(drill: Drill) -> Outcome:
@@ -43,8 +43,7 @@ def one_post(drill: Drill) -> Outcome:
         took["log"] = max(0, round((found[0].written - began_at) * 1000))
         drill.report(texts.POST_IN_THE_LOG, record=found[0], milliseconds=took["log"])
         took |= _wait_for_readers(drill, found[0], began)
-    # A service that is called writes the id of the request to its log.
-    called = request_id in log.new_text()
+    called = request_id in log.new_text()  # A service that is called writes the id of the request to its log.
     opened = any(has_open(drill.pid_of(name), drill.layout.data / "article") for name in (READER, f"{READER} worker"))
     answer = way_of_learning(called=called, reads_database=opened, has_read_event=READER in took)
     return Outcome(answer, answer == READ_EVENT, {f"{name}_ms": milliseconds for name, milliseconds in took.items()})
@@ -86,7 +85,7 @@ def _milliseconds(began: float) -> int:
     return round((time.monotonic() - began) * 1000)
 
 
-ARTICLE_TOPIC_GROWS, COMMENT_TOPIC_GROWS, BOTH_GROW = range(3)
+ARTICLE_TOPIC_GROWS, COMMENT_TOPIC_GROWS, BOTH_GROW = range(3)  # Which topics get a record for a new comment.
 
 
 def one_comment(drill: Drill) -> Outcome:
@@ -100,7 +99,7 @@ def one_comment(drill: Drill) -> Outcome:
         drill.report(texts.COMMENT_TAKEN)
         tail.of({article_id}, 2)
         tail.read(SETTLE_SECONDS)
-    found = tail.of({article_id})[1:]
+    found = tail.of({article_id})[1:]  # The first record is the post's own creation.
     for record in found:
         drill.report(texts.RECORD, record=record, type=record.event["type"])
     drill.linger()
@@ -117,7 +116,7 @@ def grown(topics: Collection[str]) -> int:
     return COMMENT_TOPIC_GROWS if COMMENT_TOPIC in topics else ARTICLE_TOPIC_GROWS
 
 
-INTO_ONE, COPIED, SPREAD = range(3)
+INTO_ONE, COPIED, SPREAD = range(3)  # New posts go to one partition, are copied to several, or are spread over them.
 
 
 def six_posts(drill: Drill) -> Outcome:
@@ -149,7 +148,7 @@ def placement(posts: Collection[str], records: Sequence[Record]) -> int:
 
 
 ALL_IN_ORDER, IN_ORDER_PER_POST, NO_ORDER = range(3)
-Like = tuple[str, int]
+Like = tuple[str, int]  # The post's id, and its number of likes after this one.
 
 
 def likes_in_turn(drill: Drill) -> Outcome:
@@ -171,7 +170,7 @@ def likes_in_turn(drill: Drill) -> Outcome:
     answer = order_of(written, read)
     orders = {"order_written": written, "order": read}
     facts = {name: " ".join(f"{names[key]}{number}" for key, number in likes) for name, likes in orders.items()}
-    # What is not guaranteed may still happen: only disorder within a partition contradicts the sentence.
+    # Total order may happen by chance, so only disorder within one post's partition contradicts the lesson.
     return Outcome(answer, answer != NO_ORDER, facts)
 
 
@@ -194,7 +193,7 @@ def order_of(written: Sequence[Like], read: Sequence[Like]) -> int:
     return IN_ORDER_PER_POST if per_post else NO_ORDER
 
 
-OFFSET_IS_FREE, RECORD_STAYS, RECORDS_MOVE_UP = range(3)
+OFFSET_IS_FREE, RECORD_STAYS, RECORDS_MOVE_UP = range(3)  # What becomes of a deleted post's first record and its offset.
 
 
 def deleted_post(drill: Drill) -> Outcome:

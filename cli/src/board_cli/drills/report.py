@@ -13,8 +13,7 @@ from board_lessons.text import LANGUAGES, Text
 
 from board_cli.files import write_atomically
 
-# Further steps are left out.
-STEPS_MAX = 200
+STEPS_MAX = 200  # Steps beyond this number are not written to the report.
 PROBLEM_CHARACTERS_MAX = 2000
 
 
@@ -24,15 +23,13 @@ class Run:
 
     id: str
     name: str
-    # The account that started it on a web page, or empty if it was started in a shell.
-    by: str
-    replicas: int
+    by: str  # The account that started it on a web page, or empty if it was started in a shell.
+    replicas: int  # The replication factor of the topic under test.
     began: str
     state: str = "running"  # running | finished | failed
-    # Seconds since the beginning, and the text in each language.
+    # Each step has its seconds since the start of the run, and its text in each language.
     steps: list[dict[str, Any]] = field(default_factory=list)
-    # The fields of the drill's `Outcome`.
-    outcome: dict[str, Any] | None = None
+    outcome: dict[str, Any] | None = None  # The fields of the drill's `Outcome`.
     problem: str | None = None
 
 
@@ -71,10 +68,10 @@ def begin(path: Path, name: str, *, by: str, replicas: int) -> None:
 def read(path: Path) -> Run | None:
     """Return the latest run, or None if there is none or the file is damaged."""
     try:
-        head, *lines = [json.loads(line) for line in path.read_text("utf-8").split("\n")[:-1]]
+        head, *lines = [json.loads(line) for line in path.read_text("utf-8").split("\n")[:-1]]  # Skips an unfinished last line.
         run = Run(**head)
         for line in lines:
-            if "seconds" in line:
+            if "seconds" in line:  # A step; any other line has the final state.
                 run.steps.append(line)
             else:
                 run = replace(run, **line)

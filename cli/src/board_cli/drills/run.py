@@ -41,9 +41,9 @@ SCRIPTS: dict[str, Callable[[Drill], Outcome]] = {
 
 def measure(name: str, drill: Drill) -> Outcome:
     """Run a drill, with a healthy cluster before and after. Raises CliError if it cannot measure or restore something."""
-    if unfinished := drill.layout.membership.unfinished:
+    if unfinished := drill.layout.membership.unfinished:  # A message if a broker is half added or half removed.
         raise CliError(unfinished)
-    drill.in_sync()
+    drill.in_sync()  # Waits until every broker is alive and every replica is in the ISR.
     try:
         outcome = SCRIPTS[name](drill)
     except KafkaException as error:
@@ -55,6 +55,6 @@ def measure(name: str, drill: Drill) -> Outcome:
         if deleted := drill.delete_posts():
             # The deletions add records, which would otherwise seem to contradict the drill's results.
             outcome = replace(outcome, facts={**outcome.facts, "deleted_posts": deleted})
-    drill.view.watch_lag(BACK_SECONDS)
-    drill.report(texts.BACK)
+    drill.view.watch_lag(BACK_SECONDS)  # Waits until the consumer groups have caught up.
+    drill.report(texts.BACK)  # Tells the user that the cluster is healthy again.
     return outcome

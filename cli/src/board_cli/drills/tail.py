@@ -12,7 +12,7 @@ from board_cli.deployment import kafka_clients
 
 Place = tuple[str, int]  # A topic and a partition number.
 POLL_SECONDS = 0.1
-VIEWED = "article.viewed"
+VIEWED = "article.viewed"  # The type of the event for a page view.
 TIMEOUT_SECONDS = 20.0
 
 
@@ -49,8 +49,7 @@ class Tail:
         """`starts` has the first offset of each partition. OFFSET_STORED stands for the offset that `group` has committed."""
         self.records: list[Record] = []
         settings = {
-            # Required by the client. Nothing is committed, so no group appears.
-            "group.id": group,
+            "group.id": group,  # Required by the client. Nothing is committed, so no group appears.
             "enable.partition.eof": True,
             "auto.offset.reset": "error",
             "isolation.level": isolation,
@@ -59,7 +58,7 @@ class Tail:
         }
         self._consumer = Consumer(kafka_clients.for_consumer(bootstrap_servers, settings))
         self._consumer.assign([TopicPartition(*place, offset) for place, offset in starts.items()])
-        self._unread = set(starts)
+        self._unread = set(starts)  # The partitions that have not been read to their end.
 
     def __enter__(self) -> "Tail":
         return self
@@ -75,7 +74,7 @@ class Tail:
         return self._poll_until(lambda: not self._unread, timeout_seconds)
 
     def of(self, keys: Collection[str], count: int = 0, timeout_seconds: float = TIMEOUT_SECONDS) -> list[Record]:
-        """Return `count` records with these keys, or fewer at the timeout. Views are skipped: any visitor may cause them."""
+        """Wait for `count` records with these keys, and return all found so far. Page views, which anyone causes, are skipped."""
 
         def found() -> list[Record]:
             return [record for record in self.records if record.key in keys and record.event["type"] != VIEWED]

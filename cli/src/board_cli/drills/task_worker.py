@@ -28,8 +28,7 @@ def _app(url: str, client_file: str) -> Celery:
     app.conf.update(
         broker_transport_options={"priorities": False, "bindings": False, "client_file": client_file or None},
         task_default_queue=TASKS_QUEUE,
-        # Otherwise a task is acknowledged before it runs, and is lost when its worker dies.
-        task_acks_late=True,
+        task_acks_late=True,  # Otherwise a task is acknowledged before it runs, and is lost when its worker dies.
         worker_prefetch_multiplier=1,
         worker_enable_remote_control=False,
         worker_redirect_stdouts=False,
@@ -39,6 +38,7 @@ def _app(url: str, client_file: str) -> Celery:
 
 
 def _steps(task: Any, token: str) -> None:
+    """The task: print a line "TOKEN STEP DELIVERY_COUNT" for each step, which the drill parses."""
     for step in range(1, STEPS + 1):
         sys.stdout.write(f"{token} {step} {(task.request.headers or {}).get('x-delivery-count', 1)}\n")
         sys.stdout.flush()
@@ -46,7 +46,7 @@ def _steps(task: Any, token: str) -> None:
 
 
 def send(url: str, client_file: str, token: str) -> None:
-    """Send a task whose lines of output begin with this token. Raises CliError if it cannot be sent."""
+    """Send a task whose output lines begin with `token`. `client_file` has Kafka's security settings. Raises CliError."""
     try:
         with _app(url, client_file) as app:
             app.send_task(TASK, (token,))
@@ -63,8 +63,8 @@ def main(url: str, client_file: str = "") -> None:
     # Celery warns about pickled tasks when it runs as root, but this worker accepts only JSON.
     warnings.simplefilter("ignore", SecurityWarning)
     threading.Thread(target=_end_with_input, daemon=True).start()
-    alone = ("--pool=solo", "--without-heartbeat", "--without-gossip", "--without-mingle")
-    _app(url, client_file).worker_main(["--quiet", "worker", *alone])
+    options = ("--pool=solo", "--without-heartbeat", "--without-gossip", "--without-mingle")
+    _app(url, client_file).worker_main(["--quiet", "worker", *options])
 
 
 if __name__ == "__main__":

@@ -1,6 +1,8 @@
 """The drill (failure experiment) that kills a Celery worker in the middle of a task, and watches another one take over.
 
-It has its own workers and queue, so that no member's mail or export is sent twice.
+The quiz question is whether the task is lost, continued or begun again. The result is `Outcome(index of the answer, whether the
+lesson's statement holds, measurements)`. The drill has its own workers (`task_worker`) and queue (a Kafka share group), so that
+no real user's mail or export is sent twice.
 """
 
 import queue
@@ -46,8 +48,7 @@ def task_is_interrupted(drill: Drill) -> Outcome:
         with closing(Brokers(Options.parse(url, {"priorities": False, "client_file": path or None}))) as brokers:
             tasks = Queue(brokers, TASKS_QUEUE)
             tasks.create()
-            # Remove the tasks that a killed drill may have left.
-            tasks.purge()
+            tasks.purge()  # Remove the tasks that a killed drill may have left.
             return _interrupt(drill, url, path, tasks)
     except TransportError as error:
         raise CliError(f"it could not be measured: {error}") from error
@@ -79,7 +80,7 @@ def _interrupt(drill: Drill, url: str, path: str, tasks: Queue) -> Outcome:
 
 
 def judge(seen: Sequence[Step], victim: str, killed_at: float, *, last: int, left: int) -> Outcome:
-    """`last` is the number of the task's last step, `left` how many tasks the queue has in the end."""
+    """Build the outcome. `victim` is the killed worker, `last` the task's last step, `left` the tasks still queued at the end."""
     before, after = [step for step in seen if step.worker == victim], [step for step in seen if step.worker != victim]
     facts: Facts = {"steps_before": _listed(before), "steps_after": _listed(after)}
     if not after:
@@ -95,7 +96,7 @@ def _worker(command: Sequence[str], name: str, token: str, steps: "queue.SimpleQ
 
     def listen() -> None:
         for line in process.stdout or ():
-            if line.startswith(token):
+            if line.startswith(token):  # A line is "TOKEN STEP DELIVERY_COUNT".
                 steps.put(Step(name, int(line.split()[1]), int(line.split()[2]), time.monotonic()))
 
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
@@ -112,7 +113,7 @@ def _worker(command: Sequence[str], name: str, token: str, steps: "queue.SimpleQ
 
 
 def _members(snapshot: Cluster) -> set[str]:
-    """Return the ids of the members with an assignment. One that an earlier run has killed stays until its session expires."""
+    """Return the ids of the share group's members with an assignment. A killed worker stays until its session expires."""
     group = snapshot.share_groups.get(TASKS)
     return set() if group is None else {member.member_id for member in group.members if member.assignment}
 

@@ -1,6 +1,8 @@
 """The drill (failure experiment) that kills a producer in an open transaction, and compares both isolation levels.
 
-It aborts the transaction if it fails. If the drill itself is killed, the next run or the transaction's timeout aborts it.
+A worker writes the orders A, B and C and dies; its successor writes them again and commits. The quiz question is which orders a
+read_committed consumer sees. The result is `Outcome(index of the answer, whether the lesson's statement holds, measurements)`. A
+failing drill aborts the transaction. If the drill itself is killed, the next run or the transaction's timeout aborts it.
 """
 
 import subprocess
@@ -19,8 +21,7 @@ from board_cli.drills.tail import Place, Tail
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 
-# The value of the record that is written without a transaction.
-PLAIN = "x"
+PLAIN = "x"  # The value of the record that is written without a transaction.
 ALL_SIX, EACH_ONCE, NONE = range(3)  # Indexes of the answers in `board_lessons.drills`.
 
 
@@ -45,8 +46,8 @@ def worker_dies(drill: Drill) -> Outcome:
         drill.report(texts.PLAIN_WRITTEN, value=PLAIN)
         while_open = _see(drill, place, first, end=first + len(worker.ORDERS) + 1)
         drill.report(texts.WORKER_REPLACED)
-        successor = worker.take_over(servers)
-        _see(drill, place, first, end=while_open.end + 1)
+        successor = worker.take_over(servers)  # Fences the dead worker, which aborts its transaction.
+        _see(drill, place, first, end=while_open.end + 1)  # The abort marker takes one offset.
         again = worker.write_orders(successor, topic)
         successor.commit_transaction(worker.TIMEOUT_SECONDS)
     drill.report(texts.ORDERS_COMMITTED, orders=orders)
@@ -54,10 +55,10 @@ def worker_dies(drill: Drill) -> Outcome:
 
 
 def judge(first: int, while_open: Seen, in_the_end: Seen) -> Outcome:
-    """`first` is the offset of the dead worker's first order."""
+    """Build the outcome from the two observations. `first` is the offset of the dead worker's first order."""
     orders = tuple(value for value in in_the_end.committed if value != PLAIN)
     answer = {worker.ORDERS * 2: ALL_SIX, worker.ORDERS: EACH_ONCE, (): NONE}.get(orders)
-    was_held = while_open.stable == first and not while_open.committed
+    was_held = while_open.stable == first and not while_open.committed  # The open transaction held read_committed back.
     facts: Facts = {
         "stable_while_open": while_open.stable,
         "end_while_open": while_open.end,
@@ -98,7 +99,7 @@ def _write_and_die(drill: Drill, topic: str) -> int:
 
 
 def _see(drill: Drill, place: Place, first: int, *, end: int) -> Seen:
-    """Wait until the log has reached `end`, and read it. The wait is needed because markers follow the producer's response."""
+    """Wait until the log has reached `end`, and read it. Transaction markers are written after the producer's response."""
 
     def has_reached(snapshot: Cluster) -> bool:
         found = snapshot.partitions.get(place)

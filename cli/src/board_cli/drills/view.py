@@ -19,7 +19,7 @@ from board_cli.waiting import attempts
 
 POLL_SECONDS = 0.1
 SHOWN = frozenset({*TOPICS, *playground.TOPICS, OFFSETS_TOPIC, TRANSACTIONS_TOPIC})
-KNOWN_SECONDS = 20.0
+KNOWN_SECONDS = 20.0  # How long to wait for a snapshot that has a requested offset or lag.
 Place = tuple[str, int]  # A topic and a partition number.
 T = TypeVar("T")
 
@@ -31,9 +31,8 @@ class ClusterView:
         """`report` takes a text and its values. To keep the output short, leader changes are reported only for `topic`."""
         self._bootstrap_servers, self._topic = bootstrap_servers, topic
         self._report = report
-        # The last snapshot for which a broker responded.
-        self._last: Cluster | None = None
-        self._silent = False
+        self._last: Cluster | None = None  # The last snapshot for which a broker responded.
+        self._silent = False  # Whether no broker responded to the last poll.
 
     def snapshot(self) -> Cluster:
         """Return a snapshot with only the topics in SHOWN. It is empty if no broker responds."""
@@ -67,7 +66,7 @@ class ClusterView:
         return now
 
     def skip_changes(self) -> None:
-        """Do not report what has changed since the last snapshot: a new broker would read like one that is back."""
+        """Forget the last snapshot, so that a newly added broker is not reported as a broker that has recovered."""
         self._last = None
 
     def _report_all(self, found: Sequence[Change]) -> None:
@@ -107,22 +106,22 @@ class ClusterView:
         return found
 
     def ends(self, *topics: str) -> dict[Place, int]:
-        return self._known(lambda snapshot: _ends(snapshot, topics), f"the ends of {', '.join(topics)}")
+        return self._wait_for_value(lambda snapshot: _ends(snapshot, topics), f"the ends of {', '.join(topics)}")
 
     def committed(self, group: str, place: Place) -> int:
-        return self._known(
+        return self._wait_for_value(
             lambda snapshot: _committed(snapshot, group).get(place), f"the offset of {group} in {place[0]}-{place[1]}"
         )
 
     def known_lag(self, *groups: str) -> int:
-        return self._known(lambda snapshot: lag_of(snapshot, *groups), f"the lag of {', '.join(groups)}")
+        return self._wait_for_value(lambda snapshot: lag_of(snapshot, *groups), f"the lag of {', '.join(groups)}")
 
     def readers_of(self, place: Place, offset: int) -> set[str]:
-        """Return the board's groups that have committed this record."""
+        """Return the board's consumer groups whose committed offset is past this record."""
         snapshot = self.snapshot()
         return {group for group in GROUPS if _committed(snapshot, group).get(place, -1) > offset}
 
-    def _known(self, find: Callable[[Cluster], T | None], what: str) -> T:
+    def _wait_for_value(self, find: Callable[[Cluster], T | None], what: str) -> T:
         """Take snapshots until `find` returns a value. Raises CliError if it returns none in time."""
         for _ in attempts(KNOWN_SECONDS, POLL_SECONDS):
             if (found := find(self.snapshot())) is not None:

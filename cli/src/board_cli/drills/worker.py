@@ -10,10 +10,9 @@ from confluent_kafka import KafkaError, KafkaException, Message, Producer
 from board_cli.deployment import kafka_clients
 
 TRANSACTIONAL_ID = "drill-worker"
-ORDERS = ("A", "B", "C")
+ORDERS = ("A", "B", "C")  # The records' values, which stand for customers' orders.
 TIMEOUT_SECONDS = 30.0
-# If the drill itself is killed, the coordinator aborts its open transaction after this time.
-TRANSACTION_TIMEOUT_MS = 120_000
+TRANSACTION_TIMEOUT_MS = 120_000  # If the drill itself is killed, the coordinator aborts its open transaction after this time.
 
 
 def take_over(bootstrap_servers: str) -> Producer:

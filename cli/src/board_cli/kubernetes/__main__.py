@@ -20,7 +20,7 @@ from board_cli.upkeep.republishing import repair
 
 
 def setup(layout: Layout, options: argparse.Namespace) -> None:
-    """Migrate the databases and create the topics. The services' new pods wait for both."""
+    """Migrate the databases and create the topics; new pods wait for both. `options.brokers` is 0 for an external cluster."""
     _check_external_valkey(layout)
     for service in SERVICES.values():
         if service.database:
@@ -35,9 +35,9 @@ def setup(layout: Layout, options: argparse.Namespace) -> None:
 
 
 def before_upgrade(layout: Layout, options: argparse.Namespace) -> None:
-    """Empty the brokers that the upgrade will stop. If this step fails, Helm changes nothing."""
+    """Move the replicas off the brokers that the upgrade will stop. If this step fails, Helm changes nothing."""
     check_restore_finished(layout)
-    # The chart gives this step the address only under Helm. Elsewhere its Secret may not exist yet, and `setup` checks alone.
+    # Only under Helm does this step get VALKEY_URL. With kubectl its Secret may not exist yet, so only `setup` checks Valkey.
     if "VALKEY_URL" in os.environ:
         _check_external_valkey(layout)
     if options.brokers:
@@ -45,21 +45,21 @@ def before_upgrade(layout: Layout, options: argparse.Namespace) -> None:
 
 
 def after_upgrade(layout: Layout, options: argparse.Namespace) -> None:
-    """Finish a change of the number of brokers, and fill the log and the projections after a restore."""
-    # kubectl applies an upgrade although `before_upgrade` fails.
+    """Finish a change of the number of brokers. After a restore, republish the databases and rebuild the projections."""
+    # This is checked again, because kubectl, unlike Helm, applies an upgrade even if `before_upgrade` has failed.
     check_restore_finished(layout)
     if options.brokers:
         brokers.finish_scaling(layout, options.brokers, options.throttle)
-    # Helm does not wait for the setup Job, so it would report success although the partitions could not be raised.
+    # Repeated from `setup`: Helm does not wait for that Job, and would report success even if adding partitions had failed.
     _create_topics(layout, options)
-    if layout.republish_marker.exists():
+    if layout.republish_marker.exists():  # A restore leaves this file.
         wait_for_services(layout)
         repair(layout, say)
         layout.republish_marker.unlink()
 
 
 def _check_external_valkey(layout: Layout) -> None:
-    """Check an external Valkey's settings. The chart's own has the right ones, and may still be starting."""
+    """Check an external Valkey's settings. The chart's own Valkey is skipped: it is set up correctly, and may be starting."""
     service = SERVICES["article"]
     env = layout.service_env(service)
     if env["VALKEY_URL"].endswith(f"@{helm_release()}-valkey:6379/0"):
@@ -70,6 +70,7 @@ def _check_external_valkey(layout: Layout) -> None:
 
 def _create_topics(layout: Layout, options: argparse.Namespace) -> None:
     servers = layout.bootstrap_servers
+    # The lambda never cancels. Only an external cluster may lack share groups, and then needs plain topics for the job queues.
     prepare.create_topics(servers, lambda: None, say, [] if options.brokers else queues.classic_topics(servers))
     say("the topics exist")
 

@@ -14,6 +14,7 @@ from board_cli.errors import CliError
 from board_cli.kubernetes.waiting import say, wait_for
 from board_cli.scaling.running import RunningCluster
 
+# A cordoned broker keeps its replicas, but gets no new ones.
 CORDON, UNCORDON = "--add-config=cordoned.log.dirs=*", "--delete-config=cordoned.log.dirs"
 
 
@@ -22,10 +23,10 @@ def wait_until_alive(layout: Layout, count: int) -> None:
 
 
 def empty_surplus(layout: Layout, count: int, throttle: int | None) -> None:
-    """Move all replicas to the first `count` brokers."""
+    """Before scaling down, move all replicas to the first `count` brokers. `throttle` limits copying, in bytes per second."""
     cluster = RunningCluster(layout, say, throttle)
     found = cluster.snapshot()
-    # An upgrade that stops no broker goes on while the cluster is down, because it may be the repair.
+    # If pod `count` does not exist, the upgrade stops no broker. It may then go on with the cluster down, which it may repair.
     if not found.brokers and _has_pod(count):
         raise CliError(f"no broker answers, so broker {count} cannot be emptied; keep kafka.replicas until the cluster is back")
     # Without the cordons, the replicas of one leaving broker would move to another.
@@ -47,10 +48,10 @@ def finish_scaling(layout: Layout, count: int, throttle: int | None) -> None:
 
     wait_for(f"exactly the brokers 0 to {count - 1}", is_scaled)
     for broker_id in sorted(found.brokers.keys() - wanted):
-        cluster.move_replicas("decommission", str(broker_id))
-    # The first brokers alone have a replica of every partition each, so there is nothing to balance.
+        cluster.move_replicas("decommission", str(broker_id))  # This unregisters a broker that is empty and stopped.
+    # With only the minimum of BROKERS (3) brokers, each has a replica of every partition, so there is nothing to balance.
     if count > BROKERS:
-        # A cordon belongs to the id, and so outlives the broker that was removed.
+        # A cordon is stored by broker id, so a new broker would inherit the cordon of a removed one.
         _change_cordons(cluster, range(BROKERS, count), UNCORDON)
         cluster.move_replicas("rebalance")
 
@@ -58,7 +59,7 @@ def finish_scaling(layout: Layout, count: int, throttle: int | None) -> None:
 def _has_pod(broker_id: int) -> bool:
     service = f"{containers.helm_release()}-broker"
     try:
-        socket.getaddrinfo(f"{service}-{broker_id}.{service}", None)
+        socket.getaddrinfo(f"{service}-{broker_id}.{service}", None)  # A pod has this DNS name while it exists.
     except OSError:
         return False
     return True

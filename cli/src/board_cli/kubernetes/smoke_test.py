@@ -1,6 +1,6 @@
 """`helm test`: write a post with a picture, find it in the list and in search, and fetch the picture from every replica of web.
 
-The post and the picture are deleted afterwards, because the board may be a real one.
+"web" is the service for pages and pictures. The post and the picture are deleted afterwards, because the board may be a real one.
 """
 
 import base64
@@ -19,15 +19,13 @@ from board_cli.deployment.loopback import new_session
 from board_cli.errors import CliError
 from board_cli.kubernetes.waiting import RESPONSE_SECONDS, say, wait_for
 
-# A GIF of one pixel.
-PICTURE = base64.b64decode("R0lGODlhAQABAIAAAAAAAP///ywAAAAAAQABAAACAkQBADs=")
+PICTURE = base64.b64decode("R0lGODlhAQABAIAAAAAAAP///ywAAAAAAQABAAACAkQBADs=")  # A GIF of one pixel.
 TIMEOUT_SECONDS = 90.0
 
 
 def run(layout: Layout) -> None:
     """Raises CliError if a part of the board does not work."""
-    # Staff may write to any board.
-    ((user, token),) = log_in(layout, STAFF, staff=True, sample=True).items()
+    ((user, token),) = log_in(layout, STAFF, staff=True, sample=True).items()  # Staff may write to any board.
     try:
         with closing(Board.of(layout, {user: token}, TIMEOUT_SECONDS)) as board, new_session() as session:
             session.headers["Authorization"] = f"Bearer {token}"
@@ -50,7 +48,7 @@ def _write_and_read(board: Board, session: requests.Session, user: str) -> None:
         cleanup.callback(board.delete_article, post, user)
         say(f"wrote the post {post} with the picture {picture['url']}")
 
-        def is_listed() -> bool:
+        def is_listed() -> bool:  # X-Source shows that the post came through Kafka, not from the fallback.
             page = board.call("read-view", "GET", "articles", by=user, board_id=board_id, page_size="100")
             return page.headers.get("X-Source") == "projection" and any(item["id"] == post for item in page.json()["items"])
 
@@ -76,7 +74,7 @@ def _fetch_from_replicas(session: requests.Session, path: str) -> None:
     replicas = socket.getaddrinfo(f"{containers.helm_release()}-web-replicas", PORT_BASE, type=socket.SOCK_STREAM)
     for family, *_, address in replicas:
         host = f"[{address[0]}]" if family == socket.AF_INET6 else address[0]
-        # With this header, web does not take the request for one of a misconfigured proxy.
+        # Without this header, web would treat the request as coming from a misconfigured proxy.
         headers = {"X-Forwarded-Proto": "http"}
         url, timeout = f"http://{host}:{PORT_BASE}{path}", (RESPONSE_SECONDS, TIMEOUT_SECONDS)
         response = session.get(url, headers=headers, timeout=timeout, allow_redirects=False)

@@ -16,13 +16,12 @@ from urllib.parse import urlsplit
 from board_cli.deployment.layout import HOST, ProcessSpec
 from board_cli.deployment.state import ProcessState
 from board_cli.processes.launching import Fork, Process, launch
-from board_cli.processes.parenthood import PR_SET_PDEATHSIG, die_with_parent  # noqa: F401 - released under these names
+from board_cli.processes.parenthood import PR_SET_PDEATHSIG, die_with_parent  # noqa: F401 - re-exported for compatibility
 
 READY_PROBE_TIMEOUT_SECONDS = 2.0
 LOG_TAIL_LINES = 8
 LOG_TAIL_BYTES = 16 * 1024
-# The exit status of a service with an invalid environment variable; the next start would end the same way.
-REFUSED_STATUS = 2
+REFUSED_STATUS = 2  # The exit status of a service with an invalid environment variable; the next start would end the same way.
 
 
 class Child:
@@ -30,17 +29,14 @@ class Child:
 
     def __init__(self, spec: ProcessSpec, log_path: Path, fork: Fork | None = None) -> None:
         self.spec = spec
-        self._fork = fork
+        self._fork = fork  # Starts the process from a fork server; with None it is started as a new program.
         self.log_path = log_path
         self.state = ProcessState(spec.name)
         self.process: Process | None = None
         self.started_at = 0.0
-        # Where the lines of the last start begin in the log, which earlier starts share.
-        self._log_begins = 0
-        # When to restart it, by time.monotonic(); None while it runs or was never started.
-        self.restart_at: float | None = None
-        # Successive starts after which it died before it was ready.
-        self.failed_starts = 0
+        self._log_begins = 0  # Where the lines of the last start begin in the log, which earlier starts share.
+        self.restart_at: float | None = None  # When to restart it, by time.monotonic(); None while it runs or was never started.
+        self.failed_starts = 0  # Successive starts after which it died before it was ready.
         self.backoff_seconds = 0.0
 
     def start(self) -> None:
@@ -103,7 +99,7 @@ class Child:
         try:
             with self.log_path.open("rb") as log:
                 size = log.seek(0, os.SEEK_END)
-                # A purge may have emptied it since.
+                # The purge of deleted content may have truncated the log since the start.
                 log.seek(max(self._log_begins if self._log_begins <= size else 0, size - LOG_TAIL_BYTES))
                 lines = log.read().decode(errors="replace").splitlines()
         except OSError:

@@ -74,11 +74,11 @@ def serve(requests: socket.socket) -> ForkRequest | None:
     """Fork for each request. Return the request in the forked process, and None in the server when the socket closes."""
     supervisor = os.getppid()
     while True:
-        text, descriptors, _, _ = socket.recv_fds(requests, REQUEST_BYTES_MAX, 3)
+        text, descriptors, _, _ = socket.recv_fds(requests, REQUEST_BYTES_MAX, 3)  # Three descriptors: stdin, output and reply.
         if not text:
             return None
         request, (stdin, output, reply) = ForkRequest(**json.loads(text)), descriptors
-        if _fork_orphan():
+        if _fork_orphan():  # True only in the new process.
             os.setsid()
             die_with_parent(supervisor)()
             _become(request, stdin, output)

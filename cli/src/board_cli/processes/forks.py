@@ -1,8 +1,9 @@
 """Manages the supervisor's fork servers, which save memory by forking processes after their imports (ADR 0060).
 
-The main server has the libraries, and runs as long as the board. During startup, the brokers have a server too, and so does each
-service, forked from the main one. These then end: their processes keep sharing memory, and a restarted one rereads its code and
-settings. If a server fails, the process is forked from the main server or started as a new program.
+A fork server imports modules once, and its forks share that memory. The main server has the libraries, and runs as long as the
+board. During startup there is also a server for the brokers and, forked from the main server, one for each service; a spec's
+`shares` lists what such a server preloads. These startup servers then end: their processes keep sharing memory, and a restarted
+process rereads its code and settings. If a server fails, the process is forked from the main server or started as a new program.
 """
 
 import json
@@ -49,6 +50,7 @@ class ForkServer:
         command = spec.command if spec.command[0] == sys.executable else (sys.executable, *spec.command)
         request = json.dumps(asdict(fork_server.ForkRequest(list(command), str(spec.cwd), spec.env))).encode()
         reading, writing = os.pipe()
+        # The forked process writes its pid into the pipe. `adopting` makes this process its parent (a Linux subreaper).
         with open(reading, "rb", buffering=0) as reply, parenthood.adopting():
             with open(writing, "wb"), open(os.devnull, "rb") as nothing:
                 socket.send_fds(self._socket, [request], [nothing.fileno() if stdin is None else stdin, output.fileno(), writing])
@@ -80,8 +82,7 @@ class Forks:
         self._layout, self._check, self._say, self._modules = layout, check, say, modules
         self._is_possible = parenthood.can_adopt()
         self._main_server: ForkServer | None = None
-        # Keyed by their arguments, which are a spec's `shares`.
-        self._startup_servers: dict[tuple[str, ...], ForkServer] = {}
+        self._startup_servers: dict[tuple[str, ...], ForkServer] = {}  # Keyed by their arguments, which are a spec's `shares`.
 
     @property
     def pid(self) -> int | None:
@@ -133,7 +134,7 @@ class Forks:
     def _ensure_main_server(self) -> ForkServer:
         if self._main_server is None or self.pid is None:
             self._end_main_server()
-            template = ProcessSpec("fork server", (), self._layout.data, self._layout.python_env(), 0, 0)
+            template = ProcessSpec("fork server", (), self._layout.data, self._layout.python_env(), stage=0, port=0)
             is_traced = template.env.get("OTEL_EXPORTER_OTLP_ENDPOINT") or template.env.get("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT")
             self._main_server = self._start(template, *self._modules, *(TRACING_MODULES if is_traced else ()))
         return self._main_server
@@ -145,7 +146,7 @@ class Forks:
 
     def _start(self, template: ProcessSpec, *arguments: str) -> ForkServer:
         """Start a server with the directory and environment of `template`, forked from the main server if that allows it."""
-        # A forked process overwrites its server's command line, which is padded to leave room.
+        # A forked process overwrites the command line that `ps` shows in place, so a blank argument reserves room for it.
         room = " " * len(os.fsencode(" ".join(template.command)))
         spec = replace(template, command=(sys.executable, *fork_server.PROGRAM, *arguments, room))
         with (self._layout.log_directory / LOG).open("ab") as log:

@@ -28,7 +28,7 @@ def die_with_parent(parent: int | None = None) -> Callable[[], None]:
 
     def in_child() -> None:
         prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
-        if os.getppid() != expected:  # it died before the request
+        if os.getppid() != expected:  # The parent died before the prctl call, so no signal will come.
             os._exit(1)
 
     return in_child

@@ -13,25 +13,20 @@ from board_cli.sample.texts import Template, chosen, comments, posts
 SEED = 20240101
 POSTS = 400
 DAYS = 10
-# This many random choices find nearly all titles of a template.
-TRIES = 60
-# The kind of the post with the most comments, and their number.
-CROWDED, CROWD = "lunch", 500
-CROWDED_TITLE = "점심 뭐 드셨어요? 적고 가세요"
+TRIES = 60  # A title template has random alternatives, and expanding it this many times finds nearly all its titles.
+CROWDED, CROWD = "lunch", 500  # One post gets a very long thread: the kind of its comment templates, and its number of comments.
+CROWDED_TITLE = "점심 뭐 드셨어요? 적고 가세요"  # "What did you have for lunch? Leave a note"
 COMMENTS_MEAN, LIKES_MEAN = 3.0, 4.0
-# How many users read a post without commenting, by its popularity; most of them on its first day.
+# The range of readers who neither like nor comment, scaled by `fame`; and the share of a post's views on its first day.
 SILENT = (8, 40)
 FIRST_DAY_SHARE = (0.6, 0.9)
-# The board on which only staff writes.
-NOTICES = "notice"
-# This board takes the posts of any sample board that does not exist.
-FREE_TALK = "free"
-DEPTH_MAX = 5
+NOTICES = "notice"  # The board on which only staff writes.
+FREE_TALK = "free"  # This board takes the posts of any sample board that does not exist.
+DEPTH_MAX = 5  # The deepest nesting of replies.
 REPLY_SHARE = 0.45
 # The activity in each hour of a day: low at night, highest at noon and in the evening.
 HOURS = (2, 1, 1, 1, 1, 2, 4, 8, 14, 18, 18, 20, 26, 20, 16, 16, 16, 16, 18, 20, 24, 24, 16, 8)
-# Snowflake ids, as in the services: milliseconds since 2024 above 22 bits.
-EPOCH_MS, LOW_BITS = 1_704_067_200_000, 22
+EPOCH_MS, LOW_BITS = 1_704_067_200_000, 22  # Snowflake ids, as in the services: milliseconds since 2024 above 22 bits.
 Record = dict[str, Any]
 
 
@@ -62,7 +57,7 @@ def generate(
             "writer_id": rng.choice(people),
             "created_at": time.isoformat(),
         }
-        # A few posts have many likes, most have few.
+        # `fame` is a popularity factor with a mean near 1 and a long tail: a few posts have many likes, most have few.
         fame = rng.paretovariate(1.6) / 2.6
         likers = rng.sample(people, min(len(people) - 1, int(fame * LIKES_MEAN)))
         article["likes"] = [{"user_id": liker, "created_at": _later(time, now, rng).isoformat()} for liker in likers]
@@ -97,6 +92,7 @@ def _titles(rng: random.Random, count: int) -> list[tuple[Template, str]]:
         titles = sorted({chosen(template.title, rng) for _ in range(TRIES)})
         rng.shuffle(titles)
         begin = rng.random()
+        # The sort key spaces a template's titles evenly between 0 and 1, from a random start.
         found += [((begin + number) / len(titles), template, title) for number, title in enumerate(titles)]
     assert len(found) >= count, f"posts.txt has too few titles: {len(found)}"
     optional = [choice for choice in found if choice[2] != CROWDED_TITLE]
@@ -107,7 +103,7 @@ def _titles(rng: random.Random, count: int) -> list[tuple[Template, str]]:
 
 def _thread(article: Record, kind: str, times: list[datetime], people: list[str], rng: random.Random) -> list[Record]:
     """Generate comments at these times, some of which reply to an earlier one."""
-    language = "ko" if any("가" <= letter <= "힣" for letter in article["title"]) else "en"
+    language = "ko" if any("가" <= letter <= "힣" for letter in article["title"]) else "en"  # The range of Hangul syllables.
     found: list[Record] = []
     depths: dict[str, int] = {}
     used: set[str] = set()
@@ -132,8 +128,7 @@ def _thread(article: Record, kind: str, times: list[datetime], people: list[str]
 def _comment(kind: str, language: str, used: set[str], rng: random.Random) -> str:
     """Choose a comment that is not in `used`, if possible, and add it there."""
     kinds = {kind} if kind in ("reply", CROWDED) else {kind, "any"}
-    # Most answer in the language of the post.
-    language = language if rng.random() < 0.85 else {"ko": "en", "en": "ko"}[language]
+    language = language if rng.random() < 0.85 else {"ko": "en", "en": "ko"}[language]  # Most answer in the language of the post.
     fitting = [template for template in comments() if template.kind in kinds and template.language == language]
     for _ in range(12):
         text = chosen(rng.choice(fitting).text, rng)

@@ -1,7 +1,8 @@
-"""The load generator's ledger, which `verify` reads: one line per write that got a 2xx, and one per write without a response.
+"""The load generator's ledger: a file of the writes that it has sent, against which `board verify` checks that none is lost.
 
-A write is recorded before it is sent, so even a killed load lists every write of unknown outcome. Each article has one writer,
-which records an outcome before it sends the next write, so an article's lines are in the order of its writes.
+A write gets a SENT line before it is sent, and then an entry (after a 2xx, or without a response) or a REFUSED line. So even a
+killed load lists every write of unknown outcome. Each article has one writer, which records an outcome before it sends the next
+write, so an article's lines are in the order of its writes.
 """
 
 import errno
@@ -13,8 +14,7 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any
 
-# Lines that are not entries: a write that is about to be sent, and one that was refused.
-SENT, REFUSED = "sent", "refused"
+SENT, REFUSED = "sent", "refused"  # Lines that are not entries: a write that is about to be sent, and one that was refused.
 
 
 @dataclass(frozen=True)
@@ -24,11 +24,10 @@ class Entry:
     operation: str  # create | update | delete | like | unlike | comment | uncomment
     article_id: str
     certain: bool = True
-    version: int = 0
-    user_id: str = ""
+    version: int = 0  # The article's version after the write.
+    user_id: str = ""  # Who liked or unliked.
     comment_id: str = ""
-    # Who wrote the article or comment. Older ledgers do not say it.
-    writer_id: str = ""
+    writer_id: str = ""  # Who wrote the article or comment. Older ledgers do not say it.
 
 
 class Ledger:

@@ -7,9 +7,11 @@ from functools import cache
 from pathlib import Path
 
 DIRECTORY = Path(__file__).parent
-# A choice, and a Korean particle whose form depends on whether the syllable before it ends with a consonant.
+# Matches `{this|that}` and an optional Korean particle, whose form depends on whether the chosen word ends with a consonant.
 _CHOICE = re.compile(r"\{([^{}]*)\}(?:(이|가|을|를|은|는|으로|로)(?![가-힣]))?")
+# Maps each form of a particle to its pair of forms: after a consonant, and after a vowel.
 _PARTICLES = {form: forms for forms in (("이", "가"), ("을", "를"), ("은", "는"), ("으로", "로")) for form in forms}
+# Unicode orders Hangul syllables so that the index modulo 28 is the final consonant: 0 is none, and 8 is ㄹ (L).
 _FINALS, _FINAL_L = 28, 8
 
 

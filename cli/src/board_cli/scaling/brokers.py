@@ -1,7 +1,8 @@
-"""The steps that add a broker and that remove one. The caller holds the drill lock.
+"""The steps of `board brokers add` and `remove`. The caller holds the drill lock, which excludes failure experiments.
 
-A board of one or two brokers has one replica of each partition and one controller. A larger one has three of both, and does not
-go back. Every function raises CliError if it refuses or fails, and continues where it was when it is called again.
+`cluster.record` stores the wanted brokers and the unfinished command (`Membership`); the supervisor starts and stops processes to
+match. A board of one or two brokers has one replica of each partition and one controller. With BROKERS (3) or more it has three
+of both, and cannot shrink below three. Every function raises CliError if it refuses or fails, and resumes when called again.
 """
 
 import shutil
@@ -41,7 +42,7 @@ def add(cluster: RunningCluster, *, stays_empty: bool = False) -> int:
 
 
 def free_id(layout: Layout) -> int:
-    """Return the next id whose ports are free. Ids of removed brokers are used again after the highest one."""
+    """Return an unused broker id whose ports are free. Ids above the highest in use come first, then those of removed brokers."""
     _check_not_migrated(layout)
     taken = layout.broker_ids
     problem = f"a board has at most {len(BROKER_IDS)}"
@@ -72,7 +73,7 @@ def _replicate(cluster: RunningCluster) -> None:
     cluster.say(f"giving every topic {BROKERS} replicas")
     cluster.move_replicas("rebalance", "--replication-factor", str(BROKERS))
     controllers.promote(cluster, cluster.layout.broker_ids)
-    # The restarts have moved the leaders, and a topic that was created before them still got one replica.
+    # Rebalance again: `promote` restarts brokers, which moves leaders, and a topic created before that got only one replica.
     cluster.move_replicas("rebalance", "--replication-factor", str(BROKERS), is_quiet=True)
     # This comes last, because a partition with the higher minimum refuses writes while its second replica catches up.
     cluster.say(f"setting min.insync.replicas to {MIN_ISR}")
@@ -102,11 +103,11 @@ def remove(cluster: RunningCluster, broker_id: int) -> None:
     found = cluster.snapshot_with(lambda snapshot: True, "an active controller")
     has_replicas = any(broker_id in partition.replicas for partition in found.partitions.values())
     if has_replicas and layout.membership.removing is None:
-        # A refusal, as for a topic that has a replica on every broker, must leave nothing unfinished.
+        # The dry run fails before the removal is recorded, for example if a topic has a replica on every broker.
         cluster.move_replicas("decommission", str(broker_id), "--dry-run", is_quiet=True)
     cluster.record(adding=None, removing=broker_id)
     if has_replicas:
-        if broker_id not in layout.broker_ids:  # it got a new partition just before an earlier run stopped it
+        if broker_id not in layout.broker_ids:  # An interrupted run stopped it just after it got a new partition.
             start(cluster, broker_id)
         cluster.move_replicas("decommission", str(broker_id))
         cluster.say("the board takes the remaining steps itself")
@@ -121,7 +122,7 @@ def remove(cluster: RunningCluster, broker_id: int) -> None:
     cluster.wait(lambda: name not in cluster.processes(), f"{name} to stop")
     _update_services(cluster)
     if broker_id in cluster.snapshot_with(lambda snapshot: broker_id not in snapshot.unfenced, f"{name} to be fenced").brokers:
-        cluster.move_replicas("decommission", str(broker_id), is_quiet=True)
+        cluster.move_replicas("decommission", str(broker_id), is_quiet=True)  # This unregisters the empty, stopped broker.
     cluster.snapshot_with(lambda snapshot: broker_id not in snapshot.brokers, f"{name} to be unregistered")
     if was_controller:
         spread_leaders(layout, lambda: None)
@@ -154,7 +155,7 @@ def _check_not_migrated(layout: Layout) -> None:
 
 
 def _update_services(cluster: RunningCluster) -> None:
-    """Restart the processes whose bootstrap servers are gone, or would be after a loss that the cluster itself survives."""
+    """Restart each Kafka client whose bootstrap list has too few of the present brokers: two are needed from three brokers on."""
     layout = cluster.layout
     brokers = {*layout.broker_ids}
     needed = 2 if len(brokers) >= BROKERS else 1

@@ -1,6 +1,8 @@
 """Changes which brokers of the board are voters of the metadata quorum (KIP-853).
 
 A broker becomes a voter by restarting with the controller role and auto-join. The quorum stays static until its first change.
+`cluster.record` stores the wanted brokers and controllers (`Membership`), from which the supervisor configures each restart.
+`cluster.snapshot_with` waits for a cluster state, and `cluster.administer` runs a `tinykraft` admin command.
 """
 
 from collections.abc import Iterable
@@ -13,7 +15,7 @@ from board_cli.scaling.running import RunningCluster
 
 
 def promote(cluster: RunningCluster, broker_ids: Iterable[int]) -> None:
-    """Give these brokers the controller role, and wait until every broker that has the role and stays is a voter."""
+    """Give these brokers the controller role, and wait until all controllers, except one that is being removed, are voters."""
     layout = cluster.layout
     if not layout.membership.is_dynamic:
         cluster.say(
@@ -22,6 +24,7 @@ def promote(cluster: RunningCluster, broker_ids: Iterable[int]) -> None:
         )
         cluster.administer("features", "upgrade", "--feature", "kraft.version=1")
     controllers = {*layout.membership.controllers, *broker_ids}
+    # Storing `quorum_port_base` marks the quorum as dynamic.
     cluster.record(controllers=tuple(sorted(controllers)), quorum_port_base=layout.port_base)
     _restart_outdated(cluster)
     staying = controllers - {layout.membership.removing}
@@ -31,7 +34,7 @@ def promote(cluster: RunningCluster, broker_ids: Iterable[int]) -> None:
 def replace_voter(cluster: RunningCluster, broker_id: int) -> None:
     """Take a broker out of the quorum, after another one has joined in its place."""
     membership = cluster.layout.membership
-    # With any other number of controllers, an interrupted run has chosen the successor already.
+    # A board has 1 or BROKERS (3) controllers. Any other number means that an interrupted run has added the successor already.
     needs_successor = len(membership.controllers) in (1, BROKERS)
     candidates = [node for node in membership.brokers if node not in membership.controllers]
     promote(cluster, candidates[:1] if needs_successor else [])
@@ -47,7 +50,7 @@ def replace_voter(cluster: RunningCluster, broker_id: int) -> None:
 
 
 def _restart_outdated(cluster: RunningCluster) -> None:
-    """Restart, one at a time, the brokers that were started with other controllers: roles and defaults are static settings."""
+    """Restart, one at a time, the brokers that were started with another list of controllers, which they read only at startup."""
     membership = cluster.layout.membership
     staying = {broker_id for broker_id in membership.brokers if broker_id != membership.removing}
     # The brokers that are to join come first, so that the quorum has its new voters before an old one is away.
@@ -57,7 +60,7 @@ def _restart_outdated(cluster: RunningCluster) -> None:
         if broker_id in staying:
             is_outdated = tuple(process.known_controllers) != membership.controllers
         else:
-            # A voter that leaves must lose auto-join. It is skipped while it is down, which may be why it is removed.
+            # A leaving voter restarts without auto-join, or it would rejoin. A dead one is skipped: that may be why it leaves.
             is_outdated = broker_id in voters and process.status == "ready"
         if is_outdated:
             cluster.say(f"restarting {process.name} with the controllers {', '.join(map(str, membership.controllers))}")

@@ -39,9 +39,9 @@ class RunningCluster:
         self._throttle = () if throttle is None else ("--throttle", str(throttle))
 
     def record(self, **changes: Any) -> None:
-        """Change fields of the stored `Membership`."""
+        """Change fields of the stored `Membership`, the list of wanted brokers, and wake the supervisor to start or stop them."""
         replace(self.layout.membership, **changes).save(self.layout.data)
-        kafka_clients.use(self.layout)
+        kafka_clients.use(self.layout)  # Applies the board's client settings to the new bootstrap servers.
         # An idle supervisor sleeps for seconds, and this signal makes it look at its children at once.
         with contextlib.suppress(ProcessLookupError):
             os.kill(self._state().pid, signal.SIGCHLD)
@@ -110,7 +110,7 @@ class RunningCluster:
             capture_output=is_quiet,
             text=True,
             check=False,
-            # It must not go on moving replicas after this process has lost the drill lock.
+            # The command must die with this process, whose lock keeps drills and other scaling commands away.
             preexec_fn=die_with_parent(),
         )
         if done.returncode != 0:

@@ -1,4 +1,4 @@
-"""Derives each service's Kafka ACLs from its `[tool.board]`, grants them on the board's brokers, and checks external ones."""
+"""Derives each service's Kafka ACLs from `[tool.board]` in its pyproject.toml; grants them, or checks an external cluster's."""
 
 import time
 from collections.abc import Callable, Iterator
@@ -30,8 +30,8 @@ PAUSE_SECONDS = 0.2
 
 
 def needed_by(service: Service) -> Iterator[Right]:
-    """Yield a service's rights, apart from the console's and share groups'. A publisher also reads its topic, to check it."""
-    for topic in (*service.topics, *service.writes, *[service.jobs_topic] * service.jobs):
+    """Yield the rights that a service needs on any cluster; `wanted` adds more. A publisher reads its topic to detect loss."""
+    for topic in (*service.topics, *service.writes, *[service.jobs_topic] * service.jobs):  # `jobs` is a bool: one topic or none.
         yield from (Right(WRITE, TOPIC, topic), Right(READ, TOPIC, topic))
     if service.jobs:
         yield Right(READ, GROUP, service.jobs_topic)
@@ -40,7 +40,7 @@ def needed_by(service: Service) -> Iterator[Right]:
         for topic in service.consumed:
             yield from (Right(READ, TOPIC, topic), Right(WRITE, TOPIC, f"{topic}.{service.group}.dlt"))
     if service.topics or service.writes or service.group:
-        yield Right(DESCRIBE, GROUP, kafka_clients.READER_GROUP)
+        yield Right(DESCRIBE, GROUP, kafka_clients.READER_GROUP)  # The group id of consumers that never commit.
 
 
 def needed() -> list[Right]:
@@ -48,7 +48,7 @@ def needed() -> list[Right]:
 
 
 def wanted() -> set[Acl]:
-    """Return all ACLs to grant. The service with the keys has the console, which describes everything and shows records."""
+    """Return all ACLs for the board's own brokers: `needed_by`, the partition history, task queues, and the web console's."""
     found = {_allow(service, right) for service in SERVICES.values() for right in needed_by(service)}
     for service in SERVICES.values():
         if service.topics or service.writes:
@@ -60,7 +60,7 @@ def wanted() -> set[Acl]:
     read_only += [Right(DESCRIBE, kind, WILDCARD) for kind in (TOPIC, GROUP, ResourceType.TRANSACTIONAL_ID)]
     read_only += [Right(AclOperation.DESCRIBE_CONFIGS, TOPIC, WILDCARD), Right(DESCRIBE, ResourceType.CLUSTER, CLUSTER_NAME)]
     for service in SERVICES.values():
-        if service.keys:
+        if service.keys:  # The service with the token keys hosts the console, which describes everything and shows records.
             found |= {_allow(service, right) for right in read_only}
             prefixes = (PLAYGROUND, f"{queues.NAMESPACE}.")
             found |= {_allow(service, Right(READ, TOPIC, prefix), PatternType.PREFIXED) for prefix in prefixes}
@@ -73,7 +73,7 @@ def _allow(service: Service, right: Right, pattern: PatternType = PatternType.LI
 
 
 def grant(bootstrap_servers: str, check: Callable[[], None]) -> None:
-    """Give the services exactly the ACLs of `wanted`, leaving other users', and wait for every broker. Raises CliError."""
+    """Give the services exactly the ACLs of `wanted`, and wait for every broker. Other users' ACLs stay. Raises CliError."""
     deadline = time.monotonic() + GRANT_SECONDS
     security = kafka_clients.security(bootstrap_servers)
     for server in bootstrap_servers.split(","):
@@ -147,7 +147,7 @@ def require(bootstrap_servers: str, check: Callable[[], None]) -> None:
     try:
         security = kafka_clients.security(bootstrap_servers)
     except CliError:
-        return  # a mechanism that only librdkafka has
+        return  # Only librdkafka supports this SASL mechanism, so the rights cannot be checked.
     for _ in attempts(CHECK_SECONDS, PAUSE_SECONDS, check):
         try:
             missing = missing_rights(bootstrap_servers, security, needed())
@@ -158,6 +158,7 @@ def require(bootstrap_servers: str, check: Callable[[], None]) -> None:
             problem = str(error)
     else:
         raise CliError(f"{problem}; check {file.path}")
+    # Plain topics for jobs are used only on a cluster without share groups; otherwise their rights are not needed.
     unused = {service.jobs_topic for service in SERVICES.values()} - set(queues.classic_topics(bootstrap_servers))
     if missing := [right for right in missing if right.name not in unused]:
         raise CliError("\n    ".join([f"ACLs are missing; grant the user of {file.path}", *map(str, missing)]))

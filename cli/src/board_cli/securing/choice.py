@@ -1,6 +1,7 @@
-"""Decides and stores whether a board is secured. The file is among the keys, so that a backup has it too.
+"""Decides and stores whether a board is secured, which means TLS, logins and ACLs on its brokers, and a password on Valkey.
 
-It is written before any secret. Each start derives the rest from it, and so completes an interrupted switch.
+The choice is a file in `keys`, the directory of the token keys, so that backups include it. It is written before any secret. Each
+start derives all other security files from it, and so completes an interrupted change between on and off.
 """
 
 import os
@@ -16,7 +17,7 @@ _WORDS = dict.fromkeys((ON, "1", "true", "yes"), True) | dict.fromkeys((OFF, "0"
 
 
 def wished(option: bool | None = None) -> bool | None:
-    """Return the choice of the option, else that of the variable, else None. Raises CliError if the variable is invalid."""
+    """Return what the user asks for: the command-line option, else BOARD_SECURE, else None. Raises CliError on a bad value."""
     value = os.environ.get(VARIABLE, "").strip()
     if value and value.lower() not in _WORDS:
         raise CliError(f"{VARIABLE}={value!r} is not allowed: {ON} or {OFF}")

@@ -12,22 +12,22 @@ RETRY_SECONDS = 600
 
 
 class Security:
-    """Its imports are lazy, so an unsecured board without BOARD_KAFKA_CONFIG loads no cryptography or ACL code."""
+    """Secures the board of `board up`. Imports are lazy, so that an unsecured board loads no cryptography or ACL code."""
 
     def __init__(self, layout: Layout, say: Callable[[str], None]) -> None:
         self._layout, self._say = layout, say
-        # This is wall-clock time, because certificates also age while a machine sleeps.
-        self._renew_at = 0.0
+        self._renew_at = 0.0  # This is wall-clock time, because certificates also age while a machine sleeps.
+        # The settings of BOARD_KAFKA_CONFIG, a client properties file, that are not about security.
         self._tuning: dict[str, str] = {}
 
     def prepare(self) -> None:
-        """Store the choice and write the secrets, before any process starts. Raises OSError, or CliError for bad properties."""
+        """Store whether the board is secured, and write its secrets. Raises OSError, or CliError for bad client properties."""
         choice.store(self._layout.public_key_file.parent, self._layout.secure)
         if self._layout.secure:
             if self._layout.kafka_config and not self._layout.external_broker:
                 self._tuning = kafka_clients.read(self._layout.kafka_config).tuning()
             self._write()
-        kafka_clients.use(self._layout)
+        kafka_clients.use(self._layout)  # This process's own Kafka clients now use those secrets.
 
     def admit(self, check: Callable[[], None]) -> None:
         """Once the brokers listen, grant the ACLs, or check them on external brokers. Raises CliError if either fails."""
@@ -38,6 +38,7 @@ class Security:
             (acls.grant if layout.has_secured_brokers else acls.require)(layout.bootstrap_servers, check)
 
     def tick(self) -> None:
+        """Renew the certificates if that is due. The supervisor calls this from its main loop."""
         if self._layout.has_secured_brokers and time.time() >= self._renew_at:
             try:
                 self._write()

@@ -23,10 +23,10 @@ AUTHORITY_DAYS, CERTIFICATE_DAYS = 3650, 365
 # Clients keep the authority's certificate until they restart, so it must stay valid when the clock is set back.
 BACKDATED = timedelta(days=AUTHORITY_DAYS)
 PASSWORD_BYTES = 24
-VALKEY = "board-valkey"
+VALKEY = "board-valkey"  # The key of Valkey's password in passwords.json.
 PLAIN_MODULE = "org.apache.kafka.common.security.plain.PlainLoginModule"
 SCRAM_MODULE = "org.apache.kafka.common.security.scram.ScramLoginModule"
-CLIENTS = (ADMIN, *SERVICES)
+CLIENTS = (ADMIN, *SERVICES)  # ADMIN is the user of the operator's commands; NODE is that of the brokers among each other.
 
 
 def write(places: Secrets, hosts: Sequence[str], tuning: Mapping[str, str]) -> None:
@@ -38,7 +38,7 @@ def write(places: Secrets, hosts: Sequence[str], tuning: Mapping[str, str]) -> N
     for directory in (places.root, places.authority):
         _make(directory)
     passwords = _passwords(places.authority / "passwords.json")
-    # Valkey takes a digest in place of the password.
+    # A Valkey ACL line: `#` precedes the password's SHA-256, and the rest allows all keys, channels and commands.
     put(places.valkey_file, f"user default on #{hashlib.sha256(passwords[VALKEY].encode()).hexdigest()} ~* &* +@all\n")
     for user in CLIENTS:
         put(places.of(user) / VALKEY_PASSWORD_FILE, passwords[VALKEY] + "\n")
@@ -60,7 +60,7 @@ def put(path: Path, text: str) -> None:
 
 def _make(directory: Path) -> None:
     directory.mkdir(parents=True, exist_ok=True)
-    directory.chmod(0o700)  # a copy may have lost it
+    directory.chmod(0o700)  # A copied directory may have lost its mode.
 
 
 def _passwords(path: Path) -> dict[str, str]:
@@ -88,6 +88,6 @@ def _client(user: str, password: str, trusted: str) -> str:
         f"sasl.mechanism={MECHANISM}",
         f'sasl.jaas.config={PLAIN_MODULE} required username="{user}" password="{password}";',
         "ssl.truststore.type=PEM",
-        "ssl.truststore.certificates=" + "\\n\\\n  ".join(trusted.splitlines()),
+        "ssl.truststore.certificates=" + "\\n\\\n  ".join(trusted.splitlines()),  # An escaped newline, then a line continuation.
     ]
     return "\n".join(lines) + "\n"

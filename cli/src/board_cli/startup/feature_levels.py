@@ -1,6 +1,7 @@
 """Raises the feature levels of the board's own brokers after an upgrade, with `tinykraft features` (docs/upgrading.md).
 
-A cluster that the board only uses is never changed. Posts and comments need no level, so a failure is only a warning.
+A feature level is a number in the cluster's metadata that turns a protocol on, as in Apache Kafka. An external cluster is never
+changed. Posts and comments work at any level, so a failure is only a warning.
 """
 
 import re
@@ -14,12 +15,11 @@ from board_cli.installation import PROGRAM, tinykraft
 from board_cli.startup.prepare import REQUEST_TIMEOUT_SECONDS, Check
 from board_cli.waiting import attempts
 
-# Features are raised individually, because on Apache Kafka a whole release includes some that cannot be downgraded.
+# Features are raised one by one, because `--release-version` on Apache Kafka also raises some that cannot be downgraded.
 FEATURE, LEVEL = "transaction.version", 2
-GROUP_LEVELS = {"group.version": 1, "share.version": 1}
+GROUP_LEVELS = {"group.version": 1, "share.version": 1}  # KIP-848 consumer groups, and share groups.
 FINALIZED = re.compile(r"^Feature: (\S+) .* FinalizedVersionLevel: (\d+)", re.MULTILINE)
-# A controller registers its supported features a moment after its broker is ready.
-RETRY_SECONDS, PAUSE_SECONDS = 10.0, 0.2
+RETRY_SECONDS, PAUSE_SECONDS = 10.0, 0.2  # A controller registers its supported features a moment after its broker is ready.
 
 
 def raise_levels(layout: Layout, check: Check, say: Callable[[str], None]) -> None:
@@ -28,7 +28,7 @@ def raise_levels(layout: Layout, check: Check, say: Callable[[str], None]) -> No
         return
     found = {name: int(level) for name, level in FINALIZED.findall(_features(layout, "describe").stdout)}
     for name, level in {FEATURE: LEVEL, **GROUP_LEVELS}.items():
-        if found.get(name, level) < level:
+        if found.get(name, level) < level:  # A feature that the brokers do not list is skipped.
             say(_raise(layout, name, found[name], level, check))
 
 

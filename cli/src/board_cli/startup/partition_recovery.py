@@ -1,7 +1,9 @@
 """Reconstructs a lost partition history from where the keys are in the event topics (ADR 0114).
 
-The number of partitions only grows with the time in a key's id. Among all such sequences of numbers, the one is chosen that
-leaves the most keys where they are. That is all of them, unless a foreign producer or an earlier fault has misplaced some.
+A record's key is a snowflake id, which contains its creation time. Its partition is its hash modulo the number of partitions that
+applied at that time. The history is the list of these numbers, each with its start time (`Period`), and they only grow. Of all
+such histories, the one is chosen that maps the most keys to the partitions where they are found. That is all keys, unless a
+foreign producer or an earlier fault has misplaced some.
 """
 
 import json
@@ -18,14 +20,13 @@ from board_cli.clients.records import Ranges, records
 from board_cli.deployment import kafka_clients
 from board_cli.startup.partitions import DEFAULT, TIMEOUT_SECONDS, Period
 
-# A snowflake id has the milliseconds since 2024 above its lowest 22 bits.
-EPOCH_MS, LOW_BITS = 1_704_067_200_000, 22
+EPOCH_MS, LOW_BITS = 1_704_067_200_000, 22  # A snowflake id has the milliseconds since 2024 above its lowest 22 bits.
 # These are the limits of `servicekit.outbox.partition_history`, beyond which a key is not taken for an id.
 FUTURE_SECONDS, ID_DIGITS_MAX = 24 * 3600, 19
 
 
 class Candidate(NamedTuple):
-    """A history, and how many of the keys that were seen so far it would move."""
+    """A history, and how many of the keys seen so far are in another partition than it would assign."""
 
     misplaced: int
     periods: tuple[Period, ...]
@@ -46,7 +47,7 @@ def placed_keys(bootstrap_servers: str, ranges: Ranges) -> Iterator[tuple[bytes,
 
 
 def _is_mark(value: bytes | None) -> bool:
-    """Return whether this is a mark of a republish, which is written to every partition with the same key."""
+    """Return whether this is a `log.*` marker event, which is written to every partition with one key, and so proves nothing."""
     try:
         return bool(json.loads(value or b"")["type"].startswith("log."))
     except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
@@ -58,11 +59,11 @@ def reconstruct(keys: Iterable[tuple[bytes, int]], counts: Mapping[str, int]) ->
     by_time: dict[int, list[tuple[int, int]]] = defaultdict(list)
     highest = 0
     for key, partition in set(keys):
-        by_time[_made_ms(key)].append((murmur2(key) & 0x7FFFFFFF, partition))
+        by_time[_made_ms(key)].append((murmur2(key) & 0x7FFFFFFF, partition))  # As in Kafka's default partitioner.
         highest = max(highest, partition)
-    # Partitions that only some topics have were added by hand, unless they are in use.
+    # The smallest partition count that covers all partitions in use. Empty partitions beyond it were added by hand.
     present = min(count for count in counts.values() or [DEFAULT] if count > highest)
-    # This is the Viterbi algorithm: for each number, the best history that ends with it.
+    # This is the Viterbi algorithm: for each number of partitions, `best` has the best history that ends with that number.
     best = {count: Candidate(0, (Period(0, count),)) for count in range(DEFAULT, present + 1)}
     next_ms = 0
     for made_ms in sorted(by_time):
@@ -70,14 +71,14 @@ def reconstruct(keys: Iterable[tuple[bytes, int]], counts: Mapping[str, int]) ->
         for count, (misplaced, periods) in best.items():
             best[count] = Candidate(misplaced + sum(hashed % count != place for hashed, place in by_time[made_ms]), periods)
         next_ms = made_ms + 1
-    # Newer ids get the present number, as they do from a running relay that still knows the lost history.
+    # Newer ids get the present number, as they do from a running producer (outbox relay) that still has the history cached.
     _allow_raise(best, next_ms)
     return best[present]
 
 
 def _allow_raise(best: dict[int, Candidate], from_ms: int) -> None:
     """Replace each history by one with fewer partitions that is raised at this time, if that moves fewer keys."""
-    leader = best[DEFAULT]
+    leader = best[DEFAULT]  # The best history so far among those with fewer partitions.
     for count, candidate in best.items():
         if leader.misplaced < candidate.misplaced:
             best[count] = Candidate(leader.misplaced, (*leader.periods, Period(from_ms, count)))
@@ -86,5 +87,6 @@ def _allow_raise(best: dict[int, Candidate], from_ms: int) -> None:
 
 
 def _made_ms(key: bytes) -> int:
+    """Return the creation time of a snowflake id in Unix milliseconds, or 0 for a key that is no plausible id."""
     made_ms = (int(key) >> LOW_BITS) + EPOCH_MS if key.isdigit() and len(key) <= ID_DIGITS_MAX else 0
     return made_ms if made_ms < (time.time() + FUTURE_SECONDS) * 1000 else 0

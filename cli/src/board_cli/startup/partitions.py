@@ -1,7 +1,9 @@
-"""The setting BOARD_PARTITIONS, and the topic that tells the relays from when on each number of partitions applies (ADR 0094).
+"""Reads the setting BOARD_PARTITIONS, and reads and writes the partition history, which keeps keys in place (ADR 0094).
 
-`servicekit.outbox.partitioning` reads that topic. A board that has never had more than the default does not have it.
-Setup announces a number there before it adds partitions, so topics with more partitions than announced show a lost history.
+A key is an id that contains its creation time. The outbox relays (`servicekit.outbox.partitioning`) hash it over the number of
+partitions that applied at that time, so adding partitions moves no key. HISTORY_TOPIC has a `Period` for each number; it exists
+only once a board has more than DEFAULT. Setup announces a new number there before it adds partitions, so event topics with more
+partitions than announced show that the history is lost.
 """
 
 import json
@@ -24,7 +26,7 @@ VARIABLE = "BOARD_PARTITIONS"
 RECOVERY_VARIABLE = "BOARD_RECOVER_PARTITIONS"
 DEFAULT, MAXIMUM = 3, 64
 HISTORY_TOPIC = "partition-history"
-# Running relays cache the history for 20 seconds, and consumers need as long to find new partitions.
+# The delay before a new number applies: relays cache the history for 20 s, and consumers need as long to find new partitions.
 NOTICE_SECONDS = 60
 TIMEOUT_SECONDS = 10
 LOST = (
@@ -86,18 +88,19 @@ def read(bootstrap_servers: str) -> History:
                 if error.code() == KafkaError._PARTITION_EOF:
                     return history
                 raise KafkaException(error)
-            # The relays skip a foreign record as well.
+            # A malformed record is skipped, as the relays do.
             with suppress(ValueError, LookupError, TypeError, OverflowError):
                 fields = json.loads(message.value() or b"")
                 if "raising_to" in fields:
                     history.announced = max(history.announced, int(fields["raising_to"]))
                 elif (period := Period(int(fields["from_ms"]), int(fields["partitions"]))).partitions > 0:
+                    # A period from time 0 replaces all earlier ones, so it counts as the beginning.
                     history = History(period.partitions, period.partitions, history.has_beginning or period.from_ms == 0)
     raise KafkaException(KafkaError(KafkaError._TIMED_OUT, f"no broker serves the topic {HISTORY_TOPIC}"))
 
 
 def problem(bootstrap_servers: str) -> str:
-    """Return why new relays cannot choose partitions, or an empty string if they can. This is for `status`."""
+    """Return why a starting relay could not choose partitions, or an empty string if it can. `board status` shows this."""
     try:
         found = AdminClient(kafka_clients.for_producer(bootstrap_servers)).list_topics(timeout=TIMEOUT_SECONDS).topics
         history = read(bootstrap_servers) if HISTORY_TOPIC in found else History()

@@ -12,8 +12,7 @@ from board_cli.services import SERVICES
 from board_cli.startup.prepare import CLUSTER_FILE
 
 FREE_BYTES_MIN = 64 * 1024 * 1024
-# A new file system has this directory before the board uses it.
-DISK_HAS = "lost+found"
+DISK_HAS = "lost+found"  # The only entry of a newly formatted disk; a directory with just this counts as empty.
 
 
 def check_data_directory(layout: Layout) -> None:
@@ -48,10 +47,10 @@ def _check_owner(layout: Layout) -> None:
         return
     own = {layout.state_file.parent, layout.drill_directory, layout.log_directory, layout.ledger_directory}
     own |= {layout.public_key_file.parent, layout.secrets.root, layout.data / "notes"}
-    # ./board simulate, ./board pictures and the second board of the lessons may have run before the first ./board up.
+    # Other commands (simulate, pictures, the lessons' second board) may have created directories before the first ./board up.
     known = "valkey", "simulation", "pictures", "lessons", "uploads", DISK_HAS, *(service.name for service in SERVICES.values())
     own |= {layout.data / name for name in known}
-    for brokers in (1, BROKERS):
+    for brokers in (1, BROKERS):  # A board begins with one broker or with three, and their directories are named differently.
         made = Layout(layout.data, brokers=brokers)
         own |= {layout.data / made.broker_name(broker_id) for broker_id in made.broker_ids}
     for path in sorted(layout.data.iterdir()):
@@ -79,7 +78,7 @@ def check_brokers(layout: Layout) -> None:
 
 
 def _check_no_copy(layout: Layout) -> None:
-    """Check that this is not a copy, which on an external cluster would join its original's groups and write to its topics."""
+    """Refuse a copied data directory: on an external cluster it would join the original's groups and write to its topics."""
     original = first_location.copied_from(layout.data, layout.port_base)
     if original is not None:
         raise CliError(

@@ -1,4 +1,9 @@
-"""Creates the keys, tables and topics before the services start. Each step is idempotent, and can be cancelled by `check`."""
+"""Creates the token keys, database tables and Kafka topics before the services start. Each step is idempotent.
+
+"The history" is the topic that tells the producers (outbox relays) from when on each number of partitions applies, so that adding
+partitions moves no key; see `partitions`. A "classic queue" is a plain topic for periodic jobs, for clusters without share
+groups.
+"""
 
 import base64
 import tempfile
@@ -31,9 +36,10 @@ REQUEST_TIMEOUT_SECONDS = 10
 CREATE_TIMEOUT_SECONDS = 15
 POLL_SECONDS = 0.05
 
+# Has the id of the cluster to which the data belongs. `layout.cluster_id_file` has the id for formatting new brokers.
 CLUSTER_FILE = "cluster-id"
 
-# Raises an exception when the board must stop.
+# A callback that is called during every wait, and raises an exception to cancel the step when the board must stop.
 Check = Callable[[], None]
 T = TypeVar("T")
 _FORBIDDEN = (KafkaError.TOPIC_AUTHORIZATION_FAILED, KafkaError.CLUSTER_AUTHORIZATION_FAILED)
@@ -96,7 +102,7 @@ def create_topics(
 
 
 def _replicas(brokers: int) -> int:
-    """Return the replication factor, because Apache Kafka defaults to 1. With few brokers it is -1, as more may be starting."""
+    """Return the replication factor: 3, as Apache Kafka defaults to 1; or -1 (the default) while fewer brokers are up."""
     return REPLICAS if brokers >= REPLICAS else -1
 
 
@@ -188,7 +194,7 @@ def _settle_partitions(
         periods = () if history.has_beginning else (partitions.Period(0, PARTITIONS),)
     if not is_listed and count > PARTITIONS:
         _create(admin, [NewTopic(partitions.HISTORY_TOPIC, 1, replicas, config=dict(RETENTION_SETTINGS))], check)
-    # The first period begins at 0, and so replaces all earlier records. The relays wait until the last one is there.
+    # The first period begins at 0, and so replaces all earlier records. The relays wait for the last period.
     for period in periods:
         partitions.append(bootstrap_servers, period._asdict())
     recorded = periods[-1].partitions if periods else history.recorded
@@ -198,7 +204,7 @@ def _settle_partitions(
     if smaller := [name for name in counts if counts[name] < count]:
         _raise_partitions(admin, bootstrap_servers, smaller, count, check)
     if count > recorded:
-        # In a new log no key has a partition yet, so old ids, such as those of a backup, are spread as well.
+        # Without existing topics no key has a partition yet, so the number applies to all ids (None), even those of a backup.
         partitions.record(bootstrap_servers, count, delay_seconds if found else None)
     return count
 
@@ -241,9 +247,9 @@ def _check_retention(
 
 
 def check_cluster(layout: Layout) -> None:
-    """Check that the brokers, once they listen, are the data directory's original cluster: its offsets fit no other.
+    """Check that the brokers, once they listen, are the data directory's original cluster: stored offsets fit no other.
 
-    With a republish pending, any cluster is accepted. Raises CliError if another cluster responds, or none.
+    Any cluster is accepted if it is about to be refilled from the databases (a republish). Raises CliError on a mismatch.
     """
     admin = AdminClient(kafka_clients.for_producer(layout.bootstrap_servers))
     try:
@@ -261,7 +267,7 @@ def check_cluster(layout: Layout) -> None:
             f"create the empty file {layout.republish_marker}: the next start fills this one from the databases"
         )
     if not layout.external_broker and not layout.cluster_id_file.exists():
-        # A single broker that loses its directory then comes back as the same cluster, as three do.
+        # With this file, a single broker that loses its directory comes back with the same cluster id, as three brokers do.
         layout.cluster_id_file.write_text(cluster_id + "\n")
 
 
@@ -269,7 +275,7 @@ def spread_leaders(layout: Layout, check: Check) -> None:
     """Elect the preferred leaders, because after a start the fastest broker leads nearly every partition."""
     if len(layout.broker_ids) > 1:
         admin = AdminClient(kafka_clients.for_producer(layout.bootstrap_servers))
-        # Otherwise the controller does it within five minutes. The client's `request_timeout` fails here with a SystemError.
+        # Failure is harmless: the controller does this within five minutes. Passing `request_timeout` here raises a SystemError.
         wait_until(admin.elect_leaders(ElectionType.PREFERRED).done, REQUEST_TIMEOUT_SECONDS, POLL_SECONDS, check)
 
 

@@ -1,6 +1,8 @@
-"""Lets a dynamic metadata quorum (KIP-853) start on other ports than before, or without its directories.
+"""Lets a dynamic metadata quorum (KIP-853) start on other ports than before, or after its brokers' directories are lost.
 
-Its log has the voters' old addresses, so `controller.quorum.voters` has the new ones until the controllers have logged them.
+The metadata log has the voters' addresses, and `Membership.quorum_port_base` stores the port base (the first of the board's
+ports) that they use; None means a static quorum. While it differs from the current base, the brokers get the new addresses in
+`controller.quorum.voters`, until the controllers have logged them. The supervisor calls both functions.
 """
 
 import contextlib
@@ -13,12 +15,12 @@ from board_cli.errors import CliError
 from board_cli.installation import PROGRAM, tinykraft
 from board_cli.startup.prepare import REQUEST_TIMEOUT_SECONDS
 
-# Equal to no port base: an interrupted start can leave addresses of two of them in the log.
+# A value that no real port base has. It means that the log may have old and new addresses, as after an interrupted start.
 MIXED = 0
 
 
 def before_start(layout: Layout) -> None:
-    """Raises CliError if the ports differ while the voters may not be the stored controllers."""
+    """Record a change of ports. Raises CliError if a broker is half added or removed, since the voters are then uncertain."""
     membership = layout.membership
     if not membership.is_dynamic:
         return

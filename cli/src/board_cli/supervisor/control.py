@@ -25,8 +25,8 @@ from board_cli.supervisor.http_server import Request, Response, Server
 
 LOOPBACK = frozenset({"127.0.0.1", "localhost", "::1"})
 TOKEN_BYTES = 32
-REPLICAS = (1, BROKERS)
-BY_CHARACTERS_MAX = 150
+REPLICAS = (1, BROKERS)  # The replication factors with which a drill can run.
+BY_CHARACTERS_MAX = 150  # The field `by` names the account that starts the drill.
 
 
 class BadField(Exception):
@@ -83,7 +83,7 @@ class Control:
 
     def _post(self, body: bytes) -> Response:
         try:
-            self._start(*_read_order(self._layout, body))
+            self._start(*_parse_start(self._layout, body))
         except BadField as error:
             return Response(HTTPStatus.BAD_REQUEST, {"title": str(error)})
         except drill_lock.Busy as busy:
@@ -107,7 +107,7 @@ class Control:
         self._drill = drill
 
 
-def _read_order(layout: Layout, body: bytes) -> tuple[str, int, str]:
+def _parse_start(layout: Layout, body: bytes) -> tuple[str, int, str]:
     """Return the name, replicas and account of a POST to /run. Raises BadField if the body is invalid."""
     try:
         fields: dict[str, Any] = {"replicas": BROKERS, **json.loads(body)}

@@ -24,18 +24,19 @@ class DrillBrokerRemover:
         self._retry_at = 0.0
 
     def tick(self, membership: Membership) -> None:
+        """Start the removal if it is needed and the drill's lock is free. The supervisor calls this from its main loop."""
         layout = self._layout
         if self._child is not None and self._child.end_of() is None:
             return
-        if not membership.is_of_drill:
+        if not membership.is_of_drill:  # The flag means that a drill has added the broker `membership.removing`.
             self._retry_at = 0.0
         elif time.monotonic() >= self._retry_at and lock.holder(layout.drill_lock_file) is None:
             self._retry_at = time.monotonic() + RETRY_SECONDS
             self._say(f"a drill has left broker {membership.removing} behind; removing it")
             command = (sys.executable, "-P", "-m", "board_cli", "brokers", "remove", str(membership.removing))
-            spec = ProcessSpec("drill", (*command, "--data", str(layout.data)), layout.data, dict(os.environ), 0, 0)
+            spec = ProcessSpec("drill", (*command, "--data", str(layout.data)), layout.data, dict(os.environ), stage=0, port=0)
             child = Child(spec, layout.log_directory / "drill.log")
-            with contextlib.suppress(OSError):  # `status` says that the removal has not finished
+            with contextlib.suppress(OSError):  # It is retried, and `board status` shows the unfinished removal.
                 child.start()
                 self._child = child
 

@@ -1,4 +1,4 @@
-"""Runs the periodic purge of deleted content: the supervisor starts `purge --job` when it is due and no drill is running."""
+"""Starts `board purge --job`, which erases deleted content, when it is due and no drill (failure experiment) is running."""
 
 import contextlib
 import os
@@ -16,13 +16,13 @@ POLL_SECONDS = 1.0
 
 
 class Timer:
-    """Starts the periodic purge when it is due, and ends it with the board."""
+    """Runs the purge as a child of the supervisor, which calls `tick` from its main loop. `Record` stores the schedule."""
 
     def __init__(self, layout: Layout, seconds: int) -> None:
         """Store the schedule, with a purge every `seconds`. Raises OSError if it cannot be written."""
         self._layout, self._record = layout, Record(layout.data)
         self._record.note_start(seconds)
-        note_purge(layout.data)
+        note_purge(layout.data)  # Updates what the staff's health page shows about the purge.
         command = (sys.executable, "-P", "-m", "board_cli", "purge", "--job", "--data", str(layout.data))
         self._child = Child(
             ProcessSpec("purge", command, layout.data, dict(os.environ), 0, 0), layout.log_directory / "purge.log"
@@ -36,7 +36,7 @@ class Timer:
         if is_running or time.monotonic() < self._next_poll_at:
             return
         self._next_poll_at = time.monotonic() + POLL_SECONDS
-        with contextlib.suppress(OSError):  # `status` says that it is overdue
+        with contextlib.suppress(OSError):  # `board status` reports a purge that is overdue.
             if self._record.is_due() and lock.holder(self._layout.drill_lock_file) is None:
                 self._next_poll_at = time.monotonic() + self._pause_seconds
                 self._child.start()

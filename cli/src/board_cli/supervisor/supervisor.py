@@ -2,6 +2,8 @@
 
 It has one thread. Signals set a flag, and the main loop reaps children, restarts them with back-off, writes the state file on
 every change, and serves the control port. `run` never leaves a child behind. There are no resource limits and no log rotation.
+Processes start in stages: 0 is the brokers and Valkey, 1 the workers, 2 the web servers and jobs. A drill is a failure experiment
+in another process; it may "hold" a child, which is then not restarted. `Membership` is the stored list of brokers.
 """
 
 import contextlib
@@ -43,8 +45,7 @@ READY_TIMEOUT_SECONDS = 120.0
 FAILED_STARTS_MAX = 3
 BACKOFF_FIRST_SECONDS = 0.5
 BACKOFF_MAX_SECONDS = 10.0
-# A child that lived this long is restarted with the first back-off.
-HEALTHY_SECONDS = 30.0
+HEALTHY_SECONDS = 30.0  # A child that lived this long is restarted with the first back-off.
 
 Say = Callable[[str], None]
 
@@ -54,7 +55,7 @@ class Stopped(Exception):
 
 
 class Supervisor:
-    """Runs one embedded board, from the start of its processes to their shutdown."""
+    """Runs one board on this machine, from the start of its processes to their shutdown."""
 
     def __init__(self, layout: Layout, say: Say) -> None:
         self.layout = layout
@@ -125,7 +126,7 @@ class Supervisor:
         prepare.name_cluster(self.layout)
         quorum_addresses.before_start(self.layout)
         self._membership = self.layout.membership
-        first_location.note(self.layout.data, self.layout.port_base)
+        first_location.note(self.layout.data, self.layout.port_base)  # Lets a later start recognise a copied directory.
         address.store(self.layout.data, self.layout.port_base, self.layout.public_url)
         self.children = [self._child(spec) for spec in self.layout.processes()]
         if any(child.spec.forked for child in self.children):
@@ -148,14 +149,14 @@ class Supervisor:
                         prepare.migrate(self.layout, service, self.raise_if_stopped, self._forks.fork)
             self._wait_ready()
             if stage == 0:
-                self._security.admit(self.raise_if_stopped)
+                self._security.admit(self.raise_if_stopped)  # Grants or checks the ACLs.
                 self._create_topics()
                 prepare.check_cluster(self.layout)
                 feature_levels.raise_levels(self.layout, self.raise_if_stopped, self.say)
         self._forks.close_startup_servers()
         quorum_addresses.after_start(self.layout)
         prepare.spread_leaders(self.layout, self.raise_if_stopped)
-        if self.layout.republish_marker.exists():
+        if self.layout.republish_marker.exists():  # After a restore, the log is refilled from the databases.
             # With `_tick`, a worker that dies meanwhile is started again.
             republishing.repair(self.layout, self.say, check=self._tick)
             self.layout.republish_marker.unlink(missing_ok=True)
@@ -260,14 +261,14 @@ class Supervisor:
                 self._save()
 
     def _is_held(self, child: Child) -> bool:
-        """Return whether a drill keeps the child stopped. Call this after noticing the exit: a drill writes its journal first."""
+        """Return whether a drill keeps the child stopped. Ask after the exit: a drill writes its journal before it kills."""
         return child.spec.name in journal.held(self.layout.drill_journal)
 
     def _hold(self, child: Child, how: str, now: float) -> None:
         """Record that a drill has ended the child, which restarts as soon as the drill releases it."""
         child.restart_at, child.backoff_seconds = now, 0.0
         child.state.status, child.state.pid = "held", None
-        self._save()  # Saved before the message, because its readers check the state next.
+        self._save()  # Saved before the message, because whoever reads the message checks the state file next.
         self.say(f"{child.spec.name} ended ({how}); a drill keeps it stopped")
 
     def _died(self, child: Child, how: str, now: float, *, starting: bool) -> None:

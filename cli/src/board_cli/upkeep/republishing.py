@@ -1,4 +1,8 @@
-"""Repairs the event log from the databases, by running each service's `manage.py republish` and then `manage.py rebuild`."""
+"""Repairs the event log from the databases, by running each service's `manage.py republish` and then `manage.py rebuild`.
+
+To republish is to send a database's whole state as events again, after a restore or a lost log. `rebuild` then recreates a
+consumer's projection (read model) from the log.
+"""
 
 import json
 import os
@@ -20,24 +24,23 @@ from board_cli.terminal import Terminal
 
 POLL_SECONDS = 0.1
 READ_BYTES = 1 << 16
-# The faults in which acknowledged writes are gone.
+# The values of a republish's "fault" (how the database and the log disagreed) that mean that acknowledged writes are gone.
 LOSSES = ("older database", "lost database")
-# This is called repeatedly while a command runs, and may raise an exception to end the command.
-Check = Callable[[], None]
+Check = Callable[[], None]  # This is called repeatedly while a command runs, and may raise an exception to end the command.
 
 
 def publishers() -> list[Service]:
-    """Return the services that publish events. web is last, because consumers may skip the views of an unknown article."""
+    """Return the publishing services. web is last, because consumers may skip its page view events for an unknown article."""
     return [service for service in reversed(SERVICES.values()) if service.database and service.topics]
 
 
 def repair(layout: Layout, say: Callable[[str], None], *, accept_loss: bool = False, check: Check = lambda: None) -> None:
-    """Republish the databases, and rebuild the projections, which may contain events that are lost. Raises CliError."""
+    """Republish the databases, and rebuild the projections, which may reflect events that are lost. Raises CliError."""
     for service in publishers():
         say(f"republishing {service.name}")
         done = republish_service(layout, service, *(["--accept-loss"] if accept_loss else []), check=check)
         say(f"{service.name}: {done['events']} events; corrected {done['raised']} rows, deleted {done['deleted']}")
-        if done["fault"] in LOSSES and ledger.set_aside(layout.ledger_directory):
+        if done["fault"] in LOSSES and ledger.set_aside(layout.ledger_directory):  # The load generator's record of its writes.
             say("the ledger of `load` has writes that the database has lost; `verify` no longer reads it")
     for service in SERVICES.values():
         if service.group:
@@ -70,7 +73,7 @@ def with_program(text: str) -> str:
 def follow(
     layout: Layout, service: Service, arguments: tuple[str, ...], check: Check = lambda: None, progress: Progress | None = None
 ) -> dict[str, Any]:
-    """Run a command that prints its progress and then its result as lines of JSON, and return the result.
+    """Run a service's manage.py command that prints its progress and then its result as JSON lines, and return the result.
 
     The command has its own timeouts. Raises CliError if it fails.
     """

@@ -1,6 +1,8 @@
-"""Checks, dumps and loads the uploaded files, through web's `manage.py uploads`, which documents the protocol.
+"""Checks, dumps and loads the uploaded files for `board up`, backup and restore, through the web service's `manage.py uploads`.
 
-`bucket` is an S3 URL, or empty for the data directory. Every function raises CliError with that command's message if it fails.
+`bucket` is an S3 URL, or empty for the data directory; `uploads_record` stores which one the board uses. `databases.Database` is
+the handle on that subprocess. A file travels as a JSON line `[name, size]` and its bytes, and a line `null` ends the list. Every
+function raises CliError with that command's message if it fails.
 """
 
 import json
@@ -26,7 +28,7 @@ def bucket_of(layout: Layout) -> str:
 @contextmanager
 def started(layout: Layout, bucket: str, *arguments: str) -> Iterator[databases.Database]:
     """Run `manage.py uploads` during the block. This forks, so call it before starting a thread or a progress bar."""
-    web = next(service for service in SERVICES.values() if service.keys)
+    web = next(service for service in SERVICES.values() if service.keys)  # Only web has the token keys.
     env = uploads_record.aws_variables(layout.data) | {uploads_record.VARIABLE: uploads_record.location(layout.data, bucket)}
     with databases.started(layout, web, "uploads", *arguments, env=env) as process:
         process.subject = "the uploads"
@@ -34,7 +36,7 @@ def started(layout: Layout, bucket: str, *arguments: str) -> Iterator[databases.
 
 
 def check(layout: Layout, bucket: str, *, if_used: str = "") -> None:
-    """Check that the bucket works. With the remedy `if_used`, it must also have no uploads yet."""
+    """Check that the bucket works. If `if_used` is given, the bucket must be empty, and that text is the error's advice."""
     with started(layout, bucket, "check") as process:
         if json.loads(process.line()) and if_used:
             raise CliError(
@@ -47,9 +49,9 @@ def prepare_start(layout: Layout, warn: Callable[[str], None]) -> None:
     """Check the bucket of `board up` and record it. Refuse one that would leave files behind, or that another board uses."""
     record = uploads_record.read(layout.data)
     bucket = uploads_record.bucket_of_shell() or record.bucket
-    if record.moving:
+    if record.moving:  # The source and destination of an unfinished `move-uploads`.
         warn(f"a move is unfinished; stop the board and run {PROGRAM} move-uploads {record.moving[1] or 'directory'}")
-    if not bucket or lock.holder(layout.lock_file) is not None:
+    if not bucket or lock.holder(layout.lock_file) is not None:  # A held lock means that the board runs already.
         return
     if original := uploads_record.original_of(layout.data):
         raise CliError(
@@ -58,7 +60,7 @@ def prepare_start(layout: Layout, warn: Callable[[str], None]) -> None:
         )
     is_new, move = bucket != record.bucket, f"{PROGRAM} move-uploads {bucket}"
     try:
-        # The secrets of a secured board do not exist before its first start, and the plain layout needs none.
+        # A default `Layout` is used, because a secured one needs secrets that do not exist before the first start.
         check(Layout(layout.data), bucket, if_used=f"run {move} --reuse-bucket" if is_new else "")
     except CliError as error:
         if is_new or "does not answer" not in str(error):
@@ -75,7 +77,7 @@ def prepare_start(layout: Layout, warn: Callable[[str], None]) -> None:
 
 
 def required(dumper: databases.Database) -> set[str]:
-    """Return the files that the rows need now, named as in an archive."""
+    """Return the files that the database's rows refer to now, named as in a backup archive."""
     dumper.send(b"required\n")
     return {f"{UPLOADS}/{name}" for name in json.loads(dumper.line())}
 

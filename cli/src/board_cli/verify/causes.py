@@ -1,4 +1,4 @@
-"""Collects from the event log what can cause a notification: the latest state of texts, accounts and moderation decisions."""
+"""Collects from the event log, for `board verify`, what can cause a notification: posts, comments, accounts and moderation."""
 
 import re
 import unicodedata
@@ -10,18 +10,18 @@ TEXT_TYPES = (
     *("article.created", "article.updated", "article.hidden", "article.deleted"),
     *("comment.created", "comment.updated", "comment.deleted"),
 )
-BEGINNING = 100
-# "article" or "comment", and an id.
-Key = tuple[str, str]
+BEGINNING = 100  # How many characters of a comment are kept.
+Key = tuple[str, str]  # "article" or "comment", and an id.
 
 
 def fold(text: str) -> str:
+    """Normalise a text for comparing user names: NFKC, no case, a straight apostrophe, and a plain i for the Turkish İ."""
     return unicodedata.normalize("NFKC", text).casefold().replace("’", "'").replace("i\u0307", "i")
 
 
 @dataclass(slots=True)
 class Text:
-    """A post or a comment. `content` is kept only if it has an `@`.
+    """A post or a comment. `content` is kept only if it has an `@`, and so may mention a user.
 
     `beginning` is the title or the first words, and None if the text is deleted or hidden.
     """
@@ -42,7 +42,7 @@ class Causes:
     texts: dict[Key, Text] = field(default_factory=dict)
     members: dict[str, tuple[str, datetime]] = field(default_factory=dict)
     left: dict[str, int] = field(default_factory=dict)
-    decisions: dict[tuple[str, str], dict[str, Any]] = field(default_factory=dict)
+    decisions: dict[tuple[str, str], dict[str, Any]] = field(default_factory=dict)  # Keyed by event type and decision id.
 
     def take(self, event: dict[str, Any]) -> None:
         """Apply one event. Other types are ignored, and so are malformed events, which become dead letters."""
@@ -63,7 +63,7 @@ class Causes:
 
     def _take_text(self, kind: str, version: int, data: dict[str, Any]) -> None:
         text = self.texts.setdefault((kind, data[f"{kind}_id"]), Text(data["article_id"]))
-        if "writer_id" in data:
+        if "writer_id" in data:  # Not every event type has the writer.
             text.created_at = datetime.fromisoformat(data["created_at"])
             text.writer_id, text.parent_id = data["writer_id"], data.get("parent_id")
         if version >= text.version:

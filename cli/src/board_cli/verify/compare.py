@@ -1,4 +1,9 @@
-"""The comparisons of `board verify`: ledger, read-view and popular lists against the owning services and the event log."""
+"""The comparisons of `board verify`: ledger, read-view and popular lists against the owning services and the event log.
+
+The ledger is the load generator's record of its writes. read-view and popular are services with projections of the events.
+`origins` and `sources` are both the data of the owning services (article and comment), and `Board` is the REST client.
+read-view's header X-Source says whether a response came from its projection or from the owning service.
+"""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
@@ -21,7 +26,7 @@ TEXTS_CACHED = 10_000
 # At most this many unlisted articles are requested by id, to report whether the projection has them at all.
 UNLISTED_ASKED_MAX = 100
 IDS_NAMED_MAX = 5
-# read-view sends this header once old articles have left Valkey. The article service then continues its lists.
+# read-view sends this header once it has evicted old articles from Valkey. The article service then serves the rest of a list.
 EVICTED = "X-Evicted-Below"
 OTHER_SORTS = ("active", "liked")
 EXCERPT_MIN = excerpts.EXCERPT_MIN
@@ -56,7 +61,7 @@ def compare_ledger(
             last[subject] = entry
         else:
             doubtful.add(subject)
-    gone = {subject[1] for subject in doubtful if subject[0] == "article"} | origins.deleted
+    gone = {subject[1] for subject in doubtful if subject[0] == "article"} | origins.deleted  # Articles that may be deleted.
     removals = Removals.read(board) if last else Removals()
     for subject, entry in progress.track(list(last.items()), description="checking the ledger"):
         if removals.cover(entry) or (subject in doubtful and entry.operation not in ("create", "update")):
@@ -75,6 +80,7 @@ def _subject(entry: Entry) -> tuple[str, ...]:
 def _check_promise(
     board: Board, entry: Entry, sources: SourceData, differences: Differences, *, doubtful: bool, article_gone: bool
 ) -> None:
+    """Check that the last acknowledged write of an article, like or comment is in effect. `doubtful`: another was unanswered."""
     article_id, name = entry.article_id, f"article {entry.article_id}"
     if entry.operation == "delete":
         differences.expect(f"{name} was deleted, origin still has it", False, article_id in sources.articles)
@@ -131,8 +137,7 @@ def _compare_view(sources: SourceData, view: Json, differences: Differences) -> 
     content = expected.pop("content")
     is_right = excerpts.agrees(view["excerpt"], content)
     expected["excerpt"] = view["excerpt"] if is_right else " ".join(content[:EXCERPT_MIN].split())
-    # read-view does not show hidden articles, nor the reasons for hiding them.
-    expected.pop("hidden_reason", None)
+    expected.pop("hidden_reason", None)  # read-view does not show hidden articles, nor the reasons for hiding them.
     for name, value in expected.items():
         differences.expect(f"read-view, article {article_id}, {name}", value, view.get(name))
 

@@ -1,6 +1,8 @@
-"""Decides from a partition's republish marks whether it still contains the whole state (ADR 0048), for `board verify`.
+"""Decides for `board verify` whether a partition still has the whole state, although old records may be deleted (ADR 0048).
 
-A service writes BEGAN and ENDED around a republish, and INCOMPLETE (a complaint) when it finds that the log has lost events.
+In a republish, a service (a source) writes its whole state as events again, between the marker events BEGAN and ENDED, which
+share a `run` id. It writes INCOMPLETE (a complaint) when it finds that the log has lost events. A partition is complete if a
+republish has resolved each complaint, and it either starts at offset 0 or has a whole republish of each source.
 """
 
 from dataclasses import dataclass, field
@@ -31,9 +33,10 @@ class Completeness:
                 self._complaints[source] = {"time": time, "reason": mark["data"]["reason"]}
         elif mark["type"] == BEGAN:
             self._begun[source, mark["data"]["run"]] = time, self._complaints.get(source)
-        elif (source, mark["data"]["run"]) in self._begun:
+        elif (source, mark["data"]["run"]) in self._begun:  # ENDED, with its BEGAN still in the log.
             self._whole[source], answered = self._begun[source, mark["data"]["run"]]
             complaint = self._complaints.get(source)
+            # A republish resolves a complaint that came before its start, either in the log or by the clock.
             if complaint is not None and (complaint is answered or complaint["time"] <= self._whole[source]):
                 del self._complaints[source]
 

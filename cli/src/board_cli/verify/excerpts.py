@@ -1,15 +1,15 @@
-"""Checks a post's excerpt against its text, for `board verify`. Its length, punctuation and quotations may vary."""
+"""Checks for `board verify` that an excerpt (a post's preview in a list) fits its text. Length and punctuation may vary."""
 
 import re
 
-# An excerpt that does not end with an ellipsis has the whole text, or at least this many characters of it.
-EXCERPT_MIN = 150
+EXCERPT_MIN = 150  # An excerpt that does not end with an ellipsis has the whole text, or at least this many characters of it.
+# The start of a Markdown quotation (perhaps in a numbered item) or code fence. An excerpt may leave these out.
 _QUOTATION_OR_CODE = re.compile(r"(?:\d{1,3}[.)]\s+)?>|```|~~~")
 
 
 def agrees(excerpt: str, text: str, *, is_whole: bool = True) -> bool:
     """Return whether the excerpt has the text's first letters and digits. `is_whole` is false for a truncated text."""
-    certain = _QUOTATION_OR_CODE.split(text, maxsplit=1)[0]
+    certain = _QUOTATION_OR_CODE.split(text, maxsplit=1)[0]  # The part of the text that every excerpt must begin with.
     found, expected = (re.sub(r"\W", "", part) for part in (excerpt, certain))
     may_be_shorter = "…" in excerpt or len(excerpt) >= EXCERPT_MIN
     may_be_longer = certain != text or not is_whole

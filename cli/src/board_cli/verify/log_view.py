@@ -19,8 +19,7 @@ from board_cli.verify.completeness import MARKS, Completeness
 
 TIMEOUT_SECONDS = 30.0
 BATCH = 1000
-# consume() waits this long for a full batch; shorter than TIMEOUT_SECONDS, the limit without any record.
-BATCH_SECONDS = 0.1
+BATCH_SECONDS = 0.1  # consume() waits this long for a full batch; shorter than TIMEOUT_SECONDS, the limit without any record.
 ZONE = ZoneInfo(os.environ.get("BOARD_ZONE", "Asia/Seoul"))
 
 
@@ -33,7 +32,7 @@ VIEW_TYPES = ("article.viewed",)
 
 
 @dataclass
-class Count:
+class Count:  # The value of a counter in the event with the highest version so far.
     version: int = 0
     count: int = 0
 
@@ -66,7 +65,7 @@ class LogArticle:
         return likes, comments, views
 
     def score(self) -> int:
-        """Likes x 3 + comments x 2 + views."""
+        """Return the rank score of the popular service, from the counts of the article's first day."""
         likes, comments, views = self.first_day_counts()
         return likes * 3 + comments * 2 + views
 
@@ -82,10 +81,9 @@ class LogView:
 
     articles: dict[str, LogArticle] = field(default_factory=dict)
     events: int = 0
-    # Records that are not events.
-    unreadable: int = 0
-    partitions: dict[tuple[str, int], Completeness] = field(default_factory=dict)
-    causes: Causes = field(default_factory=Causes)
+    unreadable: int = 0  # Records that are not events.
+    partitions: dict[tuple[str, int], Completeness] = field(default_factory=dict)  # Whether events are missing.
+    causes: Causes = field(default_factory=Causes)  # What can cause a notification.
 
     def lacks(self) -> list[str]:
         """Describe each partition that does not have the whole state."""
@@ -97,7 +95,7 @@ class LogView:
         self.events += 1
         try:
             event = json.loads(value or b"")
-            if event["type"] in MARKS and partition is not None:
+            if event["type"] in MARKS and partition is not None:  # A marker of a republish, in which a service resends its state.
                 self.partitions[partition].take(event)
             else:
                 self._apply(event)
@@ -183,5 +181,5 @@ def _apply(view: LogView, message: Message, ends: dict[tuple[str, int], int]) ->
     assert topic is not None and partition is not None and offset is not None
     if error is None:
         view.add(value, (topic, partition))
-    if (offset + 1 if error is None else offset) >= ends.get((topic, partition), 0):
+    if (offset + 1 if error is None else offset) >= ends.get((topic, partition), 0):  # An EOF event has the next offset.
         ends.pop((topic, partition), None)

@@ -1,8 +1,10 @@
 """Checks each member's notifications against the event log, for `board verify`: exactly one per cause, with the right text.
 
-Some notifications are allowed but not required. The service decides whether `@name` in code, or with a Korean particle, is a
-mention. A purge removes decisions and deleted comments from the log, while their notifications stay. Follows and notices have no
-events. Each of these must still be the only one for its cause, and have the right text.
+A cause is a post or comment (a `Text`) or a moderation decision. `Causes` has them as read from the log: `left` are the deleted
+accounts, and a text's `beginning` is its title or first words, or None once it is deleted or hidden.
+Some notifications are allowed but not required: for `@name` in code or with a Korean particle, which the service may take for a
+mention; for decisions and comments that a purge has erased from the log; and for follows and staff notices, which have no events.
+These too must be the only one for their cause, and have the right text.
 """
 
 import re
@@ -15,14 +17,12 @@ from board_cli.verify import excerpts
 from board_cli.verify.causes import Causes, Key, Text, fold
 from board_cli.verify.compare import Differences
 
-# One day less than the service keeps notifications.
-RETENTION = timedelta(days=89)
-MENTIONS_MAX = 10
-ABOUT_ALL_TEXTS = ("remove_articles", "remove_comments")
+RETENTION = timedelta(days=89)  # One day less than the service keeps notifications.
+MENTIONS_MAX = 10  # The mentions in a text with more `@` than this are not required.
+ABOUT_ALL_TEXTS = ("remove_articles", "remove_comments")  # Moderation actions whose subject is a user, not one text.
 _PLAIN_MENTION = re.compile(r"(?<!\S)@(\S+)")
 _MAY_BE_CODE_OR_QUOTE = re.compile(r"`|~~~|    |\t|>")
-# The key of a text, or "decision" followed by its action, subject and time.
-Cause = tuple[str, ...]
+Cause = tuple[str, ...]  # The key of a text, or "decision" followed by its action, subject and time.
 
 
 def people_in(causes: Causes) -> list[str]:
@@ -42,7 +42,7 @@ def compare_notifications(
         for item in notifications_of(person):
             found[_cause(item)] += 1
             _compare_item(causes, person, item, differences)
-        for cause in sorted(found.keys() | demanded[person].keys()):
+        for cause in sorted(found.keys() | demanded[person].keys()):  # `or 1` below allows one that is not required.
             differences.expect(
                 f"notification, user {person}, how many of {' '.join(cause)}", demanded[person][cause] or 1, found[cause]
             )
@@ -67,9 +67,10 @@ def _writer(causes: Causes, key: Key) -> str | None:
 
 
 def _of_texts(causes: Causes) -> Iterator[tuple[str, Cause]]:
+    """Yield the user and cause of each required notification: for the post's writer, the parent's writer, and mentioned users."""
     oldest = datetime.now(UTC) - RETENTION
     by_name = {name: (user_id, since) for user_id, (name, since) in causes.members.items()}
-    # `@John Smith` need not mean John, so the first word of a longer name is not demanded.
+    # `@John Smith` need not mean the user John, so a name that is the first word of a longer name requires no notification.
     for first_word in [name.split()[0] for name in by_name if " " in name]:
         by_name.pop(first_word, None)
     for key, text in causes.texts.items():
@@ -119,7 +120,7 @@ def _compare_item(causes: Causes, person: str, item: Json, differences: Differen
 def _has_reason(causes: Causes, person: str, text: Text, kind: str) -> bool:
     if person == text.writer_id:
         return False
-    if kind in ("thread", "post"):
+    if kind in ("thread", "post"):  # "thread" is a comment in a followed thread, and "post" a post on a followed board.
         return (text is causes.texts[("article", text.article_id)]) == (kind == "post")
     if kind == "mention":
         return person in causes.members and f"@{causes.members[person][0]}" in fold(text.content)

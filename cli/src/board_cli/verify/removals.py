@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from board_cli.clients.api import Board
 from board_cli.sample.ledger import Entry
 
-# Maps an operation of the ledger to the moderation action that removes all such writes of one user.
+# Maps an operation in the ledger (the load generator's record of its writes) to the staff action that undoes it in bulk.
 EVERYTHING = {"create": "remove_articles", "update": "remove_articles", "comment": "remove_comments", "like": "remove_likes"}
 
 
@@ -23,5 +23,5 @@ class Removals:
     def cover(self, entry: Entry) -> bool:
         """Return whether staff have removed what this ledger entry wrote."""
         subject = ("comment", entry.comment_id) if entry.comment_id else ("article", entry.article_id)
-        everything = (EVERYTHING.get(entry.operation, ""), "user", entry.user_id or entry.writer_id)
+        everything = (EVERYTHING.get(entry.operation, ""), "user", entry.user_id or entry.writer_id)  # A bulk removal by user.
         return ("delete", *subject) in self.decisions or everything in self.decisions

@@ -13,13 +13,13 @@ from board_cli.clients.api import Board, Json, Refused
 from board_cli.verify.compare import Differences
 from board_cli.verify.sources import SourceData
 
-# This many texts, evenly spread, are also searched for.
-SEARCHED_MAX = 100
+SEARCHED_MAX = 100  # This many texts, evenly spread, are also searched for.
+# A word of ASCII letters, digits or Hangul that stands alone, except for one punctuation mark after it.
 _WORD = re.compile(r"(?<!\S)[0-9A-Za-z가-힣]{1,50}(?=[.,!?]?(?!\S))")
 
 
 class Entry(NamedTuple):
-    """A text as `GET /v1/entries` describes it."""
+    """A post or comment as the search service's `GET /v1/entries` lists it. `digest` is the SHA-256 of title and content."""
 
     board_id: str
     writer_id: str
@@ -34,14 +34,14 @@ def compare_search(board: Board, origins: SourceData, differences: Differences, 
     for name, board_id, item in _readable(board, origins, progress):
         text = f"{item.get('title', '')}\n{item['content']}"
         expected[name] = Entry(board_id, item["writer_id"], item["created_at"], hashlib.sha256(text.encode()).hexdigest())
-        # The last plain word; a line with a link may have words that nobody sees.
+        # The text's last plain word is searched for. Lines with a Markdown link are skipped, as a link's target is not visible.
         if plain := _WORD.findall("\n".join(line for line in text.split("\n") if "](" not in line)):
             words[name] = plain[-1]
     found = {_name(entry): Entry(*(entry[field] for field in Entry._fields)) for entry in board.pages("search", "entries")}
     for name in sorted(expected.keys() | found.keys()):
         differences.expect(f"search, {name}", expected.get(name), found.get(name))
-    alike = [name for name in words if found.get(name) == expected[name]]
-    for name in progress.track(alike[:: len(alike) // SEARCHED_MAX + 1], description="searching"):
+    indexed = [name for name in words if found.get(name) == expected[name]]
+    for name in progress.track(indexed[:: len(indexed) // SEARCHED_MAX + 1], description="searching"):
         differences.expect(f"search, {name}, found by {words[name]!r}", True, name in _search(board, words[name], expected[name]))
 
 

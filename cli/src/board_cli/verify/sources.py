@@ -17,16 +17,13 @@ class SourceData:
     articles: dict[str, Json] = field(default_factory=dict)
     like_counts: dict[str, int] = field(default_factory=dict)
     comment_counts: dict[str, int] = field(default_factory=dict)
-    # Ids of articles that existed and can no longer be read.
-    deleted: set[str] = field(default_factory=set)
-    # Those of them that staff has hidden.
-    hidden: set[str] = field(default_factory=set)
-    # Newest first, as the article service lists them.
-    boards: dict[str, list[str]] = field(default_factory=dict)
+    deleted: set[str] = field(default_factory=set)  # Ids of articles that existed and can no longer be read.
+    hidden: set[str] = field(default_factory=set)  # The subset of `deleted` that staff have only hidden.
+    boards: dict[str, list[str]] = field(default_factory=dict)  # Maps a board's id to its article ids, newest first.
 
     @classmethod
     def read(cls, board: Board, log: LogView, ledger: Iterable[Entry], progress: Progress) -> "SourceData":
-        """Read all articles, and find out what became of the others that the log or the ledger names."""
+        """Read all articles, and the fate of missing ones that the event log or the load generator's ledger names."""
         sources = cls()
         named = {article_id for article_id, article in log.articles.items() if article.version > 0}
         named |= {entry.article_id for entry in ledger}

@@ -1,6 +1,6 @@
-"""Former import paths of this package, and their current ones. `tinykraft_wire.aliases` explains the rows."""
+"""Maps former names in this package to their current ones, so that old imports keep working (`tinykraft_wire.aliases`)."""
 
-ALIASES = {
+ALIASES = {  # A key is "module", "module:name", "module:Class.attribute" or "module:function(parameter)".
     "tinykraft_celery.bindings": "tinykraft_celery.channels.bindings",
     "tinykraft_celery.broadcasts": "tinykraft_celery.channels.broadcasts",
     "tinykraft_celery.channel": "tinykraft_celery.channels.channel",

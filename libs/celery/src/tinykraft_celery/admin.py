@@ -1,7 +1,11 @@
 """Administers queues: creates, counts and purges them, and lists, requeues or discards their dead tasks.
 
 It does not import Celery, so a web page can use it. Each step of a call is retried for up to `send_timeout` seconds, and then
-raises `Unavailable`. An error that a retry cannot fix, such as a missing ACL, raises `Refused` at once.
+raises `Unavailable`. An error that a retry cannot fix, such as a missing ACL, raises `Refused` at once. `cluster.persist(f)` does
+that retrying; `find` looks a topic up, and `place` also creates it if it is missing.
+
+A queue has a topic and a share group per priority level (0 is the default; DUE takes delayed tasks that have come due), and two
+compacted topics, for delayed and for dead tasks. A `Table` reads such a topic as a dict, and `Outgoing(key)` is a tombstone.
 """
 
 import time
@@ -132,7 +136,7 @@ class Queue:
 
     def _create_level(self, topic: Topic, is_optional: bool) -> None:
         try:
-            # The rights on the group come first: workers would use a topic that exists, and its group would skip tasks.
+            # Check the rights on the group first: workers use any topic that exists, and an unconfigured group would skip tasks.
             self._cluster.persist(partial(self._describe_group, topic))
             create_topic(self._cluster, topic)
             self._cluster.persist(partial(prepare_group, self._cluster, topic))
@@ -158,6 +162,8 @@ class Queue:
             # A task that has become due between the two reads is in neither result, so the queue could seem to be empty.
             unfinished = max(unfinished, self._cluster.persist(self._unfinished))
         now, rows = time.time(), self._delayed.rows.items()
+        # HELD rows are workers' leases, with their numbers of tasks. OFFLOADED rows are backup copies of running tasks, which
+        # count as waiting again once their lease has expired. TASK rows are the delayed tasks.
         locked = min(unfinished, sum(entry.held for key, entry in rows if key.startswith(records.HELD) and entry.due > now))
         offloaded = [records.due_time(self._delayed.rows, key) > now for key, _ in rows if key.startswith(records.OFFLOADED)]
         delayed = [entry.retries > 0 for key, entry in rows if key.startswith(records.TASK)]

@@ -25,10 +25,8 @@ FORMAT = 1
 MANIFEST = "manifest.json"
 DATABASES, KEYS, UPLOADS = "databases", "keys", "uploads"
 CHUNK_BYTES = 1 << 16
-# Enough for more than a million uploads.
-MANIFEST_BYTES_MAX = 256 << 20
-# A third of the time of zlib's default, for a tenth more bytes.
-COMPRESSION_LEVEL = 3
+MANIFEST_BYTES_MAX = 256 << 20  # Enough for more than a million uploads.
+COMPRESSION_LEVEL = 3  # A third of the time of zlib's default, for a tenth more bytes.
 _MEMBER = re.compile(rf"{DATABASES}/[^/]+\.jsonl|{KEYS}/[^/]+|{UPLOADS}(/[^/]+)+")
 # What `zipfile` raises for a corrupt archive. NotImplementedError is a RuntimeError.
 _DAMAGE = (zipfile.BadZipFile, zlib.error, lzma.LZMAError, struct.error, EOFError, RuntimeError, OSError, ValueError)
@@ -74,18 +72,18 @@ def write(output: Callable[[bytes], object], members: Iterable[tuple[str, Iterab
                 manifest["missing"] = lacking
             archive.writestr(MANIFEST, json.dumps(manifest | {"files": files}, indent=1, ensure_ascii=False))
         except BaseException:
-            stream.is_abandoned = True  # closing would write the directory of a whole archive
+            stream.is_abandoned = True  # Otherwise closing writes the central directory, and the archive looks complete.
             raise
 
 
 class Archive:
-    """An archive with a valid manifest and names; `check` reads the rest. Raises CliError if it is damaged or too new."""
+    """Reads a backup. Opening validates manifest and names, `check` the content. Raises CliError if it is damaged or too new."""
 
     def __init__(self, file: IO[bytes], shown_name: str) -> None:
         self._name = shown_name
         file.seek(0)
         beginning = file.read(2)
-        if beginning != b"PK":
+        if beginning != b"PK":  # The first bytes of every ZIP file.
             what = "a backup of the board" if beginning else "a backup of the board: it is empty"
             raise CliError(f"{shown_name} is not {what}; name a file that the command backup has written")
         with self._reading("its end is missing or changed"):

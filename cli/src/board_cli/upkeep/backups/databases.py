@@ -1,6 +1,8 @@
 """Dumps and loads the services' databases, through subprocesses that run `manage.py dump_rows` and `load_rows`.
 
-Those commands document the line protocol that is used here. The subprocesses die with this process.
+`dump_rows` first prints `ready`, or `empty` if the database was never migrated. It then obeys one command per line: `hold` blocks
+writers and takes a snapshot (`held` or `busy`), `release` unblocks them (`released`, or `late` if the hold had timed out), and
+`dump` prints the snapshot's rows. The subprocesses die with this process.
 """
 
 import json
@@ -19,8 +21,7 @@ from board_cli.upkeep.backups.archive import CHUNK_BYTES
 from board_cli.waiting import attempts
 
 SNAPSHOT_TIMEOUT_SECONDS = 120.0
-# The pause between two attempts lets the blocked writers continue.
-PAUSE_SECONDS = 1.0
+PAUSE_SECONDS = 1.0  # The pause between two attempts lets the blocked writers continue.
 # Maps a part of an error message to the remedy under Docker Compose.
 COMPOSE_REMEDIES = {
     "resolve host": "start PostgreSQL with: docker compose up --wait postgres",
@@ -35,7 +36,7 @@ class Database:
     def __init__(self, service: Service, process: "subprocess.Popen[bytes]", errors: IO[bytes]) -> None:
         assert process.stdin is not None and process.stdout is not None
         self.name = service.name
-        self.subject = f"the database of {service.name}"
+        self.subject = f"the database of {service.name}"  # How error messages name it.
         self.is_of_consumer = bool(service.group)
         self._process, self._errors = process, errors
         self._input, self._output = process.stdin, process.stdout
@@ -106,8 +107,7 @@ def started(layout: Layout, service: Service, *arguments: str, env: dict[str, st
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=errors,
-            # Ctrl-Z must not suspend it while it blocks the database's writers.
-            start_new_session=True,
+            start_new_session=True,  # Ctrl-Z must not suspend it while it blocks the database's writers.
             preexec_fn=die_with_parent(),  # noqa: PLW1509
         )
         try:

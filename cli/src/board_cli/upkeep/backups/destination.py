@@ -32,7 +32,7 @@ def _check_empty(layout: Layout) -> None:
     # Under Docker Compose each database says itself whether it is empty.
     if containers.is_inside() or not layout.data.exists():
         return
-    allowed = {layout.data / DISK_HAS, layout.lock_file.parent}
+    allowed = {layout.data / DISK_HAS, layout.lock_file.parent}  # DISK_HAS is "lost+found".
     if layout.restore_marker.exists():
         allowed |= {layout.restore_marker, *_restored(layout)}
     if others := set(layout.data.iterdir()) - allowed:
@@ -67,12 +67,12 @@ def filling(layout: Layout) -> Iterator[None]:
     except lock.Held as other:
         raise _in_use(layout, other.pid) from None
     try:
-        _check_empty(layout)  # again, now that nobody else can begin
+        _check_empty(layout)  # Checked again, now that the lock keeps other processes out.
         with _marked(layout):
             yield
     finally:
         held.release()
-        with suppress(OSError):  # not empty
+        with suppress(OSError):  # These directories are removed only if they are empty.
             layout.lock_file.parent.rmdir()
             if is_new:
                 layout.data.rmdir()
@@ -80,16 +80,17 @@ def filling(layout: Layout) -> Iterator[None]:
 
 @contextmanager
 def _marked(layout: Layout) -> Iterator[None]:
+    """Keep the restore marker on disk during the block, after clearing what an interrupted restore has left."""
     if layout.restore_marker.exists():
         _clear(layout)
     layout.restore_marker.touch()
     try:
         sync(layout.data)
         yield
-        layout.republish_marker.touch()
+        layout.republish_marker.touch()  # Makes the next start fill the Kafka log from the restored databases.
         sync(layout.data)
     except BaseException:
-        # PostgreSQL keeps what it has got, so there the marker stays.
+        # In containers the rows are in PostgreSQL, which this cannot clear, so the restore marker stays.
         if not containers.is_inside():
             with suppress(OSError):
                 _clear(layout)

@@ -24,11 +24,11 @@ Write = Callable[[bytes], object]
 def standard_output() -> Iterator[Write]:
     """Yield a function that writes to standard output. Raises CliError if that is a terminal, and OSError if a write fails."""
     if sys.stdout.isatty():
-        program = PROGRAM.replace(" --rm ", " --rm -T ")
+        program = PROGRAM.replace(" --rm ", " --rm -T ")  # Under Docker Compose, -T turns the container's terminal off.
         raise CliError(f"an archive is not written to a terminal; send it to a file: {program} backup - > FILE")
     with open(sys.stdout.fileno(), "wb", closefd=False) as file:
         if stat.S_ISREG(os.fstat(file.fileno()).st_mode):
-            with suppress(OSError):  # it is somebody else's, or its file system has no modes
+            with suppress(OSError):  # The file belongs to another user, or its file system has no modes.
                 os.fchmod(file.fileno(), 0o600)
         yield file.write
 
@@ -37,7 +37,7 @@ def standard_output() -> Iterator[Write]:
 def new_file(path: Path, data: Path) -> Iterator[Write]:
     """Yield a function that writes a new file, which only its owner can read and which gets its name when it is complete.
 
-    Raises CliError if the path cannot be used or the board's disk is nearly full, and OSError if a write fails.
+    `data` is the board's data directory. Raises CliError if the path is unusable or that disk is nearly full, or OSError.
     """
     _check(path)
     _remove_dead_drafts(path.parent)
@@ -62,7 +62,7 @@ def new_file(path: Path, data: Path) -> Iterator[Write]:
             _give_name(draft, path)
     finally:
         Path(draft).unlink(missing_ok=True)
-    with suppress(OSError):  # some network file systems cannot
+    with suppress(OSError):  # Some network file systems cannot fsync a directory.
         sync(path.parent)
 
 
@@ -81,7 +81,7 @@ def _remove_dead_drafts(directory: Path) -> None:
     """Delete the temporary files of killed backups. A running backup locks its file before it writes the first byte."""
     for draft in directory.glob(f"{DRAFT_PREFIX}*"):
         with suppress(OSError), draft.open("r+b") as file:
-            if draft.stat().st_size:
+            if draft.stat().st_size:  # An empty file may belong to a backup that has not locked it yet.
                 fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
                 draft.unlink()
 

@@ -9,18 +9,19 @@ from board_cli.upkeep.backups.archive import KEYS, UPLOADS
 
 
 def layout_of(data: Path) -> Layout:
-    """Return a layout that is enough to reach the databases, whether the board runs or not."""
+    """Return a `Layout` (a board's paths and settings) that is enough to reach the databases, whether the board runs or not."""
     return containers.ComposeLayout(data) if containers.is_inside() else Layout(data)
 
 
 def key_directories(layout: Layout) -> tuple[Path, Path]:
-    """Return the directory of the public key, and that of all other keys."""
+    """Return the directories of the public token key and of all other keys. They differ only in containers."""
     if containers.is_inside():
         return Path(os.environ["TOKEN_PUBLIC_KEY_FILE"]).parent, Path(os.environ["TOKEN_PRIVATE_KEY_FILE"]).parent
     return layout.public_key_file.parent, layout.public_key_file.parent
 
 
 def path_of(layout: Layout, member: str) -> Path:
+    """Return where a member of the backup archive, `keys/NAME` or `uploads/NAME`, is on disk."""
     directory, _, name = member.partition("/")
     if directory == KEYS:
         public, private = key_directories(layout)

@@ -12,8 +12,7 @@ from board_cli.services import GROUPS
 from board_cli.upkeep.purging.waiting import POLL_SECONDS, Left
 from board_cli.waiting import attempts
 
-# How long to wait for a broker that is just restarting.
-IN_SYNC_SECONDS = 15.0
+IN_SYNC_SECONDS = 15.0  # How long to wait for a broker that is just restarting.
 Offsets = Mapping[TopicPartition, int]
 
 
@@ -49,8 +48,9 @@ def _problem(cluster: Cluster, partitions: Collection[Partition], topics: Collec
 
 
 def unread(bootstrap_servers: str, offsets: Offsets) -> Left:
-    """Count the records before these offsets that the board's groups have not committed. Raises CliError if that is unknown."""
+    """Return how many records before `offsets` the groups have not committed, and the error for a stall. Raises CliError."""
     positions = [position for position in group_positions(bootstrap_servers) if position.group in GROUPS]
+    # A group without any committed offset has read nothing, so it is behind by all records.
     behind = dict.fromkeys(set(GROUPS) - {position.group for position in positions}, sum(offsets.values()))
     for position in positions:
         if (count := offsets.get((position.topic, position.partition), 0) - (position.committed or 0)) > 0:

@@ -10,7 +10,7 @@ from board_cli.drills import drill_lock
 from board_cli.upkeep.purging.cluster import Offsets
 from board_cli.upkeep.purging.waiting import Left
 
-# These processes never log what a record or a key contains.
+# Prefixes of the log files that are not emptied, because these processes never log the content of a record or a key.
 KEPT_LOGS = ("broker", "valkey", "purge")
 
 
@@ -24,20 +24,20 @@ def broker_directories(layout: Layout) -> list[Path]:
 
 
 def old_segments(directories: Sequence[Path], ends: Offsets) -> Left:
-    """Count the segments with records before these offsets, including those that are renamed for deletion."""
+    """Return how many segment files still have records before `ends`, and the error message in case they are not deleted."""
     found: list[Path] = []
     for directory in directories:
         for (topic, number), end in ends.items():
-            found += directory.glob(f"{topic}-{number}.*/*.log*")
+            found += directory.glob(f"{topic}-{number}.*/*.log*")  # A partition directory that is renamed for deletion.
             segments = (directory / f"{topic}-{number}").glob("[0-9]*.log*")
-            found += [path for path in segments if int(path.name.partition(".")[0]) < end]
+            found += [path for path in segments if int(path.name.partition(".")[0]) < end]  # A name is the base offset.
     return len(found), f"a broker has not deleted {min(found, default='')}; see its log"
 
 
 def empty_logs(layout: Layout) -> None:
     """Truncate the logs of the services: ordinary lines have only ids, but an error can quote anything.
 
-    The processes append, so they go on at the new end. Raises OSError if a log cannot be truncated.
+    The processes have them open for appending, so they continue at the new end. Raises OSError if a log cannot be truncated.
     """
     for path in layout.log_directory.glob("*.log"):
         if not path.name.startswith(KEPT_LOGS):
@@ -47,7 +47,7 @@ def empty_logs(layout: Layout) -> None:
 
 
 def remove_drill_report(layout: Layout) -> None:
-    """Remove the report of the last drill, which names who started it. Raises OSError if that fails."""
+    """Remove the report of the last drill (failure experiment), which names the account that started it. Raises OSError."""
     run = drill_lock.latest(layout)
     if run is None or run.state != "running":
         layout.drill_report.unlink(missing_ok=True)

@@ -1,16 +1,17 @@
-"""Reads the log for the purge: whether any content was deleted or overwritten, and which dead letters must be kept."""
+"""Reads the Kafka log for the purge, which erases deleted content: whether there is any, and which dead letters must stay."""
 
 import json
 
 from confluent_kafka import Message
 
-from board_cli.clients.records import POLL_SECONDS, QUEUE_KILOBYTES, TIMEOUT_SECONDS, Ranges, records  # noqa: F401 - released
+from board_cli.clients.records import POLL_SECONDS, QUEUE_KILOBYTES, TIMEOUT_SECONDS, Ranges, records  # noqa: F401 - old API
 from board_cli.upkeep.purging.cluster import Offsets
 
 # After an event whose type has one of these suffixes, the log may contain a text or name that the databases no longer have. The
 # edit of a hidden post is published as `article.hidden`.
 REPLACING = (".updated", ".deleted", ".hidden")
-# Marks of `servicekit.upkeep.republishing`. A log that was lost, cut or made by a restore does not show what was deleted before.
+# Marker events of `servicekit.upkeep.republishing`, in which a service resends its state. INCOMPLETE, or BEGAN with a "fault",
+# means a log that was lost, cut or made by a restore. It does not show what was deleted before, so deletions are assumed.
 INCOMPLETE, BEGAN = "log.incomplete", "log.republish-began"
 
 
@@ -42,6 +43,6 @@ def origin(letter: Message) -> tuple[str, int, int] | None:
 
 
 def is_about_kept_record(letter: Message, cuts: Offsets) -> bool:
-    """Return whether a dead letter is about a record that stays in the log."""
+    """Return whether a dead letter's original record stays in the log. `cuts` has the first offset that each partition keeps."""
     found = origin(letter)
     return found is not None and found[:2] in cuts and found[2] >= cuts[found[:2]]

@@ -1,7 +1,8 @@
 """Runs a purge, which erases deleted content: it republishes the current state, and cuts the older records from the log.
 
-A topic is cut only behind a complete republish that the board's groups have read. Every step is idempotent, so the next purge
-completes one that was killed. What is deleted while a purge runs is left to the next one.
+To republish, each service writes a marker event to every partition and then its whole state. To roll is to start a new segment,
+and to cut is to delete the records before an offset. A topic is cut only at the marker of a complete republish that the consumer
+groups have read. Every step is idempotent, so the next purge completes a killed one, and erases what was deleted meanwhile.
 """
 
 import json
@@ -38,18 +39,17 @@ class Purge:
         self._layout, self._terminal = layout, terminal
         self._servers = layout.bootstrap_servers
         self._topics = Topics(self._servers, Record(layout.data).directory / "settings.json")
-        # Whether something was deleted during this purge but before the cut, so that the next purge will find no event for it.
+        # Whether the cut removed the event of a deletion made during this purge. The next purge must then run without that event.
         self.has_left_some = False
-        # Descriptions of the places that this purge cannot erase.
-        self.remains: list[str] = []
+        self.remains: list[str] = []  # Descriptions of the places that this purge cannot erase.
 
     def run(self) -> None:
-        cluster.ranges(self._servers, [*TOPICS, *dead_letter_topics()])
-        self._topics.restore_settings()
+        cluster.ranges(self._servers, [*TOPICS, *dead_letter_topics()])  # Fails early unless all replicas are in sync.
+        self._topics.restore_settings()  # A killed purge may have left topic settings changed.
         starts = self._complete_deletions()
         rolled_at, ends = _now(), self._topics.roll(TOPICS)
         cuts = self._republish(starts)
-        # A new partition may have the mark of only one of its writers, and a cut there would lose the events of the other.
+        # A new partition may have the marker of only one of its publishers, and a cut there would lose the other's events.
         if cuts.keys() - starts.keys():
             raise CliError("partitions were added during the purge, so nothing was cut; run it again")
         self._wait_for_groups(TOPICS)
@@ -73,7 +73,7 @@ class Purge:
 
     def _erase_in_services(self, began: str) -> list[str]:
         """Run each service's erasure, and return the failures. A blocked database must not stop the other erasures."""
-        # One replication slot holds all databases of a server, and is named once.
+        # Failures are grouped by cause, since one PostgreSQL replication slot can block all databases of a server.
         services_by_cause: dict[str, list[str]] = {}
         for service in SERVICES.values():
             try:
@@ -85,9 +85,9 @@ class Purge:
     def _complete_deletions(self) -> Offsets:
         """Cascade deletions from accounts to posts to comments, and return the end offsets up to which that is done."""
         ends: dict[tuple[str, int], int] = {}
-        # From web to comment: each has to see what the one before it has deleted.
+        # The order is web (accounts), article, comment: each service must consume the deletions of the one before it.
         for service in reversed(publishers()):
-            # A service whose database is lost would tell the next one that everything is deleted.
+            # --check-log stops a service whose database is lost, which would tell the next one that everything is deleted.
             self._in_service(service, "before", _now(), "--check-log")
             ends |= self._wait_for_groups(service.topics)
         return ends
@@ -101,7 +101,7 @@ class Purge:
     def _republish(self, consumed_ends: Offsets) -> dict[tuple[str, int], int]:
         """Republish the current state, and return where to cut each partition: at the earliest mark of its publishers.
 
-        The groups have read up to `consumed_ends`, and need not apply that state again, except where it became a dead letter.
+        The groups have read up to `consumed_ends`, so they skip republished state that they have, unless it was a dead letter.
         """
         letters = records(self._servers, cluster.ranges(self._servers, dead_letter_topics()))
         failed = list(islice(filter(None, map(reading.origin, letters)), DEAD_LETTERS_MAX + 1))
@@ -117,7 +117,7 @@ class Purge:
         return cuts
 
     def _roll_letters(self, cuts: Offsets) -> tuple[Offsets, Offsets]:
-        """Roll the dead letter topics, and copy the letters to keep. Return the ends before the roll, and where to cut."""
+        """Roll the dead letter topics, and re-append the letters to keep. Return the ends before the roll, and where to cut."""
         ends = self._topics.roll(dead_letter_topics())
         ranges = {key: offsets for key, offsets in cluster.ranges(self._servers, dead_letter_topics()).items() if key in ends}
         letters = records(self._servers, ranges)
@@ -131,7 +131,7 @@ class Purge:
 
         def left() -> Left:
             cluster.ranges(self._servers, topics)
-            # No request reveals whether an external broker has removed its files, so there its check interval is waited out.
+            # An external broker's files cannot be seen, so the remaining work is the time until its retention check has run.
             return files.old_segments(directories, ends) if directories else (deleted_at - time.monotonic(), "")
 
         with self._topics.cut(cuts):
@@ -139,6 +139,7 @@ class Purge:
             wait_for(self._terminal, "waiting for the brokers to delete", left, seconds + STALL_SECONDS)
 
     def _in_service(self, service: Service, step: str, began: str, *options: str) -> None:
+        """Run a service's `manage.py purge STEP`: "before" the cut it completes deletions, "after" it scrubs its database."""
         done = follow(self._layout, service, ("purge", step, "--began", began, *options), check=lambda: None)
         self.remains += [f"{service.name}: {line}" for line in done["remains"]]
 

@@ -1,7 +1,7 @@
-"""Completes the Celery task that an earlier release may have left waiting in the queue `purge` (ADR 0068).
+"""Empties the obsolete Celery queue `purge` after a purge (the erasure of deleted content) has succeeded (ADR 0068).
 
-Those releases sent a task for each purge, and acknowledged it when the purge had succeeded. Today only the purge's record says
-whether one is due, so no task is sent and the queue is never created.
+Earlier releases sent a task for each purge, and may have left one waiting. Today a file (`purge_record`) says when a purge is
+due, so no task is sent and the queue is never created.
 """
 
 from collections.abc import Iterator
@@ -18,8 +18,7 @@ from board_cli.deployment.layout import Layout
 # The queue has tasks of this one name, which take no arguments. So any successful purge has done the work of all of them.
 QUEUE, TASK = "purge", "demo.purge"
 TIMEOUT_SECONDS = 15.0
-# A queue that cannot be used does not make a purge fail.
-UNUSABLE = (TransportError,)
+UNUSABLE = (TransportError,)  # A queue that cannot be used does not make a purge fail.
 
 
 @contextmanager
@@ -30,4 +29,4 @@ def completing_waiting_tasks(layout: Layout) -> Iterator[None]:
     with suppress(*UNUSABLE), closing(Cluster(Options.parse(queues.url(layout.bootstrap_servers), options))) as cluster:
         queue = Queue(cluster, QUEUE)
         if queue.exists():
-            queue.purge()
+            queue.purge()  # Celery's sense of the word: delete the waiting tasks.

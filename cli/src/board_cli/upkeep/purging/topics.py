@@ -1,7 +1,8 @@
-"""Deletes old records from the brokers' disks for the purge, with standard Kafka requests only.
+"""Deletes old records from the brokers' disks for the purge (the erasure of deleted content), with standard Kafka requests.
 
 A broker deletes only whole segments, and never the active one. So the partitions are rolled first: `segment.ms` is lowered
-briefly, and a record is appended. Settings are saved to a journal before they change, and are restored even after a kill.
+briefly, and a record is appended. Then they are cut with DeleteRecords. Settings are saved to a journal file before they change,
+and are restored even after a kill.
 """
 
 import json
@@ -26,14 +27,11 @@ from board_cli.upkeep.purging.cluster import Offsets
 TIMEOUT_SECONDS = 30
 # Short enough to wait for, and long enough that a purge that is killed meanwhile does not leave a segment for each record.
 SEGMENT_MS = 1000
-# The time that a changed setting needs to reach every broker.
-SPREAD_SECONDS = 1.0
-# Readers that are being served from a deleted segment have this long.
-DELETE_DELAY_MS = 1000
-CHECK_INTERVAL_MS = 300_000
+SPREAD_SECONDS = 1.0  # The time that a changed setting needs to reach every broker.
+DELETE_DELAY_MS = 1000  # Readers that are being served from a deleted segment have this long.
+CHECK_INTERVAL_MS = 300_000  # Kafka's default for log.retention.check.interval.ms.
 MARK_TYPE = "log.rolled"
-# Topic -> setting -> its value, None for the broker's default.
-Settings = Mapping[str, Mapping[str, str | None]]
+Settings = Mapping[str, Mapping[str, str | None]]  # Topic -> setting -> its value, None for the broker's default.
 
 
 class Topics:
@@ -56,6 +54,7 @@ class Topics:
         return ends
 
     def append_again(self, records: Iterable[Message]) -> None:
+        """Append a copy of each record to its own partition, so that it survives the cut."""
         fields = ("topic", "partition", "key", "value", "headers")
         self._append({name: getattr(record, name)() for name in fields} for record in records)
 
@@ -101,6 +100,7 @@ class Topics:
 
     @contextmanager
     def _set(self, topics: Collection[str], name: str, value: int) -> Iterator[None]:
+        """Change one setting of the topics during the block, after saving their own values to the journal."""
         found = self._describe([ConfigResource(ResourceType.TOPIC, topic) for topic in topics])
         own = {topic for topic in topics if ConfigSource(found[topic][name].source) == ConfigSource.DYNAMIC_TOPIC_CONFIG}
         write_json(self._journal, {topic: {name: found[topic][name].value if topic in own else None} for topic in topics})

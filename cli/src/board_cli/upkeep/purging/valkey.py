@@ -1,4 +1,4 @@
-"""Rewrites the files of Valkey's primary and replicas for a purge, since AOF files and RDB snapshots keep old values."""
+"""Makes Valkey's primary and replicas rewrite their AOF and RDB files, which keep deleted values. It is a step of the purge."""
 
 import time
 from collections.abc import Callable
@@ -29,7 +29,7 @@ def rewrite(url: str, directory: Path, terminal: Terminal, password_file: str = 
     """
     servers, began, failures = server_urls(url, with_dead=True), time.time(), []
     offset: int | None = None
-    # The list grows by the replicas that each server names. The primary is first, so its offset is behind all deletions.
+    # The loop appends the replicas that each server names. The primary is first, so `offset` includes all deletions.
     for server in servers:
         try:
             with connect(server, password_file, TIMEOUT_SECONDS) as client:
@@ -65,6 +65,7 @@ def _replica_urls(server: str, info: dict[str, Any]) -> list[str]:
 
 
 def _behind(client: Redis, offset: int) -> Left:
+    """Return the bytes that a replica lacks up to `offset`, and the error message in case it does not catch up."""
     info: Any = client.info("replication")
     if info.get("master_link_status") != "up":
         return offset + 1, "this replica is not connected to the primary; see its log"
@@ -79,7 +80,7 @@ def _rewrite_one(client: Redis, terminal: Terminal) -> float:
     has_loaded_snapshot = info.get("rdb_last_load_keys_loaded") and not info.get("aof_enabled")
     has_snapshot = info.get("rdb_saves") or info.get("role") == "slave" or info.get("repl_backlog_active") or has_loaded_snapshot
     takes_snapshots = _takes_snapshots(client)
-    if has_snapshot or takes_snapshots is not False:
+    if has_snapshot or takes_snapshots is not False:  # If that is unknown (None), BGSAVE is tried, but a refusal is no failure.
         try:
             _replace(client, terminal, partial(client.bgsave, schedule=False), "rdb_last_bgsave_status")
         except ResponseError as error:
@@ -108,6 +109,7 @@ def _takes_snapshots(client: Redis) -> bool | None:
 def _replace(client: Redis, terminal: Terminal, command: Callable[[], object], status_field: str) -> float:
     """Run BGSAVE or BGREWRITEAOF to its end, and return the time at which it began."""
     why = f"it has not rewritten its files within {REWRITE_SECONDS:.0f} s; see its log"
+    # `wait_for` polls a pair (remaining work, error message) until the work is 0 or False.
     wait_for(terminal, TITLE, lambda: (not _start(command), why), REWRITE_SECONDS)
     began = time.time()
     wait_for(terminal, TITLE, lambda: (_is_rewriting(client), why), REWRITE_SECONDS)

@@ -1,6 +1,6 @@
 """Stores the bindings of durable queues to exchanges in one compacted topic, so that every sender knows them.
 
-A key is the JSON list [exchange, queue, binding key], and its value is the exchange's type. Every lookup first reads to the end,
+A key is the JSON list [exchange, queue, binding key], and its value is the exchange's type. A lookup reads the topic to its end,
 so `add` takes effect in all processes at once. If ACLs deny the topic, bindings stay in their own process, with a warning.
 """
 
@@ -33,7 +33,7 @@ class Binding(NamedTuple):
 
     @property
     def record_key(self) -> bytes:
-        return json.dumps(self[:3]).encode()
+        return json.dumps(self[:3]).encode()  # All fields but `kind`.
 
 
 def _parse(record: Record) -> Binding | None:
@@ -53,9 +53,9 @@ class Bindings:
         self._table = Table(self._cluster, bindings_topic(self._cluster.options), _parse)
         self._read_lock = threading.Lock()
         self._read_at = 0.0
-        self._not_stored: set[Binding] = set()
+        self._not_stored: set[Binding] = set()  # Bindings that only this process knows.
         self._has_warned = False
-        # Whether the last lookup could not see the bindings of other processes.
+        # Whether the last lookup could not see other processes' bindings, because ACLs deny the topic or the option is off.
         self.is_blind = False
 
     def of_exchange(self, exchange: str) -> list[Binding]:
@@ -76,7 +76,7 @@ class Bindings:
                 self._not_stored.discard(binding)
                 return
         except Refused as error:
-            # Celery binds every queue to an exchange of the same name, and then sends to the queue without that exchange.
+            # No warning for Celery's default binding to an exchange of the queue's own name, which Celery bypasses when sending.
             if not binding.exchange == binding.queue == binding.key:
                 self._warn(error)
         self._not_stored.add(binding)
@@ -92,7 +92,7 @@ class Bindings:
             self._producer.send(self._table.topic, [Outgoing(binding.record_key) for binding in stored if is_meant(binding)])
 
     def _stored(self) -> list[Binding]:
-        return self._cluster.persist(self._read) if self._cluster.options.bindings else []
+        return self._cluster.persist(self._read) if self._cluster.options.bindings else []  # `persist` retries.
 
     def _read(self) -> list[Binding]:
         if not self._read_lock.acquire(timeout=max(0, time_left())):

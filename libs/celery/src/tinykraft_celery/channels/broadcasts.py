@@ -20,7 +20,7 @@ from tinykraft_celery.topics import exchange_topic
 # A queue that has more than this many unread messages, and more than this many bytes of them, drops its oldest with a warning.
 MESSAGES_MAX = 10_000
 BYTES_MAX = 64 << 20
-# Beyond this, the oldest queue that nobody consumes is dropped with a warning. `rpc://` has one for each thread or greenlet.
+# With more queues, the oldest one without a consumer is dropped with a warning. `rpc://` makes one per thread or greenlet.
 QUEUES_MAX = 10_000
 # How long a fetch waits. An unresponsive leader is detected after this time plus the request timeout.
 WAIT_S = 8.0
@@ -68,7 +68,7 @@ class Mailbox:
 
 
 class _Listener(Reader):
-    def begin_again(self) -> None:
+    def begin_again(self) -> None:  # `Reader` calls this when its offset is out of range or the topic is new.
         log.warning(
             "Topic %s has deleted messages that this process may not have read: results, events or commands", self.topic.name
         )
@@ -98,7 +98,7 @@ class Broadcasts:
             self.declare(queue).bindings[exchange, key] = matches
             if exchange not in self._listeners:
                 reader = _Listener(self._cluster, exchange_topic(self._cluster.options, exchange))
-                self._cluster.persist(reader.skip_to_end)
+                self._cluster.persist(reader.skip_to_end)  # `persist` retries during an outage.
                 loop = Loop(reader.topic.name, self._cluster, lambda: self._listen(exchange, reader), finish=reader.close)
                 self._listeners[exchange] = reader, loop
                 loop.start()
@@ -127,4 +127,4 @@ class Broadcasts:
             for mailbox in self.mailboxes.copy().values() if exchange else filter(None, [self.mailboxes.get(routing_key)]):
                 if any(name == exchange and matches(routing_key) for (name, _), matches in mailbox.bindings.copy().items()):
                     mailbox.put(record.value or b"")
-        return 0
+        return 0  # The seconds until `Loop`, the background thread, calls this again.

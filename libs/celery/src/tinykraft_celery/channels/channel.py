@@ -2,7 +2,8 @@
 
 A durable queue (the connection's `lasting_queues`) is a topic with a share group, with its bindings in the cluster (`bindings`).
 A temporary queue (`passing_queues`) is a `Mailbox` in this process (`broadcasts`). A queue is temporary if it is exclusive, a
-reply queue, one of Celery's control or event queues, or auto-deleted and bound to a topic or fanout exchange.
+reply queue, one of Celery's control or event queues, or auto-deleted and bound to a topic or fanout exchange. `Intake` is the
+share group consumer that fetches the tasks of durable queues, and `connection.ring` wakes Celery's thread.
 """
 
 import os
@@ -34,7 +35,7 @@ from tinykraft_celery.topics import QueueTopics, Topic, exchange_topic
 
 # A worker sends events and replies from its main loop, which must not block for long.
 BROADCAST_TIMEOUT_S = 5.0
-# Workers send the results of `rpc://` to queues that they never declare. Only the name tells them from others.
+# Matches a UUID or a generated name. Workers send `rpc://` results to queues they never declare, so only the name shows them.
 _REPLY_QUEUE = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|amq\.gen-.*")
 
 
@@ -64,7 +65,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
     """A kombu channel on Kafka's topics and share groups."""
 
     Message = Received
-    do_restore = False
+    do_restore = False  # kombu must not resend unacknowledged messages on close; the share group delivers them again.
     _tags = count(1)
 
     def __init__(self, connection: Any, **kwargs: Any) -> None:
@@ -110,6 +111,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
             return queue_declare_ok_t(name, 0, 0)
         found = Queue(self._client.cluster, name)
         if name not in self.connection.lasting_queues and not found.exists():
+            # (50, 10) is AMQP's class and method id of Queue.Declare.
             raise ChannelError(f"NOT_FOUND - no queue {name!r}", (50, 10), "Channel.queue_declare", "404")
         return queue_declare_ok_t(name, found.counts().waiting, 0)
 
@@ -137,7 +139,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         if queue in self.connection.passing_queues:
             self.connection.passing_queues.discard(queue)
             self._client.broadcasts.delete(queue)
-        elif not if_unused and not (if_empty and any(Queue(self._client.cluster, queue).counts()[:3])):
+        elif not if_unused and not (if_empty and any(Queue(self._client.cluster, queue).counts()[:3])):  # Waiting, held, delayed.
             self._client.bindings.remove(lambda binding: binding.queue == queue)
             if not if_empty:
                 self._purge(queue)
@@ -184,7 +186,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
                 seconds = min(BROADCAST_TIMEOUT_S, options.send_timeout) if _is_celerys_own(exchange) else None
                 client.producer.send(exchange_topic(options, exchange), [record], seconds)
         except Unavailable as error:
-            # Not a connection error: kombu would send again, and the broker could not tell that it is the same message.
+            # Not raised as a connection error: kombu would then send again, and the broker could not detect the duplicate.
             raise OperationalError(f"the brokers did not confirm the message: {error}") from error
 
     def _route(self, message: dict[str, Any], exchange: str, routing_key: str, mandatory: bool) -> tuple[list[str], bool]:
@@ -299,7 +301,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
             try:
                 callback(message)
             except Exception:
-                # It counts as a delivery, or a message that breaks its consumer would do so for ever.
+                # Requeuing raises the delivery count, so a message that breaks its consumer is not retried for ever.
                 self.basic_reject(message.delivery_tag, requeue=True)
                 raise
             return True
@@ -361,7 +363,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         elif requeue:
             self._intake.requeue(message.delivery)
         elif self._client.cluster.outage_at > message.delivery.since:
-            # Celery also rejects a task whose retry could not be sent.
+            # There was an outage since the delivery, and Celery also rejects a task whose retry could not be sent, so keep it.
             self._intake.requeue(message.delivery)
         else:
             self._intake.dead_letter(message.delivery, "the worker rejected it, or does not know such a task")

@@ -22,7 +22,7 @@ class Client:
         self.sender = Sender(self.producer)
         self.bindings = Bindings(self.producer)
         self.broadcasts = Broadcasts(self.cluster)
-        self.revocations = History()
+        self.revocations = History()  # When tasks were revoked.
         # The open kombu connections.
         self.users: WeakSet[object] = WeakSet()
         # The connections on which a Celery worker consumes tasks.
@@ -45,6 +45,6 @@ def client_for(options: Options) -> Client:
     if key not in _clients:
         for inherited in [other for other in list(_clients) if other[0] != key[0]]:
             _clients.pop(inherited, None)
-        Link.close_inherited()
+        Link.close_inherited()  # Closes the broker sockets that this process has inherited through a fork.
         _clients.setdefault(key, Client(options))
     return _clients[key]

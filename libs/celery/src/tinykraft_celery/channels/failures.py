@@ -14,7 +14,7 @@ def mark_as_failed(message: Any, reason: str) -> None:
     if task is None:
         return
     message.accept = prepare_accept_content(current_app.conf.accept_content)
-    args, kwargs, canvas = message.decode()
+    args, kwargs, canvas = message.decode()  # `canvas` has the task's callbacks, errbacks, chain and chord.
     request = Context({**message.properties, **message.headers, **(canvas or {})}, args=args, kwargs=kwargs)
     is_ignored = message.headers.get("ignore_result", task.ignore_result) and not task.store_errors_even_if_ignored
     error = WorkerLostError(f"the task is in the dead-letter topic: {reason}")

@@ -23,7 +23,7 @@ from tinykraft_celery.loop import log
 from tinykraft_celery.options import Options
 from tinykraft_celery.topics import Topic, exchange_topic
 
-CONTROL_EXCHANGE = re.compile(r"(?!reply\.).*\.pidbox")
+CONTROL_EXCHANGE = re.compile(r"(?!reply\.).*\.pidbox")  # Celery's exchange for remote control, but not the one for its replies.
 DAY_MS = 86_400_000
 # The property of a task's message that says when it was sent, in seconds since 1970. Earlier releases do not set it.
 SENT_AT = "sent_at"
@@ -76,7 +76,7 @@ def _read(cluster: Cluster, topic: Topic, limit: int) -> dict[str, float]:
 
 
 class History:
-    """A worker's revocation times. It is not thread-safe. The parameter `revoked` is Celery's LimitedSet of revoked ids."""
+    """When each task was revoked, as one worker knows it. Not thread-safe. `revoked` is Celery's LimitedSet of revoked ids."""
 
     def __init__(self) -> None:
         self._times: dict[str, float] = {}
@@ -93,7 +93,7 @@ class History:
         task_id = str(message.headers.get("id"))
         revoked_at = self._times.get(task_id, 0)
         # Celery's set has no public way to ask for the age of one item.
-        if entry := revoked._data.get(task_id):
+        if entry := revoked._data.get(task_id):  # entry[0] is a monotonic time, which is converted to wall-clock time.
             revoked_at = max(revoked_at, entry[0] - time.monotonic() + time.time())
         if not revoked_at:
             return receive(message)
@@ -103,7 +103,7 @@ class History:
         else:
             revoked.add(task_id)
         self._times[task_id] = revoked_at
-        if len(self._times) > revoked.maxlen > 0:
+        if len(self._times) > revoked.maxlen > 0:  # Drops the oldest entry; a maxlen of 0 means no limit.
             del self._times[next(iter(self._times))]
         try:
             return receive(message)

@@ -1,4 +1,4 @@
-"""A bounded buffer of messages that a background thread sends in order, and keeps while the brokers are unreachable."""
+"""Buffers a Celery worker's events and replies: a background thread sends them in order, and keeps them during an outage."""
 
 import time
 from collections import deque
@@ -58,10 +58,11 @@ class SendBuffer:
         return True
 
     def _send_next(self) -> float:
+        """Send one message. Return the seconds until `Loop`, the background thread, calls again; it retries after Unavailable."""
         if self._current is None:
             if not self._messages:
                 return NEVER
-            self._current = self._messages[0]  # before it leaves the buffer, so that `close` never sees both empty
+            self._current = self._messages[0]  # Set before the pop, so that `close` never sees both empty.
             self._current = self._messages.popleft()
         try:
             self._current()

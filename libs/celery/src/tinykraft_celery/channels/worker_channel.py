@@ -23,7 +23,7 @@ from tinykraft_celery.errors import TransportError, Unavailable
 from tinykraft_celery.link import within
 from tinykraft_celery.loop import NEVER
 
-HURRIED_CLOSE_S = 0.5
+HURRIED_CLOSE_S = 0.5  # The deadline for closing when no broker responds.
 
 
 class WorkerChannel(Channel):
@@ -33,10 +33,11 @@ class WorkerChannel(Channel):
     _takes_tasks = False
 
     def basic_consume(self, queue: str, no_ack: bool, callback: Callable[[Any], None], *args: Any, **kwargs: Any) -> None:
-        # Only a worker imports this module.
+        # Only a Celery worker has imported `celery.worker.consumer`.
         if "celery.worker.consumer" in sys.modules:
+            # A queue without a mailbox (the in-process buffer of a temporary queue) is a durable queue of tasks.
             takes_tasks, is_control = self._mailbox(queue) is None, revocations.CONTROL_EXCHANGE.fullmatch(queue)
-            # Both, because the pools gevent and eventlet may take tasks before they listen to remote control.
+            # Load revocations at the first task queue and at the control queue, as gevent and eventlet may start tasks first.
             if (takes_tasks and not self._takes_tasks) or (is_control and ".reply." not in queue):
                 self._recall_revocations()
             if takes_tasks:
@@ -76,7 +77,7 @@ class WorkerChannel(Channel):
         if self._buffer is not None and self._process == os.getpid():
             self._buffer.close()
         self._buffer = None
-        with within(HURRIED_CLOSE_S if self._takes_tasks and self._is_cut_off() else NEVER):
+        with within(HURRIED_CLOSE_S if self._takes_tasks and self._is_cut_off() else NEVER):  # `within` sets a deadline.
             super().close()
 
     def _is_cut_off(self) -> bool:
