@@ -21,12 +21,12 @@ def run_locally(request: Request, on_done: OnDone, broker: BrokerServices) -> No
     def steps() -> Iterator[None]:
         try:
             reply = api.handler(request, context, broker)
-            if isinstance(reply, GeneratorType):
+            if isinstance(reply, GeneratorType):  # a slow handler is a generator, which returns its reply at the end
                 reply = yield from reply
         except Exception as error:  # noqa: BLE001 - it fails this request, not the node
             on_done(RequestFailed(closing_reason(error, request, context)))
             return
-        if isinstance(reply, Response):
+        if isinstance(reply, Response):  # otherwise the handler responds later, through the context
             on_done(reply)
 
-    broker.slices.add(steps())
+    broker.slices.add(steps())  # the event loop runs the generator a few steps at a time, between other requests

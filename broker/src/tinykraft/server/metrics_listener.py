@@ -19,7 +19,7 @@ CONNECTIONS_MAX = 20
 REQUEST_BYTES_MAX = 8 * 1024
 CONNECTION_MS = 10_000
 TEXT_MS = 500
-END = b"\r\n\r\n"
+END = b"\r\n\r\n"  # the blank line that ends the headers of a request
 
 
 class MetricsListener:
@@ -31,7 +31,7 @@ class MetricsListener:
         self._text = ""
         # When the cached page was rendered; None before the first request.
         self._made_ms: int | None = None
-        self._connections: dict[MetricsConnection, None] = {}
+        self._connections: dict[MetricsConnection, None] = {}  # an ordered set, oldest first
         self._listener = network.listen(host, port, lambda: MetricsConnection(self))
 
     @property

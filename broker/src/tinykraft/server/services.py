@@ -46,7 +46,8 @@ T = TypeVar("T")
 OnDone = Callable[[Any], None]
 # Called with a request, its `RequestContext` and the `BrokerServices`.
 Handler = Callable[..., Any]
-# A test hook that chooses a request's handler. It gets the API's row and a function that closes the connection with a reason.
+# A test hook that chooses a request's handler. It gets the API's row in `api_table`, and a function that closes the
+# connection with a reason.
 Intercept = Callable[[Any, Callable[[str], None]], Handler]
 # A request with more partitions than the first limit is handled in steps, because each partition may cost a system call.
 PARTITIONS_AT_ONCE, PARTITIONS_PER_STEP = 100, 10
@@ -94,7 +95,7 @@ class NodeServices:
         intercept: Intercept | None,
         is_cut_off: Callable[[], bool] = lambda: False,
     ) -> None:
-        self.config = config
+        self.config = config  # the fields are explained in `BrokerServices`
         self.cluster_id = cluster_id
         self.clock = clock
         self.randomness = randomness
@@ -112,7 +113,7 @@ class NodeServices:
         self.is_cut_off = is_cut_off
 
     @cached_property
-    def missing(self) -> MissingFeatures:
+    def missing(self) -> MissingFeatures:  # logs the requests for Kafka features that this broker lacks
         return MissingFeatures(self.clock)
 
     @property
@@ -133,7 +134,7 @@ class BrokerServices(NodeServices):
     cluster_id: str
     clock: Clock
     randomness: Randomness
-    metadata: MetadataPublisher
+    metadata: MetadataPublisher  # its `image` is the current, immutable snapshot of the cluster's metadata
     replicas: ReplicaManager
     groups: GroupManager
     logs: LogManager
@@ -142,7 +143,7 @@ class BrokerServices(NodeServices):
     quorum: RaftDriver
     producer_ids: ProducerIds
     fetch_sessions: FetchSessions
-    # Runs the steps of handlers, which may decode records.
+    # Runs the steps that decompress records, for a limited number of requests at a time, since they hold much memory.
     decoders: WorkPool
     # Called when a connection from another node has ended.
     on_peer_lost: Callable[[int], None]
@@ -150,16 +151,14 @@ class BrokerServices(NodeServices):
     in_doubt: Callable[[int], bool]
     # Raises ConfigError if the named listener could not use the key store or trust store of these settings.
     check_stores: Callable[[str, BrokerConfig], None] = lambda listener, config: None
-    # Topics that are being created automatically.
-    creating: dict[str, None] = field(default_factory=dict)
+    creating: dict[str, None] = field(default_factory=dict)  # the set of topics that are being created automatically
     # Topics whose automatic creation failed, and for which that is already logged.
     refused: dict[str, None] = field(default_factory=dict)
-    refused_batches: Refusals = field(default_factory=Refusals)
+    refused_batches: Refusals = field(default_factory=Refusals)  # recent transient errors of idempotent producers
     authorizer: Authorizer = field(default_factory=Authorizer)
     # The total throttle time since the start, by the name of the quota.
     throttled_ms: dict[str, int] = field(default_factory=lambda: {PRODUCER_BYTE_RATE: 0, CONSUMER_BYTE_RATE: 0})
-    # Only `tinykraft.testing` sets this.
-    intercept: Intercept | None = None
+    intercept: Intercept | None = None  # only `tinykraft.testing` sets this
     # Whether neither the quorum nor any other broker responds to this node.
     is_cut_off: Callable[[], bool] = lambda: False
     verifier: Verifier = field(init=False)
@@ -174,7 +173,7 @@ class BrokerServices(NodeServices):
 
     @property
     def persister_in_use(self) -> "StatePersister | None":
-        return vars(self).get("persister")
+        return vars(self).get("persister")  # None unless the cached property has been evaluated
 
     @cached_property
     def quotas(self) -> "ClientQuotas":
@@ -254,7 +253,7 @@ class RequestContext:
     mute: Callable[[int], None] = lambda milliseconds: None
     # Callbacks that the connection calls when it closes, whether or not a request is waiting.
     on_close: dict[Callable[[], None], None] = field(default_factory=dict)
-    # A handler that could answer sooner may set it. It is called when a request of another kind waits behind this one.
+    # A waiting handler may set this to a function that responds early. It is called when a request of another API queues behind.
     hurry: Callable[[], None] | None = None
     # Whether a broker has sent the request in an envelope, on behalf of its client.
     is_forwarded: bool = False

@@ -1,6 +1,8 @@
 """Runs a node's share coordinator: routes each share partition to its shard, and runs the background work of all shards.
 
-It is created on first use, so it costs nothing on a node without share groups. Source: ``ShareCoordinatorService``.
+A share partition is one topic partition as one share group consumes it. The coordinator stores which of its records are
+delivered, in the topic `__share_group_state`. A shard is the state machine for one partition of that topic. The coordinator is
+created on first use, so it costs nothing on a node without share groups. Source: ``ShareCoordinatorService``.
 """
 
 from collections.abc import Callable, Iterator
@@ -18,7 +20,7 @@ from tinykraft.metadata.image import MetadataImage
 from tinykraft.share.ports import OnState, SharePartitionKey, ShareState
 from tinykraft.share.state_shard import Node, ShareStateLog, ShareStateShard
 
-Work = Callable[[ShareStateShard], Iterator[None]]
+Work = Callable[[ShareStateShard], Iterator[None]]  # a generator, which `Slices` runs in steps between requests
 OPERATIONS: dict[int, Callable[[ShareStateShard, SharePartitionKey, ShareState, OnState], None]] = {
     ApiKey.INITIALIZE_SHARE_GROUP_STATE: ShareStateShard.initialize,
     ApiKey.READ_SHARE_GROUP_STATE: ShareStateShard.read,
@@ -31,11 +33,12 @@ OPERATIONS: dict[int, Callable[[ShareStateShard, SharePartitionKey, ShareState, 
 class ShareCoordinator:
     def __init__(self, config: BrokerConfig, topic: ShareStateLog, slices: Slices, image: Callable[[], MetadataImage]) -> None:
         self.node = Node(topic, slices, image, config.value("share.coordinator.snapshot.update.records.per.snapshot"))
-        self.runtime = CoordinatorRuntime(topic, slices, partial(ShareStateShard, self.node))
-        self.writes = 0
+        self.runtime = CoordinatorRuntime(topic, slices, partial(ShareStateShard, self.node))  # loads and unloads the shards
+        self.writes = 0  # the number of writes, for the metrics
         self._slices = slices
         self._timers: dict[Work, Timer] = {}
         self._is_closed = False
+        # Idle ("cold") share partitions get new snapshots periodically, so that `trim` can delete the log before them.
         cold_ms = config.value("share.coordinator.cold.partition.snapshot.interval.ms")
         self._repeat(cold_ms, lambda shard: shard.snapshot_cold(slices.clock.wall_ms() - cold_ms))
         self._repeat(config.value("share.coordinator.state.topic.prune.interval.ms"), ShareStateShard.trim)

@@ -1,8 +1,10 @@
 """Runs a share partition at its leader: loads and stores its state, expires its locks, and wakes the fetches that wait for it.
 
-A `ShareLeader` lives for one leader epoch and one state epoch. Then it closes, and the next fetch loads another. No record is
-delivered before the start offset is stored. Fetches are woken in FIFO order, and only while records are available. The timer runs
-only while records are locked. The rules are in `partition`, and `reading` reads the log.
+A share partition is one topic partition as one share group consumes it. Its members lock ("acquire") records and acknowledge
+them; all records before the start offset are finished. The state is stored with the share coordinator, through the `Persister`. A
+`ShareLeader` lives for one leader epoch and one state epoch, which grows when the group's offsets are reset. Then it closes, and
+the next fetch loads another. No record is delivered before the start offset is stored. Fetches are woken in FIFO order, and only
+while records are available. The rules are in `share.partition`, and `share.reading` reads the log.
 """
 
 import logging
@@ -36,12 +38,12 @@ RETRY_MS = 500
 class ShareMetrics:
     """Counts of records since the start of the node."""
 
-    acknowledged: Counter[int] = field(default_factory=Counter)
+    acknowledged: Counter[int] = field(default_factory=Counter)  # by type: accept, release, reject and so on
     lock_timeouts: int = 0
 
 
 @dataclass(frozen=True)
-class Node:
+class Node:  # the services of this broker that all its `ShareLeader`s use
     clock: Clock
     persister: Persister
     decoders: WorkPool
@@ -54,9 +56,8 @@ class ShareLeader:
     def __init__(self, key: SharePartitionKey, partition: Partition, config: GroupConfig, node: Node) -> None:
         self.key, self.partition, self._node = key, partition, node
         self._leader_epoch = partition.leader_epoch
-        # None until it is loaded.
-        self.state: SharePartition | None = None
-        # The last state that is known to be stored, and the highest start offset that may be.
+        self.state: SharePartition | None = None  # None until it is loaded
+        # The last state whose write was confirmed, and the highest start offset in any write, confirmed or not.
         self._confirmed, self._highest_start = NO_STATE, UNSET
         self.is_closed = False
         # The reason for closing, if a fetch must report it instead of loading the state again.
@@ -66,7 +67,7 @@ class ShareLeader:
         # The callbacks of the acknowledgements in the next write, and in the write in flight.
         self._acknowledged: list[OnAcknowledged] = []
         self._being_stored: list[OnAcknowledged] = []
-        self._timer: Timer | None = None
+        self._timer: Timer | None = None  # expires locks, and runs only while records are locked
         self._timer_ms = 0
         self.configure(config)
 
@@ -96,33 +97,34 @@ class ShareLeader:
             self._read()
 
     def _read(self) -> None:
-        if self.state is None and self._is_open():
+        if self.state is None and self._is_open():  # `FirstRead` also drops the state of offsets that the log has lost
             FirstRead(self.key, self.partition, self._node.persister, self._is_open, self._loaded).start()
         elif not self.is_closed:
             self._node.persister.read(self.key, self._leader_epoch, self._loaded)
 
     def _is_open(self) -> bool:
-        """Return whether it is still open, after closing it if its leader epoch has ended."""
+        """Close this object if its leader epoch has ended, and return whether it is still open."""
         if not self.is_current:
             self.close()
         return not self.is_closed
 
     def _loaded(self, code: ErrorCode, stored: ShareState) -> None:
+        """Handle the result of reading the state: retry, close, choose a first start offset, or start serving fetches."""
         if self.is_closed:
             return
         if code is ErrorCode.COORDINATOR_NOT_AVAILABLE and self.state is None:
             # Java's consumer throws on this error, so its fetch gets no records instead, and the read is retried.
             self._node.clock.call_at(self._node.clock.monotonic_ms() + RETRY_MS, self._read)
         elif code is ErrorCode.COORDINATOR_NOT_AVAILABLE:
-            self._serve()
+            self._serve()  # only the check for a reset has failed, so keep the loaded state
         elif code:
             self.close(self._error_for(code))
-        elif self.state is not None and not self._is_own(stored):
+        elif self.state is not None and not self._is_own(stored):  # an administrator has reset or deleted it
             self.close()
         elif self.state is not None:
             self._serve()
         elif stored.start_offset == UNSET:
-            self._reset(stored._replace(leader_epoch=self._leader_epoch, delivery_complete_count=0))
+            self._choose_start_offset(stored._replace(leader_epoch=self._leader_epoch, delivery_complete_count=0))
         else:
             self.state = SharePartition(stored._replace(leader_epoch=self._leader_epoch), self._rules)
             self._confirmed = stored._replace(delivery_complete_count=count_finished(stored.batches))
@@ -130,7 +132,7 @@ class ShareLeader:
             self._serve()
 
     def _is_own(self, stored: ShareState) -> bool:
-        """Return whether this leader's writes can explain `stored`. The epoch is not enough: a recreated group counts anew."""
+        """Return whether `stored` results from this leader's own writes. Epochs cannot tell, as a recreated group reuses them."""
         known = self._confirmed
         if stored.state_epoch != known.state_epoch or not known.start_offset <= stored.start_offset <= self._highest_start:
             return False
@@ -140,7 +142,7 @@ class ShareLeader:
         self._is_reading = False
         self._wake()
 
-    def _reset(self, stored: ShareState) -> None:
+    def _choose_start_offset(self, stored: ShareState) -> None:
         """Choose the first start offset by `share.auto.offset.reset`."""
         partition, duration_ms = self.partition, self.config.reset_duration_ms
         if partition.leader is None or not self.is_current:
@@ -154,9 +156,9 @@ class ShareLeader:
             return
         since_ms = max(0, self._node.clock.wall_ms() - duration_ms)
 
-        def check() -> Search | KafkaError:
+        def check() -> Search | KafkaError:  # finds the batch for that time; the `Search` is a generator that decodes it
             try:
-                return partition.log.offset_for_timestamp(since_ms, end_offset) if self.is_current else _lost()
+                return partition.log.offset_for_timestamp(since_ms, end_offset) if self.is_current else _not_leader_error()
             except KafkaError as error:
                 return error
 
@@ -218,7 +220,7 @@ class ShareLeader:
         if not self.is_current:
             self.close()
         elif self.waiters:
-            self.partition.consumers[self._log_changed] = None
+            self.partition.consumers[self._log_changed] = None  # register again, since the partition calls each callback once
             self._wake()
 
     def _wake_soon(self) -> None:
@@ -278,14 +280,15 @@ class ShareLeader:
         self._wake_soon()
 
     def _store(self) -> None:
+        """Write the pending changes, unless a write is in flight; `_on_stored` then starts the next."""
         if self.state is not None and self.state.has_changes and not self._is_writing and not self.is_closed:
             self._is_writing = True
             self._being_stored, self._acknowledged = self._acknowledged, []
             change = self.state.begin_write()
             self._highest_start = max(self._highest_start, change.start_offset)
-            self._node.persister.write(self.key, change, partial(self._stored, change))
+            self._node.persister.write(self.key, change, partial(self._on_stored, change))
 
-    def _stored(self, change: ShareState, code: ErrorCode) -> None:
+    def _on_stored(self, change: ShareState, code: ErrorCode) -> None:
         assert self.state is not None
         if not code:
             self._confirmed = change
@@ -302,7 +305,7 @@ class ShareLeader:
             self._store()
             if self._is_retiring:
                 self.retire()
-            # Waiting fetches go before the member whose acknowledgement has made room.
+            # Wake the waiting fetches before `done`, or the member that acknowledged would take the freed capacity first.
             self._wake()
         for done in waiting:
             done(error)
@@ -310,7 +313,7 @@ class ShareLeader:
     def _error_for(self, code: ErrorCode) -> KafkaError:
         """Translate the share coordinator's error into one for the client."""
         if code in (ErrorCode.FENCED_LEADER_EPOCH, ErrorCode.FENCED_STATE_EPOCH):
-            return _lost()
+            return _not_leader_error()
         if code in (ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION):
             return KafkaError(code, f"the share coordinator of {self.key} answered {code.name}")
         if code is ErrorCode.INVALID_REQUEST:
@@ -336,9 +339,9 @@ class ShareLeader:
         self._node.on_closed(self)
         unwritten, self._acknowledged = self._acknowledged, []
         for done in unwritten:
-            self._node.clock.call_soon(partial(done, _lost()))
+            self._node.clock.call_soon(partial(done, _not_leader_error()))
         self._wake_soon()
 
 
-def _lost() -> KafkaError:
+def _not_leader_error() -> KafkaError:
     return KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "the share partition has another leader, or the group was moved")

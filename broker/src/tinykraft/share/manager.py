@@ -1,7 +1,8 @@
 """Manages this broker's share sessions, and the share partitions that it leads for them. Source: ``SharePartitionManager``.
 
-A share partition is loaded by the first fetch that needs it. It closes with its leader epoch, or when its group has no session
-left here. When a session ends, all records that its member holds are released.
+A share partition (`ShareLeader`) tracks which records of one partition a share group has locked or finished. A share session is
+one member's series of fetches from this broker. A share partition is loaded by the first fetch that needs it. It closes with its
+leader epoch, or when its group has no session left here. When a session ends, all records that its member holds are released.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -43,7 +44,7 @@ class SharePartitionManager:
         self.sessions = ShareSessions(config.value("group.share.max.share.sessions"), self.end_session)
         # The open share partitions, by group id.
         self._leaders: dict[str, dict[SharePartitionKey, ShareLeader]] = {}
-        metadata.subscribe(self._follow)
+        metadata.subscribe(self._follow)  # called with the old and the new metadata after each change
 
     def leaders(self) -> Iterator[ShareLeader]:
         return (leader for of_group in self._leaders.values() for leader in of_group.values())
@@ -54,13 +55,13 @@ class SharePartitionManager:
     def open(self, key: SharePartitionKey, topic: str, *, is_new: bool) -> ShareLeader:
         """Return a share partition for a fetch; it may still be loading. Raises KafkaError if this node does not lead it.
 
-        `is_new` means that the session has not fetched it before, and reloads the state. That detects every offset reset, because
-        only a group without members can be reset.
+        `is_new` means that the session has not fetched this partition before; the state is then read again. That detects every
+        offset reset, because only a group without members can be reset, so each reset is followed by new sessions.
         """
         leader = self._current(key)
         if leader is None:
             partition = self._replicas.find(topic, key.partition)
-            partition.leading()
+            partition.leading()  # raises unless this node is the leader
             leader = ShareLeader(key, partition, self.config_of(key.group_id), self._node)
             self._leaders.setdefault(key.group_id, {})[key] = leader
             leader.load()
@@ -74,12 +75,12 @@ class SharePartitionManager:
         """As `ShareLeader.acknowledge`. Raises KafkaError if the partition is not loaded here."""
         leader = self._current(key)
         if leader is None:
-            self._replicas.find(topic, key.partition).leading()
+            self._replicas.find(topic, key.partition).leading()  # a wrong leader takes precedence over the error below
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "this leader has given the group no record of the partition")
 
         def count(error: KafkaError | None) -> None:
             for batch in batches if error is None else ():
-                types = batch.acknowledge_types
+                types = batch.acknowledge_types  # one for each offset, or a single one for the whole range
                 self.metrics.acknowledged.update(
                     types if len(types) > 1 else {types[0]: batch.last_offset - batch.first_offset + 1}
                 )

@@ -1,8 +1,9 @@
 """The state of one partition in one share group (KIP-932): which records are acquired, by whom, how often, and which are done.
 
-The offsets in flight form a window of `Span`s. A record is AVAILABLE, then ACQUIRED by one member under a time-limited lock, and
-then finished (ACKNOWLEDGED or ARCHIVED) or AVAILABLE again. This is a state machine without clock, log or network; `leader` does
-its I/O. It corresponds to Kafka's ``SharePartition``.
+The window ("in flight") runs from the first unfinished offset to the last one handed out, and consists of `Span`s: ranges of
+offsets with one state. A record is AVAILABLE, then ACQUIRED by one member under a time-limited lock, and then AVAILABLE again or
+finished: ACKNOWLEDGED, or ARCHIVED (given up). This is a state machine without clock, log or network; `share.leader` does its
+I/O, including the writes that store the state with the share coordinator. It corresponds to Kafka's ``SharePartition``.
 
 Invariants: a record has at most one holder, and a finished record is never delivered again. An acknowledgement takes effect only
 once it is stored, and completely or not at all. Locks are never stored, so records that the previous leader had handed out become
@@ -76,12 +77,10 @@ class SharePartition:
                 # No state was stored for these offsets: they were on their first delivery when the previous leader ended.
                 self.spans.append(batch.first_offset - 1, AVAILABLE)
             self.spans.append(batch.last_offset, RecordState(batch.delivery_state), batch.delivery_count)
-        self.spans.tidy()
+        self.spans.tidy()  # moves the window's start past finished spans, and merges equal finished neighbours
         # The number of the next write, and whether there are changes for it.
         self.next_write = 1
         self.has_changes = False
-
-    # Acquiring records.
 
     @property
     def next_offset(self) -> int | None:
@@ -115,14 +114,14 @@ class SharePartition:
         # Archive the gaps inside the window first, so that they are not delivered.
         for first, last in gaps:
             self._archive(first, last)
-        taken, left = self._take_again(demand, found)
+        taken, left = self._take_for_redelivery(demand, found)
         # Extend the window: take the records before each gap, then step over the gap. The last, empty gap marks the end.
         for first, last in [*gaps, (found.last + 1, found.last)]:
             if last >= self.spans.end - 1:
                 left = self._take_new(demand, found, first - 1, left, taken)
                 self._archive(first, last)
         acquired: list[AcquiredRecords] = []
-        batch = None
+        batch = None  # the previous span's `batch`: the offsets that entered the window together with it
         # Lock the spans. Neighbours from the same batch with the same delivery count become one range of the response.
         for span in taken:
             span.state, span.member_id, span.expires_ms = ACQUIRED, demand.member_id, now_ms + self.rules.lock_ms
@@ -145,18 +144,18 @@ class SharePartition:
         Acquired ones stay with their member. The window grows over the range only if it already reaches it, so nothing is
         skipped.
         """
-        for span in self.spans.cut(first, last):
+        for span in self.spans.cut(first, last):  # `cut` splits the spans at both ends, and returns those in the range
             if span.state is AVAILABLE:
                 self._change(span, ARCHIVED)
         if first <= self.spans.end <= last:
             self._change(self.spans.append(last, ARCHIVED), ARCHIVED)
 
-    def _take_again(self, demand: Demand, found: Found) -> tuple[list[Span], int]:
+    def _take_for_redelivery(self, demand: Demand, found: Found) -> tuple[list[Span], int]:
         """Choose available spans inside the window. Return them, and how many new records may follow them (none if 0 or less).
 
         Normally spans are taken until `max_records` is reached, rounded up to a whole record batch unless the demand is exact. A
         span that has failed often may hold a poison record, so it is *isolated*: it is delivered only with a limited part of its
-        own batch (`_isolated_part`), and no new records follow it.
+        own batch (`_isolation_size`), and no new records follow it.
         """
         taken: list[Span] = []
         # `left` records are still wanted, up to the offset `until`. `isolated` is the batch to which this delivery is confined.
@@ -166,7 +165,7 @@ class SharePartition:
                 continue
             if span.first > until:
                 break
-            part = self._isolated_part(span)
+            part = self._isolation_size(span)
             # Leave this span for the next fetch if it must go alone, would start an isolation, or is outside the isolated batch.
             if taken and (part == 1 or (part and isolated is None) or isolated not in (None, span.batch)):
                 return taken, 0
@@ -183,7 +182,7 @@ class SharePartition:
                 break
         return taken, left if isolated is None else 0
 
-    def _isolated_part(self, span: Span) -> int:
+    def _isolation_size(self, span: Span) -> int:
         """Return how many records may be delivered together with this span's, or 0 for any number.
 
         Smaller deliveries keep a poison record from using up the attempts of its neighbours. From half of the delivery limit on
@@ -209,8 +208,6 @@ class SharePartition:
             if taken[-1].last < self.spans.end - 1:
                 return 0
         return left
-
-    # Acknowledging and releasing records.
 
     def acknowledge(self, member_id: str, batches: Sequence[AcknowledgementBatch], now_ms: int) -> bool:
         """Apply a member's acknowledgements. Return True if the response must wait until the write `next_write` is stored.
@@ -251,8 +248,8 @@ class SharePartition:
         if len(types) == 1:
             yield first, batch.last_offset, types[0]
             return
-        for kind, alike in groupby(types[first - batch.first_offset :]):
-            count = len(list(alike))
+        for kind, run_of_kind in groupby(types[first - batch.first_offset :]):
+            count = len(list(run_of_kind))
             yield first, first + count - 1, kind
             first += count
 
@@ -267,7 +264,7 @@ class SharePartition:
         """End all locks of a member that has left, as if they had expired."""
         for span in self.spans:
             if span.state is ACQUIRED and span.member_id == member_id:
-                span.expires_ms = -1
+                span.expires_ms = -1  # before every real deadline, so that `expire(-1)` ends only these locks
         self.expire(-1)
 
     def expire(self, now_ms: int) -> int:
@@ -296,8 +293,6 @@ class SharePartition:
         """Change a span's state at once and include it in the next write. No client waits for this change to be stored."""
         span.state, span.write, self.has_changes = state, self.next_write, True
 
-    # Storing the state.
-
     def begin_write(self) -> ShareState:
         """Start a write and return its content: the spans changed since the last one, with their pending outcomes applied.
 
@@ -316,7 +311,7 @@ class SharePartition:
             if state is ACQUIRED:
                 # It was acquired again before its release was stored. Locks are not stored, so store the release.
                 state, count = AVAILABLE, count - 1
-            if batches and batches[-1][1:] == (span.first - 1, state, count):
+            if batches and batches[-1][1:] == (span.first - 1, state, count):  # adjacent, with the same state and delivery count
                 batches[-1] = batches[-1]._replace(last_offset=span.last)
             else:
                 batches.append(StoredBatch(span.first, span.last, state, count))

@@ -1,8 +1,9 @@
 """The client of the share coordinators, used by the leaders of share partitions and by the group coordinator.
 
-Each share partition has one call in flight, so that a retry never overtakes a later call. Its writes that queue up meanwhile are
-merged. One group's calls to one broker are sent as one request, and those for this node go straight to its coordinator. Source:
-``DefaultStatePersister``, ``PersisterStateManager``.
+A share coordinator stores the delivery state of share partitions (one topic partition in one share group), and may run on any
+broker. Each share partition has one call in flight, so that a retry never overtakes a later call. Writes that queue up meanwhile
+are merged. One group's calls to one broker are sent as one request, and those for this node go straight to its coordinator.
+Source: ``DefaultStatePersister``, ``PersisterStateManager``.
 """
 
 from collections import deque
@@ -40,6 +41,7 @@ DEADLINE_MS = 15_000
 BACKOFF_MIN_MS, BACKOFF_MAX_MS = 5, 250
 # The most calls that wait for one share partition, and the most share partitions in one request or one turn of the loop.
 QUEUE_MAX, KEYS_AT_ONCE = 1000, 50
+# Transient errors, after which a call is retried.
 PASSING = frozenset({ErrorCode.NOT_COORDINATOR, ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS})
 
 
@@ -48,7 +50,7 @@ class _Call:
     """An operation on one share partition, and the callbacks that wait for it."""
 
     kind: type[Request]
-    given: ShareState
+    given: ShareState  # the arguments; each kind of request uses only some of the fields
     waiting: list[OnState]
     deadline_ms: int
     tries: int = 0
@@ -77,7 +79,7 @@ class _Route(NamedTuple):
 
 
 class StatePersister:
-    """The client of the share coordinators, which implements `Persister`. `send` is that of `Peers`."""
+    """Implements `Persister`, which documents the operations. `send(node id, request, callback)` reaches another broker."""
 
     def __init__(
         self, node_id: int, clock: Clock, coordinator: ShareCoordinator, send: Callable[[int, Request, OnDone], None]
@@ -89,7 +91,7 @@ class StatePersister:
         self._send = send
         # The first call of each queue is due, in flight, or waiting for its retry.
         self._queues: dict[SharePartitionKey, deque[_Call]] = {}
-        self._due: deque[SharePartitionKey] = deque()
+        self._due: deque[SharePartitionKey] = deque()  # the share partitions whose first call is ready to be tried
         # The routes that have a request in flight or about to leave, and what waits for them.
         self._routes: dict[_Route, deque[SharePartitionKey]] = {}
         self._is_closed = False
@@ -123,6 +125,8 @@ class StatePersister:
         self._submit_all(ReadShareGroupStateSummaryRequest, group_id, given, done)
 
     def find_missing(self, group_id: str, partitions: Collection[TopicPartition], done: OnCodes) -> None:
+        """Pass to `done` the partitions that have no stored state or could not be checked, each with its error code."""
+
         def summarized(outcomes: Outcomes) -> None:
             # With an error the state is `NO_STATE` too.
             done(
@@ -149,8 +153,6 @@ class StatePersister:
             self._submit(kind, SharePartitionKey(group_id, *partition), state, partial(ended, partition))
         if not given:
             self._clock.call_soon(partial(done, outcomes))
-
-    # The queue of a share partition.
 
     def _submit(self, kind: type[Request], key: SharePartitionKey, given: ShareState, done: OnState) -> None:
         queue = self._queues.get(key)
@@ -184,10 +186,10 @@ class StatePersister:
                 raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
             node_id = self.coordinator.leader_of(key)
             if node_id == self._node_id:
-                self.coordinator.run(call.kind.API_KEY, key, call.given, partial(self._tried, key))
+                self.coordinator.run(call.kind.API_KEY, key, call.given, partial(self._on_result, key))
                 return
         except KafkaError as error:
-            self._tried(key, error.code, NO_STATE)
+            self._on_result(key, error.code, NO_STATE)
             return
         route = _Route(node_id, call.kind, key.group_id)
         if route not in self._routes:
@@ -195,7 +197,7 @@ class StatePersister:
             self._clock.call_soon(partial(self._send_next, route))
         self._routes[route].append(key)
 
-    def _tried(self, key: SharePartitionKey, code: ErrorCode, state: ShareState) -> None:
+    def _on_result(self, key: SharePartitionKey, code: ErrorCode, state: ShareState) -> None:
         if self._is_closed:
             return
         queue = self._queues[key]
@@ -216,8 +218,6 @@ class StatePersister:
         for done in call.waiting:
             done(code, state if code is ErrorCode.NONE else NO_STATE)
 
-    # Other brokers.
-
     def _send_next(self, route: _Route) -> None:
         waiting = self._routes[route]
         if not waiting:
@@ -236,7 +236,7 @@ class StatePersister:
             results = read_response(route.group_id, outcome)
             self._send_next(route)
         for key in keys:
-            self._tried(key, *results.get(key, (ErrorCode.COORDINATOR_NOT_AVAILABLE, NO_STATE)))
+            self._on_result(key, *results.get(key, (ErrorCode.COORDINATOR_NOT_AVAILABLE, NO_STATE)))
 
 
 def _only_codes(done: OnCodes, outcomes: Outcomes) -> None:

@@ -1,4 +1,8 @@
-"""Defines the stored state of a share partition, and `Persister`, through which its leader stores it, as in Kafka."""
+"""Defines the stored state of a share partition, and `Persister`, through which its leader stores it, as in Kafka (KIP-932).
+
+A share partition is one topic partition as one share group consumes it, record by record. Its offsets "in flight" run from the
+first unfinished record to the last one handed out. A record is finished once it is acknowledged or archived (given up).
+"""
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import NamedTuple, Protocol
@@ -6,9 +10,8 @@ from typing import NamedTuple, Protocol
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.types import UUID, uuid_to_base64
 
-# A start offset, a count or an epoch that was never set.
-UNSET = -1
-# The most offsets in flight. Even a larger batch is cut off here, since each record may need a range of its own when stored.
+UNSET = -1  # a start offset, a count or an epoch that was never set
+# The most offsets in flight. It also cuts off a larger record batch, since each record may need its own `StoredBatch`.
 IN_FLIGHT_MAX = 10_000
 # The most ranges in one write: one for each offset in flight, and one for the gap after them.
 BATCHES_MAX = IN_FLIGHT_MAX + 1
@@ -41,8 +44,7 @@ class ShareState(NamedTuple):
     # This grows when the state is initialized again, as when an administrator resets the group's offsets.
     state_epoch: int
     leader_epoch: int
-    # All records before this offset are finished.
-    start_offset: int
+    start_offset: int  # all records before this offset are finished
     # How many records from the start offset on are acknowledged or archived: they do not count as lag.
     delivery_complete_count: int
     # In a state that was read, these are sorted, disjoint and not before the start offset. Gaps between them have no state.
@@ -50,8 +52,7 @@ class ShareState(NamedTuple):
 
 
 NO_STATE = ShareState(0, 0, UNSET, UNSET, ())
-# With an error the state is `NO_STATE`.
-OnState = Callable[[ErrorCode, ShareState], None]
+OnState = Callable[[ErrorCode, ShareState], None]  # with an error, the state is `NO_STATE`
 TopicPartition = tuple[UUID, int]
 Outcomes = dict[TopicPartition, tuple[ErrorCode, ShareState]]
 OnCodes = Callable[[dict[TopicPartition, ErrorCode]], None]
@@ -72,7 +73,7 @@ class Persister(Protocol):
     def write(self, key: SharePartitionKey, change: ShareState, done: Callable[[ErrorCode], None]) -> None:
         """Add `change.batches` to the state. Where they overlap others, the higher delivery count wins, then the higher state.
 
-        The start offset only rises; `UNSET` leaves it.
+        The start offset only rises; `UNSET` leaves it unchanged.
         """
 
     def summarize(self, group_id: str, partitions: Collection[TopicPartition], done: Callable[[Outcomes], None]) -> None:

@@ -1,5 +1,6 @@
 """Reads the log for a share fetch: first the headers of the batches, and then the bytes of those whose records were acquired.
 
+A member of a share group "acquires" records by locking them; offsets with nothing to deliver are "archived" (skipped for good).
 No more headers are read than the fetch can use, and the records stay in their file until they are sent. With read_committed the
 broker drops aborted batches, since a share consumer is not told of them. Transaction markers are never acquired, so their offsets
 are archived as gaps. Apache Kafka delivers them like records, but librdkafka does not acknowledge a response that has only
@@ -24,19 +25,19 @@ from tinykraft.share.partition import Found
 class Read(NamedTuple):
     """The batches from an offset to the end of their segment, with the offsets of those whose headers were read."""
 
-    found: Found
-    batches: Batches
-    # The first offset of each such batch, and its position in `batches`. An extra position marks the end of the last.
+    found: Found  # the offset ranges of the batches that have records to deliver
+    batches: Batches  # the raw bytes, in memory or as a range of a file
+    # For each batch whose header was read: its first offset, and its byte position in `batches`. An extra position marks the end.
     base_offsets: list[int]
     positions: list[int]
 
     def records(self, acquired: Sequence[AcquiredRecords]) -> list[Batches]:
-        """The whole batches that have these offsets."""
+        """Return the bytes of the whole batches that hold the acquired offsets."""
         parts: list[tuple[int, int]] = []
         for offsets in acquired:
             begin = self.positions[bisect_right(self.base_offsets, offsets.first_offset) - 1]
             end = self.positions[bisect_right(self.base_offsets, offsets.last_offset)]
-            if parts and begin <= parts[-1][1]:
+            if parts and begin <= parts[-1][1]:  # merge with the previous byte range, which it touches or overlaps
                 begin, _ = parts.pop()
             parts.append((begin, end))
         whole = self.batches
@@ -46,10 +47,10 @@ class Read(NamedTuple):
 def read_log(
     partition: Partition, offsets: range, max_bytes: int, max_batches: int, *, at_least_one: bool, read_committed: bool
 ) -> Read | None:
-    """Read the batches that hold `offsets`, or else the next; None if none is visible. Raises KafkaError on failure."""
+    """Read the batches that hold `offsets`, or the next batch if none does. Return None if none is visible or small enough."""
     read = partition.read_stable if read_committed else partition.read
     # Slice to the end of the segment, since a byte limit would need an index lookup.
-    batches = read(offsets.start, sys.maxsize, at_least_one=True)
+    batches = read(offsets.start, sys.maxsize, at_least_one=True)  # raises KafkaError on failure
     if batches is None:
         return None
     headers = partition.log.headers_in_slice(batches, offsets.stop, max_bytes, max_batches)
@@ -73,6 +74,7 @@ def _without_aborted(headers: list[BatchHeader], aborted: Sequence[AbortedTransa
 
     def is_aborted(header: BatchHeader) -> bool:
         own = by_producer.get(header.producer_id, [])
+        # Find the producer's first abort marker at or after the batch. The batch is aborted if that transaction began by then.
         following = bisect_left(own, header.base_offset, key=lambda transaction: transaction.last_offset)
         return following < len(own) and own[following].first_offset <= header.base_offset
 

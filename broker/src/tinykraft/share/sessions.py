@@ -1,7 +1,8 @@
 """Tracks share sessions: the partitions that each member fetches from this broker, and the epoch of its next request.
 
-A session belongs to the connection that opened it, and is never evicted for another. Record locks belong to the member, so they
-outlive a session that is replaced; `manager` releases them. Source: ``ShareSessionCache``, ``ShareSession``.
+A session belongs to the connection that opened it, and is never evicted for another. Its epoch is a sequence number for the
+requests of a share group's member. Record locks belong to the member, so they outlive a session that is replaced; `share.manager`
+releases them. Source: ``ShareSessionCache``, ``ShareSession``.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -14,13 +15,12 @@ from tinykraft.share.ports import SharePartitionKey
 
 # The most partitions in one session, and in all together. Clients may name partitions that do not exist.
 PARTITIONS_MAX, ALL_PARTITIONS_MAX = 10_000, 500_000
-# The callbacks that a connection calls when it ends.
-OnClose = dict[Callable[[], None], None]
+OnClose = dict[Callable[[], None], None]  # the set of callbacks that a connection calls when it closes
 
 
 @dataclass(slots=True)
 class SessionPartition:
-    """Whether the next response names it even without records, and whether the session has yet to fetch it."""
+    """A partition of a session. `must_report`: the next response lists it even without records. `is_new`: not fetched yet."""
 
     must_report: bool = True
     is_new: bool = True
@@ -30,11 +30,11 @@ class SessionPartition:
 class ShareSession:
     group_id: str
     member_id: str
-    on_close: OnClose
-    end: Callable[["ShareSession"], None]
+    on_close: OnClose  # of the connection that opened the session
+    end: Callable[["ShareSession"], None]  # called when that connection closes
     epoch: int = next_epoch(INITIAL_EPOCH)
     partitions: dict[SharePartitionKey, SessionPartition] = field(default_factory=dict)
-    # Ends the wait of its fetch, which must not acquire anything once another fetch has come or the session is over.
+    # Set by a waiting fetch. It makes that fetch respond without records, once a newer fetch has come or the session is over.
     supersede: Callable[[], None] | None = None
 
     def connection_closed(self) -> None:
@@ -45,6 +45,7 @@ class ShareSession:
         self.partitions[key] = self.partitions.pop(key)
 
     def move_on(self) -> None:
+        """Supersede the session's waiting fetch, if there is one."""
         supersede, self.supersede = self.supersede, None
         if supersede is not None:
             supersede()
@@ -55,8 +56,7 @@ class ShareSessions:
 
     def __init__(self, limit: int, on_disconnect: Callable[[ShareSession], None]) -> None:
         self._limit, self._on_disconnect = limit, on_disconnect
-        # By group and member.
-        self.groups: dict[str, dict[str, ShareSession]] = {}
+        self.groups: dict[str, dict[str, ShareSession]] = {}  # by group id and member id
         self.count = self.partition_count = 0
 
     def __contains__(self, session: ShareSession) -> bool:

@@ -1,7 +1,8 @@
 """Holds the offsets that a share partition has in flight, as ranges that are split when their records' states diverge.
 
-The spans are sorted, and cover every offset from `start` up to `end` exactly once. The rules for changing a span are in
-`partition`. Source: ``InFlightBatch``, ``InFlightState``.
+A share partition is one topic partition as one share group consumes it. Its offsets "in flight" run from the first unfinished
+record to the last one handed out. The spans are sorted, and cover every offset from `start` up to `end` exactly once. The rules
+for changing a span are in `partition`. Source: ``InFlightBatch``, ``InFlightState``.
 """
 
 from bisect import bisect_right
@@ -15,9 +16,9 @@ class RecordState(IntEnum):
     """The delivery state of a record, numbered as it is stored. ACQUIRED is never stored."""
 
     AVAILABLE = 0
-    ACQUIRED = 1
+    ACQUIRED = 1  # locked by one member of the group
     ACKNOWLEDGED = 2
-    ARCHIVED = 4
+    ARCHIVED = 4  # given up: rejected, delivered too often, or without a record
 
 
 AVAILABLE, ACQUIRED, ACKNOWLEDGED, ARCHIVED = RecordState
@@ -38,10 +39,9 @@ class Span:
     # While ACQUIRED: who holds it, and when the lock ends.
     member_id: str = ""
     expires_ms: int = 0
-    # The state that its member's acknowledgement gives it, once that is stored.
+    # The pending state from the member's acknowledgement. It replaces `state` once the share coordinator has stored it.
     outcome: RecordState | None = None
-    # The number of the write that carries its last change.
-    write: int = 0
+    write: int = 0  # the sequence number of the write to the share coordinator that stores this span's last change
 
     @property
     def size(self) -> int:
@@ -70,7 +70,7 @@ class Spans:
         return self._spans[max(self._index(first), 0) : self._index(last) + 1]
 
     def cut(self, first: int, last: int) -> list[Span]:
-        """As `overlapping`, but split so that they have no other offsets."""
+        """Split the spans at both ends of this inclusive range, and return the spans inside it."""
         self._split(first)
         self._split(last + 1)
         return self.overlapping(first, last)

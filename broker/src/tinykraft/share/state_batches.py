@@ -1,6 +1,8 @@
 """Merges the state batches of a share partition's snapshot and updates, as Kafka's ``PersisterStateBatchCombiner`` does.
 
-The order of the batches does not matter, so a repeated or late write undoes nothing.
+A state batch (`StoredBatch`) is a range of offsets with its delivery state in a share group and its delivery count. A record is
+finished when it is acknowledged or archived. The order of the batches does not matter, so a repeated or late write undoes
+nothing.
 """
 
 from collections.abc import Iterable
@@ -19,11 +21,11 @@ def merge(batches: Iterable[StoredBatch], start_offset: int) -> list[StoredBatch
     """Return sorted, disjoint batches from `start_offset` on, with equal neighbours joined.
 
     Each offset gets the highest delivery count that a batch has for it, and with that count the highest state. Unlike in Kafka, a
-    finished record stays finished, since a leader that has reloaded may count from less than its own write still in flight.
+    finished state beats any count: a leader that reloads the state while its own write is in flight may write lower counts later.
     """
     ahead = sorted((stored for stored in batches if stored.last_offset >= start_offset), reverse=True)
     merged: list[StoredBatch] = []
-    # A heap of the batches that begin at `offset` or before it; the one that wins is first.
+    # Sweep over the offsets, popping batches from the end of `ahead` into this heap as they begin. The winning batch is on top.
     begun: list[tuple[bool, int, int, StoredBatch]] = []
     offset = start_offset
     while ahead or begun:
@@ -36,9 +38,9 @@ def merge(batches: Iterable[StoredBatch], start_offset: int) -> list[StoredBatch
         if last < offset:
             heappop(begun)
             continue
-        if ahead:
+        if ahead:  # the next batch to begin may win from its first offset on
             last = min(last, ahead[-1].first_offset - 1)
-        if merged and merged[-1][1:] == (offset - 1, state, count):
+        if merged and merged[-1][1:] == (offset - 1, state, count):  # adjacent, with the same state and count: join them
             offset = merged.pop().first_offset
         merged.append(StoredBatch(offset, last, state, count))
         offset = last + 1

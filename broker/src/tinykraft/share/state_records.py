@@ -14,7 +14,8 @@ from tinykraft_wire.protocol.messages.share_state_records import (
 
 from tinykraft.share.ports import SharePartitionKey, StoredBatch
 
-# A key begins with its type, and a value with its version.
+# A key begins with its type, and a value with its schema version, each a 16-bit integer. A snapshot record has the whole delivery
+# state of one partition in one share group, and an update record has a change to it.
 PREFIX_BYTES = 2
 SNAPSHOT, UPDATE, VERSION = b"\0\0", b"\0\1", b"\0\0"
 Value = ShareSnapshotValue | ShareUpdateValue

@@ -1,6 +1,7 @@
 """Converts between `ShareState` and the requests and responses of the share coordinator's five APIs.
 
-All have the same shape: a group, its topics, their partitions, and for each partition some of the fields of a state.
+The APIs initialize, read, write, delete and summarize a share group's delivery state. All have the same shape: a group, its
+topics, their partitions, and for each partition some of the fields of a state.
 """
 
 from collections.abc import Iterable, Iterator
@@ -13,7 +14,7 @@ from tinykraft_wire.protocol.types import UUID
 from tinykraft.share.ports import UNSET, SharePartitionKey, ShareState
 from tinykraft.share.state_records import from_wire, to_wire
 
-NUMBERS = ("state_epoch", "leader_epoch", "start_offset", "delivery_complete_count")
+NUMBERS = ("state_epoch", "leader_epoch", "start_offset", "delivery_complete_count")  # the integer fields of `ShareState`
 KNOWN_CODES = {code.value: code for code in ErrorCode}
 
 
@@ -53,9 +54,9 @@ def read_response(group_id: str, response: Any) -> dict[SharePartitionKey, tuple
 
 def _topics(cls: type[Message], partitions: Iterable[tuple[SharePartitionKey, dict[str, Any]]]) -> list[Struct]:
     """Build a message's topics. Its last field is always the list of topics, and a topic's last is its partitions."""
-    topic_class = cls.FIELDS[-1].element
+    topic_class = cls.FIELDS[-1].element  # `FIELDS` is a message's schema, and `element` the class of a list's items
     partition_class = topic_class.FIELDS[-1].element
-    names = {field.name for field in partition_class.FIELDS}
+    names = {field.name for field in partition_class.FIELDS}  # values for fields that this API lacks are dropped
     topics: dict[UUID, list[Struct]] = {}
     for key, values in partitions:
         entry = partition_class(partition=key.partition, **{name: value for name, value in values.items() if name in names})

@@ -1,8 +1,11 @@
 """The share coordinator's state machine for one partition of `__share_group_state`. Source: ``ShareCoordinatorShard``.
 
-A share partition's state is its last snapshot and the updates after it. Within a state epoch the start offset never decreases.
-The log is trimmed only before snapshots that are committed and fsynced on this node. Every operation takes and returns a
-`ShareState`, of which it uses the fields that its API has.
+A share partition is one topic partition in one share group. Its state is a start offset, before which all records are finished,
+and batches: ranges of later offsets with their delivery states. The log holds it as a snapshot and the updates after it. Within a
+state epoch, which grows with each offset reset, the start offset never decreases. The log is trimmed only before snapshots that
+are committed and fsynced on this node. Every operation takes and returns a `ShareState`, of which it uses the fields that its API
+has. The `Journal` appends records to the log and passes them to `replay`. The generators are background work, and yield to let
+requests run.
 """
 
 from collections.abc import Callable, Iterator
@@ -55,17 +58,17 @@ class Node:
 
 @dataclass(slots=True)
 class _Stored:
-    """One share partition. The batches of its `state` are those of the snapshot, with which `added` is not merged yet."""
+    """One share partition. `state.batches` are those of the snapshot; `added` has those of later updates, not yet merged."""
 
     state: ShareState
     snapshot_epoch: int
     snapshot_offset: int
     created_ms: int
     written_ms: int
-    # The highest leader epoch ever seen. The one in `state` starts anew with each state epoch.
+    # The highest leader epoch ever seen; older leaders are rejected. `state.leader_epoch` starts anew with each state epoch.
     fence: int
-    update_key: bytes
-    updates: int = 0
+    update_key: bytes  # the encoded key of its update records, cached
+    updates: int = 0  # since the snapshot
     added: list[StoredBatch] = field(default_factory=list)
 
     def update(self, change: ShareState) -> None:
@@ -91,8 +94,6 @@ class ShareStateShard:
         # How many records were added since all states last had a fresh snapshot, those snapshots included.
         self._records = 0
         self._trimmed_to = 0
-
-    # The log.
 
     def replay(self, record: Record, producer_id: int) -> None:
         assert record.key is not None
@@ -121,17 +122,15 @@ class ShareStateShard:
     def on_unloaded(self) -> None:
         """Do nothing, since requests wait only for the journal or the disk."""
 
-    # Operations.
-
     def initialize(self, key: SharePartitionKey, wanted: ShareState, done: OnState) -> None:
         """Replace the state by an empty one that starts at `wanted.start_offset`."""
         known = self.states.get(key)
-        if known is not None and UNSET != wanted.state_epoch < known.state.state_epoch:
+        if known is not None and UNSET != wanted.state_epoch < known.state.state_epoch:  # the epoch is given, and stale
             raise KafkaError(ErrorCode.FENCED_STATE_EPOCH)
         self._check_exists(key)
 
         def committed(code: ErrorCode) -> None:
-            # The group records that this was done and never asks again, so it must survive a power cut.
+            # The group coordinator records the initialization and never repeats it, so it must be fsynced to survive a power cut.
             if code is ErrorCode.NONE:
                 self._node.topic.when_durable(self._journal.partition, partial(_complete, done, NO_STATE))
             else:
@@ -143,7 +142,7 @@ class ShareStateShard:
         elif wanted.start_offset == UNSET:
             self._snapshot(key, ShareState(wanted.state_epoch, 0, UNSET, UNSET, ()), committed)
         else:
-            # The offset is of the current epoch. With Kafka's 0, a leader could take it for a lost one (`truncation`).
+            # Store the current leader epoch. With 0, as in Kafka, a leader could think that the offset was lost (`truncation`).
             image = self._node.image()
             leader_epoch = image.topics[image.names_by_id[key.topic_id]].partitions[key.partition].leader_epoch
             self._snapshot(key, ShareState(wanted.state_epoch, leader_epoch, wanted.start_offset, 0, ()), committed)
@@ -166,7 +165,7 @@ class ShareStateShard:
         self._check_exists(key)
         if len(change.batches) > BATCHES_MAX:
             raise KafkaError(ErrorCode.INVALID_REQUEST, f"{len(change.batches)} state batches; at most {BATCHES_MAX} are allowed")
-        # A write that timed out may arrive after later ones.
+        # A write that timed out may arrive after later ones. If its start offset is behind, keep the stored count.
         newer = state if UNSET != change.start_offset < state.start_offset else change
         start_offset = max(change.start_offset, state.start_offset)
         batches = merge(change.batches, 0)
@@ -191,6 +190,7 @@ class ShareStateShard:
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
 
     def _led_by(self, key: SharePartitionKey, leader_epoch: int) -> _Stored:
+        """Return the stored state for a leader in this epoch. Raises KafkaError if there is none, or a later leader was seen."""
         known = self.states.get(key)
         if known is None:
             raise KafkaError(ErrorCode.INVALID_REQUEST, f"the share partition {key} is not initialized")
@@ -198,13 +198,11 @@ class ShareStateShard:
             raise KafkaError(ErrorCode.FENCED_LEADER_EPOCH)
         return known
 
-    # Writing.
-
     def _change(self, key: SharePartitionKey, known: _Stored, change: ShareState, done: Done) -> None:
         """Write an update, or a snapshot if one is due. `change` has the new value of every number, and the batches to add."""
-        if self._records > SPARE_RECORDS_MAX + 2 * len(self.states):
+        if self._records > SPARE_RECORDS_MAX + 2 * len(self.states):  # the log has grown far beyond what the states need
             self._records = 0
-            self._node.slices.add(self._shorten())
+            self._node.slices.add(self._snapshot_all_and_trim())
         if known.updates >= self._node.updates_per_snapshot or len(known.added) > BATCHES_MAX:
             batches = merge((*known.state.batches, *known.added, *change.batches), change.start_offset)
             self._snapshot(key, change._replace(batches=batches), done)
@@ -233,8 +231,6 @@ class ShareStateShard:
         )
         self._journal.write([(encode_key(SNAPSHOT, key), encode_value(value))], done)
 
-    # Upkeep, in steps.
-
     def forget_deleted_topics(self) -> Iterator[None]:
         for number, key in enumerate(list(self.states), start=1):
             if key in self.states and key.topic_id not in self._node.image().names_by_id:
@@ -244,7 +240,7 @@ class ShareStateShard:
                 yield
 
     def snapshot_cold(self, before_ms: int) -> Iterator[None]:
-        """Rewrite the snapshots from `before_ms` or earlier, so that the log can be trimmed, unless it has only snapshots."""
+        """Renew the snapshots written by `before_ms`, so that the log can be trimmed. A log of only snapshots is left alone."""
         if self._records > len(self.states):
             if all(known.written_ms <= before_ms for known in self.states.values()):
                 self._records = 0
@@ -264,7 +260,7 @@ class ShareStateShard:
             self._trimmed_to = offset
             journal.on_commit(lambda: topic.when_durable(journal.partition, durable))
 
-    def _shorten(self) -> Iterator[None]:
+    def _snapshot_all_and_trim(self) -> Iterator[None]:
         # Wait for the calling operation to end, since it holds a state that a snapshot would replace.
         yield
         yield from self._snapshot_each(lambda known: True)

@@ -32,10 +32,10 @@ def cached_bytes(descriptor: int, length: int, position: int) -> int:
     address = _mmap(None, size, mmap.PROT_READ, mmap.MAP_SHARED, descriptor, start)
     if address == _MAP_FAILED:
         return length
-    pages = ctypes.create_string_buffer(-(-size // mmap.PAGESIZE))
+    pages = ctypes.create_string_buffer(-(-size // mmap.PAGESIZE))  # one byte for each page, rounded up
     failed = _mincore(address, size, pages)
     _munmap(address, size)
-    missing = -1 if failed else pages.raw.translate(_LOWEST_BIT).find(0)
+    missing = -1 if failed else pages.raw.translate(_LOWEST_BIT).find(0)  # the index of the first uncached page, or -1
     return length if missing < 0 else max(0, start + missing * mmap.PAGESIZE - position)
 
 

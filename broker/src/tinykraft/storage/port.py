@@ -27,7 +27,7 @@ class Lane(Enum):
     """The queues of `fsync_soon`. Calls wait only for earlier ones of their own lane."""
 
     PARTITIONS = "partitions"
-    # Votes and metadata: a quorum that waits for the fsyncs of partitions loses its leader.
+    # Raft votes and the metadata log. Behind the fsyncs of partitions they would be so late that the quorum loses its leader.
     QUORUM = "quorum"
 
 
@@ -154,8 +154,8 @@ class Storage(Protocol):
     ) -> None:
         """fsync files, then directories, on a worker thread; then `done` on the node's thread, with the error if one failed.
 
-        It covers all writes before the call. Each file may be closed as soon as the next one is requested. The error is an
-        FsyncError, unless nothing was fsynced because a file or directory could not be opened.
+        It covers all writes before the call. `files` may be a generator that closes each file before it yields the next. The
+        error is an FsyncError, unless nothing was fsynced because a file or directory could not be opened.
         """
 
     def fsyncs(self, lane: Lane) -> Fsyncs:

@@ -1,4 +1,4 @@
-"""Implements the storage interface on the operating system's files, with a worker thread for each lane of fsyncs.
+"""Implements the storage interface on the operating system's files, with a worker thread for each fsync queue (`Lane`).
 
 A file's size is tracked here and every write goes to that position, so that a partial write can be cut off, nothing depends on
 O_APPEND, and no reader sees bytes beyond `size` after an error. The workers make single system calls that release the GIL, on
@@ -28,7 +28,7 @@ WRITE_BUFFERS_MAX = 1024
 HAS_PWRITEV = hasattr(os, "pwritev")
 # The errors with which a file system, such as a network share, reports that it has no F_FULLFSYNC.
 _NO_FULL_FSYNC = frozenset({errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY, errno.EINVAL})
-# The share of the process's descriptors that log files may take, and how many are enough for any broker.
+# Log files may take one in `OPEN_FILES_SHARE` of the process's descriptors, within these bounds.
 OPEN_FILES_SHARE = 4
 OPEN_FILES_MIN, OPEN_FILES_MAX = 8, 16_384
 # macOS reports "unlimited" as the hard limit, but has a limit of its own (kern.maxfilesperproc), by default at least this.
@@ -66,7 +66,7 @@ class RealFile:
         self.path = path
         self._descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
         self._size = os.fstat(self._descriptor).st_size
-        self._tail_is_dirty = False
+        self._tail_is_dirty = False  # whether a failed write has left bytes beyond `_size`
 
     @property
     def size(self) -> int:
@@ -149,7 +149,7 @@ class RealFile:
 
 
 class RealLock:
-    """A POSIX record lock, as in Kafka, and a list of our own, because such a lock does not exclude its own process."""
+    """A POSIX record lock, as in Kafka. Such a lock does not exclude its own process, so `_held` tracks this process's locks."""
 
     _held: ClassVar[set[str]] = set()
 
@@ -303,7 +303,7 @@ class RealStorage:
             os.close(descriptor)
 
     def fsync_all(self, paths: Sequence[str]) -> None:
-        # A file system's journal commits several fsyncs together.
+        # Fsync in parallel, because a file system's journal commits concurrent fsyncs together.
         with ThreadPoolExecutor(FSYNCS_AT_ONCE) as pool:
             for done in [pool.submit(self._fsync_path, path) for path in paths]:
                 done.result()
@@ -341,7 +341,7 @@ class RealStorage:
                 descriptors.append((self._open(path, os.O_RDONLY | os.O_DIRECTORY), path))
         except OSError as error:
             _close_all(descriptors)
-            # Drop the traceback, whose frames hold `files`, and with it a file that stays open until the next is requested.
+            # Drop the traceback: its frames keep the generator `files` alive, and with it the file that it has open.
             failure = error.with_traceback(None)
             self._call_soon_threadsafe(lambda: done(failure))
             return

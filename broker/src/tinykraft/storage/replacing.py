@@ -1,6 +1,6 @@
 """Replaces a file atomically without blocking the event loop: write a temporary file, fsync, rename, and fsync the directory.
 
-Votes, snapshots and checkpoints use this, on any `Storage`. `done` is called exactly once, whatever fails.
+Raft votes, snapshots and checkpoints use this. `done` is called exactly once, whatever fails. `lane` selects the fsync queue.
 """
 
 import posixpath
@@ -22,7 +22,7 @@ def replace_soon(
     temporary: str = "",
     is_wanted: Callable[[], bool] = lambda: True,
 ) -> None:
-    """Replace a small file; `done` is called when that is durable, or with the error, and the old file is unchanged.
+    """Replace a small file; `done` gets None once that is durable, or the error. The file is never left half written.
 
     Writes to one path that overlap need different names for the `temporary` file. `is_wanted`: as in `put_in_place`.
     """
@@ -56,7 +56,7 @@ def put_in_place(
     def synced(error: OSError | None) -> None:
         file.close()
         if isinstance(error, FsyncError):
-            # Only the new file is lost, and the next attempt writes all of it again, so a full disk is harmless here.
+            # FsyncError would mean that data is lost. Here only the temporary file is, which a retry rewrites, so downgrade it.
             error = OSError(error.errno, error.strerror, error.filename)
         if error is None and is_wanted():
             try:

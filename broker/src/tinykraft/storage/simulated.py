@@ -8,7 +8,7 @@ happened in part or as a whole, a replaced file still has its temporary name, an
 The disk has no clock and no randomness of its own, so it is deterministic.
 
 Only fsyncs and reads take time: each file or directory with unsynced changes takes `fsync_delay_ms`, one after the other in each
-lane, so that a thousand take a thousand times as long as one. Reads take `read_delay_ms` when the bytes are not in memory:
+lane (an independent queue of fsyncs). Reads take `read_delay_ms` when the bytes are not in memory:
 written or read bytes stay in memory until `drop_caches`.
 
 Writes within one file are never reordered, and fsynced bytes are never damaged; tests flip bits themselves.
@@ -72,7 +72,7 @@ class SimulatedStorage:
         self.on_exhausted: Callable[[], bool] = lambda: False
         self.descriptors_max: int | None = None
         self.descriptors = 0
-        self.occurred: Counter[str] = Counter()
+        self.occurred: Counter[str] = Counter()  # how often each notable event happened, by its description
         self._root = Directory()
         self.capacity_bytes = capacity_bytes
         self.used_bytes = 0
@@ -80,17 +80,14 @@ class SimulatedStorage:
         self.fail_fsync = False
         self.fsync_errno = errno.EIO
         self.fail_writes = False
-        self.incarnation = 0
-        # The number of changes, for observers.
-        self.changes = 0
-        # How many more operations the node survives. `_death` decides how much of the fatal one happens.
+        self.incarnation = 0  # grows with each crash; files and callbacks of an earlier incarnation are dead
+        self.changes = 0  # the number of changes, by which the simulation's checks tell whether to look again
+        # How many more operations the node survives. `_death_rng` decides how much of the fatal one happens.
         self._operations_left: int | None = None
         # Whether the node has died within an operation, until its crash is carried out.
         self.is_interrupted = False
-        self._death: RandomSource | None = None
+        self._death_rng: RandomSource | None = None
         self.locks: dict[str, SimulatedLock] = {}
-
-    # Descriptors
 
     def _need_descriptor(self, path: str) -> None:
         """Ensure that a descriptor is free; log files are closed when there is none."""
@@ -98,8 +95,6 @@ class SimulatedStorage:
             self.occurred["no descriptor"] += 1
             if not self.on_exhausted():
                 raise OSError(errno.EMFILE, "too many open files in the simulation", path)
-
-    # Files
 
     def open(self, path: str) -> SimulatedFile:
         self._need_descriptor(path)
@@ -154,9 +149,9 @@ class SimulatedStorage:
 
     def write(self, inode: Inode, data: bytes, path: str) -> None:
         if self._is_last_operation():
-            assert self._death is not None
+            assert self._death_rng is not None
             # Part of the write has happened, or all of it, but the caller never learns that.
-            inode.content += data if self._death.randrange(3) == 0 else data[: self._death.randrange(len(data) + 1)]
+            inode.content += data if self._death_rng.randrange(3) == 0 else data[: self._death_rng.randrange(len(data) + 1)]
         self.operate()
         if self.fail_writes:
             raise OSError(errno.EIO, "simulated write error", path)
@@ -177,8 +172,6 @@ class SimulatedStorage:
 
     def modified_ms(self, path: str) -> int:
         return self._file(path).modified_ms
-
-    # Directories
 
     def list_directory(self, path: str) -> list[str]:
         self._need_descriptor(path)
@@ -280,8 +273,6 @@ class SimulatedStorage:
         lock = self.locks[path] = SimulatedLock(self, self.open(path))
         return lock
 
-    # Durability
-
     def fsync_soon(
         self,
         files: Iterable[File],
@@ -295,7 +286,7 @@ class SimulatedStorage:
         incarnation = self.incarnation
         synced: list[tuple[Inode, int]] = []
         found: list[Directory] = []
-        first = ""
+        first = ""  # the path of the first file, for the error message
         try:
             for file in files:
                 if not isinstance(file, SimulatedFile):
@@ -382,7 +373,7 @@ class SimulatedStorage:
 
     def die_after(self, operations: int, rng: RandomSource) -> None:
         """Let the node survive this many further operations that change something, and die in the next one (`NodeDied`)."""
-        self._operations_left, self._death = operations, rng
+        self._operations_left, self._death_rng = operations, rng
 
     def live_on(self) -> None:
         """Cancel `die_after`."""
@@ -392,7 +383,7 @@ class SimulatedStorage:
         return self._operations_left == 0
 
     def operate(self) -> None:
-        """Call this at the start of each operation that changes something."""
+        """Count an operation that changes the disk, and raise NodeDied if it is the fatal one of `die_after`. Call it first."""
         self.changes += 1
         if self._operations_left is None:
             return
@@ -415,7 +406,7 @@ class SimulatedStorage:
         return dict(sorted(found.items()))
 
     def inside(self, path: str) -> Mapping[str, "Node"]:
-        """The present entries of a directory, for observers: files have `content` and `cuts`. Empty when it does not exist."""
+        """Return a directory's live entries, for the simulation's checks to inspect. Empty if it does not exist."""
         node = self._find(path)
         return node.entries if isinstance(node, Directory) else {}
 
@@ -435,8 +426,6 @@ class SimulatedStorage:
 
     def close(self, *, finish: bool = True) -> None:
         """Do nothing, since there are no worker threads."""
-
-    # Paths
 
     def _find(self, path: str) -> "Node | None":
         node: Node | None = self._root

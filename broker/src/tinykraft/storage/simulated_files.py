@@ -8,19 +8,19 @@ from tinykraft.storage.port import Buffer
 from tinykraft.storage.simulated_nodes import Inode
 
 
-class Disk(Protocol):
-    incarnation: int
+class Disk(Protocol):  # the part of `SimulatedStorage` that its files use
+    incarnation: int  # grows with each simulated crash
     used_bytes: int
     descriptors: int
     locks: dict[str, "SimulatedLock"]
 
-    def operate(self) -> None: ...
+    def operate(self) -> None: ...  # counts a change to the disk, and raises if the node is scheduled to die at it
 
     def write(self, inode: Inode, data: bytes, path: str) -> None: ...
 
     def read_from(self, inode: Inode, start: int, end: int, path: str) -> bytes: ...
 
-    def check_fsync(self, path: str) -> None: ...
+    def check_fsync(self, path: str) -> None: ...  # raises if fsyncs are set to fail
 
 
 class SimulatedFile:
@@ -30,7 +30,7 @@ class SimulatedFile:
         self._storage = storage
         self._incarnation = storage.incarnation
         self.path = path
-        self.inode = inode
+        self.inode = inode  # the file's content, which outlives this handle
 
     @property
     def size(self) -> int:
@@ -73,7 +73,7 @@ class SimulatedFile:
     def close(self) -> None:
         if self._incarnation == self._storage.incarnation:
             self._storage.descriptors -= 1
-        self._incarnation = -1
+        self._incarnation = -1  # matches no incarnation, so that `_check` fails from now on
 
     def _check(self) -> None:
         if self._incarnation != self._storage.incarnation:

@@ -5,7 +5,7 @@ from typing import Protocol
 
 # Pages are small, because the simulated files are.
 PAGE_BYTES = 256
-# A torn tail of a file: how often nothing, zeros or garbage follows the surviving bytes.
+# What follows a file's surviving bytes after a power cut. One is chosen at random, so "none" has double weight.
 _TAILS = ("none", "none", "zeros", "garbage")
 
 
@@ -42,7 +42,7 @@ class Inode:
     def keep_in_memory(self, start: int, end: int) -> None:
         """Record that these bytes were read."""
         if self.cold:
-            self.cold.difference_update(range(start // PAGE_BYTES, -(-end // PAGE_BYTES)))
+            self.cold.difference_update(range(start // PAGE_BYTES, -(-end // PAGE_BYTES)))  # the end is rounded up
 
     def cached_bytes(self, length: int, position: int) -> int:
         end = min(position + length, len(self.content))
@@ -72,7 +72,7 @@ class Inode:
         self.unreadable = self.unreadable[: max(0, size - self.unreadable.start)]
 
     def tear(self, rng: RandomSource) -> None:
-        """Keep what a power cut leaves."""
+        """Simulate a power cut: keep the fsynced bytes and a random prefix of the rest, perhaps followed by zeros or garbage."""
         if self.common < len(self.durable) and rng.randrange(2):
             self.content = bytearray(self.durable)  # the truncation never reached the disk
             self.cuts += 1
@@ -98,7 +98,7 @@ class Directory:
     def __init__(self) -> None:
         self.entries: dict[str, Node] = {}
         self.durable: dict[str, Node] = {}
-        self.operations: list[list[tuple[str, Node | None]]] = []
+        self.operations: list[list[tuple[str, Node | None]]] = []  # the atomic changes since the last fsync, in order
 
     def change(self, *changes: tuple[str, "Node | None"]) -> None:
         """Change entries in one atomic step: each name gets its node, or is removed when the node is None."""
@@ -115,7 +115,7 @@ class Directory:
         return {name: node for name, node in self.durable.items() if name not in changed}
 
     def tear(self, rng: RandomSource) -> None:
-        survived = rng.randrange(len(self.operations) + 1) if self.operations else 0
+        survived = rng.randrange(len(self.operations) + 1) if self.operations else 0  # a power cut keeps this many
         self.entries = dict(self.durable)
         for changes in self.operations[:survived]:
             apply(self.entries, changes)

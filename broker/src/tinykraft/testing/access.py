@@ -25,7 +25,7 @@ class Access(ABC):
     """The base class of `BrokerThread`, `BrokerProcess` and `Cluster`.
 
     `security` is a `Security`, whose certificates are created in `directory`, or existing `Credentials`, or None for plaintext.
-    Without it, the methods for users and their rights raise ValueError.
+    With None, the methods for users and their rights raise ValueError.
     """
 
     def __init__(self, security: Security | Credentials | None, directory: Path) -> None:

@@ -33,8 +33,8 @@ class ClientSettings:
     mechanism: str | None = None
     user: str | None = None
     password: str | None = field(default=None, repr=False)
-    authority_path: Path | None = None
-    certificate: "Certificate | None" = None
+    authority_path: Path | None = None  # the PEM file of the certificate authority that signed the brokers' certificates
+    certificate: "Certificate | None" = None  # the client's own, for mutual TLS
 
     @property
     def confluent_kafka(self) -> dict[str, Any]:
@@ -42,16 +42,16 @@ class ClientSettings:
         login = {"sasl.mechanism": self.mechanism, "sasl.username": self.user, "sasl.password": self.password}
         if self.mechanism == OAUTHBEARER:
             login = {"sasl.mechanism": self.mechanism, **self._tokens().for_librdkafka()}
-        return _given(
+        return _strings_without_none(
             {"bootstrap.servers": self.bootstrap_servers, "security.protocol": self.protocol}
             | (login if self.mechanism else {})
-            | self._files("ssl.ca.location", "ssl.certificate.location", "ssl.key.location")
+            | self._tls_files("ssl.ca.location", "ssl.certificate.location", "ssl.key.location")
         )
 
     @property
     def kafka_python(self) -> dict[str, Any]:
         """The keyword arguments for kafka-python: `KafkaProducer(**settings.kafka_python)`."""
-        return self._keywords() | _given(self._files("ssl_cafile", "ssl_certfile", "ssl_keyfile"))
+        return self._keywords() | _strings_without_none(self._tls_files("ssl_cafile", "ssl_certfile", "ssl_keyfile"))
 
     @property
     def aiokafka(self) -> dict[str, Any]:
@@ -96,6 +96,7 @@ class ClientSettings:
         return self._tokens().token()
 
     def _tokens(self) -> UnsignedTokens:
+        # The claims, and then the names of the claims that hold the user and the scope.
         return UnsignedTokens({"sub": self.user}, "sub", "scope", lifetime_s=3600, extensions={})
 
     def _keywords(self) -> dict[str, Any]:
@@ -104,7 +105,7 @@ class ClientSettings:
             login if self.mechanism else {}
         )
 
-    def _files(self, authority: str, certificate: str, key: str) -> dict[str, Path | None]:
+    def _tls_files(self, authority: str, certificate: str, key: str) -> dict[str, Path | None]:
         own = self.certificate
         return {authority: self.authority_path} | ({} if own is None else {certificate: own.certificate_path, key: own.key_path})
 
@@ -119,5 +120,5 @@ def login_module(mechanism: str, options: dict[str, str]) -> str:
     return render_module({PLAIN: PLAIN_MODULE, OAUTHBEARER: OAUTHBEARER_MODULE}.get(mechanism, SCRAM_MODULE), options)
 
 
-def _given(settings: dict[str, Any]) -> dict[str, Any]:
+def _strings_without_none(settings: dict[str, Any]) -> dict[str, Any]:
     return {name: str(value) for name, value in settings.items() if value is not None}

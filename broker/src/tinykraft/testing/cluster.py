@@ -88,7 +88,7 @@ class Cluster(Access):
             raise ValueError(f"racks takes a list with one name for each of the {brokers} brokers; not {racks!r}")
         if partitionable and dynamic_quorum:
             raise ValueError("a dynamic quorum is not partitionable: each voter has one address for all other nodes")
-        show_ignored(overrides or ())
+        show_ignored(overrides or ())  # warn of settings that this broker ignores
         self._temporary: tempfile.TemporaryDirectory[str] | None = None
         if directory is None:
             self._temporary = tempfile.TemporaryDirectory(prefix="broker-cluster-")
@@ -100,7 +100,7 @@ class Cluster(Access):
         self._overrides = dict(overrides or {})
         self._replicas = min(3, brokers)
         self._proxies = Proxies() if partitionable else None
-        self._cuts: set[tuple[int, int]] = set()
+        self._cuts: set[tuple[int, int]] = set()  # the blocked connections, as (source, target) node ids
         self._last_id = 0
         self._joining: set[int] = set()
         self._client_ports: dict[int, int] = {}
@@ -133,7 +133,7 @@ class Cluster(Access):
     @property
     def joined_nodes(self) -> dict[int, BrokerProcess]:
         """A snapshot of `brokers` without the nodes that `add_node` is still adding on another thread."""
-        # A node whose start fails leaves `brokers` before `_joining`, so the latter is also read before the copy.
+        # Read `_joining` before the copy too: a node whose start fails may be in the copy, yet have left `_joining` since.
         joining, nodes = self._joining.copy(), self.brokers.copy()
         return {node_id: node for node_id, node in nodes.items() if node_id not in joining and node_id not in self._joining}
 
@@ -173,7 +173,7 @@ class Cluster(Access):
         client, controller = self._client_ports.get(node_id), self._controller_ports.get(node_id)
         listeners = [f"{name}://{HOST}:{port}" for name, port in (("PLAINTEXT", client), ("CONTROLLER", controller)) if port]
         advertised = listeners[:1]
-        if self._proxies is not None and client:
+        if self._proxies is not None and client:  # a listener and a proxy for each peer, so that each link can be cut alone
             for peer, port in zip(self.ids, free_ports(len(self.ids)), strict=True):
                 listeners.append(f"PEER{peer}://{HOST}:{port}")
                 advertised.append(f"PEER{peer}://{HOST}:{self._proxies.add(peer, node_id, port)}")
@@ -292,7 +292,7 @@ class Cluster(Access):
         cannot move, as when too few brokers would be left for a topic.
         """
         process = self.brokers[node_id]
-        if [node_id] in (self.broker_ids, self.controller_ids):
+        if [node_id] in (self.broker_ids, self.controller_ids):  # it is the only node of a role
             raise ValueError(f"node {node_id} is the last broker or the last controller; add another one first")
         if node_id in self.controller_ids and not self._is_dynamic:
             raise ValueError(f"node {node_id} is a static voter; use Cluster(dynamic_quorum=True) to remove a controller")
@@ -308,7 +308,7 @@ class Cluster(Access):
         self._forget(node_id)
         if is_broker:
             self._wait(lambda: all(node_id not in listed for listed in self._listed_brokers()), f"broker {node_id} is listed")
-            self._decommission(node_id)
+            self._decommission(node_id)  # now that the broker is down, this unregisters it
 
     def _decommission(self, node_id: int) -> None:
         """Run `tinykraft decommission`, which moves a broker's replicas away, and unregisters it if it is down."""

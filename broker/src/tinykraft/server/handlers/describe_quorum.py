@@ -9,6 +9,6 @@ from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestC
 
 
 def handle(request: DescribeQuorumRequest, context: RequestContext, broker: NodeServices) -> Deferred:
-    relay = context.listener_name not in broker.config.controller_listener_names
+    relay = context.listener_name not in broker.config.controller_listener_names  # True if the client asked a broker
     broker.quorum.handle_describe_quorum(request, context, relay=relay)
-    return DEFERRED
+    return DEFERRED  # the quorum sends the response through `context`

@@ -1,7 +1,8 @@
 """DescribeShareGroupOffsets (API key 90), versions 0-1: the start offsets of share groups, and their lag.
 
 Start offsets come from the share coordinators, and end offsets from the partition leaders. The lag is the difference, less the
-records that are already finished. An unknown value is -1. Source: ``GroupCoordinatorService.describeShareGroupOffsets``.
+records that are already finished. An unknown value is -1. `handle` is a generator, which lets other requests run after each
+group. Kafka's counterpart: ``GroupCoordinatorService.describeShareGroupOffsets``.
 """
 
 from collections.abc import Callable
@@ -38,11 +39,10 @@ PartitionResponse = DescribeShareGroupOffsetsResponsePartition
 
 def handle(request: DescribeShareGroupOffsetsRequest, context: RequestContext, broker: BrokerServices) -> Steps[Reply]:
     response = DescribeShareGroupOffsetsResponse()
-    named = sum(1 + sum(1 + len(topic.partitions) for topic in group.topics or ()) for group in request.groups)
+    item_count = sum(1 + sum(1 + len(topic.partitions) for topic in group.topics or ()) for group in request.groups)
     # A group's full list of topics is returned only once, so that a short request cannot cause an unbounded response.
     listed: set[str] = set()
-    # Counts the pending groups, plus one until the loop below ends.
-    left = 1
+    left = 1  # the pending groups, plus one until the loop below ends
 
     def settled() -> None:
         nonlocal left
@@ -58,7 +58,7 @@ def handle(request: DescribeShareGroupOffsetsRequest, context: RequestContext, b
         group = DescribeShareGroupOffsetsResponseGroup(group_id=asked.group_id)
         response.groups.append(group)
         try:
-            check_request(named, broker)
+            check_request(item_count, broker)  # raises if share groups are off, or the request names too many items
             broker.authorizer.check(context, DESCRIBE_GROUP, asked.group_id)
             lookup = _Lookup(group, broker, settled)
             for name, indexes in _wanted(asked, context, broker):
@@ -104,23 +104,24 @@ class _Lookup:
         try:
             topic = find_topic(name, DESCRIBE_TOPIC, context, self._broker)
         except KafkaError as error:
+            # Only a denial is an error. The partitions of an unknown topic just have no start offset.
             for response in responses if error.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED else ():
                 response.error_code, response.error_message = error.code, error.message
             return
         result.topic_id = topic.topic_id
-        for place, response in enumerate(responses):
+        for position, response in enumerate(responses):
             if response.partition_index in topic.partitions:
-                # A partition that is named twice has one result in both places.
-                responses[place] = self._results.setdefault((topic.topic_id, response.partition_index), (name, response))[1]
+                # A partition that is named twice shares one response object, so that both entries get filled in.
+                responses[position] = self._results.setdefault((topic.topic_id, response.partition_index), (name, response))[1]
 
     def begin(self) -> None:
         """Read the start offsets. This is skipped if `__share_group_state` does not exist, so that a query does not create it."""
         if self._results and self._group.group_id and SHARE_GROUP_STATE in self._broker.metadata.image.topics:
-            self._broker.persister.summarize(self._group.group_id, self._results, self._summarized)
+            self._broker.persister.summarize(self._group.group_id, self._results, self._on_start_offsets)
         else:
             self._done()
 
-    def _summarized(self, outcomes: Outcomes) -> None:
+    def _on_start_offsets(self, outcomes: Outcomes) -> None:
         # By leader, topic and partition: the response, and what to subtract from the end offset to get the lag.
         lagging: dict[int, dict[str, dict[int, tuple[PartitionResponse, int]]]] = {}
         for partition, (name, response) in self._results.items():
@@ -132,7 +133,7 @@ class _Lookup:
                 leader, _ = self._broker.leader_of(name, response.partition_index)
                 finished = state.start_offset + state.delivery_complete_count
                 lagging.setdefault(leader, {}).setdefault(name, {})[response.partition_index] = response, finished
-                response.error_code = ErrorCode.LEADER_NOT_AVAILABLE
+                response.error_code = ErrorCode.LEADER_NOT_AVAILABLE  # replaced when the leader responds
         self._leaders_left = len(lagging)
         for leader, topics in lagging.items():
             asked = [

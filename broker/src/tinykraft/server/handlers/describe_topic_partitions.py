@@ -26,9 +26,9 @@ def handle(
     except KafkaError as error:
         refused = [DescribeTopicPartitionsResponseTopic(error_code=error.code, name=topic.name) for topic in request.topics]
         return DescribeTopicPartitionsResponse(topics=refused)
-    denied: list[str] = []
+    denied: list[str] = []  # a named topic that is denied gets an error; in a listing of all topics it is left out
     if request.topics:
-        names, denied = broker.authorizer.divide(context, DESCRIBE_TOPIC, names)
+        names, denied = broker.authorizer.divide(context, DESCRIBE_TOPIC, names)  # into allowed and denied
     allowed = (name for name in names if broker.authorizer.allows(context, DESCRIBE_TOPIC, name, quiet=True))
     response = _page(allowed, cursor, request, context, broker)
     for topic in response.topics:
@@ -45,6 +45,7 @@ def _page(
     context: RequestContext,
     broker: BrokerServices,
 ) -> DescribeTopicPartitionsResponse:
+    """Describe the topics up to the partition limit. If partitions remain, `next_cursor` names the first of them."""
     left = max(min(broker.config.max_request_partition_size_limit, request.response_partition_limit), 1)
     found: list[DescribeTopicPartitionsResponseTopic] = []
     for name in names:
@@ -78,7 +79,7 @@ def _names(request: DescribeTopicPartitionsRequest, broker: BrokerServices) -> t
 
 
 def _missing(name: str) -> DescribeTopicPartitionsResponseTopic:
-    bad = topic_names.problem(name) is not None
+    bad = topic_names.problem(name) is not None  # the name is not a legal topic name
     code = ErrorCode.INVALID_TOPIC_EXCEPTION if bad else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     internal = name in topic_names.INTERNAL
     return DescribeTopicPartitionsResponseTopic(error_code=code, name=name, is_internal=internal)

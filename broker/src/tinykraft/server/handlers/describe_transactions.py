@@ -15,7 +15,7 @@ from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, Reques
 from tinykraft.transaction.metadata import STATE_NAMES, by_topic
 from tinykraft.transaction.shard import TransactionShard
 
-IDS_PER_STEP = 20
+IDS_PER_STEP = 20  # `handle` is a generator, and yields to the event loop after this many ids
 
 
 def handle(request: DescribeTransactionsRequest, context: RequestContext, broker: BrokerServices) -> Steps[Deferred]:
@@ -27,7 +27,7 @@ def handle(request: DescribeTransactionsRequest, context: RequestContext, broker
     for transactional_id in ids:
         try:
             broker.authorizer.check(context, DESCRIBE_TRANSACTION, transactional_id)
-            shard = broker.transactions.find(transactional_id)
+            shard = broker.transactions.find(transactional_id)  # the state of the id's `__transaction_state` partition
         except KafkaError as error:
             found.append((None, TransactionState(error_code=error.code, transactional_id=transactional_id)))
         else:
@@ -46,12 +46,13 @@ def handle(request: DescribeTransactionsRequest, context: RequestContext, broker
         ]
         context.respond(DescribeTransactionsResponse(transaction_states=states))
 
+    # The states were read from memory. Respond once they are replicated, so that a failover cannot undo what the client saw.
     when_all_committed(list(dict.fromkeys(shard for shard, _ in found if shard is not None)), respond)
     return DEFERRED
 
 
 def _describe(shard: TransactionShard, transactional_id: str) -> TransactionState:
-    """A prepared transaction shows only the partitions that still lack their marker."""
+    """Describe one id. A transaction that is `ending` lists only the partitions that still lack their commit or abort marker."""
     metadata, ending = shard.transactions.get(transactional_id), shard.endings.get(transactional_id)
     if metadata is None:
         return TransactionState(error_code=ErrorCode.TRANSACTIONAL_ID_NOT_FOUND, transactional_id=transactional_id)

@@ -15,7 +15,7 @@ from tinykraft.clock.slices import Steps
 from tinykraft.metadata.image import MetadataImage
 from tinykraft.server.services import NodeServices, RequestContext
 
-USERS_PER_STEP = 200
+USERS_PER_STEP = 200  # `handle` is a generator, and yields to the event loop after this many users
 # Names in error messages are shortened, because a message has the same length limit as a name.
 NAME_SHOWN = 1000
 
@@ -23,7 +23,8 @@ NAME_SHOWN = 1000
 def handle(
     request: DescribeUserScramCredentialsRequest, context: RequestContext, broker: NodeServices
 ) -> Steps[DescribeUserScramCredentialsResponse]:
-    image = broker.metadata.image
+    image = broker.metadata.image  # its `scram` has the credentials, by user name and mechanism code
+    # How often the request names each user. A request that names none asks for all users.
     asked = Counter(user.name for user in request.users or ()) or dict.fromkeys((name for name, _ in image.scram), 1)
     results = []
     for name, times in asked.items():

@@ -10,8 +10,9 @@ from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestC
 
 def handle(request: ElectLeadersRequest, context: RequestContext, broker: NodeServices) -> Deferred:
     forward(request, context, broker)
-    return DEFERRED
+    return DEFERRED  # `forward` sends the controller's response to the client later
 
 
 def refuse(request: ElectLeadersRequest, version: int, error: KafkaError) -> ElectLeadersResponse:
+    """Build the error response for a client that lacks the permission. `api_table` calls this instead of `handle`."""
     return refuse_elections(request, error)

@@ -1,4 +1,4 @@
-"""EndQuorumEpoch (API key 54), versions 0-1: the leader of the quorum resigns (KIP-595)."""
+"""EndQuorumEpoch (API key 54), versions 0-1: the leader of the controllers' Raft quorum tells them that it resigns (KIP-595)."""
 
 from tinykraft_wire.protocol.messages.end_quorum_epoch import EndQuorumEpochRequest
 
@@ -7,4 +7,4 @@ from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestC
 
 def handle(request: EndQuorumEpochRequest, context: RequestContext, broker: NodeServices) -> Deferred:
     broker.quorum.handle_end_quorum_epoch(request, context)
-    return DEFERRED
+    return DEFERRED  # the quorum sends the response through `context`

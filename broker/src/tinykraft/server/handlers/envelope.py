@@ -1,7 +1,8 @@
 """Envelope (API key 58), version 0: a broker forwards a client's request to the active controller (KIP-590).
 
-A controller that is not active reports that in the envelope, and the broker looks for the active one. Inside the envelope, the
-error would reach the client. The broker needs CLUSTER_ACTION, and the original client needs the inner request's permission.
+A controller that is not active sets NOT_CONTROLLER on the envelope's own response, so that the broker looks for the active one.
+In the inner response, that error would reach the client. The broker needs the permission CLUSTER_ACTION, and the original client
+needs the inner request's permission.
 """
 
 import ipaddress
@@ -19,10 +20,10 @@ from tinykraft.principal import ANONYMOUS, Principal
 from tinykraft.server.api_table import BY_KEY, CONTROLLER, Api
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 
-# Requests that Apache Kafka's brokers forward although they change nothing here.
+# Apache Kafka's brokers forward these too. They change no metadata here, so their ordinary handlers run, not the controller.
 READS = frozenset({ApiKey.DESCRIBE_QUORUM, ApiKey.LIST_PARTITION_REASSIGNMENTS})
 READS |= {ApiKey.CREATE_DELEGATION_TOKEN, ApiKey.RENEW_DELEGATION_TOKEN, ApiKey.EXPIRE_DELEGATION_TOKEN}
-PRINCIPAL_VERSION = b"\0\0"
+PRINCIPAL_VERSION = b"\0\0"  # a serialized principal begins with its schema version, the 16-bit integer 0
 
 
 def handle(request: EnvelopeRequest, context: RequestContext, broker: BrokerServices) -> EnvelopeResponse | Deferred:
@@ -31,7 +32,7 @@ def handle(request: EnvelopeRequest, context: RequestContext, broker: BrokerServ
     try:
         principal, host = _sender(request) if broker.authorizer.is_enabled else (ANONYMOUS, context.client_host)
         if not broker.authorizer.can_judge(principal):
-            # The broker asks again, whereas a denial would end the client's call.
+            # The ACLs are not loaded yet. After this error the broker retries, whereas a denial would end the client's call.
             raise KafkaError(ErrorCode.NOT_CONTROLLER)
         key, version, correlation_id = peek_api(request.request_data)
         api = _forwarded(key, version, broker)
@@ -44,7 +45,7 @@ def handle(request: EnvelopeRequest, context: RequestContext, broker: BrokerServ
     flexible = api.flexible_from is not None and version >= api.flexible_from
 
     def respond(response: Response) -> None:
-        if is_undecided(response):
+        if is_undecided(response):  # the inner response says NOT_CONTROLLER
             context.respond(EnvelopeResponse(error_code=ErrorCode.NOT_CONTROLLER))
             return
         head = encode_response_header(correlation_id, key, flexible=flexible)
@@ -54,6 +55,7 @@ def handle(request: EnvelopeRequest, context: RequestContext, broker: BrokerServ
     client = RequestContext(
         version, header.client_id, host, context.listener_name, respond, principal=principal, is_forwarded=True
     )
+    # `denial` returns an error response if the client lacks the permission, and otherwise None.
     reply = api.handler(inner, client, broker) if key in READS else api.denial(inner, client, broker)
     if isinstance(reply, Response):
         respond(reply)

@@ -6,7 +6,9 @@ end the wait while others exist. The batches stay in their files until the conne
 with a list of aborted transactions, whose records the client drops. Permissions are checked at every read, so revoking one also
 affects open sessions and waiting requests. A consumer over its quota gets an empty response and is throttled. One that should use
 a follower in its rack is redirected at once (KIP-392).
-The differences between consumers and followers are in `fetching.fetch_readers`.
+A `Reader` (`fetching.fetch_readers`) does what differs between consumers and followers. `asked` holds the partitions of the
+request and its session. For each, `Wanted` has the client's parameters, and `Found` the result of reading it. `Wanted.told` is
+the pair (high watermark, log start offset) that the client was last sent.
 """
 
 import uuid
@@ -51,14 +53,14 @@ MAX_WAIT_MS = 5 * 60_000
 # The length of a response has 31 bits, and the last batch may exceed the requested size.
 RESPONSE_BYTES_MAX = 1 << 30
 READ_COMMITTED = 1
-RACKS_SINCE, DIVERGING_SINCE, TOPIC_IDS_SINCE, LEADERS_SINCE = 11, 12, 13, 16
+RACKS_SINCE, DIVERGING_SINCE, TOPIC_IDS_SINCE, LEADERS_SINCE = 11, 12, 13, 16  # the first request version with each feature
 MISSING = (ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
 WRONG_LEADER = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
 # The most partitions with records that are read in one turn (iteration) of the event loop. A consumer's fetch continues in the
 # next turn. A follower gets no more in one response, because it appends them all at once. For a follower, a new high watermark or
 # log start offset counts too, or one turn would read all the partitions of a large Produce or DeleteRecords.
 FILLED_PER_TURN = 200
-Due = Sequence[tuple[PartitionKey, Wanted]]
+Due = Sequence[tuple[PartitionKey, Wanted]]  # the partitions to read; a key is (topic id, topic name, partition index)
 _SIZE = attrgetter("size")
 
 
@@ -70,8 +72,7 @@ def handle(request: FetchRequest, context: RequestContext, broker: BrokerService
         broker.quorum.handle_fetch(request, context)
         return DEFERRED
     by_id = context.api_version >= TOPIC_IDS_SINCE
-    # The node id of the follower; -1 for a consumer.
-    replica_id = max(request.replica_id, request.replica_state.replica_id)
+    replica_id = max(request.replica_id, request.replica_state.replica_id)  # the follower's node id; -1 for a consumer
     try:
         asked = broker.fetch_sessions.take(request, broker.clock.monotonic_ms(), by_id=by_id)
     except KafkaError as error:
@@ -88,7 +89,7 @@ def handle(request: FetchRequest, context: RequestContext, broker: BrokerService
 
 
 def _consumer_reader(request: FetchRequest, context: RequestContext, broker: BrokerServices, asked: FetchContext) -> Reader:
-    """Choose the reader. A follower without a replica selector serves a consumer with a rack, as its leader may have one."""
+    """Choose the reader. A consumer that names a rack may read from a follower even if only the leader has a replica selector."""
     replicas, read_committed = broker.replicas, request.isolation_level == READ_COMMITTED
     if DEBUGGING_REPLICA_ID in (request.replica_id, request.replica_state.replica_id):
         return DebuggingReader(asked, replicas, read_committed=read_committed)
@@ -145,21 +146,18 @@ class PendingFetch:
         self._min_bytes = min(request.min_bytes, self._max_bytes)
         self._by_id = context.api_version >= TOPIC_IDS_SINCE
         self._arrived_ms = broker.clock.monotonic_ms()
-        self._reads = broker.logs.cached_reads()
-        self._is_new = True
+        self._reads = broker.logs.cached_reads()  # repeats a read that missed the page cache, once the bytes are loaded
+        self._is_first_read = True
         self._is_retrying = False
-        # Whether to respond now with what is available, and whether the request is answered or its client gone.
-        self._is_due = min(request.max_wait_ms, MAX_WAIT_MS) <= 0
-        self._is_over = False
+        self._must_respond = min(request.max_wait_ms, MAX_WAIT_MS) <= 0  # with whatever is available
+        self._is_over = False  # the request is answered, or its client is gone
         self._timer: Timer | None = None
-
-    # Waiting.
 
     def try_complete(self) -> None:
         """Respond when enough is available, or else wait."""
         if not self._is_over:
             self._reader.leave()
-            self._context.abandon = self._end
+            self._context.abandon = self._end  # called if the client disconnects
             self._read_from(list(self._reader.due()), [])
 
     def _read_from(self, due: Due, found: list[Found]) -> None:
@@ -169,24 +167,24 @@ class PendingFetch:
 
     def _collect(self, due: Due, found: list[Found]) -> None:
         if len(found) == len(due) or self._reader.is_follower:
-            self._take(found)
+            self._respond_or_wait(found)
             return
         self._broker.clock.call_soon(lambda: self._read_from(due, found))
 
-    def _take(self, found: list[Found]) -> None:
+    def _respond_or_wait(self, found: list[Found]) -> None:
         if self._is_over:
             return
-        if self._is_new:
-            self._is_new = False
+        if self._is_first_read:
+            self._is_first_read = False
             self._reader.arrived(found, self._arrived_ms)
         self._reader.after_read(found)
         size = sum(map(_SIZE, found))
         # A read that took several turns must not wait, since it may have missed changes to its first partitions.
         is_full = len(found) >= FILLED_PER_TURN and sum(map(self._is_filled, found)) >= FILLED_PER_TURN
-        if self._is_due or size >= self._min_bytes or is_full or self._is_urgent(found):
+        if self._must_respond or size >= self._min_bytes or is_full or self._is_urgent(found):
             self._respond(found, size)
         elif self._reads.waited and not self._is_retrying:
-            # Records may have arrived meanwhile, before this request was listening.
+            # Records may have arrived during the wait for the disk, when this request was not listening for them. Read again.
             self._is_retrying = True
             self.try_complete()
         else:
@@ -196,20 +194,20 @@ class PendingFetch:
     def _wait(self, found: Sequence[Found], lacking: int) -> None:
         if self._timer is None:
             wait_ms = min(self._request.max_wait_ms, MAX_WAIT_MS)
-            if self._min_bytes <= 1:  # a shortened wait would return fewer than min_bytes
-                wait_ms = self._broker.replicas.lull.join(wait_ms, self._finish)
+            if self._min_bytes <= 1:  # otherwise a shortened wait would return fewer than min_bytes
+                wait_ms = self._broker.replicas.lull.join(wait_ms, self._finish)  # may shorten it unless the broker is idle
             self._timer = self._broker.clock.call_at(self._arrived_ms + wait_ms, self._finish)
         self._reader.wait(found, lacking, self.try_complete, self._finish)
 
     def _finish(self) -> None:
         """Respond with what is available."""
-        self._is_due = True
+        self._must_respond = True
         self.try_complete()
 
     def _is_urgent(self, found: Sequence[Found]) -> bool:
         """Whether something must be reported at once, or nothing can arrive."""
         missing = 0
-        # A follower's consumers see a record only when it knows the new high watermark.
+        # Consumers that read from a follower see a record only after that follower has learnt the new high watermark.
         has_consumers = self._reader.is_follower and self._broker.replicas.is_rack_aware
         for read in found:
             if read.error in MISSING:
@@ -227,15 +225,13 @@ class PendingFetch:
             self._timer.cancel()
             self._timer = None
 
-    # Reading.
-
     def _read(self, due: Due, before: list[Found]) -> list[Found]:
         """Read the next partitions that are due. This may be repeated after a disk read, so it has no side effects.
 
-        Once a follower's response is full, only the partitions in its request are read, as their offsets acknowledge records.
+        Once a follower's response is full, only the partitions that it named are read: their fetch offsets confirm replication.
         """
         if self._may_read:
-            # A denial is cached, so that the authorizer counts it only once.
+            # Forget the grants, so that they are checked again. Keep the denials, so that the authorizer counts each only once.
             self._may_read = {topic: False for topic, is_allowed in self._may_read.items() if not is_allowed}
         size = sum(map(_SIZE, before))
         found, filled, is_full = [], 0, False
@@ -249,7 +245,7 @@ class PendingFetch:
             if len(due) >= FILLED_PER_TURN and self._is_filled(result) and (filled := filled + 1) == FILLED_PER_TURN:
                 if not self._reader.is_follower:
                     break
-                is_full = self._asked.session is not None  # only a session puts the others first next time
+                is_full = self._asked.session is not None  # only a session serves the skipped partitions first next time
         return found
 
     def _is_filled(self, result: Found) -> bool:
@@ -277,7 +273,7 @@ class PendingFetch:
         except KafkaError as error:
             found.error = error.code
             if found.partition is not None and error.code is ErrorCode.OFFSET_OUT_OF_RANGE and self._reader.is_follower:
-                # Kafka's followers need an extra ListOffsets request for this.
+                # Tell the follower where the log starts. In Kafka it needs an extra ListOffsets request for that.
                 found.log_start_offset = found.partition.log.log_start_offset
             return found
         if isinstance(batches, DivergingEpoch):
@@ -296,8 +292,6 @@ class PendingFetch:
     def _topic_of(self, key: PartitionKey) -> str | None:
         topic_id, name, _ = key
         return self._broker.replicas.name_of(topic_id) if self._by_id else name
-
-    # Answering.
 
     def _respond(self, found: Sequence[Found], size: int) -> None:
         """Respond with all partitions for a full fetch, or only with the changed ones for an incremental fetch."""

@@ -7,4 +7,4 @@ from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestC
 
 def handle(request: FetchSnapshotRequest, context: RequestContext, broker: NodeServices) -> Deferred:
     broker.quorum.handle_fetch_snapshot(request, context)
-    return DEFERRED
+    return DEFERRED  # the Raft quorum sends the response through `context`

@@ -12,8 +12,8 @@ from tinykraft.metadata.features import why_no_share_groups, why_no_transactions
 from tinykraft.server.services import BrokerServices, CloseConnection, RequestContext
 
 GROUP_KEY, TRANSACTION_KEY, SHARE_KEY = 0, 1, 2
-BATCHED_SINCE, SHARE_KEY_SINCE = 4, 6
-NOBODY = -1
+BATCHED_SINCE, SHARE_KEY_SINCE = 4, 6  # the first request versions with several keys, and with keys of share partitions
+NOBODY = -1  # the node id and port in a response that names no coordinator
 
 
 def handle(request: FindCoordinatorRequest, context: RequestContext, broker: BrokerServices) -> FindCoordinatorResponse:
@@ -43,6 +43,7 @@ def _find(key: str, key_type: int, context: RequestContext, broker: BrokerServic
 
 
 def _leader_of(key: str, key_type: int, context: RequestContext, broker: BrokerServices) -> int:
+    """Return the coordinator's node id: the leader of the internal topic's partition for this key. Raises KafkaError."""
     if key_type == GROUP_KEY:
         broker.authorizer.check(context, DESCRIBE_GROUP, key)
         return broker.groups.leader_of(key)
@@ -50,14 +51,14 @@ def _leader_of(key: str, key_type: int, context: RequestContext, broker: BrokerS
         broker.authorizer.check(context, CLUSTER_ACTION)
         if reason := why_no_share_groups(broker.metadata.image):
             raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE, reason)
-        return broker.persister.coordinator.leader_of_text(key)
+        return broker.persister.coordinator.leader_of_text(key)  # the key is GROUP:TOPIC_ID:PARTITION
     if key_type != TRANSACTION_KEY:
         why = f"key type {key_type} is not supported, only groups (0), transactional ids (1) and, from version 6 on, shares (2)"
-        broker.missing.note(context, why)
+        broker.missing.note(context, why)  # logs a warning, once for each client
         raise KafkaError(ErrorCode.INVALID_REQUEST, why)
     broker.authorizer.check(context, DESCRIBE_TRANSACTION, key)
     if reason := why_no_transactions(broker.metadata.image):
         broker.missing.note(context, reason)
-        # The only refusal on which every client stops, and shows the reason.
+        # Permissions are not the cause, but this is the only error on which every client stops and shows the reason.
         raise KafkaError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, reason)
     return broker.transactions.leader_of(key)

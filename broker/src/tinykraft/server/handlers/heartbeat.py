@@ -7,4 +7,4 @@ from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, Reques
 
 def handle(request: HeartbeatRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
     broker.groups.heartbeat(request, context.respond)
-    return DEFERRED
+    return DEFERRED  # the coordinator sends the response, by calling `context.respond`

@@ -16,7 +16,7 @@ from tinykraft.transaction import decisions
 from tinykraft.transaction.decisions import ResponseData
 from tinykraft.transaction.metadata import NO_PRODUCER, Producer
 
-PRODUCER_FENCED_SINCE = 4
+PRODUCER_FENCED_SINCE = 4  # older request versions get INVALID_PRODUCER_EPOCH instead of PRODUCER_FENCED
 
 
 def handle(request: InitProducerIdRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
@@ -28,18 +28,18 @@ def handle(request: InitProducerIdRequest, context: RequestContext, broker: Brok
     def allocated(error: ErrorCode, producer_id: int) -> None:
         respond(ResponseData(error, Producer(producer_id, 0) if error is ErrorCode.NONE else NO_PRODUCER))
 
-    if refusal := _denial(request, context, broker) or _refusal(request, context, broker):
+    if refusal := _authorization_error(request, context, broker) or _validation_error(request, context, broker):
         respond(ResponseData(refusal))
     elif request.transactional_id is None:
         broker.producer_ids.next_id(allocated)
     else:
         expected = Producer(request.producer_id, request.producer_epoch)
         decide = partial(decisions.init_producer_id, timeout_ms=request.transaction_timeout_ms, expected=expected)
-        submit(broker, request.transactional_id, decide, respond)
+        submit(broker, request.transactional_id, decide, respond)  # the coordinator runs `decide`, and stores its result
     return DEFERRED
 
 
-def _denial(request: InitProducerIdRequest, context: RequestContext, broker: BrokerServices) -> ErrorCode:
+def _authorization_error(request: InitProducerIdRequest, context: RequestContext, broker: BrokerServices) -> ErrorCode:
     """Return the authorization error, if any. A client that may write to any topic may do so idempotently (KIP-679)."""
     authorizer = broker.authorizer
     if request.transactional_id is not None:
@@ -49,8 +49,8 @@ def _denial(request: InitProducerIdRequest, context: RequestContext, broker: Bro
     return ErrorCode.NONE if is_allowed else ErrorCode.CLUSTER_AUTHORIZATION_FAILED
 
 
-def _refusal(request: InitProducerIdRequest, context: RequestContext, broker: BrokerServices) -> ErrorCode:
-    if (request.producer_id == -1) != (request.producer_epoch == -1):
+def _validation_error(request: InitProducerIdRequest, context: RequestContext, broker: BrokerServices) -> ErrorCode:
+    if (request.producer_id == -1) != (request.producer_epoch == -1):  # both must be given, or neither
         return ErrorCode.INVALID_REQUEST
     if request.transactional_id is None:
         return ErrorCode.NONE
@@ -60,7 +60,7 @@ def _refusal(request: InitProducerIdRequest, context: RequestContext, broker: Br
     if not 0 < timeout_ms <= limit_ms:
         broker.missing.note(context, f"transaction.timeout.ms={timeout_ms} is not in 1 to transaction.max.timeout.ms={limit_ms}")
         return ErrorCode.INVALID_TRANSACTION_TIMEOUT
-    if reason := why_no_transactions(broker.metadata.image):
-        broker.missing.note(context, reason)
-        return ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
+    if reason := why_no_transactions(broker.metadata.image):  # the cluster has transactions switched off
+        broker.missing.note(context, reason)  # logs a warning, once for each client
+        return ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED  # the only error on which every client stops
     return ErrorCode.NONE

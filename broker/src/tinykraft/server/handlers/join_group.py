@@ -6,8 +6,7 @@ from tinykraft_wire.protocol.messages.join_group import JoinGroupRequest, JoinGr
 from tinykraft.group.membership import Client
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 
-# Before this version the protocol's name cannot be null.
-NULL_PROTOCOL_SINCE = 7
+NULL_PROTOCOL_SINCE = 7  # before this request version, the response's protocol name cannot be null
 
 
 def handle(request: JoinGroupRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
@@ -22,4 +21,5 @@ def handle(request: JoinGroupRequest, context: RequestContext, broker: BrokerSer
 
 
 def refuse(request: JoinGroupRequest, version: int, error: KafkaError) -> JoinGroupResponse:
+    """Build the error response for a client that lacks the permission. `api_table` calls this instead of `handle`."""
     return JoinGroupResponse(error_code=error.code, protocol_name=None if version >= NULL_PROTOCOL_SINCE else "")

@@ -7,4 +7,4 @@ from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, Reques
 
 def handle(request: LeaveGroupRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
     broker.groups.leave_group(request, context.api_version, context.respond)
-    return DEFERRED
+    return DEFERRED  # the coordinator sends the response, by calling `context.respond`

@@ -6,8 +6,7 @@ from tinykraft.authorizer.port import DESCRIBE_CLUSTER, DESCRIBE_GROUP
 from tinykraft.clock.slices import Steps, finish
 from tinykraft.server.services import BrokerServices, RequestContext
 
-# More groups than this are listed in slices.
-GROUPS_AT_ONCE = 1000
+GROUPS_AT_ONCE = 1000  # more groups are listed in steps, between which the event loop serves other requests
 
 
 def handle(
@@ -20,5 +19,6 @@ def handle(
         return sees_all or allows(context, DESCRIBE_GROUP, group_id, quiet=True)
 
     steps = broker.groups.list_groups_in_steps(request, is_visible)
+    # `machines` has one coordinator for each partition of `__consumer_offsets` that this broker leads.
     count = sum(len(coordinator.shard.groups) for coordinator in broker.groups.runtime.machines.values())
-    return finish(steps) if count <= GROUPS_AT_ONCE else steps
+    return finish(steps) if count <= GROUPS_AT_ONCE else steps  # `finish` runs the generator to its end at once

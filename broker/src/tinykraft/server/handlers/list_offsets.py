@@ -1,9 +1,10 @@
 """ListOffsets (API key 2), versions 1-11: the offset of a timestamp, or of the log's start, end or newest timestamp.
 
-The special values of tiered storage (-4, -5, -6) are answered as by a broker without it. A new leader that does not know the
-high watermark yet answers OFFSET_NOT_AVAILABLE rather than an end offset below one that clients have seen (KIP-207).
-With read_committed the log ends at the last stable offset. A debugging tool may ask any replica, and sees its whole log.
-Searches by time run one after the other: each waits for the disk if it has to, and then decodes its batch in steps.
+The special values of tiered storage (-4, -5, -6) are answered as by a broker without it. A new leader that does not know the high
+watermark yet answers OFFSET_NOT_AVAILABLE rather than an end offset below one that clients have seen (KIP-207). With
+read_committed the log ends at the last stable offset. A debugging tool may ask any replica, and sees its whole log. A search by
+time has two phases: finding the batch, which may wait for the disk, and decoding it. The second phase is a `Search`: a generator
+that yields to the event loop between steps, and returns the offset.
 """
 
 import logging
@@ -28,8 +29,8 @@ log = logging.getLogger("tinykraft.connection")
 LATEST, EARLIEST, MAX_TIMESTAMP, EARLIEST_LOCAL, LATEST_TIERED, EARLIEST_PENDING = -1, -2, -3, -4, -5, -6
 # The first version in which each special timestamp may be sent.
 SPECIAL_SINCE = {LATEST: 0, EARLIEST: 0, MAX_TIMESTAMP: 7, EARLIEST_LOCAL: 8, LATEST_TIERED: 9, EARLIEST_PENDING: 11}
-NEVER = 2**15
-CONSUMER, READ_COMMITTED = -1, 1
+NEVER = 2**15  # above every request version, so that an unknown negative timestamp is always unsupported
+CONSUMER, READ_COMMITTED = -1, 1  # the `replica_id` of a consumer, and a value of `isolation_level`
 LEADER_EPOCH_SINCE = 4
 NOT_AVAILABLE_SINCE = 5
 
@@ -76,7 +77,7 @@ class Lookup:
     ) -> None:
         self._read_committed, self._is_debugging = read_committed, is_debugging
         self._topic, self._item, self._version, self._broker = topic, item, version, broker
-        self._knows_end = False
+        self._knows_end = False  # a new leader does not until its high watermark has reached the start of its own epoch
         self.response = ListOffsetsPartitionResponse(
             partition_index=item.partition_index, timestamp=-1, offset=-1, leader_epoch=-1
         )
@@ -128,7 +129,7 @@ class Searches:
         self, due: deque[Lookup], response: ListOffsetsResponse, context: RequestContext, broker: BrokerServices
     ) -> None:
         self._due, self._response, self._respond, self._broker = due, response, context.respond, broker
-        context.abandon = due.clear
+        context.abandon = due.clear  # called if the client disconnects
 
     def proceed(self) -> None:
         if self._due:
@@ -138,7 +139,7 @@ class Searches:
 
     def _read(self, lookup: Lookup) -> Iterator[None]:
         reads = self._broker.logs.cached_reads()
-        cached: list[Search | None] = []
+        cached: list[Search | None] = []  # gets the result if the disk was not needed; decoding then keeps the same slot
 
         def found(search: Search | None) -> None:
             if not reads.waited:
@@ -146,7 +147,7 @@ class Searches:
             elif self._due:
                 self._broker.decoders.add(self._guarded(self._decode(lookup, search)))
 
-        reads.run(lookup.begin, found)
+        reads.run(lookup.begin, found)  # calls `found` at once, or after a worker thread has loaded the bytes from the disk
         if cached:
             yield from self._decode(lookup, cached[0])
 
@@ -159,7 +160,7 @@ class Searches:
     def _guarded(self, steps: Iterator[None]) -> Iterator[None]:
         """Run the steps until the client disconnects. A bug fails this request, not the node."""
         try:
-            while self._due and next(steps, steps) is None:
+            while self._due and next(steps, steps) is None:  # run one step; the default, which is not None, marks the end
                 yield
         except Exception:
             log.exception("a search by time failed")

@@ -22,12 +22,13 @@ FALLBACK_MS, FORWARD_TIMEOUT_MS = 2_000, 15_000
 def handle(
     request: ListPartitionReassignmentsRequest, context: RequestContext, broker: BrokerServices
 ) -> ListPartitionReassignmentsResponse | Deferred:
+    # `moving` returns the requested partitions that are being reassigned, according to this node's metadata.
     def local_response() -> ListPartitionReassignmentsResponse:
         return ListPartitionReassignmentsResponse(error_message=None, topics=moving(broker.metadata.image, request))
 
-    if broker.quorum.leader_id < 0:
+    if broker.quorum.leader_id < 0:  # no controller is active
         return local_response()
-    has_responded = False
+    has_responded = False  # the controller's response and the fallback timer race, and the first one wins
 
     def respond(response: ListPartitionReassignmentsResponse) -> None:
         nonlocal has_responded

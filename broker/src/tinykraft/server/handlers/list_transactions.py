@@ -22,16 +22,16 @@ def handle(request: ListTransactionsRequest, context: RequestContext, broker: Br
     try:
         pattern = Pattern(request.transactional_id_pattern) if request.transactional_id_pattern else None
     except PatternError as error:
-        # The response has no place for a message.
+        # The response has no field for a message, so log the reason.
         broker.missing.note(context, f"its pattern for transactional ids is not one that this broker takes: {str(error)[:200]!r}")
         return ListTransactionsResponse(error_code=ErrorCode.INVALID_REGULAR_EXPRESSION)
     passes = _filter(request, broker.clock.wall_ms())
     unknown = [name for name in dict.fromkeys(request.state_filters) if name not in STATE_NAMES.values()]
-    shards = list(runtime.machines.values())
+    shards = list(runtime.machines.values())  # one for each partition of `__transaction_state` that this broker leads
     listed = []
     for shard in shards:
         for found in shard.scan(list(shard.transactions)):
-            if found is None:
+            if found is None:  # `scan` asks for a pause, in which the event loop serves other requests
                 yield
                 continue
             name, metadata = found
@@ -47,12 +47,12 @@ def handle(request: ListTransactionsRequest, context: RequestContext, broker: Br
         retry = ListTransactionsResponse(error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
         context.respond(retry if failed else ListTransactionsResponse(unknown_state_filters=unknown, transaction_states=listed))
 
-    when_all_committed(shards, respond)
+    when_all_committed(shards, respond)  # wait until the listed states are replicated, so that a failover cannot undo them
     return DEFERRED
 
 
 def _filter(request: ListTransactionsRequest, now_ms: int) -> Callable[[TransactionMetadata], bool]:
-    """As in Kafka, the duration counts from the start of the last transaction, also when that has ended."""
+    """Return the filters as a predicate. As in Kafka, the duration counts from the last transaction's start, even if it ended."""
     states, producer_ids, duration_ms = set(request.state_filters), set(request.producer_id_filters), request.duration_filter
     return lambda metadata: (
         (not states or STATE_NAMES[metadata.state] in states)

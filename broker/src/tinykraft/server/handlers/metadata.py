@@ -29,9 +29,8 @@ from tinykraft.server.security.authorized_operations import NOT_ASKED, cluster_o
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 
 log = logging.getLogger("tinykraft.server")
-# From this version on requests may name topics by id.
-IDS_SINCE = 12
-CREATE_VERSION = 7
+IDS_SINCE = 12  # from this version on, requests may name topics by id
+CREATE_VERSION = 7  # the version of the CreateTopics request with which topics are created automatically
 CREATE_TIMEOUT_MS = 30_000
 # How long a response waits in a cluster of several nodes, so that this node first notices lost connections (docs/adr/0014).
 RESPONSE_DELAY_MS = 3
@@ -46,10 +45,10 @@ def handle(request: MetadataRequest, context: RequestContext, broker: BrokerServ
         return _refusal(request)
 
     def respond() -> None:
-        # Most responses take one step, which does not wait for background work.
+        # Run the generator's first step now, which completes most responses. If it yields, `slices` runs the rest later.
         steps = _respond(request, context, broker)
         if next(steps, steps) is None:
-            context.abandon = steps.close
+            context.abandon = steps.close  # called if the client disconnects
             broker.slices.add(steps)
 
     if len(broker.metadata.image.brokers) <= 1:
@@ -71,7 +70,7 @@ def _respond(request: MetadataRequest, context: RequestContext, broker: BrokerSe
             for name, topic in sorted(broker.metadata.image.topics.items())
         )
     else:
-        found = (_asked(item.name, item.topic_id, request, context, broker) for item in request.topics or [])
+        found = (_requested_topic(item.name, item.topic_id, request, context, broker) for item in request.topics or [])
     topics = []
     count = 0
     for topic in found:
@@ -83,7 +82,8 @@ def _respond(request: MetadataRequest, context: RequestContext, broker: BrokerSe
             topics.append(topic)
             count += len(topic.partitions)
     image = broker.metadata.image
-    # A producer names its topics, and allows their creation.
+    # Transactional producers also get recently fenced brokers (see `producing.lately_fenced`). A producer is recognized by
+    # naming its topics and allowing their creation.
     may_use_transactions = request.topics and request.allow_auto_topic_creation and topic_names.TRANSACTION_STATE in image.topics
     brokers = []
     for _, registered in sorted(image.brokers.items()):
@@ -93,6 +93,7 @@ def _respond(request: MetadataRequest, context: RequestContext, broker: BrokerSe
             brokers.append(
                 MetadataResponseBroker(node_id=registered.broker_id, host=endpoint.host, port=endpoint.port, rack=registered.rack)
             )
+    # As in Kafka, clients are given a live broker as the controller, since any broker forwards their requests.
     controller = next((node.node_id for node in brokers if not image.brokers[node.node_id].fenced), -1)
     response = MetadataResponse(brokers=brokers, cluster_id=broker.cluster_id, controller_id=controller, topics=topics)
     if request.include_cluster_authorized_operations:
@@ -109,7 +110,7 @@ def _refusal(request: MetadataRequest) -> MetadataResponse:
     return MetadataResponse(topics=topics)
 
 
-def _asked(
+def _requested_topic(
     name: str | None, topic_id: uuid.UUID, request: MetadataRequest, context: RequestContext, broker: BrokerServices
 ) -> MetadataResponseTopic:
     image = broker.metadata.image
@@ -124,10 +125,10 @@ def _asked(
     if not broker.authorizer.allows(context, DESCRIBE_TOPIC, name):
         return MetadataResponseTopic(error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED, name=name)
     topic = image.topics.get(name)
-    return _missing(name, request, context, broker) if topic is None else _topic(topic, request, context, broker)
+    return _missing_topic(name, request, context, broker) if topic is None else _topic(topic, request, context, broker)
 
 
-def _missing(name: str, request: MetadataRequest, context: RequestContext, broker: BrokerServices) -> MetadataResponseTopic:
+def _missing_topic(name: str, request: MetadataRequest, context: RequestContext, broker: BrokerServices) -> MetadataResponseTopic:
     allows, internal = broker.authorizer.allows, name in topic_names.INTERNAL
     creates = request.allow_auto_topic_creation and broker.config.auto_create_topics_enable
     if creates and not (allows(context, CREATE_IN_CLUSTER, quiet=True) or allows(context, CREATE_TOPIC, name)):
@@ -191,7 +192,7 @@ def _topic(topic: TopicImage, request: MetadataRequest, context: RequestContext,
 
 
 def _partition(index: int, state: PartitionImage, context: RequestContext, broker: BrokerServices) -> MetadataResponsePartition:
-    """Name no leader whose connections have just ended.
+    """Describe a partition. A leader whose connections to this node have just ended (`in_doubt`) is reported as absent.
 
     A client that lost its connection asks at once, before the controller has elected a new leader. If the response named the dead
     leader again, the client would keep it until its next refresh (librdkafka: a second); after LEADER_NOT_AVAILABLE, Kafka's

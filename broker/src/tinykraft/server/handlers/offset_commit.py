@@ -26,7 +26,7 @@ def handle(request: OffsetCommitRequest, context: RequestContext, broker: Broker
     if not any(topic.partitions for topic in request.topics):
         return OffsetCommitResponse(topics=refused)
 
-    risks = risk_log.of_commit(request, broker)
+    risks = risk_log.of_commit(request, broker)  # warnings for the log, if this commit is a manual reset of the group's offsets
 
     def respond(response: OffsetCommitResponse) -> None:
         if risks and any(not item.error_code for topic in response.topics for item in topic.partitions):
@@ -62,7 +62,7 @@ def _known(
     has_name = found is not None or missing is not ErrorCode.UNKNOWN_TOPIC_ID
     if has_name and not broker.authorizer.allows(context, READ_TOPIC, found.name if found is not None else topic.name):
         found, missing = None, ErrorCode.TOPIC_AUTHORIZATION_FAILED
-    if found is not None:
+    if found is not None:  # the request gave only the name or only the id; fill in both
         topic.name, topic.topic_id = found.name, found.topic_id
     absent = []
     kept = []
@@ -79,6 +79,7 @@ def _known(
 
 
 def merge(response: OffsetCommitResponse, refused: list[OffsetCommitResponseTopic]) -> None:
+    """Add the errors of the partitions that were refused here to the coordinator's response."""
     by_key = {(topic.name, topic.topic_id): topic for topic in response.topics}
     for topic in refused:
         known = by_key.get((topic.name, topic.topic_id))

@@ -1,7 +1,7 @@
 """OffsetDelete (API key 47), version 0: delete offsets of a group.
 
 Partitions that do not exist, or that the client may not read, are refused here; the coordinator handles the others.
-An error of the group replaces all results.
+If the coordinator reports an error for the whole group, the response has no results for single partitions.
 """
 
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -16,7 +16,7 @@ from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, Reques
 
 
 def handle(request: OffsetDeleteRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
-    refused: list[list[OffsetDeleteResponsePartition]] = []
+    refused: list[list[OffsetDeleteResponsePartition]] = []  # one list for each topic, in the order of the request
     for topic in request.topics:
         found = broker.metadata.image.topics.get(topic.name)
         code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION

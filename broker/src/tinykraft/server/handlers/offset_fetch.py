@@ -22,7 +22,7 @@ from tinykraft_wire.protocol.messages.offset_fetch import (
 from tinykraft.authorizer.port import DESCRIBE_GROUP, DESCRIBE_TOPIC
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 
-GROUPS_SINCE, TOPIC_IDS_SINCE, GROUP_ERROR_SINCE = 8, 10, 2
+GROUPS_SINCE, TOPIC_IDS_SINCE, GROUP_ERROR_SINCE = 8, 10, 2  # the first request version with each feature
 NO_OFFSET = -1
 OnFetched = Callable[[OffsetFetchResponseGroup], None]
 
@@ -37,7 +37,7 @@ def handle(request: OffsetFetchRequest, context: RequestContext, broker: BrokerS
     def fetched(number: int, group: OffsetFetchResponseGroup) -> None:
         found[number] = group
         if version < GROUPS_SINCE:
-            context.respond(_single(group, request, version))
+            context.respond(_single_group_response(group, request, version))
         elif len(found) == len(groups):
             context.respond(OffsetFetchResponse(groups=[found[position] for position in range(len(groups))]))
 
@@ -63,7 +63,7 @@ def _fetch(
     refused = _take_refused(group, context, broker)
 
     def fetched(response: OffsetFetchResponseGroup) -> None:
-        # When the request asked for all topics, it gets none that it may not describe, and no deleted one, which has no id.
+        # A request for all topics omits those that the client may not describe and, by id, deleted ones, which have no id.
         kept = [topic for topic in response.topics if broker.authorizer.allows(context, DESCRIBE_TOPIC, topic.name, quiet=True)]
         if by_id:
             kept = [topic for topic in kept if topic.name in image.topics]
@@ -109,8 +109,8 @@ def _refused(topic: OffsetFetchRequestTopics, code: ErrorCode) -> OffsetFetchRes
     )
 
 
-def _single(found: OffsetFetchResponseGroup, request: OffsetFetchRequest, version: int) -> OffsetFetchResponse:
-    """The response of the versions for one group. Version 1 has no top-level error: each partition repeats it."""
+def _single_group_response(found: OffsetFetchResponseGroup, request: OffsetFetchRequest, version: int) -> OffsetFetchResponse:
+    """Convert to the response format before version 8. Version 1 has no top-level error, so each partition repeats it."""
     topics = found.topics
     if found.error_code and version < GROUP_ERROR_SINCE:
         topics = [_refused(topic, ErrorCode(found.error_code)) for topic in _only_group(request).topics or []]

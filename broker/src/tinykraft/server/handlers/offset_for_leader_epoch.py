@@ -1,4 +1,4 @@
-"""OffsetForLeaderEpoch (API key 23), versions 2-4: where a leader epoch ends, so that a reader finds a truncation."""
+"""OffsetForLeaderEpoch (API key 23), versions 2-4: the end offset of a leader epoch, by which clients detect log truncation."""
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.offset_for_leader_epoch import (
@@ -31,7 +31,7 @@ def _topic(topic: OffsetForLeaderTopic, context: RequestContext, broker: BrokerS
 def _partition(topic: str, item: OffsetForLeaderPartition, broker: BrokerServices) -> EpochEndOffset:
     try:
         partition = broker.replicas.find(topic, item.partition)
-        partition.leading(item.current_leader_epoch)
+        partition.leading(item.current_leader_epoch)  # raises KafkaError unless this broker leads it in that epoch
     except KafkaError as error:
         return EpochEndOffset(partition=item.partition, error_code=error.code)
     epoch, end = partition.log.end_offset_for_epoch(item.leader_epoch)

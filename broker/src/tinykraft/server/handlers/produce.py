@@ -3,7 +3,9 @@
 acks=0: no response is sent, and after an error the connection is closed, so that the client refreshes its metadata. acks=1 is
 answered after the append, and after the fsync if flush.messages asks for one; acks=all when every partition's high watermark has
 passed its batch, or the timeout has expired.
-A request with many batches, or with records to check or convert (`log.validation`), is handled in steps, batch by batch.
+A request with many batches, or with records to check or convert (`log.validation`), is handled in steps: `handle` returns a
+generator, which yields to the event loop between batches. A batch's "admission" is a decision made before its append: the error
+that rejects it, or the token that shows that its transaction was verified. Admissions are keyed by `id(PartitionProduceData)`.
 A transaction's first batch in a partition waits for the coordinator (`producing.admission`), which pauses its connection.
 A client over its quota has its batches appended, and is then throttled (`quotas.client_quotas`).
 """
@@ -47,35 +49,34 @@ from tinykraft.server.services import (
 )
 
 VALID_ACKS = (-1, 0, 1)
-# Where a batch was appended.
-Appended = tuple[Partition, AppendInfo]
+Appended = tuple[Partition, AppendInfo]  # where a batch was appended
 # The batches whose records must be checked, by the `id` of their part of the request, with the rules of their topics.
 Unchecked = dict[int, ValidationRules]
-ZSTD_SINCE, LEADERS_SINCE, TOPIC_IDS_SINCE = 7, 10, 13
+ZSTD_SINCE, LEADERS_SINCE, TOPIC_IDS_SINCE = 7, 10, 13  # the first request version with each feature
 
 
 def handle(request: ProduceRequest, context: RequestContext, broker: BrokerServices) -> Reply | Steps[Reply] | Waiting:
     if broker.metadata.image.quotas:
-        _charge(context, broker)
+        _charge_quota(context, broker)
     admissions: Admissions = _take_denied(request, context, broker) if broker.authorizer.is_enabled else {}
     waiting = _admit(admissions, request, context, broker) if has_transactional_batch(request) else None
-    unchecked = _unchecked(request, context, broker)
+    unchecked = _find_unchecked(request, context, broker)
     steps = _append_all(unchecked, admissions, request, context, broker)
     if not (waiting or unchecked) and sum(len(topic.partition_data) for topic in request.topic_data) <= PARTITIONS_AT_ONCE:
-        return finish(steps)
-    # The batches are views of a buffer that the next read of any connection overwrites.
+        return finish(steps)  # run all steps now
+    # Copy the batches, because they are views of a buffer that the next read of any connection overwrites.
     for topic in request.topic_data:
         for data in topic.partition_data:
             if isinstance(data.records, memoryview):
                 data.records = bytes(data.records)
-    context.decodes = bool(unchecked)
+    context.decodes = bool(unchecked)  # limits how many requests hold decompressed records at the same time
     if waiting is None:
         return steps
-    waiting.steps = steps
+    waiting.steps = steps  # the connection runs them once the transaction coordinator has responded
     return waiting
 
 
-def _charge(context: RequestContext, broker: BrokerServices) -> None:
+def _charge_quota(context: RequestContext, broker: BrokerServices) -> None:
     quota = broker.quotas.find(broker.metadata.image.quotas, PRODUCER_BYTE_RATE, context)
     if quota is not None:
         broker.throttle(context, PRODUCER_BYTE_RATE, quota.throttle_ms(context.frame_bytes))
@@ -122,7 +123,7 @@ def _admit(admissions: Admissions, request: ProduceRequest, context: RequestCont
     return None if waiting.is_over else waiting
 
 
-def _unchecked(request: ProduceRequest, context: RequestContext, broker: BrokerServices) -> Unchecked:
+def _find_unchecked(request: ProduceRequest, context: RequestContext, broker: BrokerServices) -> Unchecked:
     now_ms = broker.clock.wall_ms()
     found = {}
     for topic in request.topic_data:
@@ -145,8 +146,7 @@ def _append_all(
     """Respond when every partition has committed its batch (with acks=1: fsynced it) or failed."""
     responses: list[TopicProduceResponse] = []
     wait = broker.replicas.when_committed if request.acks == ALL_REPLICAS else broker.replicas.when_flushed
-    # Counts the pending batches, plus one until the loop below ends.
-    left = 1
+    left = 1  # the pending batches, plus one until the loop below ends
 
     def settled(partition: Partition, result: PartitionProduceResponse, code: ErrorCode) -> None:
         nonlocal left
@@ -173,7 +173,7 @@ def _append_all(
             responses[-1].partition_responses.append(result)
             name = _name_of(topic, context, broker)
             appended = _append(name, data, request, context, broker, admission=admissions.get(id(data)), result=result)
-            data.records = None  # a converted batch may be a thousand times what was sent
+            data.records = None  # free it now: a converted batch may be a thousand times as large as what was sent
             if appended is not None and request.acks != 0:
                 # Start waiting in this step, because by a later one the partition may have another leader and other records.
                 left += 1

@@ -6,8 +6,8 @@ from tinykraft.clock.slices import Steps
 from tinykraft.server.handler_support.share_state import ask_coordinator, refuse
 from tinykraft.server.services import BrokerServices, Reply, RequestContext
 
-__all__ = ["handle", "refuse"]
+__all__ = ["handle", "refuse"]  # `api_table` calls `refuse` to build the error response for an unauthorized client
 
 
 def handle(request: ReadShareGroupStateSummaryRequest, context: RequestContext, broker: BrokerServices) -> Reply | Steps[Reply]:
-    return ask_coordinator(request, context, broker)
+    return ask_coordinator(request, context, broker)  # runs the request, partition by partition, on this node's share coordinator

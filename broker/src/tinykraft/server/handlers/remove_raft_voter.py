@@ -11,4 +11,4 @@ def handle(request: RemoveRaftVoterRequest, context: RequestContext, broker: Nod
         broker.quorum.voter_changes.submit(request, context.respond)
     else:
         forward(request, context, broker)
-    return DEFERRED
+    return DEFERRED  # the response is sent later, through `context.respond`

@@ -7,5 +7,5 @@ from tinykraft.server.services import NodeServices, RequestContext
 
 
 def handle(request: RenewDelegationTokenRequest, context: RequestContext, broker: NodeServices) -> RenewDelegationTokenResponse:
-    code = refusal(context, broker)
+    code = refusal(context, broker)  # logs a warning, and picks the error code by whether the client is authenticated
     return RenewDelegationTokenResponse(error_code=code, expiry_timestamp_ms=error_timestamp(code))

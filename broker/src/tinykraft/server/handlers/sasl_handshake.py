@@ -9,5 +9,5 @@ from tinykraft.server.services import NodeServices, RequestContext
 
 def handle(request: SaslHandshakeRequest, context: RequestContext, broker: NodeServices) -> SaslHandshakeResponse:
     if not broker.config.security_protocol(context.listener_name).uses_sasl:
-        broker.missing.note(context, SASL)
+        broker.missing.note(context, SASL)  # log, once for each client, that this listener has no SASL
     return SaslHandshakeResponse(error_code=ErrorCode.ILLEGAL_SASL_STATE)

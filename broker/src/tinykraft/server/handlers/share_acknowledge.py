@@ -17,10 +17,11 @@ def handle(
     request: ShareAcknowledgeRequest, context: RequestContext, broker: BrokerServices
 ) -> ShareAcknowledgeResponse | Deferred:
     try:
-        asked = ShareRequest(request, context, broker)
+        asked = ShareRequest(request, context, broker)  # validates it; `named` has the acknowledgements of each partition
         session = broker.share_partitions.sessions.resume(asked.group_id, asked.member_id, request.share_session_epoch)
     except KafkaError as error:
         return ShareAcknowledgeResponse(error_code=error.code, error_message=error.message)
+    # Store the acknowledgements, and then respond. `outcomes` has each partition's error, or None.
     asked.acknowledge(session, asked.named, lambda outcomes: context.respond(_response(asked, outcomes)))
     return DEFERRED
 
@@ -33,7 +34,7 @@ def _response(asked: ShareRequest, outcomes: Outcomes) -> ShareAcknowledgeRespon
         topics.setdefault(key.topic_id, []).append(data)
         if error is not None:
             data.error_code, data.error_message = error.code, error.message
-            if hint := asked.leader_hint(key, error):
+            if hint := asked.leader_hint(key, error):  # the current leader, if the client asked the wrong broker
                 data.current_leader = hint
                 hints.append(hint)
     return ShareAcknowledgeResponse(

@@ -2,7 +2,9 @@
 
 A fetch waits until min_bytes are available, max_wait_ms has passed, or its client sends another request. Records are acquired
 only when the response is sent, so none are locked for a client that is gone or over its quota. Partitions are served round-robin.
-Their errors end the wait only if the leader has moved or no partition is left. Source: ``KafkaApis``, ``DelayedShareFetch``.
+A partition's error ends the wait only if its leader has moved or no other partition is left. To acquire a record is to lock it
+for one member; a `ShareLeader` keeps those locks for one partition and group. `asked` is the validated request, and `asked.named`
+has the acknowledgements for each partition that it lists. Kafka's counterparts: ``KafkaApis``, ``DelayedShareFetch``.
 """
 
 from collections.abc import Iterator
@@ -100,34 +102,32 @@ class PendingShareFetch:
         if self._quota is not None:
             self._max_bytes = min(self._max_bytes, max(self._quota.burst_bytes, 1))
         self._deadline_ms = broker.clock.monotonic_ms() + min(request.max_wait_ms, MAX_WAIT_MS)
-        self._reads = broker.logs.cached_reads()
+        self._reads = broker.logs.cached_reads()  # repeats a read that missed the page cache, once the bytes are loaded
         self._acknowledged: Outcomes = {}
         self._leaders: dict[SharePartitionKey, ShareLeader] = {}
         self._errors: dict[SharePartitionKey, KafkaError] = {}
         self._timer: Timer | None = None
-        # Bytes of the acquired records.
-        self._size = 0
+        self._size = 0  # bytes of the acquired records
         self._may_acquire = request.share_session_epoch != FINAL_EPOCH and request.max_records > 0 and self._max_bytes > 0
-        # Whether to respond with what is available, and whether the request is answered or its client gone.
-        self._is_due = request.max_wait_ms <= 0
-        self._is_over = False
+        self._is_due = request.max_wait_ms <= 0  # respond now, with whatever is available
+        self._is_over = False  # the request is answered, or its client is gone
         # True while the fetch waits for its acknowledgements, a further step or the disk. Each ends with another attempt.
         self._is_busy = True
-        # After an attempt that found only aborted records, the next one reads as far as it may.
+        # Set after an attempt that found only aborted records: later attempts read on towards the high watermark.
         self._reads_far = False
-        session.move_on()
+        session.move_on()  # supersede the session's previous fetch, if that is still waiting
+        # These are called when a newer fetch arrives, when the client disconnects, and when another request queues behind this.
         session.supersede, context.abandon, context.hurry = self._superseded, self._end, self._finish
 
-    # Beginning.
-
     def begin(self, acknowledged: Outcomes) -> None:
+        """Open the session's partitions and start fetching. This is called once the acknowledgements are stored."""
         self._acknowledged = acknowledged
         if self._quota is not None and self._quota.throttle_ms(0):
             self._may_acquire = False
         keys = list(self._session.partitions) if self._may_acquire else []
         steps = self._open_all(keys)
         if len(keys) > PARTITIONS_AT_ONCE:
-            self._broker.slices.add(steps)
+            self._broker.slices.add(steps)  # run it in steps, between other requests
         else:
             next(steps, None)
 
@@ -153,8 +153,6 @@ class PendingShareFetch:
         if leader := self._leaders.pop(key, None):
             leader.leave(self._try_complete)
 
-    # Waiting.
-
     def _try_complete(self) -> None:
         """Respond when enough is available, or else wait."""
         if self._is_over or self._is_busy:
@@ -166,7 +164,7 @@ class PendingShareFetch:
                 leader.leave(self._try_complete)
                 self._open(key)
         self._is_busy = True
-        self._reads.run(self._read, self._take)
+        self._reads.run(self._read, self._respond_or_wait)
 
     def _retry_completion(self) -> None:
         self._is_busy = False
@@ -181,7 +179,7 @@ class PendingShareFetch:
         self._may_acquire = False
         self._broker.clock.call_soon(self._finish)
 
-    def _take(self, reads: Reads) -> None:
+    def _respond_or_wait(self, reads: Reads) -> None:
         if self._is_over:
             return
         for leader, read in reads:
@@ -189,14 +187,14 @@ class PendingShareFetch:
                 self._fail(leader.key, read)
         found = [(leader, read) for leader, read in reads if isinstance(read, Read)]
         is_enough = sum(len(read.batches) for _, read in found) >= min(self._request.min_bytes, self._max_bytes)
-        # A read ends with its segment, and only the last one grows.
+        # A read stops at the end of its log segment. Only the active segment grows, so waiting would add nothing to an older one.
         is_enough |= any(read.found.last < leader.partition.log.active.base_offset for leader, read in found)
         is_due = self._is_due or not self._leaders or not self._may_acquire
         is_due |= self._request.min_bytes <= 0 and any(leader.is_ready for leader in self._leaders.values())
         acquired = self._acquire(found) if is_enough or is_due else {}
         if acquired or is_due:
             self._respond(acquired)
-        elif found and is_enough:
+        elif found and is_enough:  # the batches had nothing to acquire, so read on
             self._reads_far = True
             self._wait()
             self._broker.clock.call_soon(self._retry_completion)
@@ -223,8 +221,6 @@ class PendingShareFetch:
             for leader in self._leaders.values():
                 leader.leave(self._try_complete)
 
-    # Reading and acquiring.
-
     def _read(self) -> Reads:
         """Read candidate batches until there are enough. This may be repeated after a disk read, so it acquires nothing."""
         reads: Reads = []
@@ -232,10 +228,10 @@ class PendingShareFetch:
         for key, leader in self._leaders.items() if self._may_acquire else ():
             if (offset := leader.next_offset()) is None or leader.state is None or not leader.is_current:
                 continue
-            last, count = leader.state.reach(max(records, 1))
+            last, count = leader.state.reach(max(records, 1))  # the last offset to read, and the records to redeliver
             offsets = range(offset, leader.partition.high_watermark if self._reads_far else last + 1)
             try:
-                self._asked.topic_of(key)
+                self._asked.topic_of(key)  # raises if the topic is gone, or the client may no longer read it
                 read = read_log(
                     leader.partition,
                     offsets,
@@ -249,7 +245,7 @@ class PendingShareFetch:
                 continue
             if read is not None:
                 reads.append((leader, read))
-                records -= count + max(0, read.found.last + 1 - leader.state.spans.end)
+                records -= count + max(0, read.found.last + 1 - leader.state.spans.end)  # those to redeliver, plus the new ones
                 size, batches = size + read.positions[-1], batches - len(read.base_offsets)
                 available += len(read.batches)
             if (records <= 0 and available >= self._request.min_bytes) or batches <= 0 or len(reads) == FILLED_PER_TURN:
@@ -271,10 +267,8 @@ class PendingShareFetch:
                 self._session.serve_last(leader.key)
         return acquired
 
-    # Answering.
-
     def _respond(self, partitions: dict[SharePartitionKey, PartitionData]) -> None:
-        """Report partitions with records, errors or acknowledgements. Others appear only at first, and after an error."""
+        """Report the partitions with records, errors or acknowledgements, and those that are new or last had an error."""
         self._end()
         self._charge(self._size)
         reported = [*partitions, *self._errors, *self._acknowledged]

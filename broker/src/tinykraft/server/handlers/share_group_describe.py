@@ -25,21 +25,22 @@ def handle(request: ShareGroupDescribeRequest, context: RequestContext, broker: 
     groups = []
     for group_id in dict.fromkeys(request.group_ids):
         try:
-            check_request(len(request.group_ids), broker)
+            check_request(len(request.group_ids), broker)  # raises if share groups are off, or the request names too many
             group = _describe(group_id, context, broker)
         except KafkaError as error:
             group = DescribedGroup(group_id=group_id, error_code=error.code, error_message=error.message)
         if request.include_authorized_operations and not group.error_code:
             group.authorized_operations = broker.authorizer.operations(context, ResourceType.GROUP, group_id)
         groups.append(group)
-        yield
+        yield  # let the event loop serve other requests
     return ShareGroupDescribeResponse(groups=groups)
 
 
 def _describe(group_id: str, context: RequestContext, broker: BrokerServices) -> DescribedGroup:
     broker.authorizer.check(context, DESCRIBE_GROUP, group_id)
-    group = shares_of(group_id, broker).find(group_id)
+    group = shares_of(group_id, broker).find(group_id)  # raises unless this broker coordinates such a share group
     members = [_member(member, broker.metadata.image) for member in group.members.values()]
+    # Refuse the whole group unless the client may describe every topic that is assigned in it.
     check_described((topic.topic_name for member in members for topic in member.assignment.topic_partitions), context, broker)
     return DescribedGroup(
         group_id=group_id,
@@ -52,7 +53,7 @@ def _describe(group_id: str, context: RequestContext, broker: BrokerServices) ->
 
 
 def _member(member: ShareMember, image: MetadataImage) -> Member:
-    """Deleted topics are left out."""
+    """Describe a member. Deleted topics are left out of its assignment."""
     topics = [
         TopicPartitions(topic_id=topic_id, topic_name=name, partitions=sorted(partitions))
         for topic_id, partitions in member.assigned.items()

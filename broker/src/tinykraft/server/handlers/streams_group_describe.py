@@ -1,4 +1,4 @@
-"""StreamsGroupDescribe (API key 89), version 0: refused, as by Kafka at streams.version 0."""
+"""StreamsGroupDescribe (API key 89), version 0: refused, since Kafka Streams groups are unsupported (like streams.version=0)."""
 
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.streams_group_describe import (
@@ -14,12 +14,12 @@ from tinykraft.server.services import BrokerServices, Reply, RequestContext
 
 
 def handle(request: StreamsGroupDescribeRequest, context: RequestContext, broker: BrokerServices) -> Steps[Reply]:
-    """A missing permission is reported first, as for the heartbeat and as by a Kafka that has streams groups."""
-    broker.missing.note(context, STREAMS_GROUPS)
+    """Return an error for each group. An authorization error takes precedence, as in a Kafka that has streams groups."""
+    broker.missing.note(context, STREAMS_GROUPS)  # logs a warning, once for each client
     groups = []
     for group_id in dict.fromkeys(request.group_ids):
         is_allowed = broker.authorizer.allows(context, DESCRIBE_GROUP, group_id)
         code = ErrorCode.UNSUPPORTED_VERSION if is_allowed else ErrorCode.GROUP_AUTHORIZATION_FAILED
         groups.append(DescribedGroup(group_id=group_id, error_code=code))
-        yield
+        yield  # let the event loop serve other requests
     return StreamsGroupDescribeResponse(groups=groups)

@@ -5,12 +5,12 @@ from tinykraft_wire.protocol.messages.sync_group import SyncGroupRequest, SyncGr
 
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 
-PROTOCOL_SINCE = 5
+PROTOCOL_SINCE = 5  # from this version on, a request must name the group's protocol type and protocol
 
 
 def handle(request: SyncGroupRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
     broker.groups.sync_group(request, context.respond)
-    return DEFERRED
+    return DEFERRED  # the coordinator sends the response, by calling `context.respond`
 
 
 def refuse(request: SyncGroupRequest, version: int, error: KafkaError) -> SyncGroupResponse:

@@ -1,7 +1,8 @@
 """TxnOffsetCommit (API key 28), versions 0-5: store the offsets of a group as part of a transaction.
 
-It is an OffsetCommit on behalf of a producer. The group's partition of `__consumer_offsets` must be part of the transaction like
-any other that is written to: that is verified first, and from version 5 on it is added (KIP-890).
+The request is converted to an OffsetCommit on behalf of a producer. The offsets are written to the group's partition of
+`__consumer_offsets`, so the transaction coordinator first verifies that this partition belongs to the transaction. From version 5
+on, the coordinator adds the partition instead (KIP-890).
 """
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
@@ -45,7 +46,7 @@ def handle(
     if not broker.authorizer.allows(context, READ_GROUP, request.group_id):
         return refuse(request, version, READ_GROUP.denial())
     commit = _as_commit(request)
-    refused = take_unknown(commit, context, broker)
+    refused = take_unknown(commit, context, broker)  # removes unknown and unauthorized partitions, and returns their errors
     commit.topics = [topic for topic in commit.topics if topic.partitions]
     if not commit.topics:
         return _response(OffsetCommitResponse(topics=refused), version)
@@ -55,11 +56,11 @@ def handle(
         context.respond(_response(response, version))
 
     def verified(verdicts: Verdicts) -> None:
-        ((code, guard),) = verdicts.values()
+        ((code, guard),) = verdicts.values()  # the guard lets the append detect that the transaction has ended meanwhile
         if code is not ErrorCode.NONE:
-            respond(commit_error(commit, APPEND_ERRORS.get(code, code)))
+            respond(commit_error(commit, APPEND_ERRORS.get(code, code)))  # a log's error becomes a coordinator's error
         elif request.producer_id < 0:
-            # Verification is switched off, and no marker would ever end such a transaction.
+            # This is reached only with verification switched off. Without a producer id, nothing could ever end the transaction.
             respond(commit_error(commit, ErrorCode.INVALID_PRODUCER_ID_MAPPING))
         else:
             broker.groups.offset_commit(commit, version, respond, Producer(request.producer_id, request.producer_epoch, guard))
@@ -73,7 +74,7 @@ def handle(
         request.transactional_id,
         request.producer_id,
         request.producer_epoch,
-        {partition: NO_SEQUENCE},
+        {partition: NO_SEQUENCE},  # offset commits have no sequence numbers
         add=version >= ADDS_PARTITION_SINCE,
         on_done=verified,
     )

@@ -8,4 +8,4 @@ from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestC
 
 def handle(request: UpdateFeaturesRequest, context: RequestContext, broker: NodeServices) -> Deferred:
     forward(request, context, broker)
-    return DEFERRED
+    return DEFERRED  # `forward` sends the controller's response to the client later

@@ -1,4 +1,4 @@
-"""UpdateRaftVoter (API key 82), version 0: a voter reports its endpoints and supported levels to the leader."""
+"""UpdateRaftVoter (API key 82), version 0: a controller tells the Raft leader its endpoints and supported `kraft.version`s."""
 
 from tinykraft_wire.protocol.messages.update_raft_voter import UpdateRaftVoterRequest
 
@@ -7,4 +7,4 @@ from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestC
 
 def handle(request: UpdateRaftVoterRequest, context: RequestContext, broker: NodeServices) -> Deferred:
     broker.quorum.handle_update_raft_voter(request, context)
-    return DEFERRED
+    return DEFERRED  # the quorum sends the response through `context`

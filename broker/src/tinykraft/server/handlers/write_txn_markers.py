@@ -1,8 +1,9 @@
 """WriteTxnMarkers (API key 27), versions 1-2: end transactions in partitions that this node leads.
 
-Sent by a transaction's coordinator, and by an operator who aborts one that hangs. The response waits until every marker is
-committed or has failed. A marker for `__consumer_offsets` goes through the group coordinator, which settles the offsets of the
-transaction with it. Source: ``KafkaApis.handleWriteTxnMarkersRequest``.
+A marker is the control record that commits or aborts a transaction in one partition. The request comes from a transaction's
+coordinator, or from an operator who aborts a hanging transaction. The response waits until every marker is replicated or has
+failed. A marker for `__consumer_offsets` goes through the group coordinator, which then applies or discards the transaction's
+offsets. Kafka's counterpart: ``KafkaApis.handleWriteTxnMarkersRequest``.
 """
 
 from functools import partial
@@ -27,22 +28,20 @@ from tinykraft.server.services import DEFERRED, PARTITIONS_AT_ONCE, PARTITIONS_P
 
 # How long a marker waits for the replicas: the default of Kafka's request.timeout.ms.
 COMMIT_TIMEOUT_MS = 30_000
-# By producer id, topic and partition.
-Codes = dict[int, dict[str, dict[int, ErrorCode]]]
+Codes = dict[int, dict[str, dict[int, ErrorCode]]]  # by producer id, topic and partition
 
 
 def handle(request: WriteTxnMarkersRequest, context: RequestContext, broker: BrokerServices) -> Reply | Steps[Reply]:
     steps = _write_all(request, context, broker)
     count = sum(len(topic.partition_indexes) for marker in request.markers for topic in marker.topics)
-    return finish(steps) if count <= PARTITIONS_AT_ONCE else steps
+    return finish(steps) if count <= PARTITIONS_AT_ONCE else steps  # a large request yields to the event loop between steps
 
 
 def _write_all(request: WriteTxnMarkersRequest, context: RequestContext, broker: BrokerServices) -> Steps[Reply]:
     codes: Codes = {}
     allows = broker.authorizer.allows
     is_allowed = allows(context, ALTER_CLUSTER, quiet=True) or allows(context, CLUSTER_ACTION)
-    # Counts the pending markers, plus one until the loop below ends.
-    left = 1
+    left = 1  # the pending markers, plus one until the loop below ends
 
     def settled(of_topic: dict[int, ErrorCode], index: int, code: ErrorCode) -> None:
         nonlocal left
@@ -52,11 +51,11 @@ def _write_all(request: WriteTxnMarkersRequest, context: RequestContext, broker:
             context.respond(finished())
 
     def finished() -> WriteTxnMarkersResponse:
-        # The coordinators of tinykraft and of Apache Kafka have such a client id. Any other sender is an operator.
+        # Coordinators, also Apache Kafka's, have a client id that starts with "broker-". Any other sender is an operator.
         if not (context.client_id or "").startswith("broker-"):
             aborted = [codes.get(marker.producer_id, {}) for marker in request.markers if not marker.transaction_result]
             written = ((name, index) for topics in aborted for name in topics for index, code in topics[name].items() if not code)
-            warn(of_abort(written))
+            warn(of_abort(written))  # log the partitions in which a transaction was aborted by hand
         return _response(codes)
 
     count = 0

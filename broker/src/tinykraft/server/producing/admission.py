@@ -1,6 +1,8 @@
 """Decides which transactional batches of a Produce request may be appended, and chooses the errors for the others.
 
-`verifier` asks the transaction coordinator, and `handlers.produce` appends. Source: ``ReplicaManager.handleProduceAppend``.
+A partition accepts a transaction's first batch only after the transaction coordinator has confirmed that the partition belongs to
+that transaction (KIP-890). `verifier` asks the transaction coordinator, and `handlers.produce` appends. Source:
+``ReplicaManager.handleProduceAppend``.
 """
 
 from collections.abc import Callable
@@ -16,8 +18,8 @@ from tinykraft.log.verification import VerificationGuard
 from tinykraft.replication.partition import Partition
 from tinykraft.server.producing.verifier import Verdict, Verdicts, Verifier
 
-ABORTABLE_SINCE, IMPLICIT_ADDING_SINCE = 11, 12
-# Errors with which the coordinator gives no verdict. OPERATION_NOT_ATTEMPTED means that it does not know another partition yet.
+ABORTABLE_SINCE, IMPLICIT_ADDING_SINCE = 11, 12  # Produce versions: knows TRANSACTION_ABORTABLE; the broker adds partitions
+# Errors that give no verdict. OPERATION_NOT_ATTEMPTED: the coordinator does not know another partition of the request yet.
 UNANSWERED = frozenset({*STALE_COORDINATOR, ErrorCode.NETWORK_EXCEPTION, ErrorCode.OPERATION_NOT_ATTEMPTED})
 REASONS = {
     ErrorCode.INVALID_TXN_STATE: "the partition was not added to the transaction",
@@ -26,7 +28,7 @@ REASONS = {
     ErrorCode.INVALID_PRODUCER_ID_MAPPING: "the transactional id has expired, or belongs to another producer id",
     ErrorCode.CONCURRENT_TRANSACTIONS: "the producer's previous transaction has not ended yet",
 }
-# The error that rejects a batch, or the verification guard that is passed to its append.
+# The error that rejects a batch, or a guard by which its append detects that the transaction has ended since, or None.
 Admission = KafkaError | VerificationGuard | None
 # The key is the `id()` of the batch's `PartitionProduceData`.
 Admissions = dict[int, Admission]
@@ -67,7 +69,7 @@ def admit(
         try:
             partition = partitions[id(data)] = find(topic, data)
         except KafkaError as refusal:
-            # The error is final even if its cause ends while the other batches wait, because this batch was not verified.
+            # Keep this error even if its cause is gone by the time of the append, because this batch skips the verification.
             admissions[id(data)] = KafkaError(refusal.code, refusal.message)
             continue
         sequences.setdefault(partition, header.base_sequence)
@@ -100,7 +102,7 @@ def _admission(verdict: Verdict, version: int) -> Admission:
     if code is ErrorCode.NONE:
         return verdict.guard
     if code in UNANSWERED or (code is ErrorCode.CONCURRENT_TRANSACTIONS and version < IMPLICIT_ADDING_SINCE):
-        # Every producer retries after this error, and none looks for a new leader.
+        # This error is a substitute: every producer retries after it, without looking for a new leader.
         return KafkaError(ErrorCode.NOT_ENOUGH_REPLICAS, f"the coordinator could not verify the transaction: {code.name}")
     if code is ErrorCode.TRANSACTION_ABORTABLE and version < ABORTABLE_SINCE:
         code = ErrorCode.INVALID_TXN_STATE

@@ -1,8 +1,9 @@
 """Tracks the brokers fenced less than a session timeout ago, which Metadata still lists for producers (docs/adr/0014).
 
-librdkafka caches a group's coordinator for `send_offsets_to_transaction`. It looks for another one when it cannot connect, but
-waits forever if that broker disappears from the metadata first. Kafka lists a dead broker until its session expires, which gives
-the client time; this broker fences within milliseconds.
+The controller fences a broker that it considers dead. librdkafka caches a group's coordinator for `send_offsets_to_transaction`.
+It looks for another one when it cannot connect, but waits forever if that broker disappears from the metadata first. Kafka lists
+a dead broker until its session expires, which gives the client time; this cluster fences a dead broker within milliseconds, so it
+has to list it for longer.
 """
 
 from tinykraft.clock.port import Clock
@@ -18,7 +19,7 @@ class LatelyFenced:
         self._until_ms: dict[int, int] = {}
 
     def follow(self, before: MetadataImage, after: MetadataImage) -> None:
-        if after.brokers is before.brokers:
+        if after.brokers is before.brokers:  # images are immutable, and share their unchanged parts
             return
         self._until_ms = {node_id: until_ms for node_id, until_ms in self._until_ms.items() if node_id in after.brokers}
         for node_id, known in after.brokers.items():

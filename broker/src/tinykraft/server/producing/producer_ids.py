@@ -18,8 +18,8 @@ class ProducerIds:
     def __init__(self, controller: ControllerChannel, node_id: int, own_epoch: Callable[[], int]) -> None:
         self._controller = controller
         self._node_id = node_id
-        self._own_epoch = own_epoch
-        self._next, self._end = 0, 0
+        self._own_epoch = own_epoch  # returns this broker's registration epoch
+        self._next, self._end = 0, 0  # the unused ids of the current block
         self._waiting: list[Callable[[ErrorCode, int], None]] = []
 
     def next_id(self, on_done: Callable[[ErrorCode, int], None]) -> None:
@@ -32,8 +32,8 @@ class ProducerIds:
             on_done(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, NO_PRODUCER_ID)
             return
         self._waiting.append(on_done)
-        if len(self._waiting) == 1:
-            self._controller.submit(self._request(), 0, self._allocated)
+        if len(self._waiting) == 1:  # only the first waiting producer triggers a request
+            self._controller.submit(self._request(), 0, self._allocated)  # 0 is the request's version
 
     def _request(self) -> AllocateProducerIdsRequest:
         return AllocateProducerIdsRequest(broker_id=self._node_id, broker_epoch=self._own_epoch())

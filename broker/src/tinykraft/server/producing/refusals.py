@@ -39,11 +39,11 @@ class Refusals:
             header = read_header(batch)
         except CorruptBatch:
             return error
-        if header.producer_id < 0:
+        if header.producer_id < 0:  # the producer is not idempotent
             return error
         key = (topic, index, header.producer_id, header.producer_epoch)
         following, code = self._last.pop(key, (None, error.code))
-        if error.code not in TRANSIENT_ERRORS:
+        if error.code not in TRANSIENT_ERRORS:  # so it is OUT_OF_ORDER_SEQUENCE_NUMBER
             if header.base_sequence != following:
                 return error
             error = KafkaError(code, f"the batch before sequence number {following} was refused; send both again")

@@ -1,8 +1,9 @@
 """Checks with the transaction coordinator before a partition accepts a transaction's first write (KIP-890).
 
-The coordinator sends markers only to the partitions that it knows of; a transaction anywhere else would stay open forever. Older
-producers add their partitions themselves, and the leader verifies that. With transaction version 2 the leader adds them. A guard
-(`log.verification`) detects a marker between the response and the append. Source: ``AddPartitionsToTxnManager``.
+The coordinator sends commit and abort markers only to the partitions that it knows of; in any other, the transaction would stay
+open forever. Older producers add their partitions to the transaction themselves, and the leader verifies that. With transaction
+version 2 the leader adds them (`add=True`). A guard (`log.verification`) is a token that a write takes before the check and shows
+at its append; a marker in between invalidates it. Kafka's counterpart: ``AddPartitionsToTxnManager``.
 """
 
 from collections.abc import Callable, Mapping
@@ -82,7 +83,7 @@ class Verifier:
         """Pass a verdict for each partition to `on_done`, at once if the transaction is already open in all of them.
 
         The codes are the coordinator's, or NETWORK_EXCEPTION when it did not respond. A fenced producer gets
-        INVALID_PRODUCER_EPOCH, as from a log.
+        INVALID_PRODUCER_EPOCH, the error that an append would give it.
         """
         if not add and not self._config.transaction_partition_verification_enable:
             on_done(dict.fromkeys(sequences, Verdict(ErrorCode.NONE)))
@@ -91,7 +92,8 @@ class Verifier:
         self._attempt(_Write(transactional_id, producer_id, epoch, sequences, add, retry_until_ms, on_done))
 
     def _attempt(self, write: _Write) -> None:
-        """Take the guards first: only a marker that is written from now on can make the coordinator's response stale."""
+        """Take the guards, then ask the coordinator, except for partitions where the transaction is already open (`ONGOING`)."""
+        # The guards come first, because any marker that is written from now on makes the coordinator's response stale.
         verdicts = {partition: self._guard(write, partition) for partition in write.sequences}
         asked = [partition for partition, (_, guard) in verdicts.items() if guard is not None and guard is not ONGOING]
         if not asked:
@@ -119,7 +121,7 @@ class Verifier:
         codes = _codes(outcome, asked)
         now_ms = self._clock.monotonic_ms()
         if write.add and ErrorCode.CONCURRENT_TRANSACTIONS in codes and now_ms < write.retry_until_ms:
-            # The previous transaction is about to end. The producer would pause for longer, and send all its records again.
+            # The previous transaction is about to end, so retry here. The producer would wait longer, and resend its records.
             self._clock.call_at(now_ms + self._config.add_partitions_to_txn_retry_backoff_ms, partial(self._attempt, write))
             return
         for partition, code in zip(asked, codes, strict=True):

@@ -54,7 +54,7 @@ class Quota:
         self._samples[-1].last_ms = now
 
     def throttle_ms(self, size: int) -> int:
-        """Return how long the rate would exceed the limit if `size` more bytes were recorded, or 0."""
+        """Return how long the client must pause for its rate, with `size` more bytes, to fall to the limit; possibly 0."""
         now = self._clock.monotonic_ms()
         samples = self._recent(now)
         elapsed_ms = now - samples[0].start_ms if samples else 0
@@ -79,12 +79,12 @@ class ClientQuotas:
         self._quotas: OrderedDict[tuple[str | None, ...], Quota] = OrderedDict()
 
     def find(self, limits: Mapping[Entity, Mapping[str, float]], key: str, caller: Caller) -> Quota | None:
-        """Return the most specific quota of type `key`. Clients share it if they agree in the user or client id that it names."""
+        """Return the caller's most specific quota of type `key`, or None. `limits` has the configured rates of each entity."""
         user, client_id = caller.principal.name, caller.client_id or ""
         for entity in _entities(user, client_id):
             limit = limits[entity].get(key) if entity in limits else None
             if limit is not None:
-                named = dict(entity)
+                named = dict(entity)  # clients share a quota if they agree in the parts (user, client id) that its entity has
                 quota = self._quota(
                     key, user if USER in named else None, client_id[:CLIENT_ID_PREFIX_LENGTH] if CLIENT_ID in named else None
                 )
@@ -104,7 +104,7 @@ class ClientQuotas:
 
 def _entities(user: str, client_id: str) -> tuple[Entity, ...]:
     """Return the quota entities that match a client, in Kafka's order of precedence."""
-    this_user, any_user = (USER, user), (USER, None)
+    this_user, any_user = (USER, user), (USER, None)  # None stands for the default entity
     this_client, any_client = (CLIENT_ID, client_id), (CLIENT_ID, None)
     return (
         (this_client, this_user),

@@ -1,11 +1,11 @@
 """Limits the number of client connections, and chooses which ones to close when there are too many.
 
 A new connection is never refused, because it may come from another cluster node (a peer), which only its first request reveals.
-Instead the least recently used clients are closed at the acceptor's next sweep. Peers are neither counted nor closed, unless
+Instead the least recently used clients are closed at the next call of `enforce`. Peers are neither counted nor closed, unless
 there are implausibly many. As in Kafka (``ConnectionQuotas``), controller listeners and a dedicated inter-broker listener have
 separate limits. Kafka leaves new connections in the backlog instead, where a peer would have to wait too.
 The limits are `max.connections` (for each group of listeners and for single ones), `max.connections.per.ip`, and the process's
-file descriptors. Up to `NEWCOMERS_MAX` new connections may exceed them briefly.
+file descriptors. Up to `NEWCOMERS_MAX` newcomers (connections still in their grace period) may exceed them briefly.
 """
 
 from collections import defaultdict
@@ -73,6 +73,7 @@ class ConnectionQuotas:
             clients = [client for client in connections if not client.is_peer]
             if len(connections) - len(clients) > min(PEERS_MAX, self._open_max // 2):
                 clients = list(connections)
+            # The clients by listener and by host. The listeners without a limit of their own share the pool "".
             pools, hosts = defaultdict[str, list[Client]](list), defaultdict[str, list[Client]](list)
             for client in clients:
                 pools[client.listener_name if client.listener_name in self._separate_listeners else ""].append(client)
@@ -91,12 +92,12 @@ class ConnectionQuotas:
 
 
 def _limit(clients: list[Client], limit: int, settled_ms: int, name: str) -> None:
-    """Close the least recently used clients, first those that await no response. Newcomers connected after `settled_ms`."""
+    """Close the clients beyond `limit`: idle ones first, by last use. Those that connected after `settled_ms` are newcomers."""
     # An unauthenticated connection never displaces an authenticated one.
     unauthenticated = [client for client in clients if client.is_unauthenticated]
     clients = [client for client in clients if not client.is_unauthenticated]
     room = max(limit - len(clients), 0)
-    for newer, client in enumerate(reversed(unauthenticated)):
+    for newer, client in enumerate(reversed(unauthenticated)):  # `newer` counts those that connected after this one
         if newer >= room and (newer >= NEWCOMERS_MAX or client.opened_ms <= settled_ms):
             client.abort(f"there are more connections than {name}, and this one has not completed its handshake or login")
     excess = len(clients) - limit

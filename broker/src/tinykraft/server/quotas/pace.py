@@ -17,7 +17,7 @@ class Pace:
         # The work done since the connection last yielded.
         self._requests_run = self._busy_ms = 0
         self.is_yielding = False
-        self.muted: Timer | None = None
+        self.muted: Timer | None = None  # while the client is throttled: the timer that ends the pause
 
     def count(self, began_ms: int) -> None:
         """Count a request that began at `began_ms` and has just run, and start yielding if a limit is reached."""

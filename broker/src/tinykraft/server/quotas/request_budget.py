@@ -1,7 +1,7 @@
 """Limits the memory that large requests take across all connections (`queued.max.request.bytes`).
 
-A request that does not fit waits in a FIFO queue, and its connection is not read meanwhile; none is rejected. Frames reserve
-memory in steps as their bytes arrive, so incomplete frames could hold the whole budget and deadlock. Therefore one request at a
+A request that does not fit waits in a FIFO queue, and its connection is not read meanwhile; none is rejected. Requests reserve
+memory in steps as their bytes arrive, so incomplete requests could hold the whole budget and deadlock. Therefore one request at a
 time may exceed the limit: it can always finish, and the memory that it releases admits the next one. Requests that are already in
 memory when they have to wait are counted too, even beyond the limit; connections then read less. So the total is bounded by the
 limit, plus one request, plus one read for each connection.
@@ -16,9 +16,8 @@ class Budget:
     def __init__(self, limit_bytes: int) -> None:
         self.limit_bytes = limit_bytes
         self.used_bytes = 0
-        self._waiting: dict[Share, int] = {}
-        # The request that may exceed the limit.
-        self._over_limit: Share | None = None
+        self._waiting: dict[Share, int] = {}  # the FIFO queue, with the bytes that each request waits for
+        self._over_limit: Share | None = None  # the one request that may exceed the limit
 
     @property
     def is_contended(self) -> bool:

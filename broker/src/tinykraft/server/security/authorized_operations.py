@@ -5,8 +5,7 @@ from tinykraft_wire.protocol.acls import ResourceType
 from tinykraft.authorizer.port import DESCRIBE_CLUSTER, Authorizer
 from tinykraft.principal import Caller
 
-# The value of the field when the request did not ask for it.
-NOT_ASKED = -(2**31)
+NOT_ASKED = -(2**31)  # the value of the field when the request did not ask for it
 
 
 def cluster_operations(authorizer: Authorizer, caller: Caller) -> int:

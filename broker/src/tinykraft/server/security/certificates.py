@@ -28,7 +28,7 @@ from tinykraft.storage.port import Storage
 
 log = logging.getLogger("tinykraft.tls")
 CHECK_MS = 1_000
-# The same files are tried again after this time: a certificate may have been issued by a clock that is ahead.
+# Rejected files are tried again after this time: a certificate from an issuer whose clock is ahead becomes valid later.
 RETRY_MS = 60_000
 
 
@@ -38,7 +38,7 @@ def tls_settings(config: BrokerConfig, listener: str) -> dict[str, str]:
     for setting in TLS_SETTINGS:
         value = config.listener_value(listener, setting.name)
         found[setting.name] = value.value if isinstance(value, Password) else setting.render(value)
-    # As in Kafka (KIP-684), a listener with SASL asks for certificates only when the setting names it.
+    # As in Kafka (KIP-684), a SASL listener asks for client certificates only if `ssl.client.auth` is set with its own prefix.
     if config.security_protocol(listener).uses_sasl and override_name(listener, CLIENT_AUTH) not in config.given:
         found[CLIENT_AUTH] = "none"
     return found
@@ -65,7 +65,7 @@ class _Loaded:
 
     def problem_for_clients(self) -> str | None:
         """Return why even a client that trusts this certificate would reject it (usually its dates), or None."""
-        settings = {**self.settings, IDENTIFICATION: "", CLIENT_AUTH: "none"}
+        settings = {**self.settings, IDENTIFICATION: "", CLIENT_AUTH: "none"}  # check neither host names nor the client
         client = contexts.client_context(settings, Stores(trusted=ssl.DER_cert_to_PEM_cert(self.certificate)))
         return _handshake_problem(client, contexts.server_context(settings, self.stores))
 
@@ -103,7 +103,7 @@ class ListenerCertificates:
             self._loaded = self._load(config)
             if self._listens:
                 self._warn()
-            self._trusts_itself = self._listens and self._check_between_nodes()
+            self._nodes_must_accept = self._listens and self._check_between_nodes()
         except TlsConfigError as error:
             raise ConfigError(f"the listener {listener} cannot use TLS: {error}") from None
 
@@ -184,19 +184,19 @@ class ListenerCertificates:
             _check_names(old.certificate, new.certificate, config)
             if self._listens and (problem := new.problem_for_clients()):
                 raise TlsConfigError(f"clients would refuse the certificate: {problem}")
-        if self._trusts_itself and (problem := new.problem_for_nodes()):
+        if self._nodes_must_accept and (problem := new.problem_for_nodes()):
             raise TlsConfigError(f"nodes with this trust store would refuse the certificate: {problem}")
         return new
 
     def _check_between_nodes(self) -> bool:
-        """Whether other nodes use this listener, and would accept this node if they had its stores."""
+        """Return whether renewals must be acceptable to other nodes. Raises TlsConfigError if brokers would reject this node."""
         config = self._config
         is_between_brokers = self._listener == config.inter_broker_listener_name
         if config.is_alone or not (is_between_brokers or self._listener == config.quorum_listener_name):
             return False
         self._loaded.client  # noqa: B018 - a mistake in its settings shows now, not at the first connection
         problem = self._loaded.problem_for_nodes()
-        # A certificate that has only expired gets a warning, since the metadata, which is not read yet, may name a newer one.
+        # An expired certificate is only warned of, since a dynamic setting in the metadata, not yet read, may name a newer one.
         if problem and is_between_brokers and not self._loaded.problem_for_clients():
             raise TlsConfigError(f"brokers use it, and with its trust store (ssl.truststore.location) would refuse it: {problem}")
         return is_between_brokers or problem is None
@@ -209,6 +209,7 @@ class ListenerCertificates:
             log.warning("%s does not apply to a listener with SASL; %s does", CLIENT_AUTH, override_name(listener, CLIENT_AUTH))
         if loaded.settings[CLIENT_AUTH] != "none" and not loaded.stores.trusted:
             log.warning("the listener %s has no trust store: it accepts the certificates of every public authority", listener)
+        # Python's `ssl` cannot restrict the cipher suites of TLS 1.3, so listing only some of them has no effect.
         if 0 < len(TLS_1_3_SUITES.intersection(contexts.listed(loaded.settings, CIPHER_SUITES))) < len(TLS_1_3_SUITES):
             log.warning("the listener %s allows all suites of TLS 1.3: %s cannot choose among them", listener, CIPHER_SUITES)
 

@@ -11,10 +11,10 @@ from dataclasses import dataclass
 from tinykraft.config import ConfigError
 
 SETTING = "ssl.principal.mapping.rules"
-_PART = r"((?:\\.|[^\\/])*)"
-_RULE = re.compile(rf"\s*(?:DEFAULT|RULE:{_PART}/{_PART}/([LU]?))\s*(?:,[\s,]*|\Z)")
-_NAMED_GROUP = re.compile(r"(?<!\\)\(\?<(?=[A-Za-z])")
-_REFERENCE = re.compile(r"\\(.)|\$(\d+)|\$\{(\w+)\}")
+_PART = r"((?:\\.|[^\\/])*)"  # a pattern or replacement: anything up to the next unescaped slash
+_RULE = re.compile(rf"\s*(?:DEFAULT|RULE:{_PART}/{_PART}/([LU]?))\s*(?:,[\s,]*|\Z)")  # one rule, with the comma after it
+_NAMED_GROUP = re.compile(r"(?<!\\)\(\?<(?=[A-Za-z])")  # the start of Java's (?<name>...), which is (?P<name>...) in Python
+_REFERENCE = re.compile(r"\\(.)|\$(\d+)|\$\{(\w+)\}")  # in a replacement: an escaped character, $1, or ${name}
 
 
 @dataclass(frozen=True)

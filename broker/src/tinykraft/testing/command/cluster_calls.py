@@ -1,4 +1,4 @@
-"""The calls of `tinykraft test-cluster`'s HTTP control API for topics, leaders and users, and the reset between two tests."""
+"""The HTTP endpoints ("calls") of `tinykraft test-cluster` for topics, leaders and users, and for the reset between two tests."""
 
 import secrets
 import time
@@ -24,7 +24,7 @@ from tinykraft.testing.waiting import wait_until
 POLL_S = 0.02
 # A broker may be paused while it is being asked; the next try then goes to another.
 LOOKUP_TIMEOUT_S = 3.0
-# The replication factor has 16 bits in the protocol, and a broker creates fewer partitions than this at once.
+# The limit for replicas and partitions: the replication factor has 16 bits, and a broker's own limit on partitions is lower.
 COUNT_MAX = 32767
 BAD_TOPIC = (ErrorCode.INVALID_TOPIC_EXCEPTION, ErrorCode.INVALID_CONFIG, ErrorCode.INVALID_PARTITIONS)
 T = TypeVar("T")
@@ -93,7 +93,7 @@ class ClusterCalls:
                 raise ValueError(explain(error)) from None
             raise
 
-        def is_known() -> bool:
+        def is_known() -> bool:  # while the network is cut, some brokers cannot learn of the topic, so only one is asked
             views = (
                 [self._metadata(self._cluster.healthiest_servers, [chosen])] if self._cluster.is_cut else self._views([chosen])
             )
@@ -120,10 +120,10 @@ class ClusterCalls:
 
     def _reset(self) -> None:
         self._faults.forget_faults()
-        self._nodes.mend()
+        self._nodes.mend()  # undo all node and network failures
         self.wait_until_in_sync()
         if self._cluster.credentials is not None:
-            first, present = set(self._cluster.credentials.security.acls), self._cluster.acls()
+            first, present = set(self._cluster.credentials.security.acls), self._cluster.acls()  # restore the initial ACLs
             self._cluster.change_acls(add=first - present, remove=present - first)
         self._faults.forget_requests()
 
@@ -131,7 +131,7 @@ class ClusterCalls:
         topics.delete_topic(self._cluster.healthiest_servers, name, self._security)
 
     def _partition(self, name: str, index: int, timeout_s: float = WAIT_TIMEOUT_S) -> dict[str, object]:
-        def find() -> dict[str, object]:
+        def find() -> dict[str, object]:  # an empty result makes `_wait` try again
             states = self._metadata(self._cluster.healthiest_servers, [name]).topics[0].partitions
             if (state := next((candidate for candidate in states if candidate.partition_index == index), None)) is None:
                 # A client may have created it through another broker a moment ago.
@@ -163,6 +163,7 @@ class ClusterCalls:
         self._cluster.revoke(name, *([] if rights is None else [rights]))
 
     def _views(self, names: list[str] | None) -> list[MetadataResponse]:
+        """Return each responsive broker's own Metadata response for these topics, or for all topics if `names` is None."""
         return [self._metadata(node.bootstrap_servers, names) for node in self._responsive(self._cluster.broker_ids).values()]
 
     def _metadata(self, servers: str, names: list[str] | None) -> MetadataResponse:

@@ -1,4 +1,4 @@
-"""The calls of `tinykraft test-cluster`'s HTTP control API that inject faults and list the recorded requests."""
+"""The HTTP endpoints of `tinykraft test-cluster` that make brokers fail or delay client requests, and list those requests."""
 
 import itertools
 import threading
@@ -45,7 +45,7 @@ class FaultCalls:
         self._faults.forget_requests()
 
     def _with_id(self, inject: Callable[..., Fault]) -> Callable[..., dict[str, int]]:
-        """Return the call for a method of `Faults`. It has that method's signature, and so its fields."""
+        """Wrap a method of `Faults` as an endpoint. `wraps` keeps its signature, which defines the HTTP request's fields."""
 
         @wraps(inject)
         def call(**fields: Any) -> dict[str, int]:
@@ -64,7 +64,7 @@ class FaultCalls:
         return fault
 
     def _describe(self, fault_id: int) -> dict[str, int]:
-        return {"id": fault_id, "hits": self._find(fault_id).hits}
+        return {"id": fault_id, "hits": self._find(fault_id).hits}  # hits: how many requests the fault has affected
 
     def _wait(self, fault_id: int, timeout_s: float = WAIT_TIMEOUT_S) -> dict[str, int]:
         self._find(fault_id).wait(timeout_s)

@@ -23,6 +23,7 @@ def main(argv: list[str]) -> int:
     except UsageError as error:
         say(str(error))
         return 1
+    # `worker.start` runs the cluster in a temporary directory, which `supervise` cleans up however the command ends.
     return supervise(lambda directory: worker.start(options, directory), watch_stdin=not options.ignore_stdin)
 
 
@@ -48,8 +49,8 @@ def _parser() -> Parser:
 
 def _topic(text: str) -> dict[str, Any]:
     """Return the fields of `POST /topics` for a value of --topic."""
-    head, *configs = re.split(r":(?=[\w.]+=)", text)
-    if not re.fullmatch("[^:]+(:[0-9]{1,9}){0,2}", head):
+    head, *configs = re.split(r":(?=[\w.]+=)", text)  # split at each colon that is followed by KEY=
+    if not re.fullmatch("[^:]+(:[0-9]{1,9}){0,2}", head):  # NAME[:PARTITIONS[:REPLICAS]]
         raise argparse.ArgumentTypeError(f"{text!r} is not of the form {TOPIC_FORM}, as in orders:3:cleanup.policy=compact")
     name, *numbers = head.split(":")
     counts = dict(zip(("partitions", "replicas"), map(int, numbers), strict=False))
