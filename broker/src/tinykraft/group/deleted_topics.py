@@ -1,7 +1,8 @@
 """Tracks the committed offsets that belong to deleted topics and still wait for their tombstones.
 
-The tombstones are written in time slices (`cleanup`), and meanwhile a topic of the same name may be created and get commits. So
-the old offsets are *stale* from the moment of the deletion: no fetch returns them, and no newer offset is mistaken for one.
+The module `cleanup` writes the tombstones gradually, and meanwhile a topic of the same name (the successor) may be created and
+get commits. So the old offsets are *stale* from the moment of the deletion: no fetch returns them, and newer offsets are told
+apart from them. A load is a new group coordinator's replay of its partition of `__consumer_offsets`.
 """
 
 from collections.abc import Iterable
@@ -18,14 +19,12 @@ from tinykraft.metadata.image import MetadataImage
 class Deletion:
     # For a deletion that was found during a load: the id of the topic that has the name now, whose offsets are not stale.
     successor_id: UUID | None = None
-    # (group, partition) of the offsets that were committed since.
-    recommitted: set[tuple[str, int]] = field(default_factory=set)
+    recommitted: set[tuple[str, int]] = field(default_factory=set)  # (group, partition) of the commits since the deletion.
 
 
 class DeletedTopics:
     def __init__(self) -> None:
-        # By topic name, until all its stale offsets have tombstones.
-        self.deletions: dict[str, Deletion] = {}
+        self.deletions: dict[str, Deletion] = {}  # By topic name, until all the topic's stale offsets have tombstones.
 
     def add(self, topics: Iterable[str]) -> None:
         """Mark all current offsets of these topics as stale."""
@@ -34,13 +33,13 @@ class DeletedTopics:
     def add_missed(self, loaded: Iterable[tuple[str, UUID]], image: MetadataImage) -> None:
         """Find the deletions that no coordinator has completed, given the (name, id) of the topics of all loaded offsets.
 
-        The image must be at least as new as this node's election. It then has every topic that an earlier coordinator knew.
+        The metadata `image` must be as new as this node's election, so that it has every topic that earlier coordinators knew.
         An offset without a topic id proves no deletion, and is left to expire.
         """
         for name, topic_id in loaded:
             topic = image.topics.get(name)
             successor_id = None if topic is None else topic.topic_id
-            if topic_id not in (ZERO_UUID, successor_id):
+            if topic_id not in (ZERO_UUID, successor_id):  # ZERO_UUID means that the offset has no topic id.
                 self.deletions[name] = Deletion(successor_id)
 
     def note_commit(self, group_id: str, key: TopicPartition) -> None:

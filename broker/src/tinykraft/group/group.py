@@ -1,4 +1,4 @@
-"""Defines `Group`, the interface of classic, consumer and share groups, and `Surroundings`, what they use of their node."""
+"""Defines `Group`, the interface of classic, consumer (KIP-848) and share (KIP-932) groups, and the node services they use."""
 
 from collections import Counter
 from collections.abc import Callable
@@ -32,16 +32,15 @@ class Surroundings(NamedTuple):
     """The parts of the node that a group coordinator uses. `image()` returns the newest metadata."""
 
     clock: Clock
-    slices: Slices
+    slices: Slices  # Runs background work in short steps, so that it does not block the event loop.
     randomness: Randomness
     config: BrokerConfig
     image: Callable[[], MetadataImage]
-    # New group epochs since the node started, for its metrics.
-    rebalances: Counter[GroupType]
+    rebalances: Counter[GroupType]  # For metrics: how often a group epoch was raised since the node started.
 
 
 class Group(Protocol):
-    """The interface that groups of every type offer to their shard. Each `check_*` method raises KafkaError to reject."""
+    """The interface that groups of every type offer to the coordinator. Each `check_*` raises KafkaError to reject a request."""
 
     @property
     def group_id(self) -> str: ...

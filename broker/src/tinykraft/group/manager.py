@@ -1,7 +1,9 @@
 """Runs a node's group coordinator, which routes each request to the partition of `__consumer_offsets` that has its group.
 
 If another node leads that partition, the request fails with NOT_COORDINATOR, and the client looks up its coordinator again. The
-package `coordinator` handles loading, writing and leadership. Source: ``GroupCoordinatorService``.
+package `coordinator` handles loading, writing and leadership. `GroupManager` routes; each partition that this node leads has a
+`Coordinator`, whose `Shard` holds its groups and offsets and whose `Journal` appends its records. `Slices` runs generators
+(`Steps`) in the background, a few steps per iteration of the event loop. Source: ``GroupCoordinatorService``.
 """
 
 from collections import Counter
@@ -53,13 +55,12 @@ if TYPE_CHECKING:
     from tinykraft.group.share.states import SharePersister
 
 CLASSIC = GroupType.CLASSIC.value
-GROUP_ID_NOT_FOUND_IN_DESCRIBE_SINCE = 6
-# How many shards remove offsets at a time. With all fifty, each step of a TLS handshake would wait for fifty others.
+GROUP_ID_NOT_FOUND_IN_DESCRIBE_SINCE = 6  # A version of DescribeGroups. Older ones report an unknown group as Dead.
+# How many shards remove offsets at a time. If all fifty did, each step of other work (a TLS handshake) would wait for fifty.
 CLEANUPS_MAX = 2
-# A group with up to this many offsets is deleted atomically, in one batch.
-DELETED_AT_ONCE_MAX = 500
+DELETED_AT_ONCE_MAX = 500  # A group with up to this many offsets is deleted atomically, in one batch.
 DELETED_PER_STEP, LISTED_PER_STEP = 50, 500
-# The sender of a marker does not understand these errors, so it gets NOT_LEADER_OR_FOLLOWER, after which it retries.
+# A transaction marker's sender does not know these errors, so it gets NOT_LEADER_OR_FOLLOWER instead, and retries.
 NOT_READY = (ErrorCode.NOT_COORDINATOR, ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
 
 
@@ -83,7 +84,7 @@ class Coordinator:
         persister: "Callable[[], SharePersister] | None" = None,
         cleanups: WorkPool | None = None,
     ) -> None:
-        self._persister = persister
+        self._persister = persister  # Returns the client that stores share groups' states at the share coordinators.
         self.shard = Shard(journal)
         self.membership = Membership(self.shard, clock, randomness, config)
         self.offsets = Offsets(self.shard, self.membership, clock, config)
@@ -91,8 +92,7 @@ class Coordinator:
             clock, slices or Slices(clock), randomness, config, image, Counter() if rebalances is None else rebalances
         )
         self.cleanup = Cleanup(self.shard, (cleanups or self.node.slices).add)
-        # The groups whose offsets are being deleted in slices.
-        self.deleting: set[str] = set()
+        self.deleting: set[str] = set()  # The groups whose offsets are being deleted in the background.
 
     @cached_property
     def consumers(self) -> "ConsumerMembership":
@@ -113,7 +113,7 @@ class Coordinator:
         return ClassicMembers(self.consumers, self.membership)
 
     def for_classic_request(self, group_id: str) -> "Membership | ClassicMembers":
-        """The part that answers JoinGroup, SyncGroup, Heartbeat and LeaveGroup."""
+        """Return the handler of JoinGroup, SyncGroup, Heartbeat and LeaveGroup. Consumer groups may have classic members too."""
         group = self.shard.groups.get(group_id)
         is_consumer_group = group is not None and group.type is GroupType.CONSUMER and not group.is_empty
         return self.classic_members if is_consumer_group else self.membership
@@ -144,7 +144,7 @@ class Coordinator:
                 self.membership_of(group).on_loaded(group)
             if number % RECORDS_PER_STEP == 0:
                 yield
-        # This must be the last step, as the shard is notified of deletions from then on. An empty image proves no deletion.
+        # This must come last: from then on `forget_topic` reports deletions. Metadata that is still empty proves no deletion.
         if CONSUMER_OFFSETS in (image := self.node.image()).topics:
             self.shard.deleted_topics.add_missed(self.shard.loaded_topics, image)
             self.cleanup.remove_stale()
@@ -214,6 +214,7 @@ class GroupManager:
         self._timer = self._clock.call_at(self._clock.monotonic_ms() + interval, self._expire)
 
     def _expire(self) -> None:
+        """Start the periodic removal of expired offsets and groups in every shard."""
         for coordinator in self.runtime.machines.values():
             coordinator.cleanup.expire(coordinator.offsets.expire_in_steps())
         self._schedule_expiry()
@@ -238,8 +239,6 @@ class GroupManager:
             # Clients retry after this error. They must not read or add to offsets that are half deleted.
             raise KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
         return coordinator
-
-    # Members.
 
     def _members(self, group_id: str) -> "Membership | ClassicMembers":
         return self._find(group_id).for_classic_request(group_id)
@@ -267,8 +266,6 @@ class GroupManager:
             self._members(request.group_id).leave(request, version, reply)
         except KafkaError as error:
             reply(LeaveGroupResponse(error_code=error.code))
-
-    # Offsets.
 
     def offset_commit(self, request: OffsetCommitRequest, version: int, reply: Reply, producer: Producer = NO_PRODUCER) -> None:
         try:
@@ -308,8 +305,6 @@ class GroupManager:
             self._find(request.group_id).offsets.delete(request, reply)
         except KafkaError as error:
             reply(OffsetDeleteResponse(error_code=error.code))
-
-    # Administration.
 
     def list_groups(self, request: ListGroupsRequest) -> ListGroupsResponse:
         """All groups that this node coordinates, or COORDINATOR_LOAD_IN_PROGRESS while it does not know all of them."""

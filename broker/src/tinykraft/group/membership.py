@@ -1,6 +1,9 @@
 """Serves JoinGroup, SyncGroup, Heartbeat and LeaveGroup for classic groups, as Kafka's ``GroupMetadataManager`` does.
 
-Each method takes a request and calls `reply`, either at once or when the rebalance phase ends.
+Each method takes a request and calls `reply`, either at once or when the rebalance phase ends. `rebalance` changes the group's
+state. The `Shard` holds the groups of one partition of `__consumer_offsets`, and its `journal` writes their records. A pending
+member has been given an id (MEMBER_ID_REQUIRED) but has not joined with it yet. A static member has a `group.instance.id`, which
+survives a restart (KIP-345). An upgrade makes a classic group a consumer group (KIP-848); a downgrade reverses that.
 """
 
 from typing import NamedTuple
@@ -22,8 +25,7 @@ from tinykraft.group.shard import Shard
 
 # The request versions from which a client gets an id before joining, a leader may skip assigning, and leaves are batched.
 MEMBER_ID_REQUIRED_SINCE, SKIP_ASSIGNMENT_SINCE, LEAVE_MEMBERS_SINCE = 4, 9, 3
-# The most member ids that a group has issued but not seen used.
-PENDING_MEMBERS_MAX = 10_000
+PENDING_MEMBERS_MAX = 10_000  # The most member ids that a group has issued but not seen used.
 
 
 class Client(NamedTuple):
@@ -49,7 +51,7 @@ class Membership:
         if not self.allows_session(request.session_timeout_ms):
             reply(join_error(ErrorCode.INVALID_SESSION_TIMEOUT, request.member_id))
             return
-        if (code := self._make_way(request)) is not ErrorCode.NONE:
+        if (code := self._replace_empty_consumer_group(request)) is not ErrorCode.NONE:
             reply(join_error(code))
             return
         group = self._shard.group(request.group_id, create=request.member_id == "")
@@ -74,7 +76,7 @@ class Membership:
         low, high = self._session_bounds_ms
         return low <= timeout_ms <= high
 
-    def _make_way(self, request: JoinGroupRequest) -> ErrorCode:
+    def _replace_empty_consumer_group(self, request: JoinGroupRequest) -> ErrorCode:
         """Replace an empty consumer group by a classic one with the same id and offsets. Return an error if the id is in use."""
         group = self._shard.groups.get(request.group_id)
         if group is None or group.type is GroupType.CLASSIC:
@@ -91,14 +93,14 @@ class Membership:
         if group.state in (GroupState.EMPTY, GroupState.DEAD):
             return True
         if group.state is GroupState.PREPARING_REBALANCE:
-            # Members that have already joined keep their place.
+            # Only members that have rejoined count, and they keep their place. A member with a `join_reply` has rejoined.
             known = group.members.get(member_id)
             waiting = sum(member.join_reply is not None for member in group.members.values())
             return (known is not None and known.join_reply is not None) or waiting < self._max_size
         return member_id in group.members or len(group.members) < self._max_size
 
     def _refuse_for_size(self, group: ClassicGroup, member_id: str) -> None:
-        """Remove a member of a group that has become too large, or an assigned member id that is unused."""
+        """Remove the member, or its pending id, whose join was refused because the group is full."""
         known = group.members.get(member_id)
         if known is not None:
             self.rebalance.remove(group, known, "the group exceeds group.max.size")
@@ -176,7 +178,7 @@ class Membership:
             self._update(group, member, request, reply, "rejoined")
         elif group.state is GroupState.COMPLETING_REBALANCE:
             if same:
-                # Its response was lost: send the generation again.
+                # The member's JoinGroup response was lost: send it again.
                 reply(current_generation(group, member, leads=leads))
             else:
                 self._update(group, member, request, reply, "changed its metadata")
@@ -197,15 +199,13 @@ class Membership:
         member.join_reply = reply
         self.rebalance.prepare_or_complete(group, f"member {member.member_id} {reason}")
 
-    # Static members.
-
     def _rejoin_static(
         self, group: ClassicGroup, member: Member, new_id: str, request: JoinGroupRequest, *, version: int, reply: Reply
     ) -> None:
         """Handle the restart of a static member. A stable group whose protocol stays the same keeps its generation."""
         assert member.instance_id is not None
-        planned = group.copy()
-        _succeed(planned, planned.members[member.member_id], new_id, request)
+        planned = group.copy()  # Try the change on a copy: the real group changes only if the record is accepted.
+        _hand_over_to_new_id(planned, planned.members[member.member_id], new_id, request)
         if group.state is not GroupState.STABLE or planned.select_protocol() != group.protocol_name:
             reply = self._store_member_id(group, member.instance_id, new_id, reply)
             self._replace_static(group, member, new_id, request)
@@ -218,10 +218,10 @@ class Membership:
             if code is not ErrorCode.NONE:
                 reply(join_error(code))
             elif member.member_id != new_id:
-                # A third process has replaced this one meanwhile, and this one must not learn its id.
+                # A newer process of the instance has joined meanwhile. The requester must not learn the newer member id.
                 reply(join_error(ErrorCode.FENCED_INSTANCE_ID, new_id))
             else:
-                reply(_unchanged(group, member, old_leader, version))
+                reply(_same_generation_response(group, member, old_leader, version))
 
         def apply() -> None:
             group.remember(value)
@@ -239,15 +239,15 @@ class Membership:
         value, journal = group.stored_with(instance_id, member_id), self._shard.journal
         if value is not None and (code := journal.write([group_record(group.group_id, value)])) is not ErrorCode.NONE:
             raise KafkaError(code)
-        # Even without a write, a failover could take back the record that removed the instance.
+        # Wait even without a write: the record that removed the instance may be uncommitted, and a failover could undo it.
         return lambda response: journal.when_committed(
             lambda code: reply(response if code is ErrorCode.NONE else join_error(code))
         )
 
     def _replace_static(self, group: ClassicGroup, member: Member, new_id: str, request: JoinGroupRequest) -> None:
-        """Fence the old process, whose place the new one takes."""
+        """Give a static member its new id, and fail the waiting requests of its old process with FENCED_INSTANCE_ID."""
         old_id = member.member_id
-        _succeed(group, member, new_id, request)
+        _hand_over_to_new_id(group, member, new_id, request)
         self.rebalance.respond_to_join(group, member, join_error(ErrorCode.FENCED_INSTANCE_ID, old_id))
         self.rebalance.respond_to_sync(group, member, ErrorCode.FENCED_INSTANCE_ID)
         group.pending_sync.pop(old_id, None)
@@ -352,7 +352,8 @@ def joining_member(member_id: str, request: JoinGroupRequest, client: Client) ->
     return Member(member_id, request.group_instance_id, client.client_id, client.client_host, *timeouts, _protocols(request))
 
 
-def _succeed(group: ClassicGroup, member: Member, new_id: str, request: JoinGroupRequest) -> None:
+def _hand_over_to_new_id(group: ClassicGroup, member: Member, new_id: str, request: JoinGroupRequest) -> None:
+    """Give a restarted static member its new id, and the protocols and timeouts of its new JoinGroup request."""
     group.replace_static(member, new_id)
     member.is_new = False
     member.protocols = _protocols(request)
@@ -369,7 +370,7 @@ def _rebalance_timeout(request: JoinGroupRequest) -> int:
     return request.rebalance_timeout_ms if request.rebalance_timeout_ms >= 0 else request.session_timeout_ms
 
 
-def _unchanged(group: ClassicGroup, member: Member, old_leader: str, version: int) -> JoinGroupResponse:
+def _same_generation_response(group: ClassicGroup, member: Member, old_leader: str, version: int) -> JoinGroupResponse:
     """Respond to a static member that keeps its generation. A client that cannot skip assigning is never told that it leads."""
     if version < SKIP_ASSIGNMENT_SINCE:
         response = current_generation(group, member, leads=False)

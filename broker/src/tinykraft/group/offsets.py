@@ -1,6 +1,8 @@
 """Serves OffsetCommit, TxnOffsetCommit, OffsetFetch and OffsetDelete, and expires offsets. Source: ``OffsetMetadataManager``.
 
-Topics are identified by name here; the handlers translate topic ids. `cleanup` removes large numbers of offsets in time slices.
+Topics are identified by name here; the handlers translate topic ids. `cleanup` removes large numbers of offsets in the
+background. The `Shard` holds the groups and offsets of one partition of `__consumer_offsets`, and its `journal` appends records
+there and reports when they are replicated. `shard.pending` has the offsets of open transactions.
 """
 
 from collections.abc import Collection, Mapping
@@ -41,8 +43,7 @@ from tinykraft.group.pending import TopicPartition
 from tinykraft.group.records import NO_TIMESTAMP, OffsetRecord, offset_record
 from tinykraft.group.shard import Shard
 
-# Before this version a client does not know GROUP_ID_NOT_FOUND as a response to OffsetCommit.
-GROUP_ID_NOT_FOUND_SINCE = 9
+GROUP_ID_NOT_FOUND_SINCE = 9  # Before this version of OffsetCommit, clients do not know that error.
 NO_OFFSET = -1
 MINUTE_MS = 60_000
 
@@ -93,10 +94,11 @@ class Offsets:
 
     def _check_commit(self, request: OffsetCommitRequest, version: int, *, transactional: bool) -> None:
         generation = request.generation_id_or_member_epoch
+        # A negative generation means a client that is no member, as with manual assignment. Its commit creates the group.
         group = self._shard.groups.get(request.group_id) or self._shard.group(request.group_id, create=generation < 0)
         if group is None:
-            late = version >= GROUP_ID_NOT_FOUND_SINCE and not transactional
-            raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND if late else ErrorCode.ILLEGAL_GENERATION)
+            knows_not_found = version >= GROUP_ID_NOT_FOUND_SINCE and not transactional
+            raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND if knows_not_found else ErrorCode.ILLEGAL_GENERATION)
         group.check_commit(request, version, transactional=transactional)
         # A commit from a member's producer does not prove that the consumer is alive.
         if isinstance(group, ClassicGroup) and not transactional and request.member_id in group.members:
@@ -108,7 +110,7 @@ class Offsets:
         return _fetched_group(request, self._without_stale(request, self._shard.committed_offsets(request.group_id)), ())
 
     def fetch_stable(self, request: OffsetFetchRequestGroup, reply: Reply) -> None:
-        """As `fetch`, with all that was written so far, and UNSTABLE_OFFSET_COMMIT for what a transaction may still change."""
+        """Like `fetch`, but wait for all earlier writes. Offsets in open transactions get UNSTABLE_OFFSET_COMMIT."""
         self._check_fetch(request)
         group_id = request.group_id
         known = self._without_stale(request, self._shard.offsets.get(group_id, {}))
@@ -234,8 +236,8 @@ def _fetched(
         code = ErrorCode.UNSTABLE_OFFSET_COMMIT
         return OffsetFetchResponsePartitions(partition_index=index, committed_offset=NO_OFFSET, metadata="", error_code=code)
     value = known.get((topic.name, index))
-    other = value is not None and ZERO_UUID not in (value.topic_id, topic.topic_id) and value.topic_id != topic.topic_id
-    if value is None or other:
+    is_other_topic = value is not None and ZERO_UUID not in (value.topic_id, topic.topic_id) and value.topic_id != topic.topic_id
+    if value is None or is_other_topic:  # The offset may be that of a deleted topic with the same name.
         return OffsetFetchResponsePartitions(partition_index=index, committed_offset=NO_OFFSET, metadata="")
     return OffsetFetchResponsePartitions(
         partition_index=index,

@@ -1,7 +1,8 @@
 """Holds the offsets that were committed in open transactions. Source: ``OffsetMetadataManager``.
 
-Of two commits for a partition, the later one in the log wins, whenever their transactions end. Compaction keeps the later record,
-so any other rule would give different results before and after compaction.
+An offset is pending, or unstable, from its TxnOffsetCommit until its transaction ends. Of two commits for a partition, the later
+one in the log wins, whenever their transactions end. Compaction keeps the later record, so any other rule would give different
+results before and after compaction.
 """
 
 from collections.abc import Collection, Iterator
@@ -15,7 +16,7 @@ class PendingOffsets:
     def __init__(self) -> None:
         # The commits by group, partition and producer id, in log order. None marks one that a later commit has superseded.
         self._by_group: dict[str, dict[TopicPartition, dict[int, OffsetCommitValue | None]]] = {}
-        self._by_producer: dict[int, dict[tuple[str, TopicPartition], None]] = {}
+        self._by_producer: dict[int, dict[tuple[str, TopicPartition], None]] = {}  # Ordered sets of (group, partition).
 
     @property
     def groups(self) -> Collection[str]:
@@ -27,14 +28,14 @@ class PendingOffsets:
 
     def add(self, producer_id: int, group_id: str, key: TopicPartition, value: OffsetCommitValue) -> None:
         commits = self._by_group.setdefault(group_id, {}).setdefault(key, {})
-        commits.pop(producer_id, None)
+        commits.pop(producer_id, None)  # So that the new commit goes to the end of the order.
         commits[producer_id] = value
         self._by_producer.setdefault(producer_id, {})[group_id, key] = None
 
     def overtake(self, group_id: str, key: TopicPartition) -> None:
         """Supersede a partition's pending offsets, because an offset was committed outside any transaction."""
         if key in self.of(group_id):
-            self._by_group[group_id][key] = dict.fromkeys(self._by_group[group_id][key])
+            self._by_group[group_id][key] = dict.fromkeys(self._by_group[group_id][key])  # Sets every value to None.
 
     def delete(self, group_id: str, key: TopicPartition) -> None:
         """Drop a partition's pending offsets, because of a tombstone."""
@@ -50,7 +51,7 @@ class PendingOffsets:
             commits = self._by_group[group_id][key]
             value = commits[producer_id]
             if committed and value is not None:
-                for earlier in commits:
+                for earlier in commits:  # Supersede the commits that precede this one in the log.
                     if earlier == producer_id:
                         break
                     commits[earlier] = None

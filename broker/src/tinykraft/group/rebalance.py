@@ -1,6 +1,8 @@
 """Runs the rebalance of a classic group: members join, the leader assigns, and members sync. Source: ``GroupMetadataManager``.
 
-Every transition of a group's state happens here. The requests that cause one are in `membership`.
+Every transition of a group's state happens here. The requests that cause one are in `membership`. A member's `join_reply` or
+`sync_reply` is the callback of its waiting JoinGroup or SyncGroup request, or None. `group.pending_sync` has the members that
+have not sent SyncGroup yet. The `Shard` writes the group's records to `__consumer_offsets`.
 """
 
 import logging
@@ -75,14 +77,14 @@ class Rebalance:
     def _wait_for_more(self, group: ClassicGroup, delay_ms: int, remaining_ms: int) -> None:
         """Delay the first rebalance, and extend the delay while members keep joining."""
 
-        def over() -> None:
+        def delay_ended() -> None:
             if group.new_member_added and remaining_ms:
                 group.new_member_added = False
                 self._wait_for_more(group, min(self._initial_delay_ms, remaining_ms), max(remaining_ms - delay_ms, 0))
             else:
                 self._complete_join(group)
 
-        self.timers.set_join(group, delay_ms, over)
+        self.timers.set_join(group, delay_ms, delay_ended)
 
     def complete_join_if_all_joined(self, group: ClassicGroup) -> None:
         """Complete the join phase if all members have joined, except in the first rebalance, which waits for more."""
@@ -90,7 +92,7 @@ class Rebalance:
             self.complete_join_without(group)
 
     def complete_join_without(self, group: ClassicGroup) -> None:
-        """Complete the join phase if all remaining members have joined, after one was removed."""
+        """Complete the join phase if all members have joined, even in the first rebalance. Call this after a removal."""
         if group.state is GroupState.PREPARING_REBALANCE and group.all_have_joined:
             self._complete_join(group)
 
@@ -98,6 +100,7 @@ class Rebalance:
         self.timers.cancel_join(group)
         if group.state is not GroupState.PREPARING_REBALANCE:
             return
+        # Remove the members that did not rejoin in time. Static members (with an instance id) stay until their sessions expire.
         for member in [m for m in group.members.values() if m.join_reply is None and m.instance_id is None]:
             self.timers.stop_session(member)
             group.remove(member.member_id)
@@ -163,7 +166,7 @@ class Rebalance:
         group.pending_sync.pop(member.member_id, None)
         if not group.pending_sync:
             self.timers.cancel_sync(group)
-        # Its session may have expired while it waited, which does not mean that it died; a new one begins in any case.
+        # The member's session timer may have run out while it waited for this response, so start a new session.
         self.timers.restart_session(group, member)
         if code is ErrorCode.NONE:
             reply(
@@ -190,8 +193,6 @@ class Rebalance:
             self.timers.stop_session(member)
             group.remove(member.member_id)
         self._prepare(group, f"{len(late)} members did not sync in time")
-
-    # Removing members.
 
     def remove(self, group: ClassicGroup, member: Member, why: str) -> None:
         """Remove a member and rebalance the others."""

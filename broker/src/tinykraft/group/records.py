@@ -1,6 +1,7 @@
 """Encodes and decodes the records of `__consumer_offsets`, as Kafka's ``GroupCoordinatorRecordHelpers`` does.
 
-The version at the start of a key is the type of the record. A value of None is a tombstone.
+Keys and values begin with a 2-byte number: in a key it is the record's type, and in a value its schema version. A value of None
+is a tombstone.
 """
 
 from collections.abc import Iterable, Iterator
@@ -18,8 +19,8 @@ from tinykraft_wire.protocol.messages.group_records import (
 
 from tinykraft.coordinator.ports import KeyValue
 
-OFFSET_KEY, LEGACY_OFFSET_KEY, GROUP_KEY = 1, 0, 2
-# Values with an expire timestamp of their own are written in version 1, which alone has the field.
+OFFSET_KEY, LEGACY_OFFSET_KEY, GROUP_KEY = 1, 0, 2  # Record types. Both offset keys have the same fields.
+# Value versions. An offset with an expire timestamp of its own is written in version 1, which alone has that field.
 OFFSET_VALUE, EXPIRING_OFFSET_VALUE, GROUP_VALUE = 4, 1, 3
 NO_TIMESTAMP = -1
 VERSION_BYTES = 2
@@ -34,14 +35,14 @@ class OffsetRecord(NamedTuple):
 
 
 class GroupRecord(NamedTuple):
-    """A generation of a group, or its tombstone."""
+    """The stored state of a classic group: its generation, members and assignments. A None value deletes the group."""
 
     group: str
     value: GroupMetadataValue | None
 
 
 def offset_record(group: str, topic: str, partition: int, value: OffsetCommitValue | None) -> KeyValue:
-    key = _encode(OffsetCommitKey(group=group, topic=topic, partition=partition), OFFSET_KEY, 0)
+    key = _encode(OffsetCommitKey(group=group, topic=topic, partition=partition), prefix=OFFSET_KEY, version=0)
     if value is None:
         return key, None
     version = OFFSET_VALUE if value.expire_timestamp == NO_TIMESTAMP else EXPIRING_OFFSET_VALUE
@@ -49,7 +50,7 @@ def offset_record(group: str, topic: str, partition: int, value: OffsetCommitVal
 
 
 def group_record(group: str, value: GroupMetadataValue | None) -> KeyValue:
-    key = _encode(GroupMetadataKey(group=group), GROUP_KEY, 0)
+    key = _encode(GroupMetadataKey(group=group), prefix=GROUP_KEY, version=0)
     return key, None if value is None else _encode(value, GROUP_VALUE, GROUP_VALUE)
 
 
@@ -67,7 +68,7 @@ def decode(key: bytes, value: bytes | None) -> OffsetRecord | GroupRecord | None
 
 def encode_record(key: Record, value: Record | None) -> KeyValue:
     """A record of a consumer group or a share group, all of which have only version 0. A None value is a tombstone."""
-    return _encode(key, key.API_KEY, 0), None if value is None else _encode(value, 0, 0)
+    return _encode(key, prefix=key.API_KEY, version=0), None if value is None else _encode(value, prefix=0, version=0)
 
 
 def decode_record(key_class: type[Record], value_class: type[Record], key: bytes, value: bytes | None) -> tuple[Any, Any]:
@@ -80,7 +81,7 @@ def record_type(key: bytes) -> int:
 
 
 def has_legacy_key(key: bytes) -> bool:
-    """Return whether the key has the old version 0, so that later records of the same offset have a different key."""
+    """Return whether this is an offset key of the old type 0. Newer records of the same offset have type 1, so another key."""
     return key.startswith(b"\0\0")
 
 

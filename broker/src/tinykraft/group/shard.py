@@ -1,8 +1,10 @@
 """Holds the groups and offsets of one partition of `__consumer_offsets`, and replays its records and transaction markers.
 
-Offsets change only by replay, in log order, and so do consumer and share groups. A classic group in memory is ahead of its
-records, which are therefore replayed only during a load; its tombstone deletes it at once. A load takes the last record of each
-key, in log order, as compaction would leave them. Loading and writing are in `coordinator`. Source: ``GroupCoordinatorShard``.
+To replay a record is to apply it to memory. That happens in a load, when a new coordinator reads the whole partition, and after
+each write through the `Journal`. Offsets, consumer groups and share groups change only by replay, in log order. A classic group
+changes in memory first, so its records are replayed only in a load, except that its tombstone deletes it at once. A load applies
+only the last record of each key, as compaction would leave them. Methods that yield do so to let the event loop run. Source:
+``GroupCoordinatorShard``.
 """
 
 import importlib
@@ -39,9 +41,8 @@ from tinykraft.group.records import (
 )
 
 log = logging.getLogger("tinykraft.group")
-# Cleanup writes batches of about this size, half of the default max.message.bytes.
-PART_BYTES = 512 * 1024
-# The `ModernGroup` of each type of record, by module and name: a broker that has no such group does not import it.
+PART_BYTES = 512 * 1024  # The batch size of `write_in_parts`: half of the default max.message.bytes.
+# The module and class for each of Kafka's record type numbers. The import is lazy: a broker may have no such group.
 GROUP_CLASSES = {
     **dict.fromkeys((3, 4, 5, 6, 7, 8, 16), ("tinykraft.group.consumer.group", "ConsumerGroup")),
     **dict.fromkeys(range(10, 16), ("tinykraft.group.share.group", "ShareGroup")),
@@ -54,14 +55,14 @@ class Shard:
         self.groups: dict[str, Group] = {}
         # The offsets as of the end of the log, which may not be committed yet.
         self.offsets: dict[str, dict[TopicPartition, OffsetCommitValue]] = {}
-        self.pending = PendingOffsets()
+        self.pending = PendingOffsets()  # The offsets of open transactions.
         self.deleted_topics = DeletedTopics()
         # The name and id of each topic that the load has found an offset of.
         self.loaded_topics: dict[tuple[str, UUID], None] = {}
-        # The uncommitted changes of `offsets`, oldest first: the log end offset at the time, group, partition and previous value.
+        # An undo log of unreplicated changes to `offsets`, oldest first: (log end offset then, group, partition, previous value).
         self._changes: deque[tuple[int, str, TopicPartition, OffsetCommitValue | None]] = deque()
         self._is_loaded = False
-        # A load decodes only the last record of a key, unless a transaction has written to that key: then all from there on.
+        # A load defers each key's latest record here. Once a transaction has written to a key, its records are applied at once.
         self._undecoded: dict[bytes, Record] = {}
         self._keys_of_transactions: set[bytes] = set()
 
@@ -81,14 +82,14 @@ class Shard:
             if producer_id != NO_PRODUCER_ID:
                 self._keys_of_transactions.add(key)
                 if key in self._undecoded:
-                    self._apply_late(self._undecoded.pop(key))
+                    self._apply_deferred(self._undecoded.pop(key))
             elif key not in self._keys_of_transactions and not has_legacy_key(key):
-                self._undecoded.pop(key, None)
+                self._undecoded.pop(key, None)  # Re-insert the key, to keep the dictionary in log order.
                 self._undecoded[key] = record
                 return
         self._apply(record, producer_id)
 
-    def _apply_late(self, record: Record) -> None:
+    def _apply_deferred(self, record: Record) -> None:
         try:
             self._apply(record, NO_PRODUCER_ID)
         except MalformedMessage as error:
@@ -105,7 +106,7 @@ class Shard:
             elif not self._is_loaded:
                 self.groups[decoded.group] = ClassicGroup.from_value(decoded.group, decoded.value)
             elif (group := self.group(decoded.group)) is not None:
-                group.remember(decoded.value)
+                group.remember(decoded.value)  # Only keeps a copy of the record; the group's state does not change.
         elif (number := record_type(record.key)) in GROUP_CLASSES:
             self._replay_modern(number, record.key, record.value)
 
@@ -174,7 +175,7 @@ class Shard:
         keys = list(self._undecoded)[::-1]
         while keys:
             # Each record is freed here, and not all of them at the end.
-            self._apply_late(self._undecoded.pop(keys.pop()))
+            self._apply_deferred(self._undecoded.pop(keys.pop()))
             if keys and len(keys) % RECORDS_PER_STEP == 0:
                 yield
         self._is_loaded, self._undecoded, self._keys_of_transactions = True, {}, set()
@@ -223,17 +224,16 @@ class Shard:
         """Return a group's offsets as of the high watermark. A failover cannot undo them, so a read need not wait."""
         self._forget_committed_changes()
         known = self.offsets.get(group_id, {})
-        before = {key: value for _, whose, key, value in reversed(self._changes) if whose == group_id}
+        before = {key: value for _, owner, key, value in reversed(self._changes) if owner == group_id}  # The oldest value wins.
         return {key: value for key, value in (known | before).items() if value is not None} if before else known
 
     def write(self, records: Sequence[KeyValue], done: Done) -> None:
         self.journal.write(records, done)
 
     def write_offsets(self, offsets: Sequence[OffsetRecord], done: Done, producer: Producer) -> None:
-        """Write offsets and replay the given objects, since decoding thousands of them again would double the time.
+        """Write offsets, and apply the given objects to memory, since decoding thousands of records would double the time.
 
-        Offsets with their own expiry time are decoded: their record lacks some fields, and memory must not know more than the
-        log.
+        Offsets with their own expiry time are decoded anyway: their record format lacks fields, and memory must match the log.
         """
 
         def replay() -> None:
@@ -241,15 +241,15 @@ class Shard:
                 self._replay_offset(offset, producer.producer_id)
 
         if self.deleted_topics.deletions:
-            # A commit in a transaction would otherwise leave the deleted topic's offset in place, and no longer stale.
+            # Delete stale offsets first: a transactional commit would leave the deleted topic's offset in place, and unmark it.
             stale = [offset for offset in offsets if self.has_stale_offset(offset.group, (offset.topic, offset.partition))]
             code = self.journal.write([offset_record(offset.group, offset.topic, offset.partition, None) for offset in stale])
             if code is not ErrorCode.NONE:
                 done(code)
                 return
-        is_whole = all(offset.value is None or offset.value.expire_timestamp == NO_TIMESTAMP for offset in offsets)
+        is_lossless = all(offset.value is None or offset.value.expire_timestamp == NO_TIMESTAMP for offset in offsets)
         self.journal.write(
-            [offset_record(*offset) for offset in offsets], done, producer=producer, apply=replay if is_whole else None
+            [offset_record(*offset) for offset in offsets], done, producer=producer, apply=replay if is_lossless else None
         )
 
     def write_in_parts(self, records: Sequence[KeyValue]) -> ErrorCode:

@@ -1,6 +1,7 @@
 """Runs the timers of classic groups: members' sessions, unused member ids, the join phase and the sync phase.
 
-Each callback checks the group before it acts, so one that fires too late does nothing.
+A classic group rebalances with JoinGroup and SyncGroup. Each callback checks the group before it acts, so one that fires too late
+does nothing.
 """
 
 from collections.abc import Callable
@@ -9,12 +10,12 @@ from tinykraft.clock.port import Clock, Timer
 from tinykraft.coordinator.journal import Journal
 from tinykraft.group.classic_group import ClassicGroup, Member
 
-# A new member gets its first response when the others have rejoined; until then it need not send heartbeats (Kafka's constant).
+# The session timeout of a new member, which sends no heartbeats until its first JoinGroup is answered (Kafka's constant).
 NEW_MEMBER_JOIN_TIMEOUT_MS = 5 * 60_000
 
 
 class GroupTimers:
-    """Calls `on_silent(group, member)` when a session expires. With a `journal`, all timers end when that closes."""
+    """Calls `on_silent(group, member)` when a session expires. A `journal` cancels all timers when the coordinator resigns."""
 
     def __init__(self, clock: Clock, on_silent: Callable[[ClassicGroup, Member], None], journal: Journal | None = None) -> None:
         self._clock = clock

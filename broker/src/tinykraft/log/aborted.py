@@ -18,10 +18,8 @@ from tinykraft.log.open_files import LogFile, OpenFiles
 from tinykraft.log.transactions import AbortedTransaction
 
 VERSION = 0
-# version, producer id, first offset, last offset, last stable offset
-ENTRY = struct.Struct(">hqqqq")
-# How many entries are read at a time.
-WINDOW_ENTRIES = 512
+ENTRY = struct.Struct(">hqqqq")  # Version, producer id, first offset, last offset (the marker's), last stable offset.
+WINDOW_ENTRIES = 512  # How many entries are read at a time.
 
 
 class AbortedIndex:
@@ -31,9 +29,8 @@ class AbortedIndex:
 
     def __init__(self, files: OpenFiles, path: str, *, exists: bool) -> None:
         self.file = LogFile(files, path, exists=exists)
-        self._pending = bytearray()
-        # The CRC of all entries; None until it is first needed.
-        self._checksum: int | None = None if exists else 0
+        self._pending = bytearray()  # The newest entries, which are not in the file yet.
+        self._checksum: int | None = None if exists else 0  # The CRC of all entries; None until it is first needed.
         # The number of changes since the index was opened, and how many of them are fsynced. The caller of fsync sets the latter.
         self.changes = self.durable_changes = 0
 
@@ -68,7 +65,7 @@ class AbortedIndex:
             for _, producer_id, first_offset, last_offset, last_stable_offset in ENTRY.iter_unpack(window):
                 if first_offset < end_offset:
                     found.append(AbortedTransaction(producer_id, first_offset, last_offset, last_stable_offset))
-                if last_stable_offset >= end_offset:
+                if last_stable_offset >= end_offset:  # Every transaction that began in the range had ended by this marker.
                     return True
         return False
 
@@ -90,6 +87,7 @@ class AbortedIndex:
         self._keep(0)
 
     def _keep(self, size: int) -> None:
+        """Truncate the index, file and buffer together, to `size` bytes."""
         del self._pending[max(0, size - self.file.size) :]
         if size < self.file.size:
             self.file.truncate(size)
@@ -112,6 +110,7 @@ class AbortedIndex:
         return int(entry[3])
 
     def _windows(self, number: int) -> Iterator[bytes]:
+        """Yield the bytes of the entries from entry `number` on, in chunks: first from the file, then from the buffer."""
         start, size, step = number * ENTRY.size, self.file.size, WINDOW_ENTRIES * ENTRY.size
         for position in range(start, size, step):
             yield self.file.pread(min(step, size - position), position)

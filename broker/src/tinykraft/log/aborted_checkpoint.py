@@ -1,9 +1,9 @@
 """Maintains `txnindex-checkpoint`, by which recovery detects that a transaction index is missing, torn or damaged.
 
-Kafka's index has no checksum, and a lost one looks like a segment without aborts, so consumers would be given aborted records. A
-log that has had a transaction therefore records each segment's size and the checksum of its index. A segment that differs from
-its entry is indexed again, whoever changed it. A lost checkpoint costs time, never data. Apache Kafka ignores this file
-(docs/adr/0055).
+A segment's transaction index (`segment.aborted`) lists its aborted transactions. In Kafka's format it has no checksum, and a lost
+one looks like a segment without aborts, so consumers would be given aborted records. A log that has had a transaction therefore
+records each segment's size and the checksum of its index. A segment that differs from its entry is indexed again, whoever changed
+it. A lost checkpoint costs time, never data. Apache Kafka ignores this file (docs/adr/0055).
 """
 
 from collections.abc import Iterable, Sequence
@@ -37,8 +37,8 @@ class AbortedCheckpoint:
 
     def differing(self, segments: Iterable[Segment]) -> list[Segment]:
         """Return the segments that do not match the file; if there is no file, all that have records or an index."""
-        noted = set(read_lines(self._storage, self.path) or ())
-        return [segment for segment in segments if not _is_as_noted(segment, noted)]
+        saved_lines = set(read_lines(self._storage, self.path) or ())
+        return [segment for segment in segments if not _matches_checkpoint(segment, saved_lines)]
 
 
 def _line(segment: Segment) -> str:
@@ -46,10 +46,10 @@ def _line(segment: Segment) -> str:
     return f"{segment.base_offset} {segment.size} {index.checksum() if index is not None else 0}"
 
 
-def _is_as_noted(segment: Segment, noted: set[str]) -> bool:
+def _matches_checkpoint(segment: Segment, saved_lines: set[str]) -> bool:
     if not segment.size:
         return segment.aborted is None or not segment.aborted.file.size
     try:
-        return _line(segment) in noted
+        return _line(segment) in saved_lines
     except ReadError:
         return False

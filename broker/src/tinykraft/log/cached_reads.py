@@ -38,15 +38,15 @@ class CachedReads:
         return bool(self._read)
 
     def run(self, look: Callable[[], T], found: Callable[[T], None]) -> None:
-        """Call the first callback and pass its result to `found`: at once, or when all that it reads is in the page cache.
+        """Call `look`, which reads the log, and pass its result to `found`: at once, or when all that it reads is cached.
 
-        The first callback may be run many times, so it must have no side effects.
+        `look` is run again after each cache miss, so it must have no side effects.
         """
         self._read.clear()
         self._try(look, found)
 
     def _try(self, read: Callable[[], T], found: Callable[[T], None]) -> None:
-        self._files.cached_reads = self
+        self._files.cached_reads = self  # While this is set, every read of a log file goes through `pread` below.
         try:
             result = read()
         except NotCached as missing:
@@ -81,7 +81,7 @@ class CachedReads:
             if key in self._read:
                 # The worker has just read this. Some file systems do not use the page cache, so do not rely on it again.
                 return file.pread(length, position)
-        data = file.pread_cached(length, position)
+        data = file.pread_cached(length, position)  # Never blocks: returns fewer bytes if the rest is not cached.
         if len(data) < length and len(data) < file.size - position:
             raise NotCached(file, length, position)
         return data

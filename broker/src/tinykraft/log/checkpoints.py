@@ -1,8 +1,8 @@
 """Reads and writes Kafka's checkpoint files: text with a version, a count, and one line for each entry.
 
-A file is replaced atomically, and a damaged one counts as absent. That costs work but never data: without a recovery point the
-whole log is checked, without a high watermark it is learned again, and without leader epochs all batch headers are read. This
-corresponds to Kafka's ``CheckpointFile`` and ``OffsetCheckpointFile``.
+A file is replaced atomically, and a damaged one counts as absent. That costs work but never data: without a recovery point (the
+offset below which a log is fsynced) the whole log is checked, a lost high watermark is learned again from replication, and
+without leader epochs all batch headers are read. This corresponds to Kafka's ``CheckpointFile`` and ``OffsetCheckpointFile``.
 """
 
 from collections.abc import Callable
@@ -12,7 +12,7 @@ from tinykraft.storage.port import ReadError, Storage
 from tinykraft.storage.replacing import TEMPORARY, replace_soon
 
 VERSION = "0"
-Offsets = dict[tuple[str, int], int]
+Offsets = dict[tuple[str, int], int]  # An offset for each (topic, partition).
 
 
 def encode_lines(lines: list[str]) -> bytes:
@@ -63,7 +63,7 @@ class CheckpointWriter:
         """Replace the file durably before returning, and supersede any background write of it."""
         self._next.pop(path, None)
         if path in self._wanted:
-            self._wanted[path] = False
+            self._wanted[path] = False  # The write in flight must not rename its older content over this one.
         self._storage.write_atomically(path, data)
 
     def write_soon(self, path: str, data: bytes) -> None:
@@ -91,5 +91,5 @@ class CheckpointWriter:
             self._begin(path)
 
     def _fail(self, path: str, error: OSError) -> None:
-        if is_of_directory(error):
+        if is_of_directory(error):  # The whole log directory has failed. Lesser errors, such as a full disk, are ignored.
             self._on_failure(path, error)

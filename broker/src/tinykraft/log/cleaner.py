@@ -1,7 +1,9 @@
 """Schedules log compaction in the background: one log at a time, the dirtiest first.
 
-Each replica compacts its own copy. `cleaning` performs a round. The coordinators' logs have their own cleaner (docs/adr/0052),
-and the metadata log is kept short by snapshots. This corresponds to Kafka's ``LogCleaner`` and ``LogCleanerManager``.
+A log's dirty part has not been compacted yet. Each replica compacts its own copy. `cleaning` performs a round (one compaction of
+one log) as a generator, which `Slices` runs in short steps on the event loop. The coordinators' logs have a second `LogCleaner`
+(docs/adr/0052), and the metadata log is kept short by snapshots. This corresponds to Kafka's ``LogCleaner`` and
+``LogCleanerManager``.
 """
 
 import logging
@@ -17,16 +19,15 @@ from tinykraft.log.log_manager import Key, LogManager
 from tinykraft.log.partition_log import PartitionLog
 
 log = logging.getLogger("tinykraft.log")
-# The backoff of a log after a failed round.
-RETRY_MS = 600_000
+RETRY_MS = 600_000  # How long a log is skipped after a failed round.
 
 
 class LogCleaner:
-    """Compacts the logs of all topics, or of those in `only`, except those in `left_out`.
+    """Compacts the logs of all topics, or of those in `only`, except those in `left_out`. A `Key` is (topic, partition).
 
     An under-replicated partition keeps its tombstones and transaction markers. `marker_retention_ms` replaces delete.retention.ms
-    for markers. A log that is mostly markers is then due, whatever its dirty ratio, once its dirty part has a record from after
-    they expire.
+    for markers. With it, a log that is mostly obsolete markers is compacted whatever its dirty ratio, as soon as its dirty part
+    has a record that was written after those markers expired.
     """
 
     def __init__(
@@ -47,7 +48,7 @@ class LogCleaner:
         self._is_under_replicated = is_under_replicated
         self._is_cleaning = False
         self._retry_at_ms: WeakKeyDictionary[PartitionLog, int] = WeakKeyDictionary()
-        # When each log's markers expire (wall time), or None if they are not most of it. Before its first round, a log is due.
+        # The wall time at which a log's obsolete markers expire; None if they are at most half of the log. No entry means now.
         self._markers_due_ms: WeakKeyDictionary[PartitionLog, int | None] = WeakKeyDictionary()
 
     def clean(self, high_watermark_of: Callable[[Key], int]) -> None:
@@ -84,8 +85,8 @@ class LogCleaner:
                 continue
             if self._retry_at_ms.get(replica, 0) > clock.monotonic_ms() or replica.is_rebuilding_producers:
                 continue
-            hastens = self._marker_retention_ms is not None and not self._is_under_replicated(key)
-            due_ms = self._markers_due_ms.get(replica, 0) if hastens else None
+            expires_markers_early = self._marker_retention_ms is not None and not self._is_under_replicated(key)
+            due_ms = self._markers_due_ms.get(replica, 0) if expires_markers_early else None
             try:
                 part = dirty_part(replica, high_watermark_of(key), clock.wall_ms(), due_ms=due_ms)
             except (OSError, KafkaError) as error:
@@ -99,7 +100,7 @@ class LogCleaner:
         """Run the round's steps until one waits for the disk; its callback schedules the rest. A changed log ends the round."""
         while cleaning.is_as_expected:
             try:
-                wait = next(cleaning.steps)
+                wait = next(cleaning.steps)  # None, or a function that starts disk I/O and takes a callback.
                 if wait is not None:
                     wait(lambda: self._slices.add(self._proceed(cleaning, ended)))
                     return
@@ -117,8 +118,8 @@ class LogCleaner:
 
     def _note_markers(self, cleaning: Cleaning) -> None:
         if self._marker_retention_ms is not None:
-            are_most = 2 * cleaning.spare_marker_bytes > cleaning.log.size_bytes
-            self._markers_due_ms[cleaning.log] = self._slices.clock.wall_ms() + self._marker_retention_ms if are_most else None
+            dominate = 2 * cleaning.spare_marker_bytes > cleaning.log.size_bytes  # Obsolete markers fill over half of the log.
+            self._markers_due_ms[cleaning.log] = self._slices.clock.wall_ms() + self._marker_retention_ms if dominate else None
 
     def _failed(self, replica: PartitionLog, error: OSError | KafkaError) -> None:
         self._retry_at_ms[replica] = self._slices.clock.monotonic_ms() + RETRY_MS

@@ -1,11 +1,11 @@
-"""Performs one round of compaction on one log, in steps. A worker thread does the segment reads and the fsyncs.
+"""Performs one round of compaction on one log, as a generator of short steps. A worker thread does segment reads and fsyncs.
 
-The first pass reads the dirty part of the log to find the newest offset of each key. The second rewrites all segments up to
-there, merging several into one, and swaps each result in. A round can be interrupted anywhere without harm.
+The first pass reads the dirty (not yet compacted) part of the log to find the newest offset of each key. The second rewrites all
+segments up to there, merging several into one, and swaps each result in. A round can be interrupted anywhere without harm.
 
 The active segment is never touched, nor is anything that is not fsynced or not below the last stable offset. Each new segment
-keeps its last batch, if necessary without records, so that the segment shows how far it reaches. An aborted transaction stays in
-the index as long as one of its batches remains.
+keeps its last batch, if necessary without records, so that recovery can tell which offsets the segment replaces. An aborted
+transaction stays in the index as long as one of its batches remains.
 
 `compaction` decides what remains of a batch, `cleaner` picks the log, and `local_log` swaps the segments. This corresponds to
 Kafka's ``LogCleanerManager.cleanableOffsets`` and ``Cleaner.cleanSegments``.
@@ -30,11 +30,10 @@ from tinykraft.log.producer_state import NO_OFFSET, PRODUCERS_PER_STEP
 from tinykraft.log.segment import Segment
 from tinykraft.storage.port import File, FsyncError, OnDone
 
-# How much of a segment is read at a time, unless a batch is larger.
-WINDOW_BYTES = 1 << 20
+WINDOW_BYTES = 1 << 20  # How much of a segment is read at a time, unless a batch is larger.
 # The most segments that are merged into one, since they are all swapped in a single turn of the event loop.
 SEGMENTS_AT_ONCE = 20
-# The fixed cost of a batch, counted in records; and how many batches are written with one system call.
+# For sizing a step, a batch costs as much as this many records; and how many batches one system call writes.
 RECORDS_PER_BATCH, BATCHES_PER_WRITE = 3, 256
 # A step yields this to wait for the disk: a function that starts the I/O and takes the callback that resumes the round.
 Wait = Callable[[Callable[[], None]], None]
@@ -48,7 +47,7 @@ class DirtyPart(NamedTuple):
     end_offset: int
     clean_bytes: int
     dirty_bytes: int
-    is_overdue: bool
+    is_overdue: bool  # Whether the log is compacted whatever its dirty ratio.
 
     @property
     def ratio(self) -> float:
@@ -97,7 +96,7 @@ class Cleaning:
         marker_retention_ms: int | None = None,
     ) -> None:
         self.log = log
-        # Set when the round ends: the size of the remaining markers whose transactions have no batch left.
+        # Set when the round ends: the size of the transaction markers that remain although their transactions have no batch left.
         self.spare_marker_bytes = 0
         self._keeps_tombstones = keeps_tombstones
         self._marker_retention_ms = marker_retention_ms
@@ -108,8 +107,7 @@ class Cleaning:
         # The segments that the log should begin with, and its count of truncations, to detect changes by others.
         self._segments = [segment for segment in log.segments[:-1] if segment.base_offset < part.end_offset]
         self._cuts = log.durability.cuts
-        # The segment that is being written.
-        self._cleaned: Segment | None = None
+        self._cleaned: Segment | None = None  # The segment that is being written.
         self.steps = self._clean()
 
     @property
@@ -120,7 +118,7 @@ class Cleaning:
         return compacts(log.config) and not is_cut and log.segments[: len(self._segments)] == self._segments
 
     def discard(self) -> None:
-        """Delete the unfinished segment. A closed log's directory may be another log's by now, so then the next start does it."""
+        """Delete the unfinished segment. If the log is closed, its path may be reused, so the next start deletes the files."""
         if self._cleaned is not None and not self.log.durability.closed:
             self._cleaned.remove()
         elif self._cleaned is not None:
@@ -168,7 +166,7 @@ class Cleaning:
         """Pass every batch of a segment to `take`. Raises CorruptBatch if one is damaged."""
         position, length, cost = 0, WINDOW_BYTES, 0
         while position < segment.size:
-            yield from _waited(partial(self._files.storage.read_soon, segment.log.get(), length, position))
+            yield from _await_io(partial(self._files.storage.read_soon, segment.log.get(), length, position))
             window = segment.log.pread(length, position)
             start = position
             for header, batch in iter_batches(window):
@@ -205,13 +203,13 @@ class Cleaning:
             group.append(due.popleft())
             yield from self._read(group[-1], partial(self._write, output, compaction))
             output.flush()
-        if output.gone is not None:
+        if output.gone is not None:  # Keep the segment's last batch, without its records.
             output.add(compaction.emptied(output.gone))
             output.flush()
         cleaned.seal()
         files = [cleaned.log, cleaned.offset_index.file, cleaned.time_index.file]
         files += [cleaned.aborted.file] if cleaned.aborted is not None else []
-        yield from _waited(partial(self._fsync, self._files.one_by_one(files)))
+        yield from _await_io(partial(self._fsync, self._files.one_by_one(files)))
         cleaned.indexes_durable = True
         if cleaned.aborted is not None:
             cleaned.aborted.durable_changes = cleaned.aborted.changes
@@ -220,7 +218,7 @@ class Cleaning:
         self.log.replace(group, cleaned)
         first = self._segments.index(group[0])
         self._segments[first : first + len(group)] = [cleaned]
-        yield from _waited(lambda done: self._files.storage.fsync_soon((), done, [directory]))
+        yield from _await_io(lambda done: self._files.storage.fsync_soon((), done, [directory]))
 
     def _has_room(self, cleaned: Segment, segment: Segment) -> bool:
         """Return whether `segment` fits into the new one even if compaction removes nothing from it."""
@@ -246,7 +244,7 @@ class Cleaning:
     def _fsync(self, files: Iterable[File], done: OnDone) -> None:
         """Fsync the new files. Nothing else depends on them, so a lack of space here does not fail the log directory."""
 
-        def synced(error: OSError | None) -> None:
+        def synced(error: OSError | None) -> None:  # An FsyncError always fails the directory, so pass on a plain OSError.
             done(OSError(error.errno, error.strerror, error.filename) if isinstance(error, FsyncError) else error)
 
         self._files.storage.fsync_soon(files, synced)
@@ -274,7 +272,7 @@ class _Output:
             self._batches, self._size = [], 0
 
 
-def _waited(begin: Callable[[OnDone], None]) -> DiskSteps:
+def _await_io(begin: Callable[[OnDone], None]) -> DiskSteps:
     """Start an I/O operation, and yield until it has finished. Raises OSError if it failed."""
     failures: list[OSError] = []
 

@@ -1,10 +1,12 @@
 """Decides what compaction keeps: the newest record of each key, and a tombstone for `delete.retention.ms` more.
 
-`NewestOffsets` maps each key of the log's dirty part to its newest offset, and `Compaction` filters each batch with that map.
-Both work in steps (`clock.slices`). Offsets never change, and records without a key are dropped, as in Kafka.
+`NewestOffsets` maps each key of the log's dirty (not yet compacted) part to its newest offset, and `Compaction` filters each
+batch with that map. Both are generators that yield to the event loop. Offsets never change, and records without a key are
+dropped, as in Kafka.
 
 Records of aborted transactions are dropped and replace nothing. All batches here are below the last stable offset, so every other
-transaction is committed. A marker is treated like a tombstone once no batch of its transaction is left.
+transaction is committed. A commit or abort marker is treated like a tombstone once no batch of its transaction is left. A batch's
+delete horizon is the time after which its tombstones or its marker may be dropped.
 
 `cleaning` chooses the dirty part and does the I/O. This corresponds to Kafka's ``Cleaner``, ``CleanedTransactionMetadata`` and
 ``MemoryRecords.filterTo``.
@@ -23,14 +25,11 @@ from tinykraft.log.decoding import decoded, paced
 from tinykraft.log.producer_state import NO_OFFSET
 from tinykraft.log.transactions import AbortedTransaction
 
-# A round stops mapping after the step that reaches this many keys (about 150 bytes each). Later records wait for the next one.
+# One round of compaction maps about this many keys at most (150 bytes each). Later records wait for the next round.
 KEYS_MAX = 250_000
-# Longer keys are represented by a hash of this size.
-HASH_BYTES = 16
-# The largest timestamp that a batch header can hold.
-LATEST_MS = 2**63 - 1
-# Aborted transactions are loaded for this many offsets at a time.
-ABORTED_OFFSETS = 2_000
+HASH_BYTES = 16  # Longer keys are represented by a hash of this size.
+LATEST_MS = 2**63 - 1  # The largest timestamp that a batch header can hold.
+ABORTED_OFFSETS = 2_000  # Aborted transactions are loaded for this many offsets at a time.
 
 
 class AbortedLookup:
@@ -50,7 +49,7 @@ class AbortedLookup:
             self._offsets, self._by_producer = range(offset, offset + ABORTED_OFFSETS), {}
             for aborted in self._among(self._offsets):
                 self._by_producer.setdefault(aborted.producer_id, []).append(aborted)
-        own = self._by_producer.get(header.producer_id, ())
+        own = self._by_producer.get(header.producer_id, ())  # Sorted by the offsets of their markers.
         number = bisect_left(own, offset, key=lambda aborted: aborted.last_offset)
         return own[number] if number < len(own) and own[number].first_offset <= offset else None
 
@@ -81,6 +80,7 @@ class NewestOffsets:
         self._fill()
 
     def _fill(self) -> bool:
+        """Update `is_full`, and return it."""
         self.is_full = len(self._newest) >= self._keys_max
         return self.is_full
 
@@ -91,7 +91,7 @@ class NewestOffsets:
 class Compaction:
     """Filters the batches of a log, which must be passed to `compact` in offset order.
 
-    `last_offsets` has the last offset of each active producer, or `NO_OFFSET` if only its marker is known, and `epochs` their
+    `last_offsets` has each active producer's last offset (`NO_OFFSET` if only its marker is known), and `epochs` the producers'
     epochs. `marker_retention_ms` replaces `delete_retention_ms` for markers. `keeps_tombstones` keeps expired tombstones and
     markers: a replica that has not fetched them yet would otherwise keep a deleted value, or an open transaction, for ever.
     """
@@ -114,7 +114,7 @@ class Compaction:
         self._epochs = epochs or {}
         self._new_horizon_ms = min(now_ms + delete_retention_ms, LATEST_MS)
         self._marker_horizon_ms = self._new_horizon_ms if marker_retention_ms is None else now_ms + marker_retention_ms
-        self._hastens_markers = marker_retention_ms is not None
+        self._shortens_marker_horizons = marker_retention_ms is not None
         # The size of the markers that remain although no batch of their transaction does.
         self.spare_marker_bytes = 0
         # Producers with a remaining batch since their last marker. Even an empty one opens a transaction during recovery.
@@ -126,7 +126,7 @@ class Compaction:
         Tombstones go in two rounds (KIP-534): the first stamps their batch with a delete horizon, and one after that time drops
         them. A batch that loses all records stays as an empty one if it is its producer's last.
         """
-        # Ignore a horizon in the dirty part: it was copied from another replica, and here the deleted values still exist.
+        # Ignore a horizon in the dirty part: another replica set it, and this replica still has the values that were deleted.
         horizon_ms = header.delete_horizon_ms if header.next_offset <= self._newest.start_offset else None
         expired = horizon_ms is not None and horizon_ms <= self._now_ms and not self._keeps_tombstones
         if header.is_control:
@@ -161,7 +161,7 @@ class Compaction:
             horizon_ms = None
         elif horizon_ms is None and header.next_offset <= self._newest.end_offset:
             horizon_ms = self._marker_horizon_ms
-        elif horizon_ms is not None and self._hastens_markers:
+        elif horizon_ms is not None and self._shortens_marker_horizons:
             # Apache Kafka may have set a later horizon, of one day by default.
             horizon_ms = min(horizon_ms, self._marker_horizon_ms)
         self.spare_marker_bytes += 0 if is_needed else header.size

@@ -39,10 +39,10 @@ def compression_of(config: LogConfig) -> Compression | None:
 
 def convert(batch: Buffer, header: BatchHeader, target: Compression, max_message_bytes: int) -> Steps[tuple[BatchHeader, Buffer]]:
     """Return the header and batch with the `target` codec. Raises KafkaError if it cannot be decompressed or gets too large."""
-    records = yield from decompressed(batch, header)
-    converted = bytearray(HEADER_SIZE)
+    records = yield from decompressed(batch, header)  # This generator yields so that the event loop can run meanwhile.
+    converted = bytearray(HEADER_SIZE)  # Room for the header, which `stamp` fills in below, with a new checksum.
     for number, part in enumerate(compress_in_parts(target.codec, records, target.level)):
-        if number:
+        if number:  # Yield between two parts, but not before the first.
             yield
         converted += part
         if len(converted) > max_message_bytes:
@@ -51,7 +51,7 @@ def convert(batch: Buffer, header: BatchHeader, target: Compression, max_message
                 f"with the topic's compression ({CODEC_NAMES[target.codec]}) the record batch has more than "
                 f"max.message.bytes={max_message_bytes}",
             )
-    attributes = header.attributes & ~CODEC_MASK | target.codec
+    attributes = header.attributes & ~CODEC_MASK | target.codec  # Replace only the codec's bits.
     header = header._replace(batch_length=len(converted) - LOG_OVERHEAD, attributes=attributes)
     header, parts = stamp(converted, header, timestamp_type=header.timestamp_type, max_timestamp=header.max_timestamp)
     return header, b"".join(parts)

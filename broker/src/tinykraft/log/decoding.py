@@ -1,6 +1,7 @@
 """Decompresses and decodes clients' records in short steps (`clock.slices`), and sets the limits for that work.
 
-A batch of one megabyte can have ten thousand records, and a compressed one millions: too many for one turn of the event loop.
+A batch of one megabyte can have ten thousand records, and a compressed one millions: too many for one turn of the event loop. So
+these functions are generators (`Steps`): each `yield` ends a step and lets the event loop serve other requests.
 """
 
 from collections.abc import Iterable, Iterator
@@ -11,7 +12,7 @@ from tinykraft_wire.record.records import Record, read_records
 
 from tinykraft.clock.slices import Steps
 
-# A step of this many records takes less than a millisecond. A record header counts as one, as do `BYTES_PER_RECORD` bytes.
+# This many records take less than a millisecond. Each record header, and every `BYTES_PER_RECORD` bytes, count as one record.
 RECORDS_PER_STEP = 100
 BYTES_PER_RECORD = 8192
 # The most that is decompressed in one step. A larger batch goes to the thread of `decompressor`.
@@ -24,11 +25,11 @@ def decompressed(batch: Buffer, header: BatchHeader) -> Steps[bytes | memoryview
     """Return a batch's records, decompressed but still encoded. Raises CompressionError if they cannot be decompressed."""
     payload = memoryview(batch)[HEADER_SIZE : header.size]
     if header.codec == NONE:
-        return bytes(payload) if len(payload) <= DECOMPRESSED_PER_STEP_BYTES else payload
+        return bytes(payload) if len(payload) <= DECOMPRESSED_PER_STEP_BYTES else payload  # A large copy would take too long.
     try:
         return decompress(header.codec, payload, DECOMPRESSED_PER_STEP_BYTES)
     except TooLarge:
-        from tinykraft.log.decompressor import decompress_aside  # noqa: PLC0415 - a browser has no threads
+        from tinykraft.log.decompressor import decompress_aside  # noqa: PLC0415 - the broker may run in a threadless browser
     return (yield from decompress_aside(header.codec, payload))
 
 

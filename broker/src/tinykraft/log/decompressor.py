@@ -1,7 +1,7 @@
 """Decompresses large batches on a thread, because a codec cannot pause. The codecs release the GIL while they work.
 
-The caller waits in steps (`clock.slices`), so the thread's speed affects only the number of steps, not the result. The process
-has one such thread, and `decoding` limits how many batches wait for it.
+The caller polls from a generator (`Steps`) that yields to the event loop, so the thread's speed affects only how often it yields.
+The process has one such thread, and `decoding` limits how many batches wait for it.
 """
 
 import mmap
@@ -11,7 +11,7 @@ from tinykraft_wire.record.compression import DECOMPRESSED_BYTES_MAX, Buffer, de
 
 from tinykraft.clock.slices import Steps
 
-STEP_SECONDS = 0.001
+STEP_SECONDS = 0.001  # The longest that one poll blocks the event loop.
 _thread = ThreadPoolExecutor(1, "decompress")
 
 

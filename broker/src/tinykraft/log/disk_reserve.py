@@ -1,11 +1,11 @@
-"""Knows whether a node's disk is full, and keeps a file whose space pays for the writes that the node needs even then.
+"""Detects a full disk, and keeps a ballast file (the reserve) whose space is released for writes that must succeed even then.
 
-A node that cannot append to its metadata log learns of neither the deletion nor the move that would free its disk. So such a
-write borrows: the reserve file is cut, the write is made, and the file takes back what is left. All of that happens in one turn
-of the event loop, so producers never get the space (docs/adr/0111).
+A node that cannot append to its metadata log never learns of a topic deletion or reassignment that would free its disk. So for
+such a write the reserve file is truncated, and afterwards grown again as far as possible. The event loop does not run in between,
+so producers never get the space (docs/adr/0111).
 
-The file's content has no meaning, and it may be deleted at any time. Errors of it are ignored, since the logs report a failed
-disk. `log_manager` frees space while the disk is full, and `replication` hands the partitions over.
+The file's content has no meaning, and it may be deleted at any time. I/O errors on it are ignored, since the logs report a failed
+disk. `log_manager` frees space while the disk is full, and `replication` moves leadership to other replicas.
 """
 
 import contextlib
@@ -22,22 +22,21 @@ from tinykraft.storage.port import Storage
 log = logging.getLogger("tinykraft.log")
 RESERVE_FILE = ".disk_reserve"
 BLOCK_BYTES = 4096
-# The reserve is this share of the stored records, within these bounds. An idle metadata log grows by about 12 MB a day.
+# The reserve is 1/100 of the size of all logs, within these bounds. An idle metadata log grows by about 12 MB a day.
 RESERVE_SHARE = 100
 MIN_BYTES, MAX_BYTES = 2**20, 64 * 2**20
-# This much is kept for the metadata log, and for writes that free space.
-ESSENTIAL_BYTES = MIN_BYTES // 2
+ESSENTIAL_BYTES = MIN_BYTES // 2  # Only essential writes may use this part: the metadata log's, and those that free space.
 # What a write may need beyond its own bytes: indexes, small files and directory entries.
 OVERHEAD_BYTES = 64 * 1024
 # A full disk has space again when this much fits beside the largest write that it has refused.
 HEADROOM_BYTES = 2**20
-CHECK_MS = 500
-RESIZE_MS = 60_000
+CHECK_MS = 500  # How often the disk is checked.
+RESIZE_MS = 60_000  # How often the reserve's target size is recomputed.
 
 
 @cache
 def _filler() -> bytes:
-    """Return bytes that a compressing file system cannot shrink. Those compress up to 128 KiB at a time."""
+    """Return bytes that a compressing file system cannot shrink. Such file systems compress up to 128 KiB at a time."""
     return hashlib.shake_128().digest(128 * 1024)
 
 
@@ -76,7 +75,7 @@ class DiskReserve:
 
     def refused(self, error: OSError, size: int = 0) -> None:
         """Note that a write of `size` bytes has failed. The disk counts as full if it failed for lack of space."""
-        if error.errno in NO_SPACE and self._timer is not None:
+        if error.errno in NO_SPACE and self._timer is not None:  # The timer is set only between `start` and `stop`.
             self._refused_bytes = max(self._refused_bytes, size)
             if not self.is_full:
                 self._become_full()
@@ -122,7 +121,7 @@ class DiskReserve:
         else:
             self._resize(max(self._wanted_bytes, self._size()))
             needed = self._refused_bytes + HEADROOM_BYTES
-            if not 0 < self._free_bytes() < needed and self._has_room_for(needed):
+            if not 0 < self._free_bytes() < needed and self._has_room_for(needed):  # 0 may mean unknown, so try a write.
                 self.is_full, self._refused_bytes = False, 0
                 log.info("the disk of %s has space again", self._directory)
         if self.is_full:
@@ -144,7 +143,7 @@ class DiskReserve:
         return error is None or (error.errno not in NO_SPACE and not self.is_full)
 
     def _resize(self, size: int) -> OSError | None:
-        """Cut the file to `size` bytes, or grow it as close to that as the disk allows. Return the error that ended that."""
+        """Cut the file to `size` bytes, or grow it as far towards `size` as the disk allows. Return any error."""
         try:
             with contextlib.closing(self._storage.open(self._path)) as file:
                 if file.size > size:

@@ -1,11 +1,13 @@
 """Tracks how much of one log is durable, and runs its fsyncs on a worker thread.
 
-One fsync is in flight, and the next covers all callers that came meanwhile (group commit). `persisted_end_offset` says how far
-the records are fsynced. The recovery point is the offset below which recovery after a crash checks nothing, so it advances only
-when the records' indexes and leader epochs are fsynced too. A truncation lowers both.
+The log has at most one round of fsyncs in flight, and the next covers all callers that came meanwhile (group commit).
+`persisted_end_offset` says how far the records are fsynced. The recovery point is the offset below which recovery after a crash
+checks nothing, so it advances only when the records' indexes and leader epochs are fsynced too. A truncation lowers both.
 
 Only a few logs fsync at a time (`open_files`), so a thousand logs that have grown need neither a thousand file descriptors nor
-one long job. This corresponds to Kafka's ``UnifiedLog.flush`` and the flushing in ``LogManager``.
+one long job. This corresponds to Kafka's ``UnifiedLog.flush`` and the flushing in ``LogManager``. A cut is a truncation. A sealed
+segment is one that is no longer appended to. `aborted` refers to the index of a segment's aborted transactions. A file's name is
+durable only after its directory is fsynced.
 """
 
 import posixpath
@@ -58,30 +60,28 @@ class Durability:
         self._on_cut = on_cut
         # The offset up to which the records survive a power cut.
         self.persisted_end_offset = self._end_offset() if clean else min(recovery_point, self._end_offset())
-        # `LogManager` stores this in recovery-point-offset-checkpoint.
-        self.recovery_point = self.persisted_end_offset
+        self.recovery_point = self.persisted_end_offset  # `LogManager` stores this in recovery-point-offset-checkpoint.
         self._flushing = False
         # The offset that the fsync in flight will have made durable. A truncation meanwhile lowers it.
         self._flush_target = 0
-        # The callbacks that wait for the next fsync, and those of them that are urgent.
+        # The callbacks that wait for the next fsync, and the urgent ones among them, for which a client is waiting.
         self._waiting: list[OnDurable] = []
         self._urgent: set[OnDurable] = set()
         # How often files that recovery needs were created, replaced or removed, and how many of these changes are durable.
         self._name_changes, self._durable_name_changes = 1, 0
         # Sealed segments whose index files were not fsynced yet, oldest first.
-        self._loose_indexes = [segment for segment in self._segments[:-1] if not segment.indexes_durable]
+        self._unsynced_sealed = [segment for segment in self._segments[:-1] if not segment.indexes_durable]
         # Whether the leader epoch checkpoint is durable and equal to `epochs`, and how often it was written.
         self._epochs_durable = clean and not self._epochs.dirty
         self._epochs_written = 0
         # Whether the directory entry and the topic id are durable. A clean shutdown does not fsync an empty log.
         self._names_durable = clean and self._end_offset() > 0
         # The base offset of the oldest segment that was truncated and not fsynced since. A power cut may restore its tail.
-        self._shortened = None if clean else self._cut_in_an_earlier_incarnation()
-        # The number of truncations since the log was opened, and how many of them are durable.
-        self.cuts = self._durable_cuts = 0
+        self._truncated_base = None if clean else self._possibly_truncated_base()
+        self.cuts = self._durable_cuts = 0  # Truncations since the log was opened, and how many are durable.
         self.closed = False
 
-    def _cut_in_an_earlier_incarnation(self) -> int | None:
+    def _possibly_truncated_base(self) -> int | None:
         """Return the base offset of a segment that ends at the recovery point: it may have been truncated without an fsync."""
         ends = [*(segment.base_offset for segment in self._segments), self._end_offset()]
         return next((base for base, end in pairwise(ends) if end == self.recovery_point), None)
@@ -91,19 +91,19 @@ class Durability:
     def sealed(self, segment: Segment) -> None:
         """Note that a segment was rolled, so its complete indexes must be fsynced."""
         self._name_changes += 1
-        self._loose_indexes.append(segment)
+        self._unsynced_sealed.append(segment)
 
     def dropped(self, segment: Segment) -> None:
         """Note that a segment was removed, or became the active one again."""
         self._name_changes += 1
-        if segment in self._loose_indexes:
-            self._loose_indexes.remove(segment)
+        if segment in self._unsynced_sealed:
+            self._unsynced_sealed.remove(segment)
 
     def cut_back(self, end_offset: int) -> None:
         """Note a truncation. The recovery point must go back before other records are written at those offsets."""
         self.cuts += 1
         base = self._segments[-1].base_offset
-        self._shortened = base if self._shortened is None else min(base, self._shortened)
+        self._truncated_base = base if self._truncated_base is None else min(base, self._truncated_base)
         self.persisted_end_offset = min(self.persisted_end_offset, end_offset)
         self._flush_target = min(self._flush_target, end_offset)
         if end_offset < self.recovery_point:
@@ -127,8 +127,6 @@ class Durability:
             return False
         self._epochs.dirty = False
         return True
-
-    # Flushing.
 
     @property
     def needs_flush(self) -> bool:
@@ -164,7 +162,7 @@ class Durability:
         indexed: list[Segment] = []
         aborted: WrittenAborted | None = None
 
-        def finished(error: OSError | None) -> None:
+        def finished(error: OSError | None) -> None:  # Called when the fsyncs that are started below have ended.
             # A transient error, such as no free descriptor: try again after another log's fsync has ended.
             if error is not None and not is_of_directory(error) and self._files.flush_queue.wait_for_others(self._flush):
                 self._waiting = [*waiting, *self._waiting]
@@ -172,12 +170,12 @@ class Durability:
             self._flushing = False
             self._files.flush_queue.end()
             if error is not None:
-                if is_of_directory(error):
+                if is_of_directory(error):  # The whole log directory has failed, not just this operation.
                     self._on_error(error)
             elif not self.closed:
                 self._durable_cuts, self._durable_name_changes = cuts, name_changes
                 if cuts == self.cuts:
-                    self._shortened = None
+                    self._truncated_base = None
                 self._note_durable(indexed, epochs_written, aborted)
                 if rest:
                     # More segments are due, so the callers wait for another round.
@@ -197,8 +195,8 @@ class Durability:
             finished(None)
             return
         small = self._small_files()
-        epochs_written, name_changes = self._epochs_written, self._name_changes
-        indexed += self._written_indexes()
+        epochs_written, name_changes = self._epochs_written, self._name_changes  # Again, as `_small_files` may write the epochs.
+        indexed += self._write_sealed_indexes()
         aborted = self._written_aborted([*segments[:SEGMENTS_PER_FLUSH], *indexed])
         files = [segment.log for segment in segments[:SEGMENTS_PER_FLUSH]]
         files += [index.file for segment in indexed for index in (segment.offset_index, segment.time_index)]
@@ -207,6 +205,7 @@ class Durability:
         self._storage.fsync_soon(self._opened(files, small), finished, directories, lane=self._files.lane)
 
     def _directories(self, *, records_only: bool) -> list[str]:
+        """Return the directories to fsync. A new log needs its parent too; `records_only` needs none if no name has changed."""
         if not self._names_durable:
             return [self._directory, posixpath.dirname(self._directory)]
         return [] if records_only and self._durable_name_changes == self._name_changes else [self._directory]
@@ -224,7 +223,9 @@ class Durability:
     def _unflushed(self) -> Sequence[Segment]:
         """Return the segments that have bytes which were not fsynced, or a truncation which was not."""
         segments = self._segments
-        start = self.persisted_end_offset if self._shortened is None else min(self.persisted_end_offset, self._shortened)
+        start = (
+            self.persisted_end_offset if self._truncated_base is None else min(self.persisted_end_offset, self._truncated_base)
+        )
         first = max(bisect_right(segments, start, key=lambda segment: segment.base_offset) - 1, 0)
         return segments[first:]
 
@@ -240,10 +241,10 @@ class Durability:
         paths = [f"{self._directory}/{name}" for name in names]
         return [path for path in paths if self._storage.exists(path)]
 
-    def _written_indexes(self) -> list[Segment]:
+    def _write_sealed_indexes(self) -> list[Segment]:
         """Write out the indexes of the next sealed segments that need an fsync, and return the segments for which that worked."""
         found = []
-        for segment in self._loose_indexes[:SEGMENTS_PER_FLUSH]:
+        for segment in self._unsynced_sealed[:SEGMENTS_PER_FLUSH]:
             try:
                 segment.flush_indexes()
             except OSError as error:
@@ -272,16 +273,14 @@ class Durability:
             index.durable_changes = changes
         for segment in indexed if aborted is not None else ():
             segment.indexes_durable = True
-        self._loose_indexes = [segment for segment in self._loose_indexes if not segment.indexes_durable]
+        self._unsynced_sealed = [segment for segment in self._unsynced_sealed if not segment.indexes_durable]
         if epochs_written == self._epochs_written and not self._epochs.dirty:
             self._epochs_durable = True
         self._names_durable = True
         self.persisted_end_offset = max(self.persisted_end_offset, self._flush_target)
         if self._epochs_durable and aborted is not None:
-            ends = [self.persisted_end_offset, *(segment.base_offset for segment in self._loose_indexes[:1])]
+            ends = [self.persisted_end_offset, *(segment.base_offset for segment in self._unsynced_sealed[:1])]
             self.recovery_point = max(self.recovery_point, min(ends))
-
-    # Closing.
 
     def close(self) -> None:
         """Stop recording progress. Callers that still wait are called back when the fsync in flight ends."""
@@ -292,11 +291,11 @@ class Durability:
 
         `write_snapshot` is called if the producer snapshot is missing or may be outdated. Raises OSError if a write fails.
         """
-        paths = self._written_out(write_snapshot, has_producers=has_producers)
+        paths = self._write_buffered_state(write_snapshot, has_producers=has_producers)
         self.persisted_end_offset = self.recovery_point = self._end_offset()
         return [*paths, self._directory] if paths else []
 
-    def _written_out(self, write_snapshot: Callable[[], None], *, has_producers: bool) -> list[str]:
+    def _write_buffered_state(self, write_snapshot: Callable[[], None], *, has_producers: bool) -> list[str]:
         if not self._end_offset() and not self.cuts:
             return []  # An empty log is simply created again.
         self._segments[-1].seal()
@@ -309,9 +308,9 @@ class Durability:
             checkpoint = f"{self._directory}/{ABORTED_CHECKPOINT}"
             paths += [snapshot] if has_producers else []
             paths += [checkpoint] if self._storage.exists(checkpoint) else []
-        if self._shortened is not None or self.persisted_end_offset < self._end_offset():
+        if self._truncated_base is not None or self.persisted_end_offset < self._end_offset():
             paths += [segment.log.path for segment in self._unflushed()]
-        for segment in [*self._loose_indexes, self._segments[-1]]:
+        for segment in [*self._unsynced_sealed, self._segments[-1]]:
             if not segment.indexes_durable:
                 segment.flush_indexes()
                 # Opening creates the file of an index that has no entry yet.

@@ -1,10 +1,10 @@
 """Classifies disk errors: do they concern one operation, or has the whole log directory failed?
 
-After a failed fsync the kernel may have dropped the dirty pages, so nothing can be promised about the directory. The node is
+After a failed fsync the kernel may have dropped the dirty pages, so no data in the directory is known to be durable. The node is
 notified once, and stops: a second fsync could succeed although the data is lost. A failed write is treated the same way.
 
-Three kinds of errors change nothing and concern only the caller: a lack of space or of file descriptors, which may pass, bytes
-that cannot be read (docs/adr/0017), and a `NameCollision`. An fsync that fails for lack of space still fails the directory.
+Three kinds of errors fail only the one operation: a lack of space or of file descriptors, which may be temporary; a `ReadError`
+(docs/adr/0017); and a `NameCollision`. An fsync that fails for lack of space still fails the directory.
 """
 
 import contextlib
@@ -19,7 +19,7 @@ LACKING = NO_SPACE | frozenset({errno.EFBIG, errno.EMFILE, errno.ENFILE})
 
 
 class NameCollision(OSError):
-    """A partition cannot have a directory, because the file system takes its name for that of another partition."""
+    """A partition's directory cannot be created: the file system ignores case, and another topic differs only in case."""
 
 
 def is_of_directory(error: OSError) -> bool:

@@ -13,11 +13,11 @@ INDEX_SUFFIXES = (OFFSET_INDEX, TIME_INDEX, TXN_INDEX)
 # Files that a crash has left behind, which recovery deletes.
 LEFTOVER_SUFFIXES = (DELETED, ".tmp", CLEANED)
 LEADER_EPOCHS = "leader-epoch-checkpoint"
-ABORTED_CHECKPOINT = "txnindex-checkpoint"
-PARTITION_METADATA = "partition.metadata"
+ABORTED_CHECKPOINT = "txnindex-checkpoint"  # The checksums of the segments' transaction indexes.
+PARTITION_METADATA = "partition.metadata"  # Holds the topic id.
 # The suffixes of partition directories that the cluster has deleted, and of those that it does not know.
 DELETE_DIRECTORY, STRAY_DIRECTORY = "-delete", "-stray"
-NAME_BYTES_MAX = 255
+NAME_BYTES_MAX = 255  # The file system's limit. Topic names are ASCII, so characters are bytes.
 OFFSET_DIGITS = 20
 
 
@@ -32,7 +32,7 @@ def offset_in_name(name: str, suffix: str) -> int | None:
 
 
 def offset_of(name: str, suffix: str) -> int:
-    """Return the base offset in the name of a segment's file that has an extra suffix such as `.swap`, or -1."""
+    """Return the base offset in a name with a second suffix, such as `<offset>.log.swap`, or -1 if it has no offset."""
     stem = name.removesuffix(suffix).partition(".")[0]
     return int(stem) if len(stem) == OFFSET_DIGITS and stem.isdigit() else -1
 

@@ -20,7 +20,7 @@ class FileSlice:
 
     def __init__(self, file: LogFile, position: int, length: int, on_unreadable: Callable[[int, OSError], None]) -> None:
         self._file = file
-        self._version = file.version
+        self._version = file.version  # The file increments its version when it is truncated or deleted.
         self._length = length
         self._on_unreadable = on_unreadable
         self.position = position
@@ -35,7 +35,7 @@ class FileSlice:
         return self._file.get()
 
     def part(self, begin: int, end: int) -> "FileSlice":
-        """Return a sub-range. Call this only in the turn of the event loop that made the slice: staleness is not inherited."""
+        """Return a sub-range. Call this before the event loop runs again: a part of a stale slice would not be stale itself."""
         return FileSlice(self._file, self.position + begin, end - begin, self._on_unreadable)
 
     def sent(self, count: int) -> None:
@@ -54,5 +54,5 @@ class FileSlice:
         self._on_unreadable(self.position, error)
 
 
-# Whole batches for a response. Usually they are a range of their file that has not been read yet.
+# Whole record batches for a response: usually an unread range of their file, or bytes if they had to be read already.
 Batches = FileSlice | bytes

@@ -10,11 +10,10 @@ import struct
 
 from tinykraft.log.open_files import LogFile, OpenFiles
 
-OFFSET_ENTRY = struct.Struct(">ii")
-TIME_ENTRY = struct.Struct(">qi")
+OFFSET_ENTRY = struct.Struct(">ii")  # Column 0: relative offset. Column 1: byte position in the segment.
+TIME_ENTRY = struct.Struct(">qi")  # Column 0: timestamp. Column 1: relative offset.
 RELATIVE_OFFSET_MAX = 2**31 - 1
-# This many entries are buffered in memory and then written together.
-PENDING_ENTRIES_MAX = 64
+PENDING_ENTRIES_MAX = 64  # This many entries are buffered in memory and then written together.
 
 
 class _Index:
@@ -35,7 +34,7 @@ class _Index:
 
     def entry(self, number: int) -> tuple[int, int]:
         """Return the two numbers of an entry as they are stored, with a relative offset."""
-        offset = number * self._entry.size - self.file.size
+        offset = number * self._entry.size - self.file.size  # The position in the buffer; negative if the entry is in the file.
         if offset >= 0:
             first, second = self._entry.unpack_from(self._pending, offset)
         else:
@@ -58,7 +57,7 @@ class _Index:
             self.file.append([self._pending])
             self._pending.clear()
 
-    def _lower_bound(self, column: int, target: int) -> int:
+    def _count_up_to(self, column: int, target: int) -> int:
         """Return the number of entries whose `column` is at most `target`, by binary search."""
         low, high = 0, self.count
         if high and self.entry(high - 1)[column] <= target:
@@ -72,6 +71,7 @@ class _Index:
         return low
 
     def _keep(self, count: int) -> None:
+        """Truncate the index to its first `count` entries."""
         if count >= self.count:
             return
         size = count * self._entry.size
@@ -112,12 +112,12 @@ class OffsetIndex(_Index):
 
     def entry_before(self, offset: int) -> tuple[int, int]:
         """Return (last offset, position) of the last indexed batch that ends at or before `offset`, or (-1, 0)."""
-        found = self._lower_bound(0, offset - self.base_offset)
+        found = self._count_up_to(0, offset - self.base_offset)
         return self._absolute(found - 1) if found else (-1, 0)
 
     def position_before(self, position: int) -> int:
         """Return the position of the last indexed batch that begins at or before `position`, or 0."""
-        found = self._lower_bound(1, position)
+        found = self._count_up_to(1, position)
         return self.entry(found - 1)[1] if found else 0
 
     @property
@@ -131,7 +131,7 @@ class OffsetIndex(_Index):
 
     def truncate(self, offset: int) -> None:
         """Remove the entries of batches that end at or after `offset`."""
-        self._keep(self._lower_bound(0, offset - self.base_offset - 1))
+        self._keep(self._count_up_to(0, offset - self.base_offset - 1))
 
 
 class TimeIndex(_Index):
@@ -141,7 +141,7 @@ class TimeIndex(_Index):
 
     def __init__(self, files: OpenFiles, path: str, base_offset: int, *, exists: bool) -> None:
         super().__init__(TIME_ENTRY, files, path, base_offset, exists=exists)
-        self._last: tuple[int, int] | None = None
+        self._last: tuple[int, int] | None = None  # Caches `last_entry`.
 
     def is_sound(self) -> bool:
         """Return whether the index is plausible, judging only by its length and its first and last entries."""
@@ -168,12 +168,12 @@ class TimeIndex(_Index):
 
     def lookup(self, timestamp: int) -> int:
         """Return the offset at which to start a search: every batch that ends before it is older than `timestamp`."""
-        found = self._lower_bound(0, timestamp)
+        found = self._count_up_to(0, timestamp)
         return self.base_offset + self.entry(found - 1)[1] if found else self.base_offset
 
     def truncate(self, offset: int) -> None:
         """Remove the entries of batches that end at or after `offset`."""
-        self._keep(self._lower_bound(1, offset - self.base_offset - 1))
+        self._keep(self._count_up_to(1, offset - self.base_offset - 1))
         self._last = None
 
     def reset(self) -> None:

@@ -1,8 +1,9 @@
 """Caches the first offset of each leader epoch of a log, and encodes that as the file `leader-epoch-checkpoint`.
 
 Followers use it to find where their log diverges (KIP-101), and clients to detect a truncation (KIP-320). After a crash, only the
-batches past the recovery point are read again, and their headers give their epochs. So the file is made durable before the
-recovery point passes an epoch's start (see `durability`). This corresponds to Kafka's ``LeaderEpochFileCache``.
+batches past the recovery point (the offset below which all is fsynced) are read again, and their headers give their epochs. So
+the file is made durable before the recovery point passes an epoch's start (see `durability`). This corresponds to Kafka's
+``LeaderEpochFileCache``.
 """
 
 from itertools import pairwise

@@ -1,12 +1,14 @@
 """Manages the segments of one partition's log: opening, rolling, truncating, deleting and reading (Kafka's ``LocalLog``).
 
 Invariants: the segments are consecutive and the last one is active; `log_start_offset <= log_end_offset`; the leader epochs match
-the log, and so does the producer state unless it is being rebuilt. Only a flush or a clean close makes the log durable. Below the
-recovery point the records, indexes and leader epochs are durable, and recovery after a crash does not check them.
+the log, and so does the producer state unless it is being rebuilt. Only a flush or a clean close makes the log durable (fsynced).
+Below the recovery point the records, indexes and leader epochs are durable, and recovery after a crash does not check them.
 
 Only this class adds and removes segments. Its helpers see the list of segments, not the log: `reader` finds batches, `retention`
 says which segments have expired, `durability` fsyncs them, and `log_producers` holds the producer state. The subclass in
-`partition_log` appends, `replication` decides what is visible, and `log_manager` which logs exist.
+`partition_log` appends, `replication` decides what is visible, and `log_manager` which logs exist. A step is a short piece of a
+generator's work; `in_slices` runs the steps in the background on the event loop. The disk reserve is a ballast file whose space
+is lent to writes when the disk is full.
 """
 
 import contextlib
@@ -40,10 +42,8 @@ log = logging.getLogger("tinykraft.log")
 SUSPECT_BYTES = 1 << 20
 # With more producers than this, a roll writes their snapshot in time slices.
 SNAPSHOT_AT_ONCE_MAX = 1000
-# How many old segments one step removes.
-SEGMENTS_PER_STEP = 10
-# Calls a function after a number of milliseconds.
-CallLater = Callable[[int, Callable[[], None]], object]
+SEGMENTS_PER_STEP = 10  # How many old segments one step removes.
+CallLater = Callable[[int, Callable[[], None]], object]  # Calls a function after a number of milliseconds.
 
 
 class LocalLog:
@@ -59,12 +59,10 @@ class LocalLog:
 
     # If set, runs before the next append to correct checkpoints with too high offsets. An OSError from it refuses the append.
     before_append: Callable[[], None] | None = None
-    # If set and below segment.bytes, segments are rolled at this size.
-    roll_bytes: int | None = None
-    # The reserve of the node's disk, if it has one.
-    reserve: DiskReserve | None = None
+    roll_bytes: int | None = None  # If set and below segment.bytes, segments are rolled at this size.
+    reserve: DiskReserve | None = None  # The reserve of the node's disk, if it has one.
     # Whether a new start offset of a compacted log is waiting for an fsync.
-    _superseding = False
+    _start_awaits_fsync = False
 
     def __init__(
         self,
@@ -122,8 +120,7 @@ class LocalLog:
             on_error=self.fail,
             on_cut=on_cut,
         )
-        # Called when a rolled segment has become durable.
-        self.on_rolled: Callable[[], None] = lambda: None
+        self.on_rolled: Callable[[], None] = lambda: None  # Called when a rolled segment has become durable.
         self._segments_removed = 0
         self._reader, self._retention = LogReader(self.segments, self.slice_failed), Retention(self.segments)
 
@@ -161,8 +158,6 @@ class LocalLog:
     def has_transactions(self) -> bool:
         """Whether this log has ever had a transaction."""
         return self._aborted_checkpoint.is_kept
-
-    # Disk errors.
 
     def using_reserve(self, size: int = 0, *, is_essential: bool = True) -> contextlib.AbstractContextManager[None]:
         """Return a context in which a write of `size` bytes can succeed on a full disk (`DiskReserve.lend`)."""
@@ -219,7 +214,7 @@ class LocalLog:
         self._aborted_checkpoint.save()
 
     def _save_aborted_checkpoint(self) -> None:
-        with contextlib.suppress(OSError):  # without it, the next start reads more
+        with contextlib.suppress(OSError):  # Without the checkpoint, the next start only has to read more.
             self._aborted_checkpoint.save()
 
     def assign_epoch(self, epoch: int, start_offset: int) -> None:
@@ -228,8 +223,6 @@ class LocalLog:
             self.durability.epochs_changed()
         if self.epochs.dirty and start_offset < self.log_end_offset:
             self.durability.save_epochs()
-
-    # Truncating.
 
     def truncate_to(self, offset: int) -> bool:
         """Remove the batch that holds `offset` and everything after it. Return False if the log has no such records.
@@ -262,7 +255,7 @@ class LocalLog:
         return True
 
     def truncate_fully(self, offset: int, epoch: int = UNDEFINED_EPOCH) -> None:
-        """Delete all records and restart the log at `offset`. A Raft snapshot gives `epoch`, that of the records before it."""
+        """Delete all records and restart the log at `offset`. After a Raft snapshot, `epoch` is its last leader epoch."""
         try:
             for segment in reversed(self.segments):
                 self.remove(segment)
@@ -286,6 +279,7 @@ class LocalLog:
             raise self._torn(error) from error
 
     def _cut_back_to(self, end_offset: int) -> None:
+        """Finish a truncation: set the log end offset, and update the compaction progress, the reader and `durability`."""
         self.log_end_offset = end_offset
         self.first_dirty_offset = min(self.first_dirty_offset, end_offset)
         self._reader.forget()
@@ -297,12 +291,12 @@ class LocalLog:
         """Rename a segment's files out of the log now, and delete them on a worker thread."""
         self.durability.dropped(segment)
         segment.close()
-        self._storage.remove_soon(self._taken_out(segment), self.removed)
+        self._storage.remove_soon(self._rename_as_deleted(segment), self.removed)
 
     def remove_later(self, segment: Segment) -> None:
         """Rename a segment's files now, but delete them after file.delete.delay.ms, since responses may still read them."""
         self.durability.dropped(segment)
-        paths = self._taken_out(segment)
+        paths = self._rename_as_deleted(segment)
 
         def remove() -> None:
             segment.close()
@@ -310,7 +304,7 @@ class LocalLog:
 
         self.call_later(self.config.file_delete_delay_ms, remove)
 
-    def _taken_out(self, segment: Segment) -> list[str]:
+    def _rename_as_deleted(self, segment: Segment) -> list[str]:
         """Rename the files to `.deleted` and return the paths. A number keeps them unique, as compaction reuses base offsets."""
         self._segments_removed += 1
         with self.using_reserve():
@@ -351,7 +345,7 @@ class LocalLog:
         if min(offset, self.log_end_offset) <= self.log_start_offset:
             return False
         if not deletes(self.config):
-            self._supersede(offset)
+            self._advance_start_after_fsync(offset)
             return False
         try:
             self._drop_before(offset)
@@ -390,14 +384,14 @@ class LocalLog:
         except OSError as error:
             self.fail(error)
 
-    def _supersede(self, offset: int) -> None:
-        """Move a compacted log's start only after an fsync, because the newer records that replace the old must be durable.
+    def _advance_start_after_fsync(self, offset: int) -> None:
+        """Move a compacted log's start after an fsync: the records that supersede the deleted ones must be durable first.
 
-        It also rolls the segment, so that the rest of this one can be deleted when the start moves again.
+        If the new start lies inside the active segment, roll it, so that it can be deleted when the start moves again.
         """
 
         def durable(error: OSError | None) -> None:
-            self._superseding = False
+            self._start_awaits_fsync = False
             if error is not None or self.durability.closed or self.is_rebuilding_producers:
                 return
             try:
@@ -407,8 +401,8 @@ class LocalLog:
             except OSError as refused:
                 self.fail(refused)
 
-        if not self._superseding:
-            self._superseding = True
+        if not self._start_awaits_fsync:
+            self._start_awaits_fsync = True
             self.flush_soon(durable)
 
     def apply_retention(self, now_ms: int, high_watermark: int, *, most: int = sys.maxsize) -> int:
@@ -457,8 +451,8 @@ class LocalLog:
     ) -> Batches | None:
         """Return whole batches from the one that holds `offset`, below `upper_offset`, or None if there are none.
 
-        They fit into `max_bytes`, except that `at_least_one` allows one larger batch. `skip_empty` is for consumers; followers
-        need empty batches for their producer state. Like all reads here, it raises KafkaError (KAFKA_STORAGE_ERROR) after a read
+        They fit into `max_bytes`, except that `at_least_one` allows one larger batch. Consumers `skip_empty` batches; followers
+        need them for their producer state. Like all reads here, it raises KafkaError (KAFKA_STORAGE_ERROR) after a read
         error, which fails only this read.
         """
         try:
@@ -525,8 +519,6 @@ class LocalLog:
     def end_offset_for_epoch(self, epoch: int) -> tuple[int, int]:
         """Return an epoch and its end offset, as `LeaderEpochs.end_offset` does; (-1, -1) for one newer than all known."""
         return self.epochs.end_offset(epoch, self.log_end_offset)
-
-    # Durability.
 
     @property
     def persisted_end_offset(self) -> int:

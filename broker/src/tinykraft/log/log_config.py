@@ -1,4 +1,4 @@
-"""Defines the settings that a log needs. A topic's (`config.TopicConfig`) and the metadata log's both provide them."""
+"""Defines the settings that a log needs. Both a topic's config (`config.TopicConfig`) and the metadata log's provide them."""
 
 from typing import Protocol
 

@@ -1,11 +1,14 @@
 """Manages a node's log directory: its identity and lock, its partitions' logs, its checkpoints and its clean-shutdown marker.
 
-A recovery point is written only after everything below it was fsynced. If an fsync fails, the whole directory has failed, and the
-node is told (`on_failure`). A file that cannot be read concerns only its partition (`on_unreadable`, `on_torn`). The metadata log
-has its own open files and fsync queue, so that the quorum never waits for partitions.
+A log's recovery point, below which nothing is checked after a crash, is written only after everything below it was fsynced. If an
+fsync fails, the whole directory has failed, and the node is told (`on_failure`). A file that cannot be read concerns only its
+partition (`on_unreadable`, `on_torn`). The metadata log has its own open files and fsync queue, so that the quorum never waits
+for partitions.
 
 This corresponds to Kafka's ``LogManager``, but supports only one directory. Compaction is in `cleaner`; only its checkpoint is
-written here.
+written here. A torn log is one whose truncation or segment swap failed halfway. A stray is a directory that belongs to no
+partition of this node. The reserve is a ballast file that lends its space when the disk is full. Generators yield after each
+short step, and `Slices` runs them in the background on the event loop.
 """
 
 import contextlib
@@ -44,15 +47,14 @@ CLEAN_SHUTDOWN = ".kafka_cleanshutdown"
 RECOVERY_POINTS = "recovery-point-offset-checkpoint"
 LOG_STARTS = "log-start-offset-checkpoint"
 HIGH_WATERMARKS = "replication-offset-checkpoint"
-FIRST_DIRTY = "cleaner-offset-checkpoint"
-# This file says that all logs here have transaction indexes, even for aborts that an older release replicated without one.
+FIRST_DIRTY = "cleaner-offset-checkpoint"  # For each log, the first offset that has not been compacted.
+# A marker file: all logs here have transaction indexes. An older release replicated aborts without indexing them.
 TRANSACTIONS_INDEXED = ".transactions_indexed"
 METADATA_TOPIC = "__cluster_metadata"
-# The names of the coordinators' topics and of the metadata log begin with this.
-INTERNAL_PREFIX = "__"
+INTERNAL_PREFIX = "__"  # The names of the coordinators' topics and of the metadata log begin with this.
 NO_BROKER_EPOCH = -1
-Key = tuple[str, int]
-REFUSAL_SAID_EVERY_MS = 10_000
+Key = tuple[str, int]  # A topic and a partition index.
+REFUSAL_SAID_EVERY_MS = 10_000  # The same non-fatal disk error is logged at most this often.
 # The limit on open files of the metadata log: enough for its newest segment, and for what a lagging follower reads.
 METADATA_FILES_MAX = 12
 # How many logs one step of background work visits, and how many one step loads at startup.
@@ -74,8 +76,7 @@ class LogManager:
         slices: Slices | None = None,
     ) -> None:
         self._slices = slices or Slices(clock)
-        # The names of the periodic tasks that have not finished their last run.
-        self._running: set[str] = set()
+        self._running: set[str] = set()  # The periodic tasks that have not finished their last run.
         self._storage = storage
         self._clock = clock
         self.directory = directory
@@ -93,8 +94,7 @@ class LogManager:
         self._has_compacted = False
         # The content of the log start offset checkpoint, as written or being written.
         self._noted_starts: Offsets = {}
-        # Whether the checkpoints on disk still have a partition that was deleted.
-        self._checkpoints_are_old = False
+        self._checkpoints_are_old = False  # Whether the checkpoints on disk still have a partition that was deleted.
         # By errno, the time after which an error of one operation is logged again.
         self._log_refusal_again_ms: dict[int | None, int] = {}
         # Callbacks for a partition that the disk fails to read, one that was opened, and one that must be closed and reopened.
@@ -114,7 +114,7 @@ class LogManager:
         # The topic id and the result or error of `preload` for each partition, until it is opened.
         self._preloaded: dict[Key, tuple[uuid.UUID, Loaded | OSError]] = {}
         self._lock: Lock | None = None
-        self.clean = False
+        self.clean = False  # Whether the previous shutdown was clean, so that recovery can be skipped.
         # The broker epoch at the last clean shutdown. With it, the controller knows that this broker lost no records (KIP-966).
         self.previous_broker_epoch = NO_BROKER_EPOCH
         self.meta: MetaProperties | None = None
@@ -250,8 +250,8 @@ class LogManager:
         self.on_opened(key, opened)
         noted = max(offsets.get(key, 0) for offsets in (self._recovery_points, self._log_starts, self.high_watermarks))
         # The checkpoints on disk may describe a deleted partition of this name, or this log before it was reopened.
-        is_another = (self._checkpoints_are_old and not was_there) or key in self._reopened
-        if noted > opened.log_end_offset or is_another:
+        checkpoints_are_foreign = (self._checkpoints_are_old and not was_there) or key in self._reopened
+        if noted > opened.log_end_offset or checkpoints_are_foreign:
             self._distrust_checkpoints(opened)
         if opened.cut_bytes:
             log.warning(
@@ -315,14 +315,14 @@ class LogManager:
             self._unopened.discard(key)
         if not is_indexed and not self._unopened:
             self._may_be_unindexed = False
-            with contextlib.suppress(OSError):  # without it, the next start does the same
+            with contextlib.suppress(OSError):  # Without the file, the next start builds the indexes again.
                 self._storage.write_atomically(path, b"", durable=False)
 
     def _claim(self, directory: str, key: Key, topic_id: uuid.UUID) -> bool:
         """Make sure that a partition's directory exists and belongs to `topic_id`. Return True if it already did.
 
         A topic that is created again under its old name must not see the old records, so they are set aside. So are records whose
-        topic id was torn by a power cut, since they may be a deleted topic's. Nothing was promised about them, because a log's
+        topic id was torn by a power cut, since they may be a deleted topic's. They were never fsynced, because a log's
         first fsync makes its id durable (`log.durability`). The metadata log stays in that case: there is only one, and the
         voter's election state is in its directory.
         """
@@ -520,7 +520,7 @@ class LogManager:
         self._delayed_deletions[delete] = self._clock.call_at(self._clock.monotonic_ms() + delay_ms, run)
 
     def _free_space(self) -> None:
-        """Delete at once what waits for its delay. A response that still reads such a file fails, and its client retries."""
+        """Run all delayed deletions now, as the disk is full. A response that still reads such a file fails, and is retried."""
         self.on_full()
         delayed, self._delayed_deletions = self._delayed_deletions, {}
         for delete, timer in delayed.items():
@@ -556,7 +556,7 @@ class LogManager:
                 self._checkpoints.write_soon(self._path(name), content)
 
     def _checkpointed(self) -> dict[str, Offsets]:
-        """Return the content of those checkpoints by file name. A partition that is not open keeps its previous entries."""
+        """Return what `write_recovery_points` writes, by file name. A partition that is not open keeps its previous entries."""
         points = {key: offset for key, offset in self._recovery_points.items() if key not in self.logs}
         starts = {key: offset for key, offset in self._log_starts.items() if key not in self.logs}
         dirty = {key: offset for key, offset in self._first_dirty.items() if key not in self.logs}
@@ -574,7 +574,7 @@ class LogManager:
     def _distrust_checkpoints(self, partition: PartitionLog) -> None:
         """Have the checkpoints corrected before the partition's next append, because their offsets may be too high.
 
-        It was truncated, or has the name of a deleted partition. Recovery after a power cut would trust new records unchecked.
+        The log was truncated, or reuses a deleted partition's name. After a power cut, recovery would skip its new records.
         """
         partition.before_append = self._correct_checkpoints
 

@@ -1,8 +1,9 @@
 """Holds the producer state of one open log, and runs the work on it that is too long for one turn of the event loop.
 
-That work is rebuilding the state after a truncation, writing a large snapshot, and freeing memory. No caller ever sees a
-half-rebuilt state: those that can wait check `is_rebuilding`, and for the others `current` completes the rebuild at once.
-`producer_state` defines the state, and `producer_recovery` reads it from the files.
+The state has the epochs and sequence numbers of idempotent producers. The long work, done by generators (`Steps`), is rebuilding
+the state after a truncation, writing a large snapshot, and freeing memory. No caller ever sees a half-rebuilt state: those that
+can wait check `is_rebuilding`, and for the others `current` completes the rebuild at once. `producer_state` defines the state,
+and `producer_recovery` reads it from the files.
 """
 
 from collections.abc import Callable, Iterator
@@ -55,7 +56,7 @@ class LogProducers:
         self.state = state
         self.is_rebuilding = False
         self._rebuild: Steps[None] | None = None
-        # The snapshot that is being written, and at most one that waits for it, each with the segment that begins there.
+        # The snapshot being written, and at most one queued one. Each has the segment at whose base offset it was taken.
         self._snapshots: list[tuple[Segment, dict[int, ProducerEntry]]] = []
         self._is_closed = False
 
@@ -79,8 +80,6 @@ class LogProducers:
         """Abandon all work. If a snapshot is then missing, the next opening replays the batches instead."""
         self._is_closed, self._rebuild = True, None
 
-    # After a truncation.
-
     def truncated(self, end_offset: int, *, unchanged_from: int, has_transactions: bool) -> None:
         """Start to rebuild the state after a truncation at `end_offset`, unless the removed batches did not affect it.
 
@@ -88,6 +87,7 @@ class LogProducers:
         """
         drop_snapshots_after(self._storage, self._directory, end_offset)
         before = self.state
+        # Checkpoints are in-memory copies of the state at earlier offsets. Keep those from which the rebuild can replay.
         before.checkpoints = [
             checkpoint for checkpoint in before.checkpoints if unchanged_from <= checkpoint.offset <= end_offset
         ]
@@ -103,7 +103,7 @@ class LogProducers:
         self.replace((yield from rebuild_producers(self._storage, self._directory, self._segments, end_offset, self.state)))
 
     def _continue(self, rebuild: Steps[None]) -> Iterator[None]:
-        # An error must not close the log while the caller of `truncated` still uses it.
+        # Yield first, as the scheduler may run a step at once: an error must not close the log under the caller of `truncated`.
         yield
         try:
             while self._rebuild is rebuild and next(rebuild, rebuild) is None:
@@ -111,15 +111,13 @@ class LogProducers:
         except OSError as error:
             self._on_torn(error)
 
-    # At a roll.
-
     def write_snapshot_in_slices(self, segment: Segment) -> None:
         """Write the current state as the snapshot at the start of this new segment."""
         state = self.current()
         # The in-memory checkpoint serves a truncation that comes before the file is written.
         state.take_checkpoint(segment.base_offset)
         is_writing = bool(self._snapshots)
-        self._snapshots[1:] = [(segment, state.frozen())]
+        self._snapshots[1:] = [(segment, state.frozen())]  # Replaces any queued snapshot; `frozen` is a copy-on-write copy.
         if not is_writing:
             self._in_slices(self._write_snapshots())
 

@@ -2,7 +2,7 @@
 
 A thousand partitions have at least three files each, and most are idle. A file is opened when it is used, and evicted by the
 second-chance (clock) algorithm, which costs the hot path one assignment. An fsync holds duplicates of its file descriptors until
-it is done, so only a few logs run one at a time. Both limits exist because logs and connections share the process's file
+it is done, so only a few logs may fsync at once. Both limits exist because logs and connections share the process's file
 descriptors (`Storage.open_files_max`).
 """
 
@@ -24,8 +24,8 @@ class FlushQueue:
         self._waiting: deque[Callable[[], None]] = deque()
         self._urgent: deque[Callable[[], None]] = deque()
         self._urgent_is_next = True
-        self._under_way = 0
-        self._giving = False
+        self._slots_in_use = 0
+        self._is_dispatching = False
 
     def ask(self, begin: Callable[[], None], *, urgent: bool = False) -> None:
         """Call `begin` when a slot is free. The slot is held until `end`."""
@@ -33,35 +33,36 @@ class FlushQueue:
         self._give()
 
     def hurry(self, begin: Callable[[], None]) -> None:
+        """Move a waiting fsync to the urgent queue."""
         if begin in self._waiting:
             self._waiting.remove(begin)
             self._urgent.append(begin)
 
     def end(self) -> None:
-        self._under_way -= 1
+        self._slots_in_use -= 1
         self._give()
 
     def wait_for_others(self, begin: Callable[[], None]) -> bool:
-        """Give up a slot for lack of file descriptors, and retry `begin` when another ends. Return False if no other is held."""
-        if self._under_way == 1:
+        """Release a slot for lack of descriptors, and requeue `begin`. If no other slot is in use, only return False."""
+        if self._slots_in_use == 1:
             return False
-        self._under_way -= 1
+        self._slots_in_use -= 1
         self._waiting.appendleft(begin)
         return True
 
     def _give(self) -> None:
         # `begin` may call `end` before it returns. The flag prevents recursion, however many are waiting.
-        if self._giving:
+        if self._is_dispatching:
             return
-        self._giving = True
+        self._is_dispatching = True
         try:
-            while (self._waiting or self._urgent) and self._under_way < FLUSHES_AT_ONCE:
-                self._under_way += 1
+            while (self._waiting or self._urgent) and self._slots_in_use < FLUSHES_AT_ONCE:
+                self._slots_in_use += 1
                 is_urgent = bool(self._urgent) and (self._urgent_is_next or not self._waiting)
                 self._urgent_is_next = not is_urgent
                 (self._urgent if is_urgent else self._waiting).popleft()()
         finally:
-            self._giving = False
+            self._is_dispatching = False
 
 
 class Reads(Protocol):
@@ -78,7 +79,7 @@ class OpenFiles:
         self.lane = lane
         self.flush_queue = FlushQueue()
         self._limit = storage.open_files_max if limit is None else limit
-        self._open: dict[LogFile, None] = {}
+        self._open: dict[LogFile, None] = {}  # An ordered set, with the next candidate for eviction first.
         # A file that must not be evicted now, because its descriptor is being duplicated.
         self.kept: LogFile | None = None
         # While this is set, reads go through it and must not block on the disk.
@@ -95,7 +96,7 @@ class OpenFiles:
 
     def close_one(self) -> bool:
         """Evict the oldest file that was not used since its last chance. Return False if none can be closed."""
-        for _ in range(2 * len(self._open)):
+        for _ in range(2 * len(self._open)):  # Two passes, because the first may only clear the `used` flags.
             oldest = next(iter(self._open))
             if not oldest.used and oldest is not self.kept:
                 oldest.close()
@@ -109,7 +110,7 @@ class OpenFiles:
         self._open.pop(file, None)
 
     def one_by_one(self, files: Iterable["LogFile"]) -> Iterator[File]:
-        """Yield the files open, each protected from eviction only until the next, so that many need one descriptor."""
+        """Open and yield each file. Only the current one is protected from eviction, so one free descriptor is enough."""
         try:
             for file in files:
                 self.kept = file

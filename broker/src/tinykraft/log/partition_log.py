@@ -2,7 +2,7 @@
 
 A batch is appended whole or not at all. An append is complete when write(2) has returned, and becomes durable later. The base
 class in `local_log` manages the segments, truncation and reading, and `replication` decides who may append. This corresponds to
-Kafka's ``UnifiedLog``.
+Kafka's ``UnifiedLog``. The reserve is a ballast file whose space is lent to important writes when the disk is full.
 """
 
 import zlib
@@ -37,10 +37,9 @@ class AppendInfo(NamedTuple):
 class PartitionLog(LocalLog):
     """A partition's log, with an append method for each source: clients, this broker, transaction markers and the leader."""
 
-    # An internal log may use the disk reserve, so that groups can keep reading. The metadata log may use all of the reserve.
+    # Internal topics may use part of the reserve, so that groups can keep consuming. The essential (metadata) log may use all.
     is_internal = is_essential = False
-    # The log end offset at which the disk last refused an append.
-    _refused_at = -1
+    _refused_at = -1  # The log end offset at which the disk last refused an append.
 
     @property
     def is_blocked(self) -> bool:
@@ -66,14 +65,14 @@ class PartitionLog(LocalLog):
     ) -> AppendInfo:
         """Validate the one batch of a Produce request, assign its offsets and write it. Raises KafkaError if it is refused.
 
-        An idempotent producer's duplicate is not written again. `now_ms` is wall time, and `guard` comes from
-        `ProducerState.start_verification`.
+        An idempotent producer's duplicate is not written again. `now_ms` is wall time. `guard` rejects a transactional write
+        whose transaction has ended since `ProducerState.start_verification`.
         """
         header, batch = only_batch(buffer)
         if repaired := validate_client_batch(batch, header, self.rules, now_ms):
             header, batch = repaired
         if header.producer_id >= 0:
-            known = self.producers.check(header, guard=guard)
+            known = self.producers.check(header, guard=guard)  # The original batch, if this is a retry.
             if known is not None:
                 return AppendInfo(known.first_offset, known.last_offset, known.timestamp, duplicate=True)
         return self._write_stamped(header, batch, leader_epoch, now_ms)
@@ -97,7 +96,7 @@ class PartitionLog(LocalLog):
 
     def _write_stamped(self, header: BatchHeader, batch: Buffer, leader_epoch: int, now_ms: int) -> AppendInfo:
         """Assign offsets to a batch and write it, with the broker's time if the topic uses LogAppendTime."""
-        placed = header.placed(self.log_end_offset, leader_epoch)
+        placed = header.placed(self.log_end_offset, leader_epoch)  # The header with its base offset and leader epoch.
         if self.rules.timestamp_type is TimestampType.LOG_APPEND_TIME:
             placed, buffers = stamp(batch, placed, timestamp_type=TimestampType.LOG_APPEND_TIME, max_timestamp=now_ms)
             self._write(placed, buffers, now_ms)
@@ -164,7 +163,7 @@ class PartitionLog(LocalLog):
         aborted = self.producers.update(header, b"".join(buffers) if header.is_control else None)
         if aborted is not None:
             self.active.add_aborted(aborted)
-        if not self._aborted_checkpoint.is_kept:
+        if not self._aborted_checkpoint.is_kept:  # The log's first transaction: from now on, checksum its transaction indexes.
             self._aborted_checkpoint.is_kept = True
             self._save_aborted_checkpoint()
 

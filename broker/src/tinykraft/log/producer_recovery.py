@@ -1,7 +1,8 @@
 """Rebuilds a log's producer state from a snapshot and the batches after it, as ``UnifiedLog.rebuildProducerState`` does.
 
-The same replay rebuilds the transaction indexes, and finds the transactions whose markers are not replicated yet. `recovery`
-decides which segments survive and which need this. An `*_in_steps` function yields to the event loop as it works.
+The producer state has each producer's epoch, recent batches and open transaction. The same replay rebuilds the segments' indexes
+of aborted transactions, and finds the transactions whose markers are not replicated yet. `recovery` decides which segments
+survive and which must be replayed. An `*_in_steps` function yields to the event loop as it works.
 """
 
 import contextlib
@@ -83,12 +84,12 @@ def load_producers_in_steps(
 ) -> Steps[tuple[ProducerState, bool]]:
     """Do the work of `load_producers` in steps. The segments must not change between the steps."""
     bases = {segment.base_offset for segment in segments}
-    trusted_offset = recovered[0].base_offset if recovered else end_offset
+    trusted_offset = recovered[0].base_offset if recovered else end_offset  # With transactions, later snapshots are deleted.
     state, start = ProducerState(), 0
     found = removed = False
     for offset, path in _snapshots(storage, directory):
         is_outside = offset > end_offset or offset < segments[0].base_offset
-        if found and offset in bases:
+        if found and offset in bases:  # Keep an older snapshot that is at a segment's start.
             continue
         decoded = None if found or is_outside else (yield from producer_snapshot.decode_in_steps(storage.read(path)))
         if decoded is not None and offset > trusted_offset:
@@ -98,11 +99,11 @@ def load_producers_in_steps(
             removed = True
         else:
             state, start, found = decoded, offset, True
-    _recall(state, start, segments)
-    state.transactions.seen_from = state.end_offset = start
-    for segment in _from(segments, start):
+    _restore_earlier_batches(state, start, segments)
+    state.transactions.seen_from = state.end_offset = start  # Transactions that ended before `start` are unknown.
+    for segment in _segments_from(segments, start):
         if has_transactions and segment.base_offset > trusted_offset:
-            with contextlib.suppress(OSError):  # without it, the next start reads more
+            with contextlib.suppress(OSError):  # Without the snapshot, the next start only has to read more.
                 write_snapshot(storage, directory, segment.base_offset, state)
         yield from _replay(state, start, segment, indexes=bool(recovered) and segment.base_offset >= trusted_offset)
     return state, removed
@@ -111,13 +112,13 @@ def load_producers_in_steps(
 def rebuild_producers(
     storage: Storage, directory: str, segments: list[Segment], end_offset: int, before: ProducerState
 ) -> Steps[ProducerState]:
-    """Return the producer state after a truncation at `end_offset`, replayed from a checkpoint or else from a snapshot.
+    """Return the producer state after a truncation at `end_offset`, replayed from an in-memory checkpoint or a snapshot.
 
     `before` is the old state, and must have only checkpoints that are still valid.
     """
     if before.checkpoints:
         state, start = before.at_last_checkpoint(), before.checkpoints[-1].offset
-        for segment in _from(segments, start):
+        for segment in _segments_from(segments, start):
             yield from _replay(state, start, segment, indexes=False)
     else:
         state, _ = yield from load_producers_in_steps(storage, directory, segments, end_offset)
@@ -136,7 +137,7 @@ def rebuild_aborted_in_steps(
     bases = {segment.base_offset for segment in doubtful}
     state, start = yield from _snapshot_before(storage, directory, segments, min(bases))
     last_base = max(bases)
-    for segment in _from(segments, start):
+    for segment in _segments_from(segments, start):
         if segment.base_offset in bases:
             segment.reset_aborted()
             yield from _replay(state, start, segment, indexes=True)
@@ -160,7 +161,7 @@ def recall_unreplicated_in_steps(
     if offset >= seen_from:
         return
     # The replay is only needed if there is a marker between `offset` and the snapshot.
-    headers = (header for segment in _from(segments, offset) for _, header in _headers(segment, offset))
+    headers = (header for segment in _segments_from(segments, offset) for _, header in _headers(segment, offset))
     for number, header in enumerate(headers, start=1):
         if header.base_offset >= seen_from:
             return
@@ -171,7 +172,7 @@ def recall_unreplicated_in_steps(
     else:
         return
     earlier, start = yield from _snapshot_before(storage, directory, segments, offset)
-    for segment in _from(segments, start):
+    for segment in _segments_from(segments, start):
         yield from _replay(earlier, start, segment, indexes=False)
     state.transactions.take_unreplicated(earlier.transactions, sys.maxsize)
 
@@ -186,7 +187,7 @@ def _snapshot_before(storage: Storage, directory: str, segments: list[Segment], 
     return ProducerState(), 0
 
 
-def _recall(state: ProducerState, start: int, segments: list[Segment]) -> None:
+def _restore_earlier_batches(state: ProducerState, start: int, segments: list[Segment]) -> None:
     """Restore the producers' earlier batches from the log just before a snapshot, which has only the last batch of each.
 
     A restarted Kafka leader knows only that last batch, and rejects a retry of an earlier one as out of order, which is fatal for
@@ -194,14 +195,14 @@ def _recall(state: ProducerState, start: int, segments: list[Segment]) -> None:
     """
     if not len(state):
         return
-    for segment in [earlier for earlier in segments if earlier.base_offset < start][-2:]:
+    for segment in [earlier for earlier in segments if earlier.base_offset < start][-2:]:  # The two segments before `start`.
         for _, header in _headers(segment, start - RECALLED_OFFSETS):
             if header.base_offset >= start:
                 return
             state.recall(header)
 
 
-def _from(segments: list[Segment], offset: int) -> list[Segment]:
+def _segments_from(segments: list[Segment], offset: int) -> list[Segment]:
     """Return the segment that holds `offset`, and those after it."""
     return segments[max(0, sum(segment.base_offset <= offset for segment in segments) - 1) :]
 

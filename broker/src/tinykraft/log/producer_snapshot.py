@@ -1,7 +1,8 @@
 """Encodes and decodes `<offset>.snapshot`, a partition's producer state at an offset, in Kafka's ``ProducerSnapshot`` format.
 
-It holds only the last batch of each producer. A damaged file decodes to None, which is safe: an older snapshot and the batches
-after it give the same state.
+The state lets a broker detect duplicates of idempotent producers. The file holds only the last batch of each producer. A damaged
+file decodes to None, which is safe: an older snapshot and the batches after it give the same state. The `*_in_steps` generators
+yield so that the event loop can run meanwhile.
 """
 
 import struct
@@ -15,8 +16,8 @@ from tinykraft.log.producer_state import NO_OFFSET, PRODUCERS_PER_STEP, Produced
 
 VERSION = 1
 SUFFIX = ".snapshot"
-_START = struct.Struct(">hI")
-_COUNT = struct.Struct(">i")
+_START = struct.Struct(">hI")  # Version, and the CRC-32C of the rest of the file.
+_COUNT = struct.Struct(">i")  # The number of entries.
 # producer id, epoch, last sequence, last offset, offset delta, timestamp, coordinator epoch, first offset of the transaction
 _ENTRY = struct.Struct(">qhiqiqiq")
 
@@ -63,7 +64,7 @@ def decode_in_steps(data: bytes) -> Steps[ProducerState | None]:
         body[_COUNT.size :]
     ):
         entry = ProducerEntry(epoch, last_timestamp=timestamp, coordinator_epoch=coordinator_epoch, txn_first_offset=txn_first)
-        if offset >= 0:
+        if offset >= 0:  # A producer that is known only from a transaction marker has no batch.
             entry.batches.append(ProducedBatch(sequence, offset, delta, timestamp))
         state.add(producer_id, entry)
         if len(state) % PRODUCERS_PER_STEP == 0:

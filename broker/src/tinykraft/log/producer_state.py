@@ -7,7 +7,8 @@ expires.
 
 Entries are copy-on-write, so a `Checkpoint` of all producers is only a shallow copy of a dictionary. `transactions` tracks the
 last stable offset, and `verification` guards a transaction's first write. This corresponds to Kafka's ``ProducerStateManager``,
-``ProducerStateEntry`` and ``ProducerAppendInfo``.
+``ProducerStateEntry`` and ``ProducerAppendInfo``. A marker is the control batch that commits or aborts a transaction. Generators
+(`Steps`) yield to let the event loop run.
 """
 
 from collections import deque
@@ -28,8 +29,7 @@ NO_COORDINATOR_EPOCH = -1
 EPOCH_MAX = 2**15 - 1
 # A checkpoint is taken after this many offsets, or as many as there are producers if that is more: a constant cost per record.
 CHECKPOINT_OFFSETS = 10_000
-# The older one serves a truncation that reaches back beyond the newer one.
-CHECKPOINTS_RETAINED = 2
+CHECKPOINTS_RETAINED = 2  # The older checkpoint serves a truncation that reaches back beyond the newer one.
 PRODUCERS_PER_STEP = 250
 
 
@@ -43,7 +43,7 @@ class ProducedBatch(NamedTuple):
 
     @property
     def first_sequence(self) -> int:
-        return (self.last_sequence - self.offset_delta) & SEQUENCE_MAX
+        return (self.last_sequence - self.offset_delta) & SEQUENCE_MAX  # Sequence numbers wrap around at 2**31.
 
     @property
     def first_offset(self) -> int:
@@ -105,8 +105,7 @@ class Checkpoint(NamedTuple):
 
     offset: int
     producers: dict[int, ProducerEntry]
-    # The first offsets of the open transactions, by producer.
-    open_transactions: dict[int, int]
+    open_transactions: dict[int, int]  # The first offsets of the open transactions, by producer.
 
 
 class ProducerState:
@@ -116,8 +115,7 @@ class ProducerState:
         self.producers: dict[int, ProducerEntry] = {}
         self.transactions = Transactions()
         self.verifications = Verifications()
-        # No batch at or after this offset has changed the state.
-        self.end_offset = 0
+        self.end_offset = 0  # No batch at or after this offset has changed the state.
         # Oldest first. After a truncation the log is replayed from one of these, instead of from the start of the segment.
         self.checkpoints: list[Checkpoint] = []
         self._checkpoint_due = CHECKPOINT_OFFSETS
@@ -125,7 +123,7 @@ class ProducerState:
 
     def frozen(self) -> dict[int, ProducerEntry]:
         """Return a copy-on-write view of the producers, which later batches do not change, for work that takes several steps."""
-        self._generation += 1
+        self._generation += 1  # Every existing entry is now shared, so `update` copies it before a change.
         return self.producers.copy()
 
     def take_checkpoint(self, offset: int) -> None:
@@ -134,6 +132,7 @@ class ProducerState:
         self._checkpoint_due = offset + max(CHECKPOINT_OFFSETS, len(self.producers))
 
     def at_last_checkpoint(self) -> "ProducerState":
+        """Return a new state that equals this one as of its last checkpoint."""
         offset, producers, open_transactions = self.checkpoints[-1]
         state = ProducerState()
         state.producers, state.transactions.open = producers.copy(), open_transactions.copy()
@@ -177,7 +176,7 @@ class ProducerState:
             self.transactions.open[producer_id] = entry.txn_first_offset
 
     def take_over(self, before: "ProducerState", end_offset: int) -> None:
-        """Copy from the state `before` a truncation what no snapshot has: unreplicated transactions and verification guards."""
+        """After a truncation, copy from the old state what snapshots lack: unreplicated transactions and verification guards."""
         self.transactions.take_unreplicated(before.transactions, end_offset)
         self.verifications = before.verifications
 
@@ -289,7 +288,7 @@ class ProducerState:
         entry = self.producers.get(header.producer_id)
         if entry is None or header.is_control or header.producer_epoch != entry.epoch or not entry.batches:
             return
-        last = entry.batches.pop()
+        last = entry.batches.pop()  # Insert the older batch before the snapshot's, which must stay the last.
         if header.last_offset < last.last_offset:
             entry.batches.append(
                 ProducedBatch(header.last_sequence, header.last_offset, header.last_offset_delta, header.max_timestamp)

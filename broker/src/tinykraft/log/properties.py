@@ -23,7 +23,7 @@ class MetaProperties:
     def render(self) -> bytes:
         directory_id = uuid_to_base64(self.directory_id)
         values = {"cluster.id": self.cluster_id, "directory.id": directory_id, "node.id": str(self.node_id), "version": "1"}
-        return f"#\n{render_properties(values)}".encode()
+        return f"#\n{render_properties(values)}".encode()  # Kafka's file also begins with a comment line.
 
     @classmethod
     def parse(cls, data: bytes, directory: str) -> "MetaProperties":

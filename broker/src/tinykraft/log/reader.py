@@ -1,8 +1,8 @@
 """Searches one log: for batches by offset, for records by timestamp, and for the aborted transactions in a range of offsets.
 
-It caches the file positions at which recent slices ended, so a consumer that continues there needs no index lookup. `replication`
-decides what a reader may see, `local_log` handles disk errors, and `file_slice` reads the batches. This corresponds to Kafka's
-``LocalLog.read`` and ``UnifiedLog.fetchOffsetByTimestamp``.
+A slice is a byte range of whole batches in one segment file. The positions at which recent slices ended are cached, so a consumer
+that continues there needs no index lookup. `replication` decides what a reader may see, `local_log` handles disk errors, and
+`file_slice` reads the batches. This corresponds to Kafka's ``LocalLog.read`` and ``UnifiedLog.fetchOffsetByTimestamp``.
 """
 
 from bisect import bisect_right
@@ -20,10 +20,8 @@ from tinykraft.log.scan import scan_headers
 from tinykraft.log.segment import Segment
 from tinykraft.log.transactions import AbortedTransaction
 
-# How many end positions of slices are cached.
-ENDS_MAX = 16
-# The most empty batches that one read skips.
-SKIPPED_MAX = 2_000
+ENDS_MAX = 16  # How many end positions of slices are cached.
+SKIPPED_MAX = 2_000  # The most empty batches that one read skips.
 
 
 class TimestampOffset(NamedTuple):
@@ -32,7 +30,7 @@ class TimestampOffset(NamedTuple):
     leader_epoch: int
 
 
-# A search by timestamp whose batches are read, and are decoded in steps. Later changes of the log do not affect it.
+# A generator that decodes batches which are already read, yielding to the event loop, and returns the record that it finds.
 Search = Steps[TimestampOffset | None]
 
 
@@ -42,10 +40,8 @@ class LogReader:
     def __init__(self, segments: Sequence[Segment], on_slice_failed: Callable[[Segment, int, OSError], None]) -> None:
         self._segments = segments
         self._on_slice_failed = on_slice_failed
-        # The cached ends of slices: next offset -> (segment, position).
-        self._ends: dict[int, tuple[Segment, int]] = {}
-        # The offsets of the last slice.
-        self.sliced = range(0)
+        self._ends: dict[int, tuple[Segment, int]] = {}  # The cached ends of slices: next offset -> (segment, position).
+        self.sliced = range(0)  # The offsets of the last slice.
 
     def forget(self) -> None:
         """Clear the cached positions, because segments were truncated, removed or replaced."""
@@ -59,19 +55,19 @@ class LogReader:
         """
         if offset >= upper_offset or (max_bytes <= 0 and not at_least_one):
             return None
-        found = self._begin(offset)
+        found = self._locate(offset)
         if found is None:
             return None
         segment, position = found
-        end, next_offset = self._end(segment, upper_offset, log_end_offset)
+        end, next_offset = self._end_position(segment, upper_offset, log_end_offset)
         limit = min(end, position + max(0, max_bytes))
-        if segment.is_suspect(position, limit):
+        if segment.is_suspect(position, limit):  # These bytes had a read error before, so stop in front of them.
             limit = max(position, segment.suspect.start)
         if limit < end:
             # Not everything fits: end at the last batch boundary within the limit.
             end, header = segment.last_boundary(position, limit)
             next_offset = header.base_offset
-            if end == position:
+            if end == position:  # Not even the first batch fits.
                 if header.size > max_bytes and not at_least_one:
                     return None
                 end, next_offset = position + header.size, header.next_offset
@@ -110,9 +106,9 @@ class LogReader:
         return found
 
     def skip_empty(self, offset: int, upper_offset: int) -> int:
-        """Return where a consumer's read from `offset` should begin: after batches that compaction emptied, or at the last one.
+        """Return where a consumer's read from `offset` should begin: past emptied batches, but at most at the last batch.
 
-        A slice ends with its segment, and kafkajs and kafka-go never get past a response that has batches but no records.
+        Compaction can leave a whole slice without records, and kafkajs and kafka-go never get past such a response.
         """
         for header in islice(self._headers_from(offset), SKIPPED_MAX):
             if header.base_offset >= upper_offset:
@@ -123,12 +119,12 @@ class LogReader:
         return offset
 
     def _headers_from(self, offset: int) -> Iterator[BatchHeader]:
-        if found := self._begin(offset):
+        if found := self._locate(offset):
             first, position = found
             for segment in islice(self._segments, self._segments.index(first), None):
                 yield from (header for _, header in scan_headers(segment.log, position if segment is first else 0, segment.size))
 
-    def _begin(self, offset: int) -> tuple[Segment, int] | None:
+    def _locate(self, offset: int) -> tuple[Segment, int] | None:
         """Return the segment and position of the batch that holds `offset`, or of the next one; None past the log's end."""
         known = self._ends.get(offset)
         # A cached position at the end of a sealed segment is of no use: the batch is in a later segment.
@@ -143,7 +139,7 @@ class LogReader:
             number += 1
         return None
 
-    def _end(self, segment: Segment, upper_offset: int, log_end_offset: int) -> tuple[int, int]:
+    def _end_position(self, segment: Segment, upper_offset: int, log_end_offset: int) -> tuple[int, int]:
         """Return the position in a segment at which the batches below `upper_offset` end, and the offset there."""
         segments = self._segments
         if segment is segments[-1]:

@@ -1,13 +1,14 @@
 """Opens a partition's directory, and recovers its segments, leader epochs and producer state (Kafka's ``LogLoader``).
 
 After a clean shutdown, only a few batch headers of each segment are read. After a crash, every segment that reaches past the
-recovery point is checked batch by batch: its torn tail is truncated, its indexes are rebuilt, and the segments after a truncation
-are deleted. So what was not fsynced survives up to some offset, without a gap. The exception is a compacted log, where whole
-batches lost at a segment's end look like a gap that compaction left.
+recovery point (the offset below which all was fsynced) is checked batch by batch: its torn tail is truncated, its indexes are
+rebuilt, and the segments after a truncation are deleted. So what was not fsynced survives up to some offset, without a gap. The
+exception is a compacted log, where whole batches lost at a segment's end look like a gap that compaction left.
 
 In both cases, an index that is missing or disagrees with its log is rebuilt, an index without a log is deleted, and lost leader
 epochs are read from all batch headers. Transaction indexes are rebuilt for the checked segments and for those that do not match
-`aborted_checkpoint`. A segment swap of compaction that a crash interrupted is completed (`finish_exchange`).
+`aborted_checkpoint`. A segment swap of compaction that a crash interrupted is completed (`finish_exchange`). Generators (`Steps`)
+yield so that the event loop can run during a long recovery.
 """
 
 import contextlib
@@ -61,7 +62,7 @@ class EpochSeen(NamedTuple):
     """A leader epoch found in batch headers. It began between `end_before` and `first_offset`; compaction may have left a gap."""
 
     epoch: int
-    end_before: int
+    end_before: int  # The end offset of the batch before the epoch's first batch.
     first_offset: int
 
 
@@ -101,7 +102,7 @@ class LogLoader:
         self._end_of_seen = 0
         self._checked_from: int | None = None
         self._has_checked_transactions = False
-        self._removed = False
+        self._removed = False  # Whether a file was deleted, so that the directory needs an fsync.
 
     def load(self) -> Loaded:
         """Open all segments, recovering those that need it. An empty directory gets its first segment."""
@@ -114,14 +115,14 @@ class LogLoader:
         segments: list[Segment] = []
         checkpoint = AbortedCheckpoint(self._storage, self._directory, segments, is_kept=ABORTED_CHECKPOINT in names)
         loaded = Loaded(segments, LeaderEpochs(), checkpoint)
-        hole = False
+        hole = False  # Set at the first gap. All segments after a gap are deleted.
         for number, base in enumerate(bases):
             segment = self._segment(base, names)
             last = number == len(bases) - 1
             # An empty segment left by a roll that failed on a full disk, or by a truncation that a power cut has undone.
-            needless = not segment.size and bool(loaded.segments) and (not last or self._reaches(loaded.segments[-1], base))
-            hole = hole or (bool(loaded.segments) and not needless and self._lacks_something_before(base, loaded))
-            if hole or needless:
+            is_leftover = not segment.size and bool(loaded.segments) and (not last or self._reaches(loaded.segments[-1], base))
+            hole = hole or (bool(loaded.segments) and not is_leftover and self._has_gap_before(base, loaded))
+            if hole or is_leftover:
                 loaded.cut_bytes += segment.size
                 segment.remove()
                 self._removed = True
@@ -173,12 +174,12 @@ class LogLoader:
         if doubtful:
             log.info("%s: indexing the aborted transactions of %d segments", self._directory, len(doubtful))
             checkpoint.is_kept |= yield from rebuild_aborted_in_steps(self._storage, self._directory, loaded.segments, doubtful)
-            self._keep_aborted(checkpoint, doubtful)
+            self._persist_aborted_indexes(checkpoint, doubtful)
         elif len(loaded.segments) > len(trusted):
             with contextlib.suppress(OSError):  # a full disk must not keep the log closed
                 checkpoint.save()
 
-    def _keep_aborted(self, checkpoint: AbortedCheckpoint, indexed: list[Segment]) -> None:
+    def _persist_aborted_indexes(self, checkpoint: AbortedCheckpoint, indexed: list[Segment]) -> None:
         """Fsync the rebuilt indexes. On a full disk they stay in memory, and the log opens so that retention can free space."""
         try:
             for segment in indexed:
@@ -202,7 +203,7 @@ class LogLoader:
             before.log.get().fsync()
             before.fsync_indexes()
 
-    def _lacks_something_before(self, base: int, loaded: Loaded) -> bool:
+    def _has_gap_before(self, base: int, loaded: Loaded) -> bool:
         """Return whether there is a gap before the segment at `base`: a truncated tail, or batches that never reached disk."""
         if loaded.cut_bytes:
             return True
@@ -273,7 +274,7 @@ class LogLoader:
         """Return the leader epochs: from the checkpoint and the checked batches, or from all headers if the file is unusable."""
         lines = read_lines(self._storage, f"{self._directory}/{LEADER_EPOCHS}")
         epochs = LeaderEpochs.parse(lines) if lines is not None else None
-        if epochs is None or not _agree(epochs, loaded.segments):
+        if epochs is None or not _epochs_match_segments(epochs, loaded.segments):
             epochs = LeaderEpochs()
             self._epochs_seen.clear()
             self._end_of_seen = 0
@@ -287,7 +288,7 @@ class LogLoader:
         epochs.truncate_from_end(loaded.end_offset if self._checked_from is None else self._checked_from)
         for seen in self._epochs_seen:
             if seen.epoch > epochs.latest:
-                start = starts.get(seen.epoch, seen.first_offset)
+                start = starts.get(seen.epoch, seen.first_offset)  # Prefer the checkpoint's start, if the batches allow it.
                 epochs.assign(seen.epoch, start if seen.end_before <= start <= seen.first_offset else seen.first_offset)
         return epochs
 
@@ -304,7 +305,7 @@ def finish_exchange(files: OpenFiles, directory: str, names: list[str]) -> None:
     for name in [name for name in swaps if offset_of(name, SWAP) >= unfinished]:
         storage.remove(f"{directory}/{name}")
         swaps.remove(name)
-    replaced: list[range] = []
+    replaced: list[range] = []  # The offsets that each `.swap` segment covers. Old files in these ranges are deleted.
     for name in [name for name in swaps if name.endswith(LOG + SWAP)]:
         file = LogFile(files, f"{directory}/{name}", exists=True)
         ends = [header.next_offset for _, header in scan_headers(file, 0, file.size)]
@@ -320,7 +321,7 @@ def finish_exchange(files: OpenFiles, directory: str, names: list[str]) -> None:
         storage.fsync_directory(directory)
 
 
-def _agree(epochs: LeaderEpochs, segments: list[Segment]) -> bool:
+def _epochs_match_segments(epochs: LeaderEpochs, segments: list[Segment]) -> bool:
     """Return whether the epochs match the first batch of each segment, as far as they reach. The file may be torn."""
     for segment in segments:
         _, first = next(scan_headers(segment.log, 0, segment.size), (0, None))

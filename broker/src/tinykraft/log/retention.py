@@ -15,7 +15,7 @@ class Retention:
         self._segments = segments
 
     def count_before(self, offset: int) -> int:
-        """Return how many segments end at or before `offset`. The active one never counts."""
+        """Return how many segments end at or before `offset`. The last segment, which is still written to, never counts."""
         count = 0
         while count + 1 < len(self._segments) and self._segments[count + 1].base_offset <= offset:
             count += 1
@@ -28,4 +28,5 @@ class Retention:
         if end > high_watermark or not first.size:
             return False
         too_old = config.retention_ms >= 0 and now_ms - first.largest_timestamp() > config.retention_ms
+        # A negative limit means no limit. By size, the oldest segment goes only if the others alone still reach retention.bytes.
         return too_old or 0 <= config.retention_bytes <= sum(segment.size for segment in self._segments[1:])

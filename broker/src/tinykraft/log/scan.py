@@ -10,13 +10,13 @@ from tinykraft.storage.port import ReadError
 # The size of one read: small when only headers are needed, large when whole batches are.
 HEADER_WINDOW_BYTES = 16 << 10
 BATCH_WINDOW_BYTES = 1 << 20
-# How many batches one step of a long scan handles, and how many bytes if it verifies their checksums.
+# For callers: a long scan yields to the event loop after this many batches, or this many bytes if it verifies checksums.
 BATCHES_PER_STEP, BYTES_PER_STEP = 100, 1 << 20
 
 
 def scan_headers(file: LogFile, position: int, end: int) -> Iterator[tuple[int, BatchHeader]]:
     """Yield (position, header) of each batch, without reading the records of large batches."""
-    window, start = b"", position
+    window, start = b"", position  # The bytes that were read ahead, and their position in the file.
     while position + HEADER_SIZE <= end:
         if position + HEADER_SIZE > start + len(window):
             window, start = _headers_at(file, position, end), position

@@ -8,7 +8,7 @@ Only a log's last segment, the active one, is appended to. To roll is to seal it
 what a crash in the middle of a write leaves at the end of the file. Positions count bytes, and offsets count records.
 
 `local_log` decides which segment is active, and `partition_log` assigns offsets and checks producers. This corresponds to Kafka's
-``LogSegment``.
+``LogSegment``. The `*_in_steps` generators yield so that the event loop can run meanwhile.
 """
 
 import contextlib
@@ -71,14 +71,13 @@ class Segment:
         self.base_offset = base_offset
         self.index_interval_bytes = index_interval_bytes
         self.created_ms = created_ms
-        self.log = LogFile(files, self._path(LOG), exists=LOG in existing)
+        self.log = LogFile(files, self._path(LOG), exists=LOG in existing)  # The `.log` file, which has the batches.
         path = self._path(OFFSET_INDEX)
         self.offset_index = OffsetIndex(files, path, base_offset, exists=OFFSET_INDEX in existing)
         path = self._path(TIME_INDEX)
         self.time_index = TimeIndex(files, path, base_offset, exists=TIME_INDEX in existing)
         self.aborted = AbortedIndex(files, self._path(TXN_INDEX), exists=True) if TXN_INDEX in existing else None
-        # The position of the last batch that has an entry in the offset index, or 0.
-        self._indexed_position = 0
+        self._indexed_position = 0  # The position of the last batch that has an entry in the offset index, or 0.
         # The byte range that follows a read error. It is read one batch at a time, so that only the damaged batches fail.
         self.suspect = range(0)
         self.max_timestamp, self.max_timestamp_offset = NO_TIMESTAMP, base_offset
@@ -99,8 +98,6 @@ class Segment:
             file.get()
             if file is not self.log:
                 file.close()
-
-    # Appending
 
     def append(self, headers: Sequence[BatchHeader], buffers: Sequence[Buffer]) -> int:
         """Append batches that already have their offsets, and return their position. An OSError leaves everything as it was."""
@@ -153,8 +150,8 @@ class Segment:
         began = self.first_batch_timestamp()
         # The age is measured between record timestamps. The clock is used only if the segment's first batch has none.
         waited = first.max_timestamp - began if began >= 0 else now_ms - self.created_ms
-        # After the clock was set back, Apache Kafka would keep the segment open, and its records, until the clock has caught up.
-        # A producer whose clock is ahead looks the same, so a new segment is spared: else every batch could begin another.
+        # Also roll if the first batch is from the future, as after a clock was set back; Apache Kafka would wait for the clock.
+        # A producer with a fast clock looks the same, so a young segment is exempt: otherwise every batch could cause a roll.
         began_in_the_future = began - max(first.max_timestamp, now_ms) > segment_ms and abs(now_ms - self.created_ms) > segment_ms
         return (
             waited > segment_ms
@@ -386,8 +383,6 @@ class Segment:
     def _forget_timestamps(self) -> None:
         self.max_timestamp, self.max_timestamp_offset = NO_TIMESTAMP, self.base_offset
         self.first_timestamp = None
-
-    # Closing and deleting
 
     def close(self) -> None:
         self.log.retire()

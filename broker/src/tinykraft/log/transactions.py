@@ -1,8 +1,9 @@
 """Tracks the transactions of one partition that hold back its last stable offset, and defines the markers that end them.
 
-A transaction holds it back while it is open, and after that until the high watermark has passed its marker. `producer_state`
-checks epochs and sequence numbers, `aborted` indexes the aborts, and the package `transaction` decides how a transaction ends.
-This corresponds to a part of Kafka's ``ProducerStateManager``.
+Consumers with read_committed read only below the last stable offset. A transaction holds that offset back while it is open, and
+then until the high watermark has passed its marker. `producer_state` checks epochs and sequence numbers, `aborted` indexes the
+aborts, and the package `transaction` decides how a transaction ends. This corresponds to a part of Kafka's
+``ProducerStateManager``.
 """
 
 from collections import deque
@@ -10,12 +11,10 @@ from typing import NamedTuple
 
 from tinykraft_wire.record.markers import build_marker
 
-# From this transaction version on, every marker raises the producer's epoch (KIP-890).
-EPOCH_BUMP_SINCE = 2
+EPOCH_BUMP_SINCE = 2  # From this transaction version on, every marker raises the producer's epoch (KIP-890).
 # The most ended transactions that are tracked separately. Further ones are merged into the last entry.
 UNREPLICATED_MAX = 10_000
-# The size of a marker's control batch: a header of 61 bytes and one record.
-MARKER_BYTES = 78
+MARKER_BYTES = 78  # The size of a marker's control batch: a header of 61 bytes and one record.
 
 
 class TxnMarker(NamedTuple):
@@ -47,8 +46,7 @@ class Transactions:
     __slots__ = ("_unreplicated", "open", "seen_from")
 
     def __init__(self) -> None:
-        # The first offset of each open transaction, by producer id.
-        self.open: dict[int, int] = {}
+        self.open: dict[int, int] = {}  # The first offset of each open transaction, by producer id.
         # The offset of the snapshot that this state was loaded from. Transactions that ended before it are not tracked.
         self.seen_from = 0
         # (first offset, marker offset), both increasing: a transaction that lies within a later one needs no entry. An empty
@@ -78,6 +76,7 @@ class Transactions:
         if self._unreplicated is None:
             self._unreplicated = deque()
         waiting = self._unreplicated
+        # Absorb the entries that this transaction encloses, or the last one if the queue is full. Merging only delays readers.
         while waiting and (waiting[-1][0] >= first_offset or len(waiting) >= UNREPLICATED_MAX):
             first_offset = min(first_offset, waiting.pop()[0])
         waiting.append((first_offset, marker_offset))

@@ -9,7 +9,8 @@ Normally only the header and the checksum are checked. The records are decoded o
 
 Retention, ListOffsets and producer expiry rely on the max timestamp, so it is corrected whenever the records are decoded, and
 trusted otherwise (docs/adr/0001). A batch with another codec than the topic's is recompressed (`conversion`). Decoding and
-recompressing are slow, so Produce does them in steps before the append (`check_ahead`), within the limits of `decoding`.
+recompressing are slow, so Produce does them before the append, in a generator that yields to the event loop after each short step
+(`check_ahead`), within the limits of `decoding`.
 """
 
 from dataclasses import dataclass
@@ -44,10 +45,8 @@ from tinykraft.clock.slices import Steps, finish
 from tinykraft.log.conversion import Compression, convert
 from tinykraft.log.decoding import decoded
 
-# Kafka's default of message.timestamp.before.max.ms, which means no limit.
-TIMESTAMP_BOUND_NONE = 2**63 - 1
-# The most rejected records that one response lists.
-RECORD_ERRORS_MAX = 100
+TIMESTAMP_BOUND_NONE = 2**63 - 1  # Kafka's default of message.timestamp.before.max.ms, which means no limit.
+RECORD_ERRORS_MAX = 100  # The most rejected records that one response lists.
 # An uncompressed batch up to this size can be decoded in about one step.
 SMALL_BATCH_BYTES = 1024
 
@@ -79,8 +78,7 @@ class CheckedBatch(bytes):
     """A batch that `check_ahead` has validated, for one append. If `refusal` is set, that append raises it."""
 
     refusal: KafkaError | None = None
-    # The codec that the client used.
-    sent_codec: int
+    sent_codec: int  # The codec that the client used.
 
     def raise_if_refused(self) -> None:
         try:
@@ -100,7 +98,7 @@ def only_batch(buffer: Buffer) -> tuple[BatchHeader, Buffer]:
     if size is None or len(buffer) < size:
         raise InvalidRecord("a Produce request must have exactly one whole record batch per partition, and it has none")
     magic = buffer[MAGIC_POSITION]
-    if magic < MAGIC:
+    if magic < MAGIC:  # The magic byte is the version of the batch format.
         raise InvalidRecord(f"only record batches with magic {MAGIC} are accepted, this one has magic {magic}")
     header = read_header(buffer)
     if len(buffer) == size:
@@ -198,7 +196,7 @@ def sent_codec(batch: Buffer) -> int:
 
 
 def _needs_steps(header: BatchHeader, rules: ValidationRules, now_ms: int) -> bool:
-    return _needs_records(header, rules, now_ms) or (rules.compression is not None and rules.compression.codec != header.codec)
+    return _must_decode(header, rules, now_ms) or (rules.compression is not None and rules.compression.codec != header.codec)
 
 
 def _rewritten(
@@ -206,8 +204,8 @@ def _rewritten(
 ) -> Steps[tuple[BatchHeader, Buffer] | None]:
     """Validate the records and recompress them, as far as the rules require. Return None if the batch is unchanged."""
     repaired = None
-    if _needs_records(header, rules, now_ms):
-        repaired = _repaired(batch, header, (yield from _validate_records(batch, header, rules, now_ms)))
+    if _must_decode(header, rules, now_ms):
+        repaired = _with_max_timestamp(batch, header, (yield from _validate_records(batch, header, rules, now_ms)))
     if rules.compression is None or rules.compression.codec == header.codec:
         return repaired
     header, batch = repaired or (header, batch)
@@ -230,20 +228,21 @@ def _validate_header(batch: Buffer, header: BatchHeader, rules: ValidationRules)
         raise InvalidRecord(f"the sequence number {header.base_sequence} of producer {header.producer_id} is negative")
 
 
-def _repaired(batch: Buffer, header: BatchHeader, max_timestamp: int) -> tuple[BatchHeader, Buffer] | None:
+def _with_max_timestamp(batch: Buffer, header: BatchHeader, max_timestamp: int) -> tuple[BatchHeader, Buffer] | None:
+    """Return the batch with this max timestamp and the type CreateTime, or None if it has both already."""
     if max_timestamp == header.max_timestamp and header.timestamp_type is TimestampType.CREATE_TIME:
         return None
     repaired, parts = stamp(batch, header, timestamp_type=TimestampType.CREATE_TIME, max_timestamp=max_timestamp)
     return repaired, b"".join(parts)
 
 
-def _needs_records(header: BatchHeader, rules: ValidationRules, now_ms: int) -> bool:
+def _must_decode(header: BatchHeader, rules: ValidationRules, now_ms: int) -> bool:
     if rules.keys_required or header.attributes & LOG_APPEND_TIME_FLAG:
         return True
     if rules.timestamp_type is TimestampType.LOG_APPEND_TIME:
         return False
     if header.max_timestamp == NO_TIMESTAMP:
-        # Sarama left the field to the broker until February 2025.
+        # The Go client Sarama left the max timestamp unset until February 2025.
         return True
     return rules.timestamp_before_max_ms != TIMESTAMP_BOUND_NONE or header.max_timestamp - now_ms > rules.timestamp_after_max_ms
 
@@ -287,4 +286,4 @@ def _timestamp_problem(timestamp: int, header: BatchHeader, rules: ValidationRul
     return None
 
 
-assert HEADER_SIZE > RECORD_OVERHEAD_MIN
+assert HEADER_SIZE > RECORD_OVERHEAD_MIN  # So no valid batch fails the size check of `_frame_size`.

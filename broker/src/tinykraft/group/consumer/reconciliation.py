@@ -2,6 +2,7 @@
 
 A member first revokes the partitions that it loses, and keeps its epoch until it has confirmed that. Then it enters the target's
 epoch and gets the partitions that nobody else owns. The rest follow as others revoke them, so a partition never has two owners.
+This is the protocol of KIP-848.
 """
 
 from collections.abc import Callable, Collection, Mapping
@@ -24,23 +25,23 @@ def reconciled(
     group: ConsumerGroup, member: ConsumerMember, owned: Owned, image: MetadataImage, *, resubscribed: bool
 ) -> ConsumerMember:
     """Return the member after its next step. `resubscribed` means that its subscription has just changed."""
-    if member.state is MemberState.UNKNOWN:
+    if member.state is MemberState.UNKNOWN:  # A later release wrote the state. Only a member that owns nothing may go on.
         if owned is None or owned:
             raise KafkaError(ErrorCode.FENCED_MEMBER_EPOCH, f"The consumer group member is in a unknown state. {MUST_REJOIN}")
         member = replace(member, epoch=group.assignment_epoch)
-    stays = is_revoking(member, owned) or member.is_reconciled_to(group.assignment_epoch)
-    if stays and not resubscribed:
+    keeps_epoch = is_revoking(member, owned) or member.is_reconciled_to(group.assignment_epoch)
+    if keeps_epoch and not resubscribed:
         return member
     topics = group.topics_of(member.subscription)
 
     def is_subscribed(topic_id: UUID) -> bool:
         return image.names_by_id.get(topic_id) in topics
 
-    if stays:
+    if keeps_epoch:
         return _without_unsubscribed(member, owned, is_subscribed)
     # The target may be older than the subscription.
     target = group.targets.get(member.member_id, NO_ASSIGNMENT)
-    return _towards(
+    return _step_towards_target(
         group, member, {topic_id: partitions for topic_id, partitions in target.items() if is_subscribed(topic_id)}, owned
     )
 
@@ -50,9 +51,12 @@ def is_revoking(member: ConsumerMember, owned: Owned) -> bool:
     return member.state is MemberState.UNREVOKED_PARTITIONS and _has_any(owned, member.revoking)
 
 
-def _towards(group: ConsumerGroup, member: ConsumerMember, target: Mapping[UUID, frozenset[int]], owned: Owned) -> ConsumerMember:
-    kept: dict[UUID, dict[int, int]] = {}
-    lost: dict[UUID, dict[int, int]] = {}
+def _step_towards_target(
+    group: ConsumerGroup, member: ConsumerMember, target: Mapping[UUID, frozenset[int]], owned: Owned
+) -> ConsumerMember:
+    """Have the member revoke what its target lacks. If nothing is left to revoke, advance its epoch and add free partitions."""
+    kept: dict[UUID, dict[int, int]] = {}  # Like `Holdings`: topic id -> partition -> member epoch in which it was assigned.
+    lost: dict[UUID, dict[int, int]] = {}  # The assigned partitions that the target does not have.
     for topic_id, epochs in member.assigned.items():
         wanted = target.get(topic_id, frozenset())
         for partition, since in epochs.items():
@@ -65,7 +69,7 @@ def _towards(group: ConsumerGroup, member: ConsumerMember, target: Mapping[UUID,
             if group.owner_of(topic_id, partition) in (None, member.member_id):
                 kept.setdefault(topic_id, {})[partition] = epoch
             else:
-                state = MemberState.UNRELEASED_PARTITIONS
+                state = MemberState.UNRELEASED_PARTITIONS  # Another member still owns this partition.
     return replace(member, state=state, epoch=epoch, previous_epoch=member.epoch, assigned=kept, revoking={})
 
 

@@ -1,7 +1,8 @@
 """Resolves a consumer group's regex subscriptions to topics. Source: ``TopicRegexResolver``, ``maybeUpdateRegularExpressions``.
 
-Heartbeats trigger the matching, so a group without members costs nothing. It runs in time slices, and finds only topics that the
-heartbeat's principal may describe. A pattern's topics are written in one batch with the group epoch that they cause.
+Heartbeats trigger the matching, so a group without members costs nothing. Matching is a generator that yields to the event loop,
+and finds only topics that the heartbeat's sender may describe. A pattern's topics are written in one batch with the new group
+epoch. A shard holds the groups of one partition of `__consumer_offsets`; an image is a snapshot of the cluster metadata.
 """
 
 from collections.abc import Callable, Iterator
@@ -16,14 +17,10 @@ from tinykraft.metadata.image import MetadataImage
 from tinykraft.patterns.matcher import Pattern
 from tinykraft.patterns.syntax import PatternError, translate
 
-# The least time between two matchings of a group. Kafka waits ten times as long.
-MIN_INTERVAL_MS = 1000
-# How many groups of a shard are matched at a time: each holds a compiled pattern.
-AT_A_TIME = 4
-# How much of a pattern a message repeats, so that the reason is not cut off.
-SHOWN_OF_REGEX = 500
-# Whether a topic may be described.
-Visible = Callable[[str], bool]
+MIN_INTERVAL_MS = 1000  # The least time between two matchings of a group. Kafka waits ten times as long.
+AT_A_TIME = 4  # How many groups of a shard are matched at a time: each holds a compiled pattern.
+SHOWN_OF_REGEX = 500  # How many characters of a pattern a message quotes, so that the reason is not cut off.
+Visible = Callable[[str], bool]  # Takes a topic name, and returns whether the ACLs let the client describe that topic.
 
 
 def check_regex(regex: str) -> None:
@@ -69,20 +66,21 @@ class Regexes:
 
     def _match_all(self, group: ConsumerGroup, regexes: list[str], image: MetadataImage, is_visible: Visible) -> Iterator[None]:
         for number, regex in enumerate(regexes):
-            if number:
+            if number:  # Yield between two patterns, but not before the first.
                 yield
-            topics = (yield from _matching(regex, image, is_visible)) if self._is_wanted(group, regex) else frozenset()
-            if self._is_wanted(group, regex):
+            topics = (yield from _matching(regex, image, is_visible)) if self._is_still_subscribed(group, regex) else frozenset()
+            if self._is_still_subscribed(group, regex):
                 self._write(group, regex, ResolvedRegex(topics, image.offset, self._node.clock.wall_ms()))
         group.is_matching = False
 
-    def _is_wanted(self, group: ConsumerGroup, regex: str) -> bool:
+    def _is_still_subscribed(self, group: ConsumerGroup, regex: str) -> bool:
         return self._shard.journal.is_open and self._shard.groups.get(group.group_id) is group and regex in group.regexes
 
     def _write(self, group: ConsumerGroup, regex: str, resolved: ResolvedRegex) -> None:
         known = group.resolved_regexes.get(regex)
         if known is not None and known.topics == resolved.topics:
             return
+        # The other subscriptions' topics stay. This pattern is blanked out, so that its old matches do not count.
         others = [other._replace(regex="") if other.regex == regex else other for other in group.subscriptions]
         topics = group.existing_topics(others, self._node.image()) | resolved.topics
         epoch = group.epoch_record(group.epoch + 1, self._metadata_hash(topics))
@@ -93,7 +91,7 @@ class Regexes:
             log.warning(
                 "failed to write the %d topics of %r for group %r: %s", len(resolved.topics), regex, group.group_id, code.name
             )
-            group.matched_at = (-1, self._node.clock.monotonic_ms())
+            group.matched_at = (-1, self._node.clock.monotonic_ms())  # Offset -1 is stale, so a heartbeat soon retries.
 
 
 def _matching(regex: str, image: MetadataImage, is_visible: Visible) -> Steps[frozenset[str]]:

@@ -1,7 +1,9 @@
 """Holds the state that consumer and share groups have in common: members, epochs and the target assignment.
 
-It changes only by `replay`, and its records may come in any order. The group epoch grows whenever the assignment must be
-recomputed, and the assignment epoch is the group epoch for which it last was. Source: ``ModernGroup``, ``ModernGroupMember``.
+"Modern" means that the coordinator assigns the partitions (KIP-848, KIP-932). The state changes only when `replay` applies a
+record of `__consumer_offsets`, in any order. The group epoch grows whenever the target assignment (which member should own what)
+must be recomputed. The assignment epoch is the group epoch for which the target was last computed. Source: ``ModernGroup``,
+``ModernGroupMember``.
 """
 
 from abc import ABC, abstractmethod
@@ -31,12 +33,9 @@ class MemberState(IntEnum):
     """A member's reconciliation state, numbered as in the records."""
 
     STABLE = 0
-    # The member must confirm that it has revoked partitions.
-    UNREVOKED_PARTITIONS = 1
-    # The member waits for partitions that others have not revoked yet.
-    UNRELEASED_PARTITIONS = 2
-    # Written by a later release.
-    UNKNOWN = 127
+    UNREVOKED_PARTITIONS = 1  # The member must confirm that it has revoked partitions.
+    UNRELEASED_PARTITIONS = 2  # The member waits for partitions that others have not revoked yet.
+    UNKNOWN = 127  # Any state that a later release has written and this one does not know.
 
     @classmethod
     def _missing_(cls, value: object) -> "MemberState":
@@ -80,18 +79,17 @@ class Schema(NamedTuple):
 class Schemas(NamedTuple):
     """The record types of one type of group. Consumer and share groups use different type numbers, but the same field names."""
 
-    group: Schema
-    member: Schema
-    target_epoch: Schema
-    target: Schema
-    current: Schema
-    # An element of `target.value.topic_partitions`.
-    target_topic: type[Struct]
+    group: Schema  # The group epoch and the metadata hash.
+    member: Schema  # A member's client details and subscription.
+    target_epoch: Schema  # The assignment epoch.
+    target: Schema  # A member's target assignment.
+    current: Schema  # A member's epoch, and the partitions that it has now.
+    target_topic: type[Struct]  # An element of `target.value.topic_partitions`.
     others: tuple[Schema, ...] = ()
 
     def by_number(self, number: int) -> Schema:
         every = (self.current, self.target, self.member, self.group, self.target_epoch, *self.others)
-        return next(schema for schema in every if number == schema.key.API_KEY)
+        return next(schema for schema in every if number == schema.key.API_KEY)  # API_KEY is the record's type number.
 
 
 M = TypeVar("M", bound=ModernMember)
@@ -106,10 +104,9 @@ class ModernGroup(ABC, Generic[M]):
     def __init__(self, group_id: str) -> None:
         self.group_id = group_id
         self.epoch = FIRST_EPOCH
-        self.metadata_hash = 0
+        self.metadata_hash = 0  # A hash of the subscribed topics' ids, sizes and racks. A change raises the group epoch.
         self.assignment_epoch = FIRST_EPOCH
-        # Wall time; 0 when it is not known.
-        self.assigned_at_ms = 0
+        self.assigned_at_ms = 0  # The wall time of the last assignment; 0 if it is not known.
         self.members: dict[str, M] = {}
         self.targets: dict[str, Assignment] = {}
         # The number of members with each subscription. Usually all have the same one.
@@ -161,10 +158,10 @@ class ModernGroup(ABC, Generic[M]):
         counts = self.subscriptions.copy()
         counts.subtract(member.subscription for member in leaving)
         counts.update(member.subscription for member in joining)
-        return +counts
+        return +counts  # Unary plus drops the subscriptions whose count has fallen to zero.
 
     def replay(self, key: Any, value: Any) -> None:
-        """Apply a decoded record; a `value` of None is a tombstone. The shard handles the tombstone of the group itself."""
+        """Apply a decoded record; a `value` of None is a tombstone. The caller handles the group's own tombstone."""
         schemas = self.SCHEMAS
         if isinstance(key, schemas.group.key):
             self.epoch, self.metadata_hash = value.epoch, value.metadata_hash

@@ -1,7 +1,8 @@
 """Implements the heartbeat steps that consumer groups and share groups have in common. Source: ``GroupMetadataManager``.
 
-Each step writes one batch, which is replayed at once, and leaves a state from which any later heartbeat can continue. A rejected
-step raises KafkaError. Subclasses add how a member reaches its target assignment.
+Each step writes one batch through the `journal` of the `Shard` (the groups of one partition of `__consumer_offsets`), which
+applies it to memory at once. Any later heartbeat can continue from there. A rejected step raises KafkaError. Subclasses add how a
+member reaches its target assignment. `node.image()` is the newest cluster metadata.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -19,10 +20,9 @@ from tinykraft.group.modern.timers import MemberTimers
 from tinykraft.group.shard import Shard, log
 from tinykraft.metadata.group_configs import GroupConfigs
 
-# A heartbeat waits for this many steps of an assignment. One that takes more goes on in the background.
+# An assignor is a generator. A heartbeat runs this many of its steps; the rest run in the background (`node.slices`).
 STEPS_AT_ONCE = 8
-# When the removal of a member could not be written, it is tried again after this time.
-REMOVAL_RETRY_MS = 500
+REMOVAL_RETRY_MS = 500  # The delay before a member's removal is retried, if it could not be written.
 M = TypeVar("M", bound=ModernMember)
 G = TypeVar("G", bound=ModernGroup[Any])
 
@@ -104,7 +104,7 @@ class ModernMembership(Generic[G, M]):
         # A time in the future comes from another coordinator's clock, and is ignored.
         if 0 <= self.node.clock.wall_ms() - group.assigned_at_ms < self.setting(group, "assignment.interval.ms"):
             return
-        outcome: list[ErrorCode] = []
+        outcome: list[ErrorCode] = []  # Gets the result of the write when `work` ends.
 
         def work() -> Iterator[None]:
             group.is_assigning = True
@@ -112,18 +112,18 @@ class ModernMembership(Generic[G, M]):
                 outcome.append((yield from assign(self.shard, group, assignor(), self.node.image(), self.node.clock)))
             finally:
                 group.is_assigning = False
-            if outcome[0] is ErrorCode.UNKNOWN_SERVER_ERROR:
+            if outcome[0] is ErrorCode.UNKNOWN_SERVER_ERROR:  # The journal reports an oversized batch with this code.
                 log.warning("the assignment of group %r exceeds max.message.bytes of %s", group.group_id, self.shard.journal)
 
         steps = work()
         for _ in range(STEPS_AT_ONCE):
-            if next(steps, steps) is not None:
+            if next(steps, steps) is not None:  # A step yields None, so anything else means that the generator has ended.
                 _check_written(outcome[0])
                 return
         self.node.slices.add(steps)
 
     def heard(self, group: G, member: M) -> None:
-        """Restart a member's session timer. A heartbeat does this first, since a rejected write is not the member's fault."""
+        """Restart a member's session timer. Heartbeats do this before they write, so a failed write expires nobody."""
         self.sessions.set(group.group_id, member.member_id, self.setting(group, "session.timeout.ms"))
 
     def deadlines(self, why: str) -> MemberTimers:

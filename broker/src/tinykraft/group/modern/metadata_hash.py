@@ -1,6 +1,7 @@
 """Hashes the ids, sizes and racks of a group's topics. When the hash changes, the group needs a new assignment (KIP-1101).
 
-It is identical to Kafka's ``Utils.computeGroupHash``, so a group that migrates between the two brokers keeps its epoch.
+The hash equals that of Kafka's ``Utils.computeGroupHash`` byte for byte, so a group that migrates between Apache Kafka and this
+broker keeps its epoch. An image is an immutable snapshot of the cluster metadata; images share their unchanged parts.
 """
 
 import struct
@@ -20,7 +21,7 @@ class MetadataHashes:
         self._changed_at = self._image.offset
 
     def changed_at(self, image: MetadataImage) -> int:
-        """Return the offset of the first image seen with the current topics and brokers. Most images add only a no-op record."""
+        """Return the metadata log offset at which topics or brokers were last seen to change. Most new images change neither."""
         self._follow(image)
         return self._changed_at
 
@@ -35,6 +36,7 @@ class MetadataHashes:
         return value - 2**64 if value >= 2**63 else value
 
     def _follow(self, image: MetadataImage) -> None:
+        """Switch to a newer image, and drop the cached hashes that it invalidates."""
         before, self._image = self._image, image
         if image.brokers is not before.brokers or image.topics is not before.topics:
             self._changed_at = image.offset
@@ -56,13 +58,14 @@ class MetadataHashes:
 
 
 def _topic_hash(topic: TopicImage, racks: Mapping[int, str]) -> int:
+    # Kafka's layout: a zero byte, the id's high and low halves, the name, the partition count, then each index and its racks.
     parts = [struct.pack("<BQQ", 0, *divmod(topic.topic_id.int, 2**64)), *_text(topic.name)]
     parts.append(struct.pack("<i", len(topic.partitions)))
     for index, partition in sorted(topic.partitions.items()):
         parts.append(struct.pack("<i", index))
         for rack in sorted(racks[replica] for replica in partition.replicas if replica in racks) if racks else ():
             characters, length = _text(rack)
-            parts += (length, characters, length)
+            parts += (length, characters, length)  # Kafka writes a length of its own before each rack's string.
     return xxh3_64(b"".join(parts))
 
 

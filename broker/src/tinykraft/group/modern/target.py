@@ -1,6 +1,8 @@
 """Computes the target assignment of a group in steps, and writes it as one batch. Source: ``TargetAssignmentBuilder``.
 
-Members may come and go between the steps. That raises the group epoch, so another assignment follows this one.
+The target says which partitions each member should own. `Steps` is a generator that yields so that the event loop can run, so
+members may come and go meanwhile. That raises the group epoch, and another assignment follows. The `Shard` holds the groups of
+one partition of `__consumer_offsets`, and its `journal` appends to that partition.
 """
 
 from collections.abc import Mapping
@@ -23,19 +25,19 @@ def assign(shard: Shard, group: ModernGroup[Any], assignor: Assignor, image: Met
     epoch = group.epoch
     subscribers, partition_counts = yield from _subscribers(group, image)
     targets = yield from assignor(subscribers, partition_counts)
-    records = {}
+    records = {}  # Encoded ahead, in steps, because the final batch must be built without a yield.
     for member_id, target in targets.items():
         if target != group.targets.get(member_id):
             records[member_id] = group.target_record(member_id, target)
             if len(records) % RECORDS_PER_STEP == 0:
                 yield
     present: object = shard.groups.get(group.group_id)
-    if present is not group:
+    if present is not group:  # The group was deleted or replaced meanwhile.
         return ErrorCode.NONE
-    changed = _of_present_members(group, subscribers, targets)
+    changed = _changed_targets(group, subscribers, targets)
     now = clock.wall_ms()
 
-    def apply() -> None:
+    def apply() -> None:  # Updates memory after the append, so that the journal need not decode the records again.
         group.targets.update(changed)
         group.assignment_epoch, group.assigned_at_ms = epoch, now
 
@@ -64,15 +66,15 @@ def _subscribers(group: ModernGroup[Any], image: MetadataImage) -> Steps[tuple[d
     return subscribers, partition_counts
 
 
-def _of_present_members(
+def _changed_targets(
     group: ModernGroup[Any], subscribers: Mapping[str, Subscriber], targets: Mapping[str, Assignment]
 ) -> dict[str, Assignment]:
-    """Return the targets that change. A static member may have returned under another id, which does not raise the epoch."""
+    """Return the current members' targets that change. A static member that rejoined under a new id gets its old id's target."""
     former_ids = {
         subscriber.instance_id: member_id for member_id, subscriber in subscribers.items() if subscriber.instance_id is not None
     }
     changed = {}
-    for member_id, member in group.members.items():
+    for member_id, member in group.members.items():  # Such a rejoin does not raise the epoch, so no other assignment follows.
         target = targets.get(member_id if member_id in targets else former_ids.get(member.instance_id, ""))
         if target is not None and target != group.targets.get(member_id):
             changed[member_id] = target

@@ -11,12 +11,12 @@ from tinykraft.coordinator.journal import Journal
 class _Deadline:
     due_ms: int
     timer: Timer
-    # When the timer fires. It is not rescheduled when the deadline is extended, but set again if it fires too early.
+    # When `timer` fires. Extending `due_ms` leaves the timer alone; `_fire` then starts a new one for the remaining time.
     fires_ms: int
 
 
 class MemberTimers:
-    """One deadline for each member, at which `on_due(group_id, member_id)` is called, unless the journal has closed."""
+    """Calls `on_due(group_id, member_id)` at a member's deadline. `journal` cancels all timers when the coordinator resigns."""
 
     def __init__(self, journal: Journal, clock: Clock, on_due: Callable[[str, str], None]) -> None:
         self._journal = journal

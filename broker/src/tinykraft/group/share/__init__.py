@@ -1,1 +1,1 @@
-"""The membership of share groups (KIP-932). Members take their target assignments at once, since partitions are shared."""
+"""The membership of share groups (KIP-932). A partition may have several members, so none waits for another to revoke it."""

@@ -1,6 +1,8 @@
 """Holds the state of a share group (KIP-932): its members, and the partitions that have a share state. Source: ``ShareGroup``.
 
-A share group has no committed offsets, and never expires. The share states themselves are in `tinykraft.share`.
+A share group has no committed offsets, and never expires. Instead, the share coordinator (`tinykraft.share`) stores a share state
+for each partition: which records are acknowledged. The base class holds epochs and target assignments, and applies the group's
+records from `__consumer_offsets`; `_replay_own` gets the remaining record types.
 """
 
 from collections.abc import Iterable, Mapping
@@ -36,12 +38,11 @@ class ShareMember(ModernMember):
 
 
 class StatePartitions(NamedTuple):
-    """The partitions with a state at the share coordinator. Each request is recorded here first, so no state is orphaned."""
+    """The partitions that have a share state. Creations and deletions are recorded here first, so that no state is orphaned."""
 
     initializing: Assignment
-    # Only these are assigned.
-    initialized: Assignment
-    deleting: frozenset[UUID]
+    initialized: Assignment  # Only these are assigned to members.
+    deleting: frozenset[UUID]  # Topic ids.
 
     @property
     def topics(self) -> frozenset[UUID]:
@@ -72,7 +73,7 @@ class ShareGroup(ModernGroup[ShareMember]):
         return ShareGroupState.STABLE if self.members else ShareGroupState.EMPTY
 
     def assignable(self, topic_id: UUID) -> int:
-        """How many partitions of a topic are initialized, up to the first that is not."""
+        """Return how many of a topic's partitions can be assigned: those from 0 up to the first one without a share state."""
         initialized = self.partitions.initialized.get(topic_id, frozenset())
         return next(index for index in range(len(initialized) + 1) if index not in initialized)
 
@@ -96,11 +97,11 @@ class ShareGroup(ModernGroup[ShareMember]):
             self.complete_at = None
         elif isinstance(key, stored.ShareGroupMemberMetadataKey):
             self._put(key.member_id, None if value is None else self._with_metadata(key.member_id, value))
-        elif value is not None:
+        elif value is not None:  # The member's current assignment.
             member = self.members.get(key.member_id) or ShareMember(key.member_id)
             epoch, previous, assigned = value.member_epoch, value.previous_member_epoch, _by_id(value.assigned_partitions)
             self._put(key.member_id, replace(member, epoch=epoch, previous_epoch=previous, assigned=assigned))
-        elif key.member_id in self.members:
+        elif key.member_id in self.members:  # The tombstone of its current assignment.
             member = self.members[key.member_id]
             self._put(key.member_id, replace(member, epoch=LEAVE_EPOCH, previous_epoch=LEAVE_EPOCH, assigned={}))
 

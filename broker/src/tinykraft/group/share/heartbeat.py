@@ -1,7 +1,9 @@
 """Serves ShareGroupHeartbeat (KIP-932), with which a member joins a share group, gets its partitions, and leaves.
 
 Kafka gives a new group's first member no partitions, which costs it a whole heartbeat interval. Here that response waits until
-the partitions are initialized. Source: ``GroupMetadataManager.shareGroupHeartbeat``, ``GroupCoordinatorService``.
+the partitions are initialized, which means that the share coordinator has stored their delivery state. `ShareMembership` changes
+the groups, and its `journal` writes their records to `__consumer_offsets` until this node stops being the coordinator. Source:
+``GroupMetadataManager.shareGroupHeartbeat``, ``GroupCoordinatorService``.
 """
 
 from collections.abc import Callable
@@ -23,8 +25,8 @@ from tinykraft.group.modern.group import JOIN_EPOCH, LEAVE_EPOCH
 from tinykraft.group.share.group import ShareGroup, ShareMember
 from tinykraft.group.share.membership import ShareMembership
 
-MEMBER_ID_MAX = 36
-# How long a join waits for partitions to be initialized, if that is less than half of its session.
+MEMBER_ID_MAX = 36  # Characters: the length of a UUID.
+# The longest that a join waits for partitions to be initialized. It never waits more than half of the session timeout.
 JOIN_WAIT_MS = 3_000
 # The heartbeat interval of a member without partitions, while a new assignment is pending.
 WAITING_INTERVAL_MS = 250
@@ -83,6 +85,7 @@ class Heartbeat:
         return ShareGroupHeartbeatResponse(member_id=self._request.member_id, member_epoch=LEAVE_EPOCH)
 
     def _stay(self) -> ShareGroupHeartbeatResponse | None:
+        """Handle a join or an ordinary heartbeat. Return None if the response must wait for partitions to be initialized."""
         shares, request = self._shares, self._request
         joins = request.member_epoch == JOIN_EPOCH
         is_new = joins and request.group_id not in shares.shard.groups
@@ -95,7 +98,7 @@ class Heartbeat:
             _check_epoch(before, request.member_epoch)
         member = _as_described(before, request, self._client)
         if member.member_id in group.members:
-            shares.heard(group, before)
+            shares.heard(group, before)  # Restarts the member's session timer.
         if member != before:
             shares.update_member(group, member, new_epoch=member.subscription != before.subscription)
         shares.follow_topics(group)
@@ -118,7 +121,7 @@ class Heartbeat:
         # A journal timer would be cancelled when the journal closes, and leave the client without a response.
         wait_ms = min(JOIN_WAIT_MS, self._shares.setting(group, "session.timeout.ms") // 2)
         timer = clock.call_at(clock.monotonic_ms() + wait_ms, give_up)
-        waiting[go_on] = None
+        waiting[go_on] = None  # An ordered set of the callbacks to run when the initialization ends.
 
     def _after_waiting(self, group: ShareGroup) -> ShareGroupHeartbeatResponse:
         if not self._shares.shard.journal.is_open:
@@ -130,16 +133,16 @@ class Heartbeat:
     def _assign(self, group: ShareGroup) -> ShareGroupHeartbeatResponse:
         shares, request = self._shares, self._request
         before = group.member(request.member_id)
-        member = shares.advance(group, before)
+        member = shares.advance(group, before)  # Moves the member to its target assignment.
         interval = shares.setting(group, "heartbeat.interval.ms")
         if not member.assigned and (group.assignment_epoch < group.epoch or group.group_id in shares.initializing):
             interval = min(interval, WAITING_INTERVAL_MS)
         response = ShareGroupHeartbeatResponse(
             member_id=member.member_id, member_epoch=member.epoch, heartbeat_interval_ms=interval
         )
-        # A member names its topics when it joins and after an error. One that is behind has missed a response.
-        may_lack = request.subscribed_topic_names is not None or request.member_epoch != before.epoch
-        if may_lack or member.assigned != before.assigned:
+        # Resend the assignment if the member names its topics (at a join or after an error), or missed a response (old epoch).
+        may_lack_assignment = request.subscribed_topic_names is not None or request.member_epoch != before.epoch
+        if may_lack_assignment or member.assigned != before.assigned:
             topics = [
                 TopicPartitions(topic_id=key, partitions=sorted(indexes)) for key, indexes in sorted(member.assigned.items())
             ]
@@ -156,6 +159,7 @@ def _check_epoch(member: ShareMember, epoch: int) -> None:
 
 
 def _as_described(member: ShareMember, request: ShareGroupHeartbeatRequest, client: Client) -> ShareMember:
+    """Return the member updated from the request, in which a null field means unchanged."""
     names = request.subscribed_topic_names
     return replace(
         member,

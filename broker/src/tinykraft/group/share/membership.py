@@ -1,7 +1,8 @@
-"""Manages one shard's share groups: it initializes and assigns their partitions, and serves admin requests on empty groups.
+"""Manages the share groups (KIP-932) of one shard, a partition of `__consumer_offsets`: assignment and admin requests.
 
-Only initialized partitions are assigned, and no member can join while an admin request changes the group's share states. Members'
-requests are in `heartbeat`. Source: ``GroupMetadataManager``.
+A partition is initialized once the share coordinator stores the group's share state for it: its start offset and acknowledged
+records. `States` asks for that. Only initialized partitions are assigned, and no member can join while an admin request changes
+the group's share states. Members' requests are in `heartbeat`. Source: ``GroupMetadataManager``.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -33,8 +34,8 @@ class ShareMembership(ModernMembership[ShareGroup, ShareMember]):
         self._states = States(shard.journal, node.image, persister)
         # The callbacks that wait for an initialization in progress, by group id.
         self.initializing: dict[str, dict[Callable[[], None], None]] = {}
-        self._resting: set[str] = set()
-        self._administered: set[str] = set()
+        self._backing_off: set[str] = set()
+        self._locked_by_admin: set[str] = set()
 
     def on_loaded(self, group: ShareGroup) -> None:
         super().on_loaded(group)
@@ -46,14 +47,14 @@ class ShareMembership(ModernMembership[ShareGroup, ShareMember]):
         if len(group.members) >= most and member_id not in group.members:
             why = f"The share group has reached its maximum capacity of {most} members."
             raise KafkaError(ErrorCode.GROUP_MAX_SIZE_REACHED, why)
-        if group.group_id in self._administered:
+        if group.group_id in self._locked_by_admin:
             raise _busy()
 
     def follow_topics(self, group: ShareGroup) -> None:
         """Initialize the subscribed partitions, and raise the group epoch if initialized ones are unassigned."""
         self.refresh(group)
         now = (self.node.image().offset, group.epoch)
-        if group.complete_at == now:
+        if group.complete_at == now:  # Nothing has changed since all partitions were last found assigned.
             return
         topics, initialized = self._topics(group.subscribed_topics), group.partitions.initialized
         lacking = [
@@ -66,7 +67,7 @@ class ShareMembership(ModernMembership[ShareGroup, ShareMember]):
                 self.refresh(group, new_epoch=True)
             elif not lacking:
                 group.complete_at = now
-        if lacking and group.group_id not in self.initializing and group.group_id not in self._resting:
+        if lacking and group.group_id not in self.initializing and group.group_id not in self._backing_off:
             self.initializing[group.group_id] = {}
             self._states.initialize(group, dict.fromkeys(lacking, NO_START), partial(self._initialized, group.group_id))
 
@@ -74,9 +75,9 @@ class ShareMembership(ModernMembership[ShareGroup, ShareMember]):
         for failure in sorted(set(codes.values()) - {ErrorCode.NONE}):
             log.warning("failed to initialize partitions of share group %r, will retry: %s", group_id, failure.name)
         if not all(result in PASSING for result in codes.values()):
-            self._resting.add(group_id)
-            rest_ms = self.node.config.value("group.share.initialize.retry.interval.ms")
-            self.shard.journal.after(rest_ms, partial(self._resting.discard, group_id))
+            self._backing_off.add(group_id)
+            backoff_ms = self.node.config.value("group.share.initialize.retry.interval.ms")
+            self.shard.journal.after(backoff_ms, partial(self._backing_off.discard, group_id))
         for waiter in self.initializing.pop(group_id):
             waiter()
 
@@ -108,7 +109,7 @@ class ShareMembership(ModernMembership[ShareGroup, ShareMember]):
             return
         group = self.find(group_id) if group_id in self.shard.groups else self.create(group_id)
         self._check_idle(group)
-        # The states get this epoch, which fences leaders that still have the old ones.
+        # The new share states get the raised group epoch, which fences partition leaders that still have the old states.
         self.refresh(group, new_epoch=bool(start_offsets))
         self._states.initialize(group, start_offsets, self._exclusively(group, done))
 
@@ -133,17 +134,17 @@ class ShareMembership(ModernMembership[ShareGroup, ShareMember]):
     def _check_idle(self, group: ShareGroup) -> None:
         if not group.is_empty:
             raise KafkaError(ErrorCode.NON_EMPTY_GROUP, "The group is not empty.")
-        if group.group_id in self._administered or group.group_id in self.initializing:
+        if group.group_id in self._locked_by_admin or group.group_id in self.initializing:
             raise _busy()
 
     def _exclusively(self, group: ShareGroup, done: OnOutcome) -> OnOutcome:
         """Lock the group for an admin request, and return a callback that unlocks it and calls `done`."""
 
         def ended(code: ErrorCode, codes: Codes) -> None:
-            self._administered.remove(group.group_id)
+            self._locked_by_admin.remove(group.group_id)
             done(code, codes)
 
-        self._administered.add(group.group_id)
+        self._locked_by_admin.add(group.group_id)
         return ended
 
 
@@ -153,6 +154,7 @@ def _busy() -> KafkaError:
 
 
 def _is_partly_unassigned(group: ShareGroup, topic: TopicImage) -> bool:
+    """Return whether the topic has an initialized partition that is in no member's target assignment."""
     assigned = set[int]().union(*(target.get(topic.topic_id, ()) for target in group.targets.values()))
     return len(assigned) < min(group.assignable(topic.topic_id), len(topic.partitions))
 

@@ -1,7 +1,9 @@
 """Asks the share coordinator to create and delete the share states of a group's partitions.
 
-Each operation has three steps: a record states the intent, the share coordinator is asked once that is committed, and another
-record states the result. After a failover the next operation finishes the work. A group has one operation at a time. Source:
+A share state is a share group's progress in one partition (KIP-932). The group coordinator lists the partitions that have one in
+`group.partitions`, and changes that list by writing a record through its `Journal`. Each operation has three steps: a record
+states the intent, the share coordinator is asked once that is committed, and another record states the result. After a failover
+the next operation finishes the work. A group has one operation at a time. Source:
 ``GroupCoordinatorService.persisterInitialize``, ``deleteShareGroupOffsets``.
 """
 
@@ -19,12 +21,11 @@ from tinykraft.group.shard import log
 from tinykraft.group.share.group import ShareGroup, StatePartitions
 from tinykraft.metadata.image import MetadataImage
 
-# With this start offset, the partition's leader applies `share.auto.offset.reset`.
-NO_START = -1
-# The state epoch of a recreated state. Every other state has a higher one, and so is never replaced by it.
+NO_START = -1  # With this start offset, the partition's leader applies `share.auto.offset.reset`.
+# The epoch of a state that `restore` recreates. Every other state has a higher epoch, so `restore` never overwrites one.
 RESTORED_EPOCH = 1
 RESTORE_RETRY_MS = 5_000
-Partition = tuple[UUID, int]
+Partition = tuple[UUID, int]  # A topic id and a partition index.
 Codes = dict[Partition, ErrorCode]
 # A callback that gets the error of the whole operation and, if there is none, the code of each partition.
 OnOutcome = Callable[[ErrorCode, Codes], None]
@@ -53,26 +54,26 @@ class States:
         """Give these partitions a fresh state, whose epoch is the group's."""
         initializing, initialized, deleting = group.partitions
         new = [(topic, index) for topic, index in start_offsets if index not in initialized.get(topic, ())]
-        noted = StatePartitions(_with(initializing, new), initialized, deleting - {topic for topic, _ in start_offsets})
+        intended = StatePartitions(_with(initializing, new), initialized, deleting - {topic for topic, _ in start_offsets})
 
         def on_response(codes: Codes) -> None:
             for partition, code in codes.items():
-                # The state is newer than the group, so the group's records were lost. It continues from the existing state.
+                # The state's epoch is above the group's, so the group's records were lost. The group adopts the existing state.
                 if code is ErrorCode.FENCED_STATE_EPOCH and start_offsets[partition] == NO_START:
                     codes[partition] = ErrorCode.NONE
             created = [partition for partition, code in codes.items() if code is ErrorCode.NONE]
-            now = StatePartitions(_without(noted.initializing, created), _with(initialized, created), noted.deleting)
+            now = StatePartitions(_without(intended.initializing, created), _with(initialized, created), intended.deleting)
             self._note(group, now, lambda code: done(code, codes))
 
         ask = partial(self._persister().initialize, group.group_id, group.epoch, start_offsets, on_response)
-        self._note(group, noted, lambda code: ask() if code is ErrorCode.NONE else done(code, {}))
+        self._note(group, intended, lambda code: ask() if code is ErrorCode.NONE else done(code, {}))
 
     def delete(self, group: ShareGroup, topic_ids: frozenset[UUID], done: OnOutcome) -> None:
         """Remove the states of all partitions of these topics."""
         initializing, initialized = (
             {key: topics[key] for key in topics if key not in topic_ids} for topics in group.partitions[:2]
         )
-        noted = StatePartitions(initializing, initialized, group.partitions.deleting | topic_ids)
+        intended = StatePartitions(initializing, initialized, group.partitions.deleting | topic_ids)
         topics = [topic for topic_id in sorted(topic_ids) if (topic := self._image().topic_by_id(topic_id)) is not None]
         partitions = [(topic.topic_id, index) for topic in topics for index in sorted(topic.partitions)]
 
@@ -81,11 +82,13 @@ class States:
             codes: Codes = {
                 partition: code for partition, code in all_codes.items() if code is not ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
             }
-            left = {topic for (topic, _), code in codes.items() if code is not ErrorCode.NONE}
-            self._note(group, noted._replace(deleting=noted.deleting - (topic_ids - left)), lambda code: done(code, codes))
+            failed = {topic for (topic, _), code in codes.items() if code is not ErrorCode.NONE}
+            self._note(
+                group, intended._replace(deleting=intended.deleting - (topic_ids - failed)), lambda code: done(code, codes)
+            )
 
         ask = partial(self._persister().delete, group.group_id, partitions, on_response)
-        self._note(group, noted, lambda code: ask() if code is ErrorCode.NONE else done(code, {}))
+        self._note(group, intended, lambda code: ask() if code is ErrorCode.NONE else done(code, {}))
 
     def restore(self, group: ShareGroup) -> None:
         """Recreate share states that the group lists but that were lost, as when all their replicas lose power at once.
@@ -112,6 +115,7 @@ class States:
         self._persister().find_missing(group.group_id, initialized(), found)
 
     def _note(self, group: ShareGroup, partitions: StatePartitions, done: Done) -> None:
+        """Store the group's new list of partitions, if it has changed, and call `done` once the list is committed."""
         if partitions == group.partitions:
             self._journal.when_committed(done)
         else:
