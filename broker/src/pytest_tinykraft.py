@@ -1,13 +1,12 @@
-"""The pytest plugin: the fixtures `kafka_…`, in every session of an environment that has this distribution
-(entry point `pytest11`).
+"""A pytest plugin (entry point `pytest11`) whose `kafka_…` fixtures run tinykraft, a Kafka-compatible broker, for tests.
 
-Owns: which brokers a session has and how long they live. A broker and a cluster start when a test first asks for one, with ports
-and directories of their own, so that sessions and the workers of pytest-xdist do not meet; pytest keeps the directories, with the
-brokers' logs, as it keeps those of `tmp_path`. Documented for users in docs/testing.md.
+A broker or cluster starts when a test first asks for it, and lives until the session ends. Each has its own ports and
+directories, so that sessions and pytest-xdist workers do not collide. pytest keeps the directories, with the brokers' logs, like
+those of `tmp_path`. `mend()` undoes the failures that a test has caused, such as a stopped broker. See docs/testing.md.
 
-Invariant: it never keeps a session from starting. It is a module outside of the package, imports nothing but pytest until a
+Invariant: the plugin never keeps a session from starting. It lives outside the package, imports nothing but pytest until a
 fixture is used, and its option and ini setting have the name of the distribution, which no other plugin takes. Their
-aliases `--kafka-setting` and `kafka_settings` yield to a plugin or conftest.py that has the same names.
+aliases `--kafka-setting` and `kafka_settings` are left out if another plugin or a conftest.py defines the same names.
 """
 
 from __future__ import annotations
@@ -23,12 +22,11 @@ if TYPE_CHECKING:
 
 SETTINGS = "tinykraft_settings"
 SETTINGS_ALIAS, OPTION_ALIAS = "kafka_settings", "--kafka-setting"
-# The ini names that are ours in this session.
-INI_NAMES = pytest.StashKey[list[str]]()
+INI_NAMES = pytest.StashKey[list[str]]()  # The ini settings that this plugin has registered in this session.
 CLUSTER_BROKERS = 3
 # A topic's name has 249 characters at most; the rest is for the number behind the test's name.
 NAME_CHARACTERS = 200
-# A test that has several of these gets its topics, faults and users on the first.
+# If a test uses several of these fixtures, `kafka_topic`, `kafka_faults` and `kafka_user` act on the first one listed here.
 BROKER_FIXTURES = ("kafka_secure_cluster", "kafka_cluster", "kafka_secure_broker", "kafka_broker")
 MakeTopic = Callable[..., str]
 
@@ -47,7 +45,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 @pytest.hookimpl(trylast=True)
 def pytest_load_initial_conftests(early_config: pytest.Config, parser: pytest.Parser) -> None:
-    """Add the aliases after all others have added their names, and only those that are free."""
+    """Register the aliases after all other plugins. An alias is free if pytest rejects a trial use of it as unknown."""
     try:
         early_config.getini(SETTINGS_ALIAS)
     except (TypeError, ValueError) as error:
@@ -66,7 +64,7 @@ def pytest_load_initial_conftests(early_config: pytest.Config, parser: pytest.Pa
 
 @pytest.fixture(scope="session")
 def kafka_settings(pytestconfig: pytest.Config) -> dict[str, str]:
-    """Settings of the brokers, over Kafka's defaults: those of the ini file, then those of --tinykraft-setting.
+    """Broker settings that override Kafka's defaults: those of the ini file, then those of --tinykraft-setting.
 
     Override it in a conftest.py to compute them.
     """
@@ -82,7 +80,7 @@ def kafka_settings(pytestconfig: pytest.Config) -> dict[str, str]:
 
 @pytest.fixture(scope="session")
 def kafka_broker(kafka_settings: dict[str, str], tmp_path_factory: pytest.TempPathFactory) -> Iterator[BrokerProcess]:
-    """One broker for the session, in a process of its own; what tests share is separated by their topics (`kafka_topic`)."""
+    """One broker process that all tests of the session share. Each test isolates itself by using its own `kafka_topic`."""
     from tinykraft.testing import BrokerProcess  # noqa: PLC0415 - not in sessions that do not use it
 
     with BrokerProcess(kafka_settings, tmp_path_factory.mktemp("kafka-broker")) as broker:
@@ -100,7 +98,7 @@ def _kafka_cluster_of_the_session(kafka_settings: dict[str, str], tmp_path_facto
 
 @pytest.fixture
 def kafka_cluster(_kafka_cluster_of_the_session: Cluster) -> Iterator[Cluster]:
-    """Three brokers, started once for the session, whole at the beginning of each test: what the one before broke is mended."""
+    """Three brokers, started once per session. Failures, such as network partitions, are undone before and after each test."""
     _kafka_cluster_of_the_session.mend()
     yield _kafka_cluster_of_the_session
     _kafka_cluster_of_the_session.mend()
@@ -108,7 +106,7 @@ def kafka_cluster(_kafka_cluster_of_the_session: Cluster) -> Iterator[Cluster]:
 
 @pytest.fixture(scope="session")
 def kafka_security() -> Security:
-    """Of the secured fixtures: SASL_SSL, SCRAM-SHA-512, alice and bob. Override it in a conftest.py to have production's."""
+    """The security of `kafka_secure_…`: SASL_SSL, SCRAM-SHA-512, users alice and bob. A conftest.py may override it."""
     from tinykraft.testing import Security  # noqa: PLC0415 - as above
 
     return Security()
@@ -145,13 +143,13 @@ def kafka_secure_cluster(_kafka_secure_cluster_of_the_session: Cluster) -> Itera
 
 
 def _brokers_of(request: pytest.FixtureRequest) -> BrokerProcess | Cluster:
-    """The brokers that the test uses, or else one broker. That is started again if a test has ended it."""
+    """Return the test's broker or cluster fixture, by default a single broker. A single broker is restarted if it has ended."""
     from tinykraft.testing import BrokerProcess  # noqa: PLC0415 - as above
 
     otherwise = "kafka_secure_broker" if "kafka_user" in request.fixturenames else "kafka_broker"
     name = next((name for name in BROKER_FIXTURES if name in request.fixturenames), otherwise)
     target: BrokerProcess | Cluster = request.getfixturevalue(name)
-    if isinstance(target, BrokerProcess):  # a conftest.py may have put something else there
+    if isinstance(target, BrokerProcess):  # a conftest.py may have overridden the fixture with another type
         target.mend()
     return target
 
@@ -167,8 +165,8 @@ def kafka_topic(request: pytest.FixtureRequest) -> Iterator[MakeTopic]:
     from tinykraft_wire.client.security import PLAINTEXT  # noqa: PLC0415 - as above
 
     target = _brokers_of(request)
-    is_ours = isinstance(target, BrokerProcess | Cluster)
-    security = target.client().for_tinykraft if is_ours else PLAINTEXT
+    is_ours = isinstance(target, BrokerProcess | Cluster)  # False if a conftest.py has overridden the fixture
+    security = target.client().for_tinykraft if is_ours else PLAINTEXT  # the login, in the form for tinykraft's own client
     prefix = re.sub(r"[^a-zA-Z0-9._-]+", "-", request.node.name)[:NAME_CHARACTERS]
     named: list[str] = []
 

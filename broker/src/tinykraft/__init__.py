@@ -9,4 +9,4 @@ from tinykraft._aliases import ALIASES
 
 __version__ = "0.15.0"
 
-install(ALIASES)
+install(ALIASES)  # Keeps the former import paths of renamed modules and names working.

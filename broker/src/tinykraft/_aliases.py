@@ -1,4 +1,8 @@
-"""Former import paths of this package, and their current ones. `tinykraft_wire.aliases` explains the rows."""
+"""Maps this package's former import paths to the current ones. `__init__` installs the table, so that old code keeps working.
+
+A row maps a "module" or a "module:name" to its new path. The keys "module:Class.member" and "module:function(parameter)" map to
+just the new name of that member or parameter. `tinykraft._retired` holds the names that have no successor.
+"""
 
 ALIASES = {
     # Renamed.

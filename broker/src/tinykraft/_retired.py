@@ -1,4 +1,4 @@
-"""Names of earlier releases that have no successor. Only `_aliases` refers to them, so the broker never imports this module."""
+"""Keeps removed public names importable for outside code. `_aliases` redirects their old paths here; the broker uses none."""
 
 from collections.abc import Callable
 from typing import Any
@@ -16,10 +16,10 @@ from tinykraft.node.coordinator_log import NodeCoordinatorLog, offsets_topic
 from tinykraft.replication.manager import ReplicaManager
 from tinykraft.server.services import Controller
 
-NOT_APPENDED = -1
+NOT_APPENDED = -1  # Stood in for the offset of records that could not be appended.
 PROTOCOLS = tuple(SecurityProtocol)
 TOPIC_OPERATIONS, GROUP_OPERATIONS = SUPPORTED[ResourceType.TOPIC], SUPPORTED[ResourceType.GROUP]
-CLUSTER_OPERATIONS = SUPPORTED[ResourceType.CLUSTER]
+CLUSTER_OPERATIONS = SUPPORTED[ResourceType.CLUSTER]  # Like the two above, a bit field of the valid ACL operations.
 CONSUMER_GROUPS = "consumer groups of KIP-848 are switched off; raise group.version, or set group.protocol=classic"
 SHARE_GROUPS = "share groups (KIP-932) are switched off; raise share.version, or use a consumer group"
 

@@ -20,7 +20,7 @@ DENIALS = {
     ResourceType.TRANSACTIONAL_ID: (ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "Transactional Id authorization failed."),
 }
 NO_AUTHORIZER = "No Authorizer is configured on the broker"
-SUPPORTED = {resource_type: bits(*operations) for resource_type, operations in OPERATIONS.items()}
+SUPPORTED = {resource_type: bits(*operations) for resource_type, operations in OPERATIONS.items()}  # Bit n: operation n applies.
 
 
 class Permission(NamedTuple):
@@ -65,7 +65,7 @@ CONFIG_OWNERS = {
 
 
 class Authorizer:
-    """Allows everything, as a broker without `authorizer.class.name` does. Hot paths skip their checks unless `is_enabled`."""
+    """The base class, which allows everything, as without `authorizer.class.name`. Hot paths check only if `is_enabled`."""
 
     def __init__(self) -> None:
         self.is_enabled = False
@@ -77,7 +77,7 @@ class Authorizer:
         return True
 
     def can_judge(self, principal: Principal) -> bool:
-        """Return False while this principal would be denied everything only because the ACLs are not loaded yet."""
+        """Whether this principal's requests can be decided yet. Until the ACLs are loaded, only those of super users can."""
         return True
 
     def allows_some(self, caller: Caller, permission: Permission) -> bool:

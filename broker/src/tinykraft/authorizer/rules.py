@@ -10,7 +10,7 @@ from typing import Any
 
 from tinykraft_wire.protocol.acls import WILDCARD, WILDCARD_PRINCIPAL, Acl, AclOperation, AclPermissionType, PatternType, bits
 
-EVERYTHING = bits(*AclOperation)
+EVERYTHING = bits(*AclOperation)  # A set of operations is a bit field, in which bit n stands for operation code n.
 IMPLIED = {
     AclOperation.READ: bits(AclOperation.DESCRIBE),
     AclOperation.WRITE: bits(AclOperation.DESCRIBE),
@@ -18,20 +18,18 @@ IMPLIED = {
     AclOperation.ALTER: bits(AclOperation.DESCRIBE),
     AclOperation.ALTER_CONFIGS: bits(AclOperation.DESCRIBE_CONFIGS),
 }
-# The operations that an ACL denies or allows, by its own operation. One that a later Kafka adds is absent, and matches nothing.
+# Map an ACL's operation to all operations that the ACL denies or allows. Codes of a later Kafka are absent, and match nothing.
 DENIED: dict[int, int] = {
     operation: EVERYTHING if operation is AclOperation.ALL else bits(operation) for operation in AclOperation
 }
 ALLOWED: dict[int, int] = {operation: DENIED[operation] | IMPLIED.get(operation, 0) for operation in AclOperation}
-# Resource type, pattern type, name.
-Pattern = tuple[int, int, str]
+Pattern = tuple[int, int, str]  # An ACL's resource type, pattern type (literal or prefixed) and resource name.
 
 
 class Rules:
     def __init__(self) -> None:
-        # By principal, then by pattern.
-        self._acls: dict[str, dict[Pattern, list[Acl]]] = {}
-        # How many ACLs have a pattern, and how many prefixes have a length.
+        self._acls: dict[str, dict[Pattern, list[Acl]]] = {}  # By principal, then by pattern.
+        # Reference counts of the patterns and prefix lengths in use. A check tries only a name's prefixes of these lengths.
         self._patterns: Counter[Pattern] = Counter()
         self._prefix_lengths: Counter[int] = Counter()
 
@@ -59,7 +57,7 @@ class Rules:
         if not patterns:
             return None
         allowed = denied = 0
-        for acl in self._of(principal, host, patterns):
+        for acl in self._matching_acls(principal, host, patterns):
             if acl.permission_type == AclPermissionType.ALLOW:
                 allowed |= ALLOWED.get(acl.operation, 0)
             else:
@@ -67,17 +65,17 @@ class Rules:
         return allowed & ~denied
 
     def allow_some(self, principal: str, host: str, resource_type: int, operation: AclOperation) -> bool:
-        """Whether some ALLOW of the principal is not wholly covered by a DENY."""
+        """Whether the principal may perform the operation on at least one resource: some ALLOW is not wholly under a DENY."""
         patterns = (
             pattern
             for name in (principal, WILDCARD_PRINCIPAL)
             for pattern in self._acls.get(name, ())
             if pattern[0] == resource_type
         )
-        for acl in self._of(principal, host, patterns):
+        for acl in self._matching_acls(principal, host, patterns):
             if acl.permission_type == AclPermissionType.ALLOW and acl.operation in (operation, AclOperation.ALL):
                 covering = self._patterns_for(resource_type, acl.resource_name, literal=acl.pattern_type == PatternType.LITERAL)
-                if not any(_denies(other, operation) for other in self._of(principal, host, covering)):
+                if not any(_denies(other, operation) for other in self._matching_acls(principal, host, covering)):
                     return True
         return False
 
@@ -90,7 +88,7 @@ class Rules:
             if length <= len(name):
                 yield resource_type, PatternType.PREFIXED, name[:length]
 
-    def _of(self, principal: str, host: str, patterns: Iterable[Pattern]) -> Iterator[Acl]:
+    def _matching_acls(self, principal: str, host: str, patterns: Iterable[Pattern]) -> Iterator[Acl]:
         """Yield the ACLs with these patterns that apply to a principal at a host."""
         own, wildcard = self._acls.get(principal, {}), self._acls.get(WILDCARD_PRINCIPAL, {})
         for pattern in patterns:

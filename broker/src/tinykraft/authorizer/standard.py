@@ -20,22 +20,22 @@ from tinykraft.principal import THIS_NODE, Caller, Principal, acl_host
 log = logging.getLogger("tinykraft.authorizer")
 # Names longer than the longest topic name are not cached, since a group id may have 32 kB.
 CACHED_MAX, CACHED_NAME_MAX = 50_000, 249
-LINES_MAX, LINES_MS = 100, 60_000
+LINES_MAX, LINES_MS = 100, 60_000  # At most this many denials are logged in this interval.
 SHOWN_CHARACTERS = 250
 NOT_LOADED = "; until this node has loaded the metadata it serves only super.users, so name every node of the cluster there"
 
 
 class StandardAuthorizer(Authorizer):
-    """Authorizes requests by the super users and the ACLs in the metadata. `follow` subscribes to the metadata."""
+    """Authorizes requests by the super users and the ACLs in the metadata. `follow` is called with each new metadata image."""
 
     def __init__(self, config: BrokerConfig, clock: Clock) -> None:
         super().__init__()
         self.is_enabled = True
-        self._super_users = {*config.super_users, str(THIS_NODE)}
+        self._super_users = {*config.super_users, str(THIS_NODE)}  # THIS_NODE makes the node's requests to itself.
         self._without_acl = EVERYTHING if config.value("allow.everyone.if.no.acl.found") else 0
         self._rules = Rules()
-        self._acls: Mapping[UUID, Acl] | None = None
-        self._cache: dict[tuple[Principal, str, ResourceType, str], int] = {}
+        self._acls: Mapping[UUID, Acl] | None = None  # None until the metadata is loaded.
+        self._cache: dict[tuple[Principal, str, ResourceType, str], int] = {}  # The allowed operations, as bit fields.
         self._log = DenialLog(clock)
 
     def follow(self, before: MetadataImage, after: MetadataImage) -> None:
@@ -52,7 +52,7 @@ class StandardAuthorizer(Authorizer):
 
     def allows(self, caller: Caller, permission: Permission, name: str = CLUSTER_NAME, *, quiet: bool = False) -> bool:
         operation, resource_type = permission
-        if self._operations(caller, resource_type, name) >> operation & 1:
+        if self._operations(caller, resource_type, name) >> operation & 1:  # Bit n stands for operation code n.
             return True
         if not quiet:
             self.denials[resource_type] += 1

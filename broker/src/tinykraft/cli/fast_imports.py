@@ -1,6 +1,6 @@
 """Pauses garbage collection during the imports of a broker process, which take most of its startup time (docs/adr/0109).
 
-This affects the whole interpreter, so only the entry points of our own processes use it.
+This affects the whole interpreter, so only tinykraft's entry points use it, and never code that others import.
 """
 
 import gc

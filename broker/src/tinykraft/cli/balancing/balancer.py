@@ -1,12 +1,13 @@
-"""Evens out the replicas of brokers with the fewest copies: a minimum-cost flow, solved by the primal-dual method.
+"""Evens out the replicas across brokers for `planner`, copying as few as possible: a minimum-cost flow (primal-dual method).
 
 The brokers are the nodes of a graph. There is an edge from A to B if a replica on A may move to B. The move costs 1 if it makes a
-copy necessary, 0 if it only redirects a copy that is planned, and -1 if it undoes one. Each broker has a *potential*, and no move
-costs less than the potential rises along it. A move that costs exactly that is *tight*. Tight moves keep this invariant, so the
-assignment is always the cheapest one with its counts. Where several replicas can make a move, topics and sizes decide.
+copy necessary, 0 if it only redirects a copy that is planned, and -1 if it undoes one. Each broker has a *potential* (its dual
+variable). Invariant: a move from A to B costs at least potential(B) - potential(A). A move that costs exactly that is *tight*.
+Tight moves keep the invariant, so no assignment with the same replica counts needs fewer copies. If several replicas can make a
+move, topics and sizes decide. A topic's *surplus* is its number of replicas on the source minus its number on the target.
 
-A set of partitions is a bitset in an integer, so a few operations find all candidates for a move among thousands. The bits are in
-the order of size, so the candidate nearest to a size is the nearest bit.
+A set of partitions is a bitset in an integer, so a few operations find all candidates for a move among thousands. Bit i stands
+for `items[i]`. The items are sorted by size, so the candidate nearest to a size is the nearest set bit.
 """
 
 from bisect import bisect_left
@@ -14,11 +15,10 @@ from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-# A rack's name, or the id of a broker that has none.
-Rack = str | int
+Rack = str | int  # A rack's name, or the id of a broker that has none.
 # Two brokers have even bytes if the difference is at most this part of the larger amount.
 BYTES_TOLERANCE = 0.1
-# Even bytes are NP-hard, so the search for swaps is bounded: in pairs of brokers, and in replicas for each pair.
+# Balancing bytes exactly is NP-hard, so the search for swaps is bounded: in pairs of brokers, and in replicas for each pair.
 MAX_PAIRS_TRIED, MAX_REPLICAS_TRIED = 1000, 8
 
 
@@ -37,7 +37,7 @@ class _Load:
 
     def __init__(self, broker: int, rack: Rack) -> None:
         self.id, self.rack = broker, rack
-        self.now = self.before = self.allowed = 0
+        self.now = self.before = self.allowed = 0  # The partitions that are here, were here, and may come here.
         self.count = self.bytes = self.potential = 0
         self.topic_counts: Counter[str] = Counter()
         # For each n, the partitions of all topics that have n replicas here.
@@ -53,23 +53,23 @@ class _Load:
 class Balancer:
     """Moves replicas among the `usable` brokers, and never lowers the number of racks that a partition is in.
 
-    `items` are sorted by size, and none has more new brokers than it needs. With `only_new`, a replica stays where it was before.
+    `items` must be sorted by size and have no needless new broker. With `only_new`, only replicas that the plan adds may move.
     """
 
     def __init__(self, items: Sequence[Item], usable: Sequence[int], racks: Mapping[int, Rack], *, only_new: bool) -> None:
         self._items, self._only_new = items, only_new
         self._sizes = [item.size for item in items]
-        self._topics: defaultdict[str, int] = defaultdict(int)
+        self._topics: defaultdict[str, int] = defaultdict(int)  # The bitset of each topic's partitions.
         brokers = {*usable, *(broker for item in items for broker in (*item.before, *item.brokers, *(item.allowed or ())))}
         self._loads = {broker: _Load(broker, racks.get(broker, broker)) for broker in brokers}
         self._usable = [self._loads[broker] for broker in usable]
-        self._uneven: dict[tuple[_Load, _Load], tuple[int, int]] = {}
+        self._uneven: dict[tuple[_Load, _Load], tuple[int, int]] = {}  # Cached results of `_most_uneven`.
         unrestricted = 0
         for index, item in enumerate(items):
             self._add(1 << index, item)
             if item.allowed is None:
                 unrestricted |= 1 << index
-        # The partitions that have exactly one replica in a rack, and those that have any.
+        # Bitsets by rack: the partitions with exactly one replica there (`_once`), and with at least one (`_in_rack`).
         self._once: defaultdict[Rack, int] = defaultdict(int)
         self._in_rack: defaultdict[Rack, int] = defaultdict(int)
         for load in self._loads.values():
@@ -93,15 +93,13 @@ class Balancer:
             load.bytes += item.size
             load.topic_counts[item.topic] += 1
 
-    # Counts.
-
     def even_counts(self) -> None:
-        """Make the counts as equal as possible, with the fewest copies."""
+        """Make the brokers' numbers of replicas as equal as possible, with the fewest copies."""
         remaining = list(self._usable)
         while remaining:
             remaining.sort(key=_fullness)
             reached = self._relieve_fullest(remaining)
-            if not reached:
+            if not reached:  # A replica was shifted.
                 continue
             others = [load for load in remaining if load not in reached]
             if any(self._movable(source, target) for source in reached for target in others):
@@ -113,7 +111,7 @@ class Balancer:
                 remaining = others
 
     def _relieve_fullest(self, loads: list[_Load]) -> list[_Load]:
-        """Shift one replica from a fullest broker along tight moves. If none helps, return all brokers that they reach.
+        """Relieve a fullest broker by a path of tight moves and return []. If no path helps, return the brokers reached.
 
         The search is breadth-first, because the moves of a path without shortcuts cannot conflict with each other.
         """
@@ -128,19 +126,19 @@ class Balancer:
                 came_from[target] = source, candidates
                 # The target has at least two replicas fewer, or it has one fewer and the path saves a copy.
                 if (target.count + 1, target.potential) < fullest:
-                    self._shift(target, came_from)
+                    self._move_along_path(target, came_from)
                     return []
                 queue.append(target)
         return queue
 
-    def _shift(self, target: _Load, came_from: Mapping[_Load, tuple[_Load, int]]) -> None:
+    def _move_along_path(self, target: _Load, came_from: Mapping[_Load, tuple[_Load, int]]) -> None:
         while target in came_from:
             source, candidates = came_from[target]
             self._move(self._choose(source, target, candidates), source, target)
             target = source
 
     def _choose(self, source: _Load, target: _Load, candidates: int) -> int:
-        """Pick a replica of the most uneven topics. Finding them is slow, so they are cached until half their surplus is gone."""
+        """Pick a replica of the topics with the largest surplus. Finding those is slow, so they are cached until it halves."""
         # Replicas of this size close the gap in bytes just when they close the gap in counts.
         size = (source.bytes - target.bytes) // max(2, source.count - target.count)
         surplus, uneven = self._uneven.get((source, target), (0, 0))
@@ -151,8 +149,6 @@ class Balancer:
                 return index
         _, uneven = self._uneven[source, target] = _most_uneven(source, target, candidates)
         return self._nearest(uneven, size)
-
-    # Bytes.
 
     def even_bytes(self, *, extra_moves: bool) -> None:
         """Swap large replicas for small ones. Without `extra_moves`, only in ways that need no further copy."""
@@ -184,38 +180,39 @@ class Balancer:
             if not partners:
                 continue
             small = self._nearest(partners, self._sizes[large] - gap // 2)
-            gain = gap - abs(gap - 2 * (self._sizes[large] - self._sizes[small]))
-            # Further copies are not made for a gain that is small beside them.
+            gain = gap - abs(gap - 2 * (self._sizes[large] - self._sizes[small]))  # How much the swap narrows the gap.
+            # A swap that may need extra copies must gain more than a fraction of the large replica's size.
             if gain > (self._sizes[large] * BYTES_TOLERANCE if extra_moves else 0):
                 self._move(large, heavy, light)
                 self._move(small, light, heavy)
                 return True
         return False
 
-    # Single moves.
-
     def _movable(self, source: _Load, target: _Load) -> int:
+        """Return the bitset of the partitions that may move from `source` to `target` without losing a rack."""
         found = _without(source.now & target.allowed, target.now)
         if found and source.rack != target.rack:
             found = _without(found, self._once[source.rack] & self._in_rack[target.rack])
         return _without(found, source.before) if self._only_new else found
 
     def _tight(self, source: _Load, target: _Load) -> int:
+        """Return the bitset of the movable partitions whose move costs exactly the difference of the potentials."""
         cost = target.potential - source.potential
         if abs(cost) > 1 or not (found := self._movable(source, target)):
             return 0
-        was_on_one = found & (source.before ^ target.before)
+        was_on_one = found & (source.before ^ target.before)  # Were on just one of the two, so the move costs 1 or -1.
         if cost == 0:
             return found ^ was_on_one
         return was_on_one & (source.before if cost == 1 else target.before)
 
     def _nearest(self, candidates: int, size: int) -> int:
+        """Return the index of the candidate whose size is closest to `size`."""
         cut = bisect_left(self._sizes, size)
         larger = candidates >> cut
-        below = (candidates ^ (larger << cut)).bit_length() - 1
+        below = (candidates ^ (larger << cut)).bit_length() - 1  # The highest set bit below `cut`, or -1.
         if not larger:
             return below
-        above = cut + (larger ^ (larger - 1)).bit_length() - 1
+        above = cut + (larger ^ (larger - 1)).bit_length() - 1  # The lowest set bit from `cut` on.
         return above if below < 0 or self._sizes[above] - size <= size - self._sizes[below] else below
 
     def _move(self, index: int, source: _Load, target: _Load) -> None:
@@ -230,7 +227,7 @@ class Balancer:
             load.topic_counts[item.topic] = of_topic + step
             load.regroup(self._topics[item.topic], of_topic, of_topic + step)
             if source.rack != target.rack:
-                # A bit flips when the number of replicas in the rack changes from or to the number that it stands for.
+                # The bit in `_in_rack` flips when the rack's replica count reaches or leaves 0; the bit in `_once`, for 1.
                 in_rack = racks.count(load.rack)
                 if 0 in (in_rack, in_rack - step):
                     self._in_rack[load.rack] ^= bit

@@ -21,12 +21,11 @@ class Layout(NamedTuple):
 
     brokers: list[Broker]
     partitions: list[Partition]
-    states: PartitionStates
-    moves: Moves
+    states: PartitionStates  # Each partition's leader, replicas and ISR, from the Metadata response.
+    moves: Moves  # The reassignments in progress.
     # By running broker, its replicas that `states` lacks. Metadata leaves out the topics that the user may not describe.
     unlisted: dict[int, list[TopicPartition]]
-    # By running broker, the usable bytes of its disks.
-    free: Mapping[int, int] = {}
+    free: Mapping[int, int] = {}  # By running broker, the usable bytes of its disks.
 
 
 def read_layout(cluster: Cluster, topics: Collection[str] | None) -> Layout:
@@ -40,7 +39,7 @@ def read_layout(cluster: Cluster, topics: Collection[str] | None) -> Layout:
         sizes[broker.broker_id] = replica_sizes(directories)
         if (usable := free_bytes(directories)) is not None:
             free[broker.broker_id] = usable
-        cordoned = not broker.is_fenced and all(directory.is_cordoned for directory in directories)
+        cordoned = not broker.is_fenced and all(directory.is_cordoned for directory in directories)  # No new replicas.
         brokers.append(Broker(broker.broker_id, broker.rack, broker.is_fenced, cordoned))
     states = reassignments.partition_states(cluster, topics, must_exist=True)
     partitions = []
@@ -79,6 +78,7 @@ def print_loads(layout: Layout, moves: Moves) -> None:
 
 
 def _loads(partitions: list[Partition]) -> dict[int, tuple[str, str, str]]:
+    """Return, as table cells, each broker's number of replicas, number of preferred leaders, and total size."""
     replicas = Counter(broker for partition in partitions for broker in partition.replicas)
     leaders = Counter(partition.replicas[0] for partition in partitions)
     sizes: Counter[int] = Counter()

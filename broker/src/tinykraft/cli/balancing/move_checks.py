@@ -1,7 +1,8 @@
 """Validates the plans of `rebalance` and `decommission` without I/O, so that the commands fail before they change anything.
 
-Except for `stuck_moves`, they give a move a new target instead of cancelling it. Cancelling drops the new replicas at once, and
-those may be the only ones in sync. With a new target, the controller drops replicas only when that target is in sync.
+A `Move` reassigns a partition from the brokers `sources` to `target`, and completes when its `awaited` replicas are in sync.
+A move that cannot complete is redirected to a new target, and cancelled only as a last resort (`stuck_moves`). Cancelling drops
+the new replicas at once, though they may be the only ones in sync; redirecting drops replicas only once the target is in sync.
 """
 
 from collections import Counter
@@ -38,7 +39,7 @@ def redirections(layout: Layout, leaving: int | None) -> Moves:
         chosen: list[Broker] = []
         while candidates and len(chosen) < len(move.target):
             racks = {broker.rack for broker in chosen} - {None}
-            ranks = [
+            ranks = [  # The lowest wins: running, then in the old target, in an unused rack, already a replica, least loaded.
                 (
                     broker.fenced,
                     broker.id not in move.target,
@@ -55,7 +56,7 @@ def redirections(layout: Layout, leaving: int | None) -> Moves:
                 f"{name_of(key)} needs {needed} replica(s), but only {len(chosen)} broker(s) can hold one. Add a broker"
             )
         ids = [broker.id for broker in chosen]
-        target = [broker for broker in dict.fromkeys([*move.replicas, *ids]) if broker in ids]
+        target = [broker for broker in dict.fromkeys([*move.replicas, *ids]) if broker in ids]  # Keeps the replica order.
         load.update(set(target) - set(move.target))
         removing = [broker for broker in move.replicas if broker not in target]
         redirected[key] = Move([*target, *removing], [broker for broker in target if broker not in move.sources], removing)
@@ -78,7 +79,7 @@ def stuck_moves(states: PartitionStates, listed: Moves, redirected: Moves) -> li
 
 def plan_within_space(layout: Layout, planner: Planner) -> Assignment:
     """Plan so that no broker gets more bytes than its disk has free. Raises Failure if the other brokers do not suffice."""
-    too_small: dict[int, str] = {}
+    too_small: dict[int, str] = {}  # Brokers that lack space, with the message. The next plan gives them no new replicas.
     while True:
         brokers = [broker._replace(cordoned=True) if broker.id in too_small else broker for broker in layout.brokers]
         try:
@@ -130,7 +131,7 @@ def warnings(layout: Layout, moves: Moves, settings: Mapping[tuple[str, str], st
         old = {index: assignment_of(layout.moves.get((topic, index)), moves[topic, index].sources) for index in indexes}
         new = {index: old[index].towards(moves[topic, index].target) for index in indexes}
         found += risks.of_topic(topic, risks.Topic(config, old), risks.Topic(config, new), racks)
-        # Kafka caps the minimum ISR at the number of replicas, old and new together. A client cannot tell which broker it has.
+        # Apache Kafka caps the minimum ISR at the replica count, which a move raises. Always warn: the broker may be Kafka's.
         if any(moves[topic, index].adding and len(moves[topic, index].sources) < config.min_insync_replicas for index in indexes):
             text = (
                 f"on Apache Kafka, partitions with fewer replicas than {MIN_ISR} refuse acks=all and stall consumers while copied"

@@ -1,7 +1,7 @@
-"""Waits for reassignments, shows their progress, and says why they stall.
+"""Waits for partition reassignments (moves) of `rebalance` and `decommission`, shows their progress, and says why they stall.
 
 A move is done when the controller no longer lists it and the broker's metadata has its target. That metadata can lag behind, and
-a plan made from it too early would take the old and the new replicas together for the replication factor.
+a plan made from it too early would mistake the number of old plus new replicas for the replication factor.
 """
 
 import contextlib
@@ -44,18 +44,18 @@ class Progress:
     def __init__(self, cluster: Cluster, moves: Moves) -> None:
         self._cluster, self._clock, self._moves = cluster, cluster.clock, moves
         self._pending = dict(moves)
-        self._listed: Moves = {}
+        self._listed: Moves = {}  # The moves that the controller still reports as in progress.
         self._states: PartitionStates = {}
         self._alive: list[int] = []
         self._sizes: dict[int, dict[TopicPartition, int]] = {broker: {} for move in moves.values() for broker in move.replicas}
         self._free: dict[int, int | None] = {}
-        # The bytes that each move has to copy in all.
-        self._totals: dict[TopicPartition, int] = {}
-        self._next_line = 0.0
+        self._totals: dict[TopicPartition, int] = {}  # The bytes that each move has to copy in all.
+        self._next_line = 0.0  # When to print the next progress line, if the output is not a terminal.
         self._line_is_open = False
 
     def wait(self, stall_timeout_s: float) -> None:
         """Wait for the moves. Raises Failure if they make no progress for `stall_timeout_s`, or were cancelled."""
+        # `least` is the lowest (pending moves, missing bytes) seen so far, and `since` is the time of that last progress.
         least, since, warned, pause = (len(self._moves) + 1, 0), self._clock.monotonic(), False, PAUSE_S
         try:
             while True:
@@ -73,10 +73,10 @@ class Progress:
                 stalled_s = self._clock.monotonic() - since
                 running = self._pending.keys() & self._listed.keys()
                 if stalled_s >= stall_timeout_s or (stalled_s >= WARN_AFTER_S and not running):
-                    raise Failure(self._stall(stalled_s))
+                    raise Failure(self._stall_message(stalled_s))
                 if stalled_s >= WARN_AFTER_S and not warned:
                     self._end_line()
-                    print(f"Warning: {self._stall(stalled_s)}", file=sys.stderr)
+                    print(f"Warning: {self._stall_message(stalled_s)}", file=sys.stderr)
                     warned = True
                 self._clock.sleep(pause)
                 pause = min(MAX_POLL_S, pause * 1.2)
@@ -113,7 +113,7 @@ class Progress:
         bar = ("#" * (BAR_WIDTH * percent // 100)).ljust(BAR_WIDTH, "-")
         line = f"[{bar}] {percent:3}%  {done}/{len(self._moves)} partitions, {in_units(total - missing)} of {in_units(total)}"
         if sys.stdout.isatty():
-            print(f"\r{line}\x1b[K", end="", flush=True)
+            print(f"\r{line}\x1b[K", end="", flush=True)  # Redraws the line; ESC [ K erases the rest of it.
             self._line_is_open = True
         elif not self._pending or self._clock.monotonic() >= self._next_line:
             print(line, flush=True)
@@ -124,8 +124,8 @@ class Progress:
             print(flush=True)
             self._line_is_open = False
 
-    def _stall(self, seconds: float) -> str:
-        # A reason can take requests, so only those are looked up that are shown.
+    def _stall_message(self, seconds: float) -> str:
+        # Finding a reason may need requests, so moves that `first_few` only counts get an empty placeholder.
         texts = [f"{name_of(key)} {self._reason(key)}" if rank < MAX_NAMED else "" for rank, key in enumerate(self._pending)]
         return f"no progress for {seconds:.0f} s: {first_few(texts)}"
 

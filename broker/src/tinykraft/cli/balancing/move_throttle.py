@@ -1,6 +1,7 @@
-"""The throttle of `rebalance` and `decommission`, which leaves the throttles of operators and other tools as they were.
+"""Sets and removes the replication throttle of `rebalance` and `decommission`, preserving the throttles that others have set.
 
-What belongs to these commands is marked in the settings themselves, so that a later run on any machine can remove it:
+Kafka's throttle is a leader and a follower rate on each broker, and two lists of `partition:broker` entries on each topic.
+The commands mark their own changes in these settings, so that a later run on any machine can undo them:
 
 - In a topic's lists of throttled replicas, their entries have a zero before the broker's id (`3:02`). Brokers read it as `3:2`.
 - Beside each rate that they set, the same request stores a marker with that rate and the one before it. Both are in the marker's
@@ -33,17 +34,18 @@ Entries = Mapping[tuple[str, str], Collection[str]]
 
 
 def rate_changes(settings: Mapping[str, str | None], rate: int | None) -> Changes:
-    """The changes of a broker's own dynamic settings that set `rate`, or with None restore the rates from before."""
+    """Return the changes to a broker's `settings` that set `rate`, or for None restore the former rates. A None value deletes."""
     markers = [marker for name in settings if (marker := MARKER.fullmatch(name))]
-    wanted: dict[str, str | None] = {marker.string: None for marker in markers}
+    wanted: dict[str, str | None] = {marker.string: None for marker in markers}  # Old markers are deleted.
     for name in RATES:
         side, present = name.partition(".")[0], settings.get(name) or UNSET
+        # The rate to restore is the one in the marker if these commands set the present rate, and otherwise the present rate.
         before = next((marker["before"] for marker in markers if (marker["side"], marker["rate"]) == (side, present)), present)
         if rate is None:
             wanted[name] = None if before == UNSET else before
         else:
             wanted |= {name: str(rate), f"tinykraft.move.{side}.rate.{rate}.was.{before}": "true"}
-    return {
+    return {  # Keep only real changes. A marker's value cannot be read, so only its presence is compared.
         name: value
         for name, value in wanted.items()
         if (value != settings.get(name) if name in RATES else (value is not None) != (name in settings))
@@ -91,7 +93,7 @@ class MoveThrottle:
         node, topics = self._cluster.any(), by_topic(moves)
         throttles.describe(node, TOPIC_RESOURCE, topics, [LEADERS], strict=True)
         throttles.alter_topics(node, {topic: {LEADERS: None} for topic in topics}, validate_only=True)
-        for broker in self._running(moves):
+        for broker in self._running_brokers(moves):
             changes = rate_changes(self._own_settings(broker), self._rate) or dict.fromkeys(RATES, str(self._rate))
             throttles.alter(self._cluster.node(broker), BROKER_RESOURCE, {str(broker): changes}, validate_only=True)
 
@@ -101,7 +103,7 @@ class MoveThrottle:
             return
         self._partitions |= moves.keys()
         self._settle(lambda: self._change_lists(moves))
-        self._settle(lambda: self._change_rates(self._running(moves), self._rate))
+        self._settle(lambda: self._change_rates(self._running_brokers(moves), self._rate))
 
     def remove(self) -> bool:
         """Remove what this run or an earlier one has set, as far as no move needs it. Returns whether a move still does."""
@@ -122,12 +124,12 @@ class MoveThrottle:
             nonlocal has_changed
             if change():
                 has_changed = True
-                raise Unavailable("the brokers do not show the changed throttle")
+                raise Unavailable("the brokers do not show the changed throttle")  # Makes `through_failover` retry.
 
         through_failover(attempt, self._cluster.clock)
         return has_changed
 
-    def _running(self, moves: Moves) -> list[int]:
+    def _running_brokers(self, moves: Moves) -> list[int]:
         return sorted({broker for move in moves.values() for broker in move.replicas}.intersection(self._cluster.node_ids()))
 
     def _change_lists(self, moves: Moves) -> bool:
@@ -139,7 +141,7 @@ class MoveThrottle:
         return bool(changes)
 
     def _is_needed(self) -> bool:
-        """A topic that lists `*` gets no entries, so only this run knows that its move is throttled."""
+        """Whether a throttled move still runs. A topic that lists `*` gets no entries, so `_partitions` is checked too."""
         lists = throttles.topic_values(self._cluster).values()
         has_entries = any(OWN_ENTRY.fullmatch(entry) for text in lists for entry in _entries(text))
         return has_entries or not self._partitions.isdisjoint(list_moves(self._cluster.any()))

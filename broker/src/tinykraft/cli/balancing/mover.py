@@ -1,9 +1,10 @@
-"""Carries out the plans of `rebalance` and `decommission`, through the public protocol alone.
+"""Carries out the partition reassignments (moves) that `rebalance` and `decommission` plan, using only Kafka's admin requests.
 
-It keeps no file. The controller has the moves in progress and the settings have the throttle, so a command that was killed at any
-point continues when it is run again, from any machine: it waits for those moves, plans what is left, and cleans up.
+It stores no local state. The controller knows the moves in progress, and the replication throttle is in the cluster's settings.
+So a killed command continues when it is run again, from any machine: it waits for those moves, plans the rest, and cleans up.
 
-The decisions are in `planner` and `move_checks`. All requests and waits go through `Cluster`, which the simulation replaces.
+`planner` and `move_checks` make the decisions. A `Layout` is a snapshot of the brokers, partitions and moves in progress.
+All requests and waits go through `Cluster`, so that simulation tests can replace the network and the clock.
 """
 
 import argparse
@@ -65,7 +66,7 @@ class Mover:
         self._cluster, self._options, self._topics = cluster, options, topics
         self._throttle = MoveThrottle(cluster, options.throttle)
         self._has_shown_throttle = False
-        # Later requests outlast the restart of a broker, but a wrong address should fail soon.
+        # Fail fast on a wrong address: later requests are retried for long enough to outlast a broker's restart.
         try:
             cluster.node_ids()
         except Unavailable:
@@ -83,7 +84,7 @@ class Mover:
     def resume(self, leaving: int | None = None, planner: move_checks.Planner | None = None) -> Layout:
         """Wait for the moves in progress, and return the layout after them. Moves to a broker that leaves get a new target.
 
-        If the plan that `planner` makes from their result would be refused, that happens before anything is changed.
+        `leaving` is the id of that broker. The next plan of `planner` is checked first, so that a refusal precedes any change.
         """
         layout = self.layout()
         if not layout.moves:
@@ -113,6 +114,7 @@ class Mover:
         return self.layout()
 
     def carry_out(self, layout: Layout, targets: Assignment) -> None:
+        """Check and print the plan, which maps partitions to new replicas. Then run its moves in batches, and wait for each."""
         moves = move_checks.moves_to(layout, targets)
         self._check_rights(moves, moves)
         print_plan(layout, moves, each_partition=self._options.dry_run)
@@ -140,7 +142,7 @@ class Mover:
 
     @contextlib.contextmanager
     def _cleaning_up(self) -> Iterator[None]:
-        """Moves that outlive the command keep their throttle, because they would otherwise run at full speed."""
+        """On failure, remove the throttle unless moves go on, which would then run at full speed. A signal removes nothing."""
         again = "Moves that have started go on, with their throttle. Run the command again to finish and to remove the throttle."
         try:
             yield
@@ -159,7 +161,7 @@ class Mover:
         """Raises Failure or KafkaError if the user may not start or throttle these moves."""
         if started and not self._options.dry_run:
             self.retried(lambda: check_may_reassign(self._cluster.any()))
-        self.retried(lambda: self._throttle.check(_copying(throttled)))
+        self.retried(lambda: self._throttle.check(_moves_that_copy(throttled)))
 
     def _warn(self, layout: Layout, moves: Moves) -> None:
         settings = self.retried(lambda: throttles.topic_values(self._cluster, [MIN_ISR, move_checks.UNCLEAN_ELECTION]))
@@ -167,10 +169,10 @@ class Mover:
             print(f"Warning: {text}", file=sys.stderr)
 
     def _set_throttle(self, moves: Moves) -> None:
-        if self._options.throttle is not None and _copying(moves) and not self._has_shown_throttle:
+        if self._options.throttle is not None and _moves_that_copy(moves) and not self._has_shown_throttle:
             print(f"Throttle: {in_units(self._options.throttle)}/s for each broker.")
             self._has_shown_throttle = True
-        self._throttle.apply(_copying(moves))
+        self._throttle.apply(_moves_that_copy(moves))
 
     def _reassign(self, layout: Layout, moves: Moves) -> None:
         # If the number of replicas is to stay, the controller refuses a plan that was made from the metadata of a lagging broker.
@@ -200,14 +202,14 @@ class Mover:
             listed, states = list_moves(self._cluster.any()), partition_states(self._cluster, by_topic(redirected))
             stuck = move_checks.stuck_moves(states, listed, redirected)
             targets.update({key: redirected[key].target for key in stuck})
-            return reassign(self._cluster.any(), dict.fromkeys(stuck))
+            return reassign(self._cluster.any(), dict.fromkeys(stuck))  # A target of None cancels the move.
 
-        targets: Assignment = {}
+        targets: Assignment = {}  # `cancel` fills it with the moves to start again.
         if refused := self.retried(cancel) or self.retried(lambda: reassign(self._cluster.any(), targets)):
             raise Failure(f"the controller refused {first_few(refused)}")
 
     def _elect_leaders(self) -> None:
-        """Raises Unavailable, so that it is called again, until the metadata shows every preferred replica in sync as leader."""
+        """Elect the in-sync preferred replicas. Raises Unavailable, to be retried, until the metadata shows them as leaders."""
         states = partition_states(self._cluster, self._topics)
         due = [key for key, state in states.items() if state.replica_nodes[0] in set(state.isr_nodes) - {state.leader_id}]
         due = [key for key in due if states[key].leader_id != NO_LEADER]
@@ -226,5 +228,5 @@ class Mover:
         raise Unavailable(f"the preferred replica does not become the leader of {first_few([name_of(key) for key in due])}")
 
 
-def _copying(moves: Moves) -> Moves:
+def _moves_that_copy(moves: Moves) -> Moves:
     return {key: move for key, move in moves.items() if move.adding}

@@ -1,6 +1,6 @@
-"""Plans where replicas belong. A pure function: the same brokers and partitions give the same plan.
+"""Plans the replica placement for `rebalance` and `decommission`. It is pure: the same brokers and partitions give the same plan.
 
-The goals, each only as far as those before it allow:
+The goals, in order of priority:
 
 1. Every partition has its replication factor, and no replica on a broker that leaves or is not registered.
 2. Every partition is in as many racks as possible.
@@ -28,8 +28,8 @@ class Broker(NamedTuple):
 
     id: int
     rack: str | None = None
-    fenced: bool = False
-    cordoned: bool = False
+    fenced: bool = False  # Not serving: starting, or considered dead.
+    cordoned: bool = False  # An operator has barred new replicas from it.
 
 
 class Partition(NamedTuple):
@@ -55,7 +55,7 @@ def plan(
 ) -> Assignment:
     """Return the new replicas of the partitions that change. Raises Failure if a partition has too few brokers.
 
-    With `leaving`, only the partitions of that broker move. With `even_bytes`, even bytes count for more than few copies.
+    With `leaving`, a broker id, only that broker's partitions move. `even_bytes` allows extra copies to balance the bytes.
     """
     ordered = sorted(partitions, key=lambda partition: (partition.size, partition.key))
     placer = _Placer(brokers, ordered, leaving)
@@ -77,20 +77,20 @@ def plan(
 
 
 def _leaders(replicas: list[Item], usable: list[int], *, only_new: bool) -> list[int]:
-    """Choose preferred leaders. It is the same problem again, with one replica that must be on one of the partition's brokers."""
+    """Choose each partition's preferred leader. `Balancer` spreads leaderships as single replicas, kept among the replicas."""
     items = []
     for item in replicas:
         leader = item.before[0]
-        if leader not in item.brokers:
+        if leader not in item.brokers:  # The former leader's replica moves away: prefer a usable broker, then a new one.
             leader = max(item.brokers, key=lambda broker: (broker in usable, broker not in item.before))
-        items.append(Item(item.topic, item.size, item.before[:1], [leader], item.brokers))
+        items.append(Item(item.topic, item.size, before=item.before[:1], brokers=[leader], allowed=item.brokers))
     if not only_new:
         # Writes often go to few topics, so the leaders of each topic that moves are first spread by themselves.
         moving: dict[str, list[Item]] = {item.topic: [] for item in replicas if set(item.before) != set(item.brokers)}
         for item in items:
             moving.get(item.topic, []).append(item)
         for of_topic in moving.values():
-            if len({item.brokers[0] for item in of_topic}) < len(of_topic):
+            if len({item.brokers[0] for item in of_topic}) < len(of_topic):  # Some broker leads several of them.
                 holders = {broker for item in of_topic for broker in item.allowed or ()}
                 Balancer(of_topic, sorted(holders.intersection(usable)), {}, only_new=False).even_counts()
         items = [item._replace(before=tuple(item.brokers)) for item in items]
@@ -113,9 +113,10 @@ class _Placer:
             self._count(partition.topic, partition.replicas, 1)
 
     def place(self, partition: Partition, factor: int) -> Item:
+        """Return an `Item`: the partition's replicas `before` the plan, and the `factor` `brokers` chosen for it."""
         present = [broker for broker in partition.replicas if broker in self._staying]
         valid = factor == len(partition.replicas) == len({self.racks[broker] for broker in present})
-        if valid or self._leaving not in (None, *partition.replicas):
+        if valid or self._leaving not in (None, *partition.replicas):  # Fine as it is, or not on the leaving broker.
             return Item(partition.topic, partition.size, partition.replicas, list(partition.replicas))
         self._count(partition.topic, partition.replicas, -1)
         chosen = self._fixed(present, factor)
@@ -123,7 +124,7 @@ class _Placer:
         of_topic = self._topic_counts[partition.topic]
         while len(chosen) < factor:
             used = {self.racks[broker] for broker in chosen}
-            candidates = (
+            candidates = (  # Prefer an unused rack, and then a broker that already has the replica.
                 [broker for broker in movable if self.racks[broker] not in used]
                 or [broker for broker in self.usable if self.racks[broker] not in used]
                 or [broker for broker in movable if broker not in chosen]

@@ -33,7 +33,7 @@ def describe_acls(node: Connection, wanted: AclFilter = EVERY_ACL) -> list[Acl]:
 
 
 def create_acls(node: Connection, acls: Iterable[Acl]) -> None:
-    names = [field.name for field in AclCreation.FIELDS]
+    names = [field.name for field in AclCreation.FIELDS]  # An `Acl` tuple has the same fields, in the same order.
     creations = [AclCreation(**dict(zip(names, acl, strict=True))) for acl in acls]
     for result in node.ask(CreateAclsRequest(creations=creations), CreateAclsResponse).results:
         check(result.error_code, "adding ACLs", result.error_message)

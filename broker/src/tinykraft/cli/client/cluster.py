@@ -59,13 +59,13 @@ class Cluster:
         self._option = option
         self._security = security
         self.client_id = client_id
-        # `rebalance` and `decommission` wait by this clock. The simulation replaces it, and the connections.
+        # `rebalance` and `decommission` wait by this clock. Simulation tests replace it, and the connections.
         self.clock: Clock = time
         self.request_timeout_s = request_timeout_s
         self._nodes: dict[int, Node] = {}
         self._connections: dict[tuple[str, int], Connection] = {}
         self._coordinators: dict[str, Connection] = {}
-        self._skipped: set[tuple[str, int]] = set()
+        self._skipped: set[tuple[str, int]] = set()  # Addresses that were unreachable or slow when `any` last tried them.
 
     def __enter__(self) -> "Cluster":
         return self
@@ -78,8 +78,6 @@ class Cluster:
             connection.close()
         self._connections.clear()
         self._coordinators.clear()
-
-    # Brokers.
 
     def any(self) -> Connection:
         """Return a connection to any broker that responds, trying the bootstrap servers first. Raises Unavailable otherwise."""
@@ -99,14 +97,14 @@ class Cluster:
                 slow.append(connection)
             self._skipped.add(address)
         if slow:
-            # The request gets its full timeout there, or the error with which the connection has ended.
+            # No broker was ready in time. Prefer a connection that is still open; a closed one gives the request its error.
             return max(slow, key=lambda connection: connection.usable)
         raise Unavailable(f"{'; '.join(failures)}: is it running, and is {self._option} correct?")
 
     def node(self, node_id: int) -> Connection:
         """Return the connection to a broker. Raises Unavailable if it is not running."""
         if node_id not in self._nodes:
-            self.metadata([])
+            self.metadata([])  # With no topics, this only refreshes the brokers.
         if node_id not in self._nodes:
             raise Unavailable(f"broker {node_id} is not available")
         found = self._nodes[node_id]
@@ -144,8 +142,6 @@ class Cluster:
             held = self._connections[address] = Connection(*address, self.client_id, self.request_timeout_s, self._security)
         return held
 
-    # Topics.
-
     def metadata(self, topics: list[str] | None, *, create: bool = False) -> MetadataResponse:
         """Fetch the brokers and these topics, or all topics for None. `create` allows auto-creation."""
         requested = None if topics is None else [MetadataRequestTopic(name=name) for name in topics]
@@ -180,8 +176,6 @@ class Cluster:
             return found
 
         return with_retries(find, [ErrorCode.LEADER_NOT_AVAILABLE], RETRY_S)
-
-    # Coordinators.
 
     def coordinator_node(self, group: str) -> Node:
         """Return the broker that coordinates a group, retrying while there is none."""

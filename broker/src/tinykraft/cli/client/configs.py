@@ -15,8 +15,7 @@ from tinykraft.cli.client.wire import Connection
 from tinykraft.cli.failures import check
 from tinykraft.metadata.image import TOPIC_RESOURCE
 
-# Operations of IncrementalAlterConfigs.
-SET, DELETE = 0, 1
+SET, DELETE = 0, 1  # Operations of IncrementalAlterConfigs.
 MIN_ISR = "min.insync.replicas"
 
 

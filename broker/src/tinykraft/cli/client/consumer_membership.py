@@ -21,33 +21,33 @@ from tinykraft.cli.client.membership import NO_GENERATION, RESPONSE_MARGIN_S, Me
 from tinykraft.cli.client.offsets import TopicPartition
 from tinykraft.cli.failures import Unavailable, check
 
-JOIN_EPOCH, LEAVE_EPOCH, STATIC_LEAVE_EPOCH = 0, -1, -2
+JOIN_EPOCH, LEAVE_EPOCH, STATIC_LEAVE_EPOCH = 0, -1, -2  # Special member epochs, with which a heartbeat joins or leaves.
 # These errors mean that the member has lost its partitions and must join again.
 FENCED = frozenset({ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.GROUP_ID_NOT_FOUND})
-Partitions = frozenset[tuple[UUID, int]]
+Partitions = frozenset[tuple[UUID, int]]  # Pairs of topic id and partition index.
 
 
 class ConsumerMember(Member):
     """A member of a KIP-848 consumer group. It keeps its member epoch where a classic member keeps the generation id."""
 
     def __init__(self, cluster: Cluster, group: str, settings: MemberSettings) -> None:
-        super().__init__(cluster, group, settings, lambda topics: {})
+        super().__init__(cluster, group, settings, lambda topics: {})  # No partition counts: the coordinator assigns.
         self._member_id = str(uuid4())
         self._topics: list[str] = []
         self._names: dict[UUID, str] = {}
-        self._owned: Partitions = frozenset()
-        self._assigned: Partitions = frozenset()
+        self._owned: Partitions = frozenset()  # What this member reports in its heartbeats.
+        self._assigned: Partitions = frozenset()  # What the coordinator last assigned; `join` makes it `_owned`.
         # The partitions owned without interruption since the last `join` returned.
         self._kept: Partitions = frozenset()
 
     def join(self, topics: set[str]) -> list[TopicPartition]:
         self._topics = sorted(topics)
         assigned = super().join(topics)
-        self.kept = frozenset(self._named(self._kept))
+        self.kept = frozenset(self._named(self._kept))  # For these, the caller keeps its read positions.
         self._kept = self._owned
         return assigned
 
-    def _join_once(self, topics: set[str]) -> list[TopicPartition]:
+    def _join_once(self, topics: set[str]) -> list[TopicPartition]:  # `Member.join` repeats it while it raises Rejoin.
         self._owned = self._assigned
         self._kept &= self._assigned
         self._heartbeat()

@@ -55,8 +55,8 @@ class Fetcher:
     def __init__(self, cluster: Cluster, settings: FetcherSettings) -> None:
         self._cluster, self._settings = cluster, settings
         self._isolation = offsets.READ_COMMITTED if settings.read_committed else offsets.READ_UNCOMMITTED
-        self._leaders: dict[str, dict[int, int]] = {}
-        self._ready: deque[Iterator[Consumed]] = deque()
+        self._leaders: dict[str, dict[int, int]] = {}  # The leader's broker id, by topic and partition.
+        self._ready: deque[Iterator[Consumed]] = deque()  # Fetched records not yet returned, one iterator per partition.
         self._next_offsets: dict[TopicPartition, int] = {}
         self._unavailable_since: float | None = None
         self.positions: dict[TopicPartition, int] = {}
@@ -152,6 +152,7 @@ class Fetcher:
         )
 
     def _take(self, topic: str, data: PartitionData) -> None:
+        """Queue one partition's fetched records for `poll`, or reset its position if that is out of range."""
         partition = (topic, data.partition_index)
         code = error_of(data.error_code)
         if code is ErrorCode.OFFSET_OUT_OF_RANGE:
@@ -167,7 +168,7 @@ class Fetcher:
         """Yield the records at and after the partition's position."""
         for header, batch in iter_batches(data):
             check_crc(batch, header)
-            is_aborted = aborted.is_aborted(header, batch)
+            is_aborted = aborted.is_aborted(header, batch)  # Called for every batch, since it tracks transactions.
             if header.next_offset <= self.positions[partition]:
                 continue
             if not (header.is_control or is_aborted):

@@ -55,7 +55,7 @@ def with_coordinator_retries(cluster: Cluster, group: str, ask: Callable[[], T])
 
 def committed(cluster: Cluster, group: str) -> dict[TopicPartition, Committed]:
     def ask() -> dict[TopicPartition, Committed]:
-        request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=group, topics=None)])
+        request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=group, topics=None)])  # None: all topics.
         response = cluster.coordinator(group).ask(request, OffsetFetchResponse, version_max=OFFSET_FETCH_VERSION)
         result = response.groups[0]
         check(result.error_code, f"group '{group}'")

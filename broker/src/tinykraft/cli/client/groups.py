@@ -26,7 +26,7 @@ EMPTY, DEAD, STABLE = "Empty", "Dead", "Stable"
 STATES = ("PreparingRebalance", "CompletingRebalance", STABLE, DEAD, EMPTY, "Assigning", "Reconciling")
 # The errors of a broker that has not loaded all of its groups yet.
 GROUPS_NOT_LOADED = (ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.COORDINATOR_NOT_AVAILABLE)
-# Groups that only commit have no protocol type.
+# The protocol types of consumer groups. It is empty for a group that only commits offsets, and that nobody has joined.
 CONSUMER_PROTOCOL_TYPES = frozenset({"", PROTOCOL_TYPE})
 # Maps the member type of ConsumerGroupDescribe to `GroupMember.upgraded`. Version 0 has no member type.
 UPGRADED = {0: False, 1: True}
@@ -41,7 +41,7 @@ class GroupMember(NamedTuple):
     host: str
     partitions: list[TopicPartition]
     epoch: int | None = None
-    target: Sequence[TopicPartition] = ()
+    target: Sequence[TopicPartition] = ()  # The assignment that the coordinator wants the member to reach.
     upgraded: bool | None = None
 
 
@@ -81,7 +81,7 @@ def list_all_groups(cluster: Cluster, states: Iterable[str] = (), types: Iterabl
 
 def describe_group(cluster: Cluster, group_id: str) -> Group:
     """Describe a consumer group of either protocol. Raises KafkaError(GROUP_ID_NOT_FOUND) if there is none with this id."""
-    # Each API knows one type, and the group may be converted between two requests.
+    # Each API describes only one type of group. The third try covers a conversion to KIP-848 between the first two.
     for describe in (_consumer_group, _classic_group, _consumer_group):
         try:
             return with_coordinator_retries(cluster, group_id, partial(describe, cluster, group_id))

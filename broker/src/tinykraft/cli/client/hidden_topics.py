@@ -1,7 +1,7 @@
 """Finds out whether ACLs may hide topics from the user, since a Metadata response for all topics leaves those out silently.
 
-The client knows neither its principal nor the super users, so it asks the broker. A broker refuses a named topic even if it
-does not exist, and decides by the matching ACL patterns. So one name per pattern, and one that matches none, cover every topic.
+The client knows neither its principal nor the super users, so it probes the broker with topic names. The broker denies a name by
+the matching ACL patterns, even if no such topic exists. So one name per pattern, and one that matches none, cover every topic.
 """
 
 import string
@@ -29,14 +29,14 @@ def may_hide_topics(cluster: Cluster) -> bool:
 
 
 def representative_names(patterns: Collection[str]) -> list[str]:
-    """Topic names such that every valid name matches the same literal and prefixed patterns as one of them."""
+    """Return the names to probe: each ACL pattern itself, a name that has it as its longest prefix, and a name without any."""
     prefixes = {pattern[:length] for pattern in patterns for length in range(len(pattern) + 1)}
     names = set(patterns)
     for pattern in {"", *patterns}:
-        # A name that begins with the pattern, and with no longer one.
+        # Extend the pattern by a character with which no longer pattern continues. "" gives the name that matches no pattern.
         longer = (pattern + character for character in string.ascii_letters + string.digits + "_-")
         names.add(next((name for name in longer if name not in prefixes), pattern + "_unmatched"))
-    return sorted(name for name in names if topic_names.problem(name) is None)
+    return sorted(name for name in names if topic_names.problem(name) is None)  # Only valid topic names.
 
 
 def denied_topics(cluster: Cluster, names: Collection[str]) -> list[str]:

@@ -64,8 +64,8 @@ class Member:
         self._member_id = NO_MEMBER
         self._generation_id = NO_GENERATION
         self._next_heartbeat = 0.0
-        self.leads = False
-        # The partitions that stayed assigned throughout the last `join`. The eager protocol keeps none.
+        self.leads = False  # Whether this member is the group's leader, which computes the assignment.
+        # The partitions that stayed assigned throughout the last `join`. Only the KIP-848 subclass keeps any.
         self.kept: frozenset[TopicPartition] = frozenset()
 
     @property
@@ -188,7 +188,7 @@ class Member:
                 result = self._cluster.coordinator(self._group).ask(request(), response, timeout_s=timeout_s)
                 code = error_of(code_of(result))
                 if code is ErrorCode.MEMBER_ID_REQUIRED and isinstance(result, JoinGroupResponse):
-                    self._member_id = result.member_id
+                    self._member_id = result.member_id  # A first join must be repeated with this id, so `request` is a function.
                     continue
                 if code not in STALE_COORDINATOR or time.monotonic() > deadline:
                     self._check(code, getattr(result, "error_message", None))

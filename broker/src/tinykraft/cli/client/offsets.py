@@ -15,8 +15,8 @@ from tinykraft.cli.client.cluster import NO_LEADER, Cluster
 from tinykraft.cli.client.retrying import RETRY_S, with_retries
 from tinykraft.cli.failures import check
 
-LATEST, EARLIEST, MAX_TIMESTAMP = -1, -2, -3
-CONSUMER = -1
+LATEST, EARLIEST, MAX_TIMESTAMP = -1, -2, -3  # Special timestamps: the log's end, its start, and its newest timestamp.
+CONSUMER = -1  # The replica id of a client that is not a broker.
 READ_UNCOMMITTED, READ_COMMITTED = 0, 1
 TopicPartition = tuple[str, int]
 

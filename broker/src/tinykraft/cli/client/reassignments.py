@@ -37,7 +37,7 @@ ELECTION_TIMEOUT_MS = 30_000
 
 
 class Move(NamedTuple):
-    """A reassignment of one partition. While it lasts, `replicas` has both the old and the new ones."""
+    """A reassignment of one partition from the brokers `sources` to `target`. While it lasts, `replicas` has both."""
 
     replicas: Sequence[int]
     adding: Sequence[int]
@@ -134,14 +134,14 @@ def replica_sizes(directories: Iterable[DescribeLogDirsResult]) -> dict[TopicPar
         for directory in directories
         for topic in directory.topics
         for partition in topic.partitions
-        if not partition.is_future_key
+        if not partition.is_future_key  # A future replica is a temporary copy in another log directory of the same broker.
     }
 
 
 def free_bytes(directories: Iterable[DescribeLogDirsResult]) -> int | None:
     """The usable bytes of these directories, or None if the broker does not report them."""
     usable = [directory.usable_bytes for directory in directories]
-    return sum(usable) if usable and min(usable) >= 0 else None
+    return sum(usable) if usable and min(usable) >= 0 else None  # -1 means unknown.
 
 
 def by_topic(keys: Iterable[TopicPartition]) -> dict[str, list[int]]:

@@ -1,4 +1,4 @@
-"""Retries a request after transient errors, until a deadline."""
+"""Retries the command line's Kafka requests after transient errors, until a deadline. `ask` is the function that sends one."""
 
 import time
 from collections.abc import Callable, Collection
@@ -15,7 +15,7 @@ T = TypeVar("T")
 
 
 class Clock(Protocol):
-    """The module `time`, or the virtual time of the simulation."""
+    """The module `time`, or the virtual clock of a simulation test."""
 
     def monotonic(self) -> float: ...
 
@@ -35,13 +35,13 @@ def with_retries(ask: Callable[[], T], retriable: Collection[ErrorCode], seconds
 
 
 def through_failover(ask: Callable[[], T], clock: Clock = time) -> T:
-    """Call `ask`, retrying for up to `FAILOVER_S` while a broker or the controller is unavailable. It must be idempotent."""
+    """Call `ask`, retrying for up to `FAILOVER_S` while a broker or the controller is unavailable. `ask` must be idempotent."""
     deadline = clock.monotonic() + FAILOVER_S
     retriable = (ErrorCode.NOT_CONTROLLER, ErrorCode.REQUEST_TIMED_OUT, ErrorCode.LEADER_NOT_AVAILABLE)
     while True:
         try:
             return with_retries(ask, retriable, deadline - clock.monotonic(), clock)
-        except Unavailable:
+        except Unavailable:  # No response at all, as opposed to a response with an error code.
             if clock.monotonic() > deadline:
                 raise
             clock.sleep(PAUSE_S)

@@ -29,7 +29,7 @@ from tinykraft.cli.client.cluster import Cluster
 from tinykraft.cli.client.retrying import with_retries
 from tinykraft.cli.failures import Unavailable, check, meaning
 
-ALL_REPLICAS = -1
+ALL_REPLICAS = -1  # acks=all
 # The newest Produce version that uses topic names instead of topic ids.
 PRODUCE_VERSION = 12
 TRANSACTION_TIMEOUT_MS = 2**31 - 1
@@ -60,16 +60,16 @@ class _Batch(NamedTuple):
 
 
 class Sender:
-    """Produces to one topic, and reports each undelivered batch to `tell`. Raises KafkaError for an unknown topic."""
+    """Produces to one topic, and gives `tell` a message for each undelivered batch. Raises KafkaError for an unknown topic."""
 
     def __init__(self, cluster: Cluster, topic: str, settings: SenderSettings, tell: Callable[[str], None]) -> None:
         self._cluster, self._topic, self._settings, self._report_failure = cluster, topic, settings, tell
         self._leaders = cluster.leaders(topic, create=True)
         self._producer = (NO_PRODUCER_ID, NO_PRODUCER_EPOCH)
-        self._sequences: dict[int, int] = {}
-        self._open: dict[int, RecordBatchBuilder] = {}
-        self._sticky = random.choice(sorted(self._leaders))
-        self.failed = 0
+        self._sequences: dict[int, int] = {}  # The next sequence number, by partition.
+        self._open: dict[int, RecordBatchBuilder] = {}  # The batches that are being filled, by partition.
+        self._sticky = random.choice(sorted(self._leaders))  # The partition for records without a key.
+        self.failed = 0  # The number of undelivered records.
         if settings.idempotent:
             self._renew_producer_id()
 
@@ -86,7 +86,7 @@ class Sender:
         builder = self._open.get(partition)
         if builder is not None and builder.size + size > self._settings.batch_size:
             self.flush()
-            partition = self._partition(key)
+            partition = self._partition(key)  # The flush has chosen a new sticky partition.
             builder = None
         if builder is None:
             builder = self._open[partition] = self._builder(partition)

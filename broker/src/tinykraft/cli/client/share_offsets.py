@@ -1,4 +1,7 @@
-"""Describes a share group (KIP-932), and reads, alters and deletes its start offsets at its coordinator."""
+"""Describes a share group (KIP-932), and reads, alters and deletes its start offsets at its coordinator.
+
+Its members read the same partitions, like a queue. The group is done with all records below a partition's start offset.
+"""
 
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
@@ -44,7 +47,7 @@ def describe_share_group(cluster: Cluster, group_id: str) -> Group:
 
 def share_offsets(cluster: Cluster, group_id: str) -> dict[TopicPartition, ShareOffset]:
     """Return the offsets of all partitions that the group has state for. Raises KafkaError if one cannot be read."""
-    asked = describe.DescribeShareGroupOffsetsRequestGroup(group_id=group_id, topics=None)
+    asked = describe.DescribeShareGroupOffsetsRequestGroup(group_id=group_id, topics=None)  # None means all topics.
 
     def ask() -> dict[TopicPartition, ShareOffset]:
         request = describe.DescribeShareGroupOffsetsRequest(groups=[asked])

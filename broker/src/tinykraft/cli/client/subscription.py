@@ -63,8 +63,8 @@ class GroupSubscription:
             Member(cluster, group, settings, self._count_partitions) if is_classic else ConsumerMember(cluster, group, settings)
         )
         self._assigned = False
-        self._wanted: set[str] = set()
-        self._counts: Mapping[str, int] = {}
+        self._wanted: set[str] = set()  # The topics subscribed to at the last join.
+        self._counts: Mapping[str, int] = {}  # Partitions per topic. The group's leader rejoins when they change.
         self._committed: dict[TopicPartition, int] = {}
         self._commit_at = self._refresh_at = 0.0
         self._unavailable_since: float | None = None
@@ -78,7 +78,7 @@ class GroupSubscription:
             for consumed in self._fetcher.poll(max_wait_ms):
                 yield consumed
                 self._member.beat()
-        except Rejoin:
+        except Rejoin:  # The group is rebalancing. The next poll joins again.
             self._revoke()
         except Unavailable:
             # Tolerate a broker restart: the next poll continues where this one ended.
@@ -97,6 +97,7 @@ class GroupSubscription:
         self._wanted = self._topics()
         assigned = self._member.join(self._wanted)
         committed = self._member.committed()
+        # Partitions that this member `kept` through the rebalance go on from its own position, the others from the commit.
         positions = committed | {key: offset for key, offset in self._fetcher.positions.items() if key in self._member.kept}
         self._fetcher.assign({partition: positions.get(partition) for partition in assigned})
         self._committed = {partition: committed[partition] for partition in assigned if partition in committed}
@@ -125,7 +126,7 @@ class GroupSubscription:
             self._committed = positions
 
     def _revoke(self) -> None:
-        """Give up the partitions; if the group has already rebalanced, the next member reads these records again."""
+        """Commit and give up the partitions. If it is too late to commit, their next owner reads the same records again."""
         self._assigned = False
         if self._commit_interval_s is not None and self._member.joined:
             try:

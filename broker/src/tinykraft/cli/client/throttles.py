@@ -1,6 +1,7 @@
 """Sets and removes replication throttles (KIP-73): a rate on each broker, and on each topic the replicas that it applies to.
 
-`set_throttle` replaces what is there, as Kafka's tool does. `balancing.move_throttle` preserves it.
+`set_throttle` overwrites any existing throttle, as Kafka's tool does; `balancing.move_throttle` preserves existing ones.
+The lists hold `partition:broker` entries. `kind` is a config resource type: `TOPIC_RESOURCE` or `BROKER_RESOURCE`.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -29,7 +30,7 @@ LOG_DIRECTORY_RATE = "replica.alter.log.dirs.io.max.bytes.per.second"
 LEADERS, FOLLOWERS = "leader.replication.throttled.replicas", "follower.replication.throttled.replicas"
 ALL_REPLICAS = "*"
 TOPICS_PER_REQUEST = 500
-APPEND, SUBTRACT = 2, 3
+APPEND, SUBTRACT = 2, 3  # The list operations of IncrementalAlterConfigs.
 
 
 class ListEdit(NamedTuple):
@@ -44,7 +45,7 @@ Changes = Mapping[str, str | ListEdit | None]
 
 
 def set_throttle(cluster: Cluster, moves: Moves, rate: int, keep: Collection[tuple[str, str]] = ()) -> None:
-    """Limit what each running broker sends, and what it receives, for these moves. `keep` has pairs of topic and setting."""
+    """Limit the brokers to `rate` bytes per second for these reassignments. The (topic, setting) pairs in `keep` stay as is."""
     changes = {}
     for topic, indexes in by_topic(moves).items():
         lists = {
@@ -58,7 +59,7 @@ def set_throttle(cluster: Cluster, moves: Moves, rate: int, keep: Collection[tup
 
 
 def topic_values(cluster: Cluster, names: Collection[str] = (LEADERS, FOLLOWERS)) -> dict[tuple[str, str], str]:
-    """The values that are not empty, by topic and setting. Topics whose settings cannot be read are left out."""
+    """Return all topics' non-empty values of the settings `names`, by (topic, setting). Unreadable topics are left out."""
     topics = [str(topic.name) for topic in cluster.metadata(None).topics]
     return {key: entry.value for key, entry in describe(cluster.any(), TOPIC_RESOURCE, topics, names).items() if entry.value}
 
@@ -66,7 +67,7 @@ def topic_values(cluster: Cluster, names: Collection[str] = (LEADERS, FOLLOWERS)
 def describe(
     node: Connection, kind: int, resources: Iterable[str], names: Collection[str] | None, *, strict: bool = False
 ) -> dict[tuple[str, str], DescribeConfigsResourceResult]:
-    """Settings by resource and name; all with None. With `strict`, an existing resource that cannot be read raises KafkaError."""
+    """Return the settings `names` (None: all) by (resource, name). If `strict`, raise KafkaError for an unreadable resource."""
     results = describe_configs(node, kind, resources, names)
     for result in results if strict else ():
         _check(kind, result.resource_name, result.error_code, result.error_message)
@@ -74,7 +75,7 @@ def describe(
 
 
 def is_throttled(cluster: Cluster, key: TopicPartition, leader: int, followers: Collection[int]) -> bool:
-    """Whether the leader or one of these followers has a rate, and is listed for this partition."""
+    """Whether the leader or one of these followers has a throttle rate, and is listed as a throttled replica of the partition."""
     lists = describe(cluster.any(), TOPIC_RESOURCE, [key[0]], [LEADERS, FOLLOWERS])
     for broker, listing, rate in [(leader, LEADERS, RATES[0]), *((follower, FOLLOWERS, RATES[1]) for follower in followers)]:
         text = lists[key[0], listing].value if (key[0], listing) in lists else None

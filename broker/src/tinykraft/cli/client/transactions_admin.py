@@ -104,9 +104,9 @@ def abort_transaction(cluster: Cluster, partition: TopicPartition, producer: Act
     marker = WritableTxnMarker(
         producer_id=producer.producer_id,
         producer_epoch=producer.producer_epoch,
-        transaction_result=False,
+        transaction_result=False,  # False means abort.
         topics=[WritableTxnMarkerTopic(name=topic, partition_indexes=[index])],
-        # The epoch is -1 until a producer's first marker. Sending 0 instead fences no coordinator.
+        # The epoch is -1 until a producer's first marker. 0 is the lowest valid epoch, so it cannot lock out a coordinator.
         coordinator_epoch=max(producer.coordinator_epoch, 0),
     )
 

@@ -1,4 +1,7 @@
-"""Parses `--feature` and `--release-version` for `tinykraft features` and `format`. Invalid values raise UsageError."""
+"""Parses `--feature` and `--release-version` for `tinykraft features` and `format`. Invalid values raise UsageError.
+
+A feature level, such as transaction.version=2, switches a format or protocol on for the whole cluster; 0 means off.
+"""
 
 import re
 from collections.abc import Iterable
@@ -8,8 +11,7 @@ from tinykraft.metadata.features import within_support
 from tinykraft.metadata.records import METADATA_VERSION, METADATA_VERSION_FEATURE, SUPPORTED_FEATURES
 from tinykraft.metadata.releases import FEATURES, level_of_release, levels_of_release, unmet_dependency
 
-# A feature level is a signed 16-bit integer in the protocol.
-LEVELS = range(-(1 << 15), 1 << 15)
+LEVELS = range(-(1 << 15), 1 << 15)  # A feature level is a signed 16-bit integer in the protocol.
 NAME_BYTES_MAX = 249
 
 
@@ -42,7 +44,7 @@ def first_levels(release: str | None, pairs: Iterable[str]) -> dict[str, int]:
     """Return a new cluster's feature levels: the supported levels of the release, overridden by the `name=level` pairs."""
     named = named_levels(pairs)
     for name, level in named.items():
-        if name not in SUPPORTED_FEATURES and name not in FEATURES:
+        if name not in SUPPORTED_FEATURES and name not in FEATURES:  # Known neither to tinykraft nor to Kafka.
             raise UsageError(f"Unsupported feature: {name}. Supported features are: {', '.join(sorted(SUPPORTED_FEATURES))}")
         lowest, highest = SUPPORTED_FEATURES.get(name, (0, 0))
         if not lowest <= level <= highest:
@@ -50,7 +52,7 @@ def first_levels(release: str | None, pairs: Iterable[str]) -> dict[str, int]:
     if release is not None and METADATA_VERSION_FEATURE in named:
         raise UsageError(f"Use --release-version instead of --feature {METADATA_VERSION_FEATURE}=X to avoid ambiguity.")
     version = named.get(METADATA_VERSION_FEATURE, METADATA_VERSION) if release is None else release_level(release)
-    levels = within_support(levels_of_release(version) | named)
+    levels = within_support(levels_of_release(version) | named)  # Capped at what tinykraft implements.
     for name in levels:
         if (reason := unmet_dependency(name, levels)) is not None:
             raise UsageError(reason)

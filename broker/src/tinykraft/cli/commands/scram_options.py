@@ -1,6 +1,7 @@
 """Parses the SCRAM credentials of `format --add-scram` and `configs --add-config`, such as `[name=alice,password=…]`.
 
-The password is salted here, so no broker sees it. An error never repeats the option. Source: ``ScramParser``, ``ConfigCommand``.
+The password is salted here, so no broker sees it. Error messages never quote the option, which holds the password.
+An upsertion is Kafka's request entry that inserts or updates a credential. Source: Kafka's ``ScramParser``, ``ConfigCommand``.
 """
 
 import base64
@@ -17,8 +18,8 @@ SALT_BYTES = 24
 KEYS = ("name", "password", "iterations", "salt", "saltedpassword")
 EXAMPLE = "SCRAM-SHA-256=[name=alice,password=alice-secret]"
 # A quoted value may contain anything. An unquoted one ends before the next known key, so a password may contain commas.
-_NEXT = rf"\s*(?:,\s*(?=(?:{'|'.join(KEYS)})\s*=)|\Z)"
-_PAIR = re.compile(rf'\s*({"|".join(KEYS)})\s*=\s*(?:"(.*?)"|(.*?)){_NEXT}', re.DOTALL)
+_NEXT = rf"\s*(?:,\s*(?=(?:{'|'.join(KEYS)})\s*=)|\Z)"  # A comma before a known key, or the end of the text.
+_PAIR = re.compile(rf'\s*({"|".join(KEYS)})\s*=\s*(?:"(.*?)"|(.*?)){_NEXT}', re.DOTALL)  # Key, quoted or plain value.
 
 
 def parse_add_scram(option: str) -> ScramCredentialUpsertion:

@@ -21,6 +21,7 @@ from tinykraft.cli.risks import checked, warn
 from tinykraft.cli.tables import print_tabbed_table
 from tinykraft.controller.risks import Risk, of_abort
 
+# Here and in the rows, `*(…)` only keeps several columns on one source line.
 LIST_HEADER = ("TransactionalId", "Coordinator", "ProducerId", "TransactionState")
 DESCRIBE_HEADER = (
     *("CoordinatorId", "TransactionalId", "ProducerId", "ProducerEpoch", "TransactionState", "TransactionTimeoutMs"),
@@ -159,13 +160,13 @@ def _abort(cluster: Cluster, options: argparse.Namespace) -> None:
         found = ActiveProducer(
             producer_id=options.producer_id, producer_epoch=options.producer_epoch, coordinator_epoch=options.coordinator_epoch
         )
-    risks = checked(_risks_of_abort(cluster, partition, found.producer_id))
+    risks = checked(_risks_of_abort(cluster, partition, found.producer_id))  # Worked out before the abort, printed after it.
     admin.abort_transaction(cluster, partition, found)
     warn(risks)
 
 
 def _risks_of_abort(cluster: Cluster, partition: TopicPartition, producer_id: int) -> Iterator[Risk]:
-    """Aborting a transaction that hangs is safe, because no coordinator will commit it."""
+    """Yield a warning if the coordinator still has this transaction open. Aborting one that hangs is safe: nobody commits it."""
     yield from of_abort(awaited for _, awaited in _awaiting_markers(cluster, [producer_id]) if awaited == partition)
 
 
@@ -177,12 +178,12 @@ def _find_hanging(cluster: Cluster, options: argparse.Namespace) -> None:
         raise UsageError("find-hanging needs --topic or --broker-id, to limit the search")
     if options.topic is None and options.partition is not None:
         raise UsageError("--partition needs --topic")
-    producers = admin.describe_producers(cluster, list(_searched(cluster, options)), options.broker_id)
+    producers = admin.describe_producers(cluster, list(_partitions_to_search(cluster, options)), options.broker_id)
     now_ms = _now_ms()
     idle = [
         (partition, producer)
         for partition, producer in producers
-        if producer.current_txn_start_offset >= 0
+        if producer.current_txn_start_offset >= 0  # -1 means that no transaction is open.
         and now_ms - producer.last_timestamp > options.max_transaction_timeout * MINUTE_MS
     ]
     awaited = set(_awaiting_markers(cluster, sorted({producer.producer_id for _, producer in idle}))) if idle else set()
@@ -197,7 +198,7 @@ def _find_hanging(cluster: Cluster, options: argparse.Namespace) -> None:
     print_tabbed_table(HANGING_HEADER, rows)
 
 
-def _searched(cluster: Cluster, options: argparse.Namespace) -> Iterator[TopicPartition]:
+def _partitions_to_search(cluster: Cluster, options: argparse.Namespace) -> Iterator[TopicPartition]:
     if options.partition is not None:
         yield options.topic, options.partition
         return

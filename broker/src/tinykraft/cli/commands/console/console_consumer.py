@@ -35,8 +35,9 @@ from tinykraft.cli.options import (
 from tinykraft.metadata.topic_names import INTERNAL
 
 NAME = "console-consumer"
+# Options that Kafka has renamed, as current name: older name. Either may be given, but not both.
 OLDER_NAMES = {"command_property": "consumer_property", "command_config": "consumer_config", "formatter_property": "property"}
-KNOWN = frozenset(
+KNOWN = frozenset(  # The consumer properties that this command supports.
     {
         "group.id",
         "group.instance.id",
@@ -92,9 +93,6 @@ def _parser() -> Parser:
     parser.add_argument("--consumer.config", dest="consumer_config", metavar="FILE", help="as --command-config")
     parser.refuse("--enable-systest-events", value=False)
     return parser
-
-
-# Options.
 
 
 def _check_options(options: argparse.Namespace) -> None:
@@ -170,9 +168,6 @@ def member_settings(settings: dict[str, str]) -> MemberSettings:
     )
 
 
-# Reading.
-
-
 def _run(options: argparse.Namespace) -> int:
     _check_options(options)
     formatter = _formatter(options)
@@ -183,7 +178,7 @@ def _run(options: argparse.Namespace) -> int:
         try:
             printer.run(source)
         except BrokenPipeError:
-            hush_stdout()
+            hush_stdout()  # The reader of the output has gone, as with `| head`.
         finally:
             try:
                 source.close()
@@ -237,7 +232,7 @@ def _topics(cluster: Cluster, options: argparse.Namespace, *, create: bool) -> C
             cluster.topic(topic, create=create)
             return {topic}
 
-        named()
+        named()  # Fail early if the topic does not exist.
         return named
     try:
         pattern = re.compile(options.include)

@@ -30,6 +30,7 @@ from tinykraft.cli.options import (
 )
 
 NAME = "console-producer"
+# Options that Kafka has renamed, as current name: older name. Either may be given, but not both.
 OLDER_NAMES = {"command_property": "producer_property", "command_config": "producer_config", "reader_property": "property"}
 ACKS = {"all": ALL_REPLICAS, "-1": ALL_REPLICAS, "0": 0, "1": 1}
 # Options that are shorthands for a producer property. The option wins if both are given.
@@ -42,9 +43,8 @@ AS_SETTINGS = {
     "request_required_acks": "acks",
     "request_timeout_ms": "request.timeout.ms",
 }
-KNOWN = frozenset({*AS_SETTINGS.values(), "delivery.timeout.ms", "enable.idempotence"})
-# The default of kafka-console-producer.sh. That of the Java producer itself is 5.
-LINGER_MS = 1000
+KNOWN = frozenset({*AS_SETTINGS.values(), "delivery.timeout.ms", "enable.idempotence"})  # The supported producer properties.
+LINGER_MS = 1000  # The default of kafka-console-producer.sh. That of the Java producer itself is 5.
 READ_BYTES = 64 << 10
 
 
@@ -144,7 +144,7 @@ def _run(options: argparse.Namespace) -> int:
 
 def _send_lines(lines: Lines, reader: LineReader, sender: Sender, linger_ms: int, *, sync: bool) -> None:
     interactive = sys.stdin.isatty() and sys.stdout.isatty()
-    due: float | None = None
+    due: float | None = None  # When the open batches must be sent (linger.ms); None if there are none.
     while True:
         if interactive and due is None:
             print(">", end="", flush=True)

@@ -55,7 +55,7 @@ class LineReader:
         self._key_separator = texts["key.separator"].encode()
         self._headers_delimiter = texts["headers.delimiter"].encode()
         self._headers_key_separator = texts["headers.key.separator"].encode()
-        self._null = None if marker is None else marker.encode()
+        self._null = None if marker is None else marker.encode()  # The text that stands for null in the input.
         try:
             self._headers_separator = re.compile(texts["headers.separator"].encode())
         except re.error as error:
@@ -83,6 +83,7 @@ class LineReader:
         return None if part == self._null else part
 
     def _cut(self, line: bytes, rest: bytes, separator: bytes, name: str) -> tuple[bytes | None, bytes]:
+        """Split `rest` at the separator. If that is missing, raise BadLine, or with ignore.error return (None, rest)."""
         before, found, after = rest.partition(separator)
         if found:
             return before, after
@@ -92,7 +93,7 @@ class LineReader:
 
     def _headers(self, text: bytes) -> list[Header]:
         pairs = self._headers_separator.split(text)
-        while len(pairs) > 1 and not pairs[-1]:
+        while len(pairs) > 1 and not pairs[-1]:  # Drop trailing empty parts, as Java's `String.split` does.
             pairs.pop()
         return [self._header(pair) for pair in pairs]
 

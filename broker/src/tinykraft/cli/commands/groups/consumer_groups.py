@@ -51,13 +51,10 @@ def _group_ids(cluster: Cluster, options: argparse.Namespace) -> list[str]:
     return sorted(set(options.group))
 
 
-# Actions.
-
-
 def _validate_regex(regex: str) -> int:
     """Print whether the pattern is valid. As with Kafka's tool, the exit status is 0 either way."""
     try:
-        translate(regex)
+        translate(regex)  # The broker's own parser of subscription patterns.
     except PatternError as error:
         print(f"The regular expression `{regex}` is invalid: {error}.")
     else:
@@ -69,11 +66,11 @@ def _list(cluster: Cluster, options: argparse.Namespace) -> int:
     states = command.choices(options.state, STATES, "--state")
     types = command.choices(options.type, (CLASSIC, CONSUMER), "--type")
     found = list_groups(cluster, states, types)
-    if options.state is None and options.type is None:
+    if options.state is None and options.type is None:  # Given without a value, each is "": it adds a column and no filter.
         for group in found:
             print(group.group_id)
         return 0
-    width = max([15, *(len(group.group_id) for group in found)]) + 10
+    width = max([15, *(len(group.group_id) for group in found)]) + 10  # The column widths of Kafka's tool.
     columns = [("GROUP", [group.group_id.ljust(width) for group in found])]
     if options.type is not None:
         columns.append(("TYPE", [(group.group_type or "Unknown").capitalize().ljust(20) for group in found]))
@@ -95,7 +92,7 @@ def _describe(cluster: Cluster, options: argparse.Namespace) -> int:
         else:
             print_offsets(cluster, group, verbose=options.verbose)
 
-    return command.each(NAME, _group_ids(cluster, options), describe)
+    return command.each(NAME, _group_ids(cluster, options), describe)  # A failing group does not stop the others.
 
 
 def _reset(cluster: Cluster, options: argparse.Namespace) -> int:
@@ -110,7 +107,7 @@ def _delete_offsets(cluster: Cluster, options: argparse.Namespace) -> int:
     group = options.group[0]
     wanted: dict[str, list[int]] = {}
     for text in options.topic:
-        topic, indexes = partitions_of(text)
+        topic, indexes = partitions_of(text)  # Parses `topic:0,1`. None means all partitions.
         wanted.setdefault(topic, []).extend(indexes if indexes is not None else sorted(cluster.leaders(topic)))
     request = OffsetDeleteRequest(
         group_id=group,

@@ -27,7 +27,7 @@ FOR_ACTIONS = {
     "dry_run": ("reset_offsets",),
     "execute": ("reset_offsets",),
     "export": ("reset_offsets",),
-    **dict.fromkeys(SCENARIOS, ("reset_offsets",)),
+    **dict.fromkeys(SCENARIOS, ("reset_offsets",)),  # The options that choose the new offsets, such as --to-earliest.
 }
 NOT_EXECUTED = "WARN: No action will be performed as the --execute option is missing; pass --dry-run to silence this warning."
 TIMEOUT_MS = 30_000
@@ -121,6 +121,7 @@ def choices(text: str | None, known: tuple[str, ...], option: str) -> list[str]:
 
 
 def perform(command: str, options: argparse.Namespace, act: Callable[[Cluster, argparse.Namespace], int]) -> int:
+    """Connect to the cluster, run the action, and return its exit status. `command` is the subcommand's name."""
     if options.timeout < 1:
         raise UsageError(f"--timeout {options.timeout} is too small, at least 1 ms is needed")
     settings = {"request.timeout.ms": str(options.timeout)} | client_settings(options.command_config, [])
@@ -141,6 +142,7 @@ def each(command: str, groups: list[str], act: Callable[[str], None]) -> int:
 
 
 def reset_each(command: str, groups: list[str], options: argparse.Namespace, reset_one: Callable[[str], Plan]) -> int:
+    """Call `reset_one`, which returns a group's new offsets by partition, for each group. Print them, and return the status."""
     if not options.dry_run and not options.execute:
         print(NOT_EXECUTED, file=sys.stderr)
     plans: dict[str, Plan] = {}
@@ -167,7 +169,7 @@ def delete_each(
             response = cluster.coordinator(group).ask(DeleteGroupsRequest(groups_names=[group]), DeleteGroupsResponse)
             check(response.results[0].error_code, f"Group '{group}' could not be deleted")
 
-        check_first(group)
+        check_first(group)  # It raises KafkaError to prevent the deletion.
         with_coordinator_retries(cluster, group, ask)
         deleted.append(group)
 

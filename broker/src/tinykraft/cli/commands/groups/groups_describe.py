@@ -46,13 +46,13 @@ def offset_rows(cluster: Cluster, group: Group) -> list[OffsetRow]:
     owned = {partition for member in group.members for partition in member.partitions}
     ends = log_end_offsets(cluster, owned | offsets.keys())
     members = sorted((member for member in group.members if member.partitions), key=lambda member: -len(member.partitions))
-    shares: list[tuple[GroupMember | None, Sequence[TopicPartition]]] = [
+    partitions_by_member: list[tuple[GroupMember | None, Sequence[TopicPartition]]] = [
         (member, sorted(member.partitions)) for member in members
     ]
-    shares.append((None, sorted(offsets.keys() - owned)))
+    partitions_by_member.append((None, sorted(offsets.keys() - owned)))
     return [
         OffsetRow(*partition, offsets.get(partition), ends.get(partition), member)
-        for member, partitions in shares
+        for member, partitions in partitions_by_member
         for partition in partitions
     ]
 
@@ -83,12 +83,12 @@ def _offset_cells(group_id: str, row: OffsetRow) -> list[object]:
 def print_members(group: Group, *, verbose: bool) -> None:
     """Print the members with their number of partitions, and with `verbose` also their assignments."""
     _note_state(group)
-    static = any(member.instance_id for member in group.members)
+    static = any(member.instance_id for member in group.members)  # Static members have a group.instance.id.
     header, widths = ["GROUP", "CONSUMER-ID", "HOST", "CLIENT-ID", "#PARTITIONS"], [15, 15, 15, 15, 15]
     if static:
         header.insert(2, "GROUP-INSTANCE-ID")
         widths.insert(2, 17)
-    converting = verbose and {member.upgraded for member in group.members} >= {False, True}
+    converting = verbose and {member.upgraded for member in group.members} >= {False, True}  # Classic and KIP-848 members.
     if verbose:
         header += ["CURRENT-EPOCH", "CURRENT-ASSIGNMENT", "TARGET-EPOCH", "TARGET-ASSIGNMENT"]
         widths += [15, 20, 15, 20]

@@ -27,7 +27,7 @@ from tinykraft.config.durations import parse_duration_ms
 from tinykraft.controller.risks import of_offset_reset
 
 SCENARIOS = ("to_offset", "shift_by", "to_datetime", "by_duration", "to_earliest", "to_latest", "to_current", "from_file")
-Plan = dict[TopicPartition, int]
+Plan = dict[TopicPartition, int]  # A group's offset for each partition.
 
 
 def reset_offsets(cluster: Cluster, group: str, options: argparse.Namespace) -> Plan:
@@ -45,7 +45,7 @@ def reset_offsets(cluster: Cluster, group: str, options: argparse.Namespace) -> 
     plan = plan_offsets(cluster, group, options, lambda: current)
     if options.execute:
         commit(cluster, group, plan)
-        warn(of_offset_reset(group, current, plan))
+        warn(of_offset_reset(group, current, plan))  # Warns if the new offsets skip unread records.
     return plan
 
 
@@ -113,7 +113,7 @@ def _at_time(cluster: Cluster, wanted: list[TopicPartition], timestamp: int) -> 
     if timestamp < 0:
         raise UsageError("the time is before 1970, older than any record; use --to-earliest")
     plan = list_offsets(cluster, wanted, timestamp)
-    absent = sorted(partition for partition, offset in plan.items() if offset < 0)
+    absent = sorted(partition for partition, offset in plan.items() if offset < 0)  # No record at or after that time.
     for topic, index in absent:
         print(f"\nWarn: Partition {index} from topic {topic} is empty. Falling back to latest known offset.")
     return plan | list_offsets(cluster, absent, LATEST)
@@ -141,9 +141,6 @@ def duration_ms(text: str) -> int:
     return milliseconds
 
 
-# The plan as text.
-
-
 def read_plan(file: str, groups: list[str]) -> dict[str, Plan]:
     """Read a CSV file from --export, whose rows are `[group,]topic,partition,offset`. Raises UsageError for a malformed row."""
     plans: dict[str, Plan] = {}
@@ -154,7 +151,7 @@ def read_plan(file: str, groups: list[str]) -> dict[str, Plan]:
             row.pop()
         if not row:
             continue
-        cells = [groups[0], *row] if len(row) == 3 and len(groups) == 1 else row
+        cells = [groups[0], *row] if len(row) == 3 and len(groups) == 1 else row  # With one --group, a row may omit it.
         try:
             group, topic, partition, offset = cells
             plans.setdefault(group, {})[topic, int(partition)] = int(offset)

@@ -18,8 +18,9 @@ from tinykraft.cli.risks import warn
 from tinykraft.cli.tables import print_table
 from tinykraft.controller.risks import of_share_offset_reset
 
+# The members of a share group (KIP-932) read the same partitions, like a queue. Records below its start offset are done.
 NAME = "share-groups"
-SHARE = "Share"
+SHARE = "Share"  # The group type in ListGroups.
 
 
 def main(argv: list[str]) -> int:
@@ -63,6 +64,7 @@ def _describe(cluster: Cluster, options: argparse.Namespace) -> int:
 def _print_offsets(cluster: Cluster, group_id: str, *, verbose: bool) -> None:
     rows = []
     for (topic, index), state in sorted(share_offsets(cluster, group_id).items()):
+        # `state` is (leader epoch, start offset, lag), each -1 if unknown. Without a start offset, none of them is shown.
         numbers = [MISSING if state.start_offset < 0 or number < 0 else number for number in state]
         rows.append([group_id, topic, index, *numbers])
     if not rows:
@@ -90,10 +92,10 @@ def _print_state(group: Group, *, verbose: bool) -> None:
 
 def _print(columns: dict[str, int], rows: Sequence[Sequence[object]], *, verbose: bool) -> None:
     """Print a table whose `columns` map names to widths. The epoch columns are shown only with `verbose`."""
-    shown = {place: name for place, name in enumerate(columns) if verbose or not name.endswith("EPOCH")}
+    shown = {position: name for position, name in enumerate(columns) if verbose or not name.endswith("EPOCH")}
     if rows:
         names = list(shown.values())
-        print_table(names, [[row[place] for place in shown] for row in rows], [columns[name] for name in names])
+        print_table(names, [[row[position] for position in shown] for row in rows], [columns[name] for name in names])
 
 
 def _reset(cluster: Cluster, options: argparse.Namespace) -> int:
@@ -113,7 +115,7 @@ def _reset(cluster: Cluster, options: argparse.Namespace) -> int:
         plan = plan_offsets(cluster, group_id, options, current)
         if options.execute:
             alter_offsets(cluster, group_id, plan)
-            warn(of_share_offset_reset(group_id) if exists and plan else ())
+            warn(of_share_offset_reset(group_id) if exists and plan else ())  # Records may be skipped or redelivered.
         return plan
 
     return command.reset_each(NAME, _group_ids(cluster, options), options, reset)

@@ -44,14 +44,14 @@ from tinykraft.metadata.records import SUPPORTED_FEATURES
 from tinykraft.sasl.listeners import JAAS_CONFIG, SERVER_HANDLER, checks_signatures, enabled_mechanisms
 
 CHECK = "check"
-OTHER_GROUPS = ("Streams",)
+OTHER_GROUPS = ("Streams",)  # The group types that tinykraft does not support.
 # Settings that must be explicit for Apache Kafka, which has no default for them, or a different one.
 TOLD_TO_KAFKA = ("node.id", "process.roles", "listeners", "controller.listener.names", "controller.quorum.voters", "log.dirs")
 # On Apache Kafka, listeners with these names need no listener.security.protocol.map.
 PROTOCOLS = {"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}
 VALIDATOR = "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler"
-SHOWN = 5
-Settings = dict[str, list[DescribeConfigsResourceResult]]
+SHOWN = 5  # How many names a message lists.
+Settings = dict[str, list[DescribeConfigsResourceResult]]  # By topic.
 
 
 def main(argv: list[str]) -> int:
@@ -82,8 +82,8 @@ def _run(options: argparse.Namespace) -> int:
         metadata = cluster.metadata(None)
         quorum, endpoints = with_retries(lambda: quorum_of(cluster, controllers=False), MOVED)
         brokers = _registered_brokers(cluster)
-        controllers = sorted({voter.replica_id for voter in quorum.current_voters} - set(brokers))
-        problems = [*_out_of_sync(metadata, brokers), *lagging_controllers(quorum, controllers), *_moving(cluster)]
+        controllers = sorted({voter.replica_id for voter in quorum.current_voters} - set(brokers))  # Controller-only nodes.
+        problems = [*_out_of_sync(metadata, brokers), *lagging_controllers(quorum, controllers), *_reassignments(cluster)]
         running = {node_id: api_versions(cluster.node(node_id)) for node_id in cluster.node_ids()}
         for node_id in controllers:
             try:
@@ -99,6 +99,7 @@ def _run(options: argparse.Namespace) -> int:
             problems += _settings_for_tinykraft(path) if options.back else _settings_for_kafka(path)
             problems += _missing_authorizer(cluster, path)
     nodes = sorted([*brokers, *controllers])
+    # The nodes that still have to move: those that run tinykraft, or with --back those that run Apache Kafka.
     left = [node_id for node_id in nodes if node_id not in running or _is_apache_kafka(running[node_id]) == options.back]
     kind = "tinykraft" if options.back else "Apache Kafka"
     print(f"cluster {cluster_id}, nodes {_listed(nodes)}; node {quorum.leader_id} has the active controller")
@@ -150,7 +151,7 @@ def _first_few(names: list[str]) -> str:
     return ", ".join(names[:SHOWN]) + (", …" if len(names) > SHOWN else "")
 
 
-def _moving(cluster: Cluster) -> Iterator[str]:
+def _reassignments(cluster: Cluster) -> Iterator[str]:
     response = cluster.any().ask(ListPartitionReassignmentsRequest(topics=None), ListPartitionReassignmentsResponse)
     check(response.error_code, "partitions that move", response.error_message)
     if response.topics:
@@ -160,7 +161,7 @@ def _moving(cluster: Cluster) -> Iterator[str]:
 
 def _missing_authorizer(cluster: Cluster, path: str) -> Iterator[str]:
     """Yield a problem if the cluster has an authorizer and this file has none, since that node would allow every request."""
-    # No ACL has an empty name: only the error code matters.
+    # The request matches no ACL. Only its error code matters, which is SECURITY_DISABLED if there is no authorizer.
     request = DescribeAclsRequest(
         resource_type_filter=ResourceType.ANY,
         pattern_type_filter=PatternType.ANY,
@@ -192,10 +193,11 @@ def _unwritable_during_restart(metadata: MetadataResponse, settings: Settings) -
 
 
 def _settings_for_kafka(path: str) -> Iterator[str]:
+    """Yield the problems that Apache Kafka would have with this server.properties, mostly settings that it needs spelled out."""
     given = read_properties(path)
     given.setdefault("log.dirs", given.get("log.dir", ""))
     needed = list(TOLD_TO_KAFKA)
-    is_dynamic = bool(given.get("controller.quorum.bootstrap.servers"))
+    is_dynamic = bool(given.get("controller.quorum.bootstrap.servers"))  # A quorum whose voters can change (KIP-853).
     is_broker = given.get("process.roles", "").strip() != "controller"
     if is_dynamic:
         needed.remove("controller.quorum.voters")
@@ -205,7 +207,7 @@ def _settings_for_kafka(path: str) -> Iterator[str]:
     # A controller of a static quorum is found through controller.quorum.voters, whatever it advertises.
     if (is_broker or is_dynamic) and any(address.rpartition(":")[0] in ANY_HOST for _, _, address in listeners):
         needed += ["advertised.listeners"]
-    if names - PROTOCOLS or names & PROTOCOLS - {"PLAINTEXT"}:
+    if names - PROTOCOLS or names & PROTOCOLS - {"PLAINTEXT"}:  # Some listener has a custom name, or a secured protocol.
         needed += ["listener.security.protocol.map"]
     if is_broker and given.get("security.inter.broker.protocol", "PLAINTEXT") not in names:
         needed += ["inter.broker.listener.name"]
@@ -218,7 +220,7 @@ def _settings_for_kafka(path: str) -> Iterator[str]:
             yield f"{path} has {name}, which Apache Kafka ignores: name it listener.name.LISTENER.MECHANISM.{JAAS_CONFIG}"
     if given.get("inter.broker.listener.name") and given.get("security.inter.broker.protocol"):
         yield f"{path} has inter.broker.listener.name and security.inter.broker.protocol; Apache Kafka takes only one"
-    # The file may be one that only Apache Kafka starts with.
+    # These checks need tinykraft's parser, and are skipped for a file that only Apache Kafka accepts.
     with contextlib.suppress(ConfigError):
         config = load_config(path, [])
         yield from (f"{path}: {problem}" for problem in _unsigned_on_kafka(config, given))
@@ -242,7 +244,7 @@ def _settings_for_tinykraft(path: str) -> Iterator[str]:
         config = load_config(path, [])
         yield from (f"{path}: {problem}" for problem in dict.fromkeys(store_problems_on_tinykraft(config)))
         for listener in config.sasl_listener_names:
-            enabled_mechanisms(config, listener)
+            enabled_mechanisms(config, listener)  # Raises ConfigError for an unsupported SASL mechanism.
     except ConfigError as error:
         yield f"{path}: {error}"
 
@@ -250,7 +252,7 @@ def _settings_for_tinykraft(path: str) -> Iterator[str]:
 def _features(cluster: Cluster) -> Iterator[str]:
     """Yield a problem if the cluster has finalized feature levels that this release does not support."""
     levels = {feature.name: feature.max_version_level for feature in api_versions(cluster.any()).finalized_features}
-    here = {name: SUPPORTED_FEATURES.get(name, (0, 0))[1] for name in sorted(levels)}
+    here = {name: SUPPORTED_FEATURES.get(name, (0, 0))[1] for name in sorted(levels)}  # tinykraft's highest levels.
     higher = [name for name, highest in here.items() if levels[name] > highest]
     if higher:
         options = " ".join(f"--feature {name}={here[name]}" for name in higher)

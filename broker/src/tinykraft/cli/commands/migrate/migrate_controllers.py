@@ -1,6 +1,7 @@
 """The part of `tinykraft migrate check` about controller-only nodes: whether each runs, has caught up, and which features it has.
 
-No Metadata response and no ISR names them, so they are asked at the addresses that DescribeQuorum gives.
+That command checks whether nodes can be switched, one by one, between tinykraft and Apache Kafka. Controller-only nodes appear in
+no Metadata response and no ISR, so they are asked at the addresses that DescribeQuorum gives.
 """
 
 from collections.abc import Collection, Iterator
@@ -15,7 +16,7 @@ from tinykraft.cli.commands.quorum.features import api_versions
 from tinykraft.cli.failures import Failure, Unavailable
 
 TIMEOUT_S = 10.0
-# Several fetches of an idle voter, each of which waits for half a second.
+# A voter that has not caught up for this long is behind. It allows for several fetches, which take half a second when idle.
 LAG_MS_MAX = 3000
 
 
@@ -33,7 +34,7 @@ def controller_api_versions(listeners: list[Listener], security: ClientSecurity)
 
 def lagging_controllers(quorum: ResponsePartitionData, node_ids: Collection[int]) -> Iterator[str]:
     """Yield a problem for each of these voters that is behind, since stopping another one could then cost the majority."""
-    # All times are by the leader's clock, and the leader itself is always caught up.
+    # The leader's clock gives all timestamps, and the leader is always caught up, so the newest timestamp is the present.
     now_ms = max(voter.last_caught_up_timestamp for voter in quorum.current_voters)
     for voter in quorum.current_voters:
         if voter.replica_id in node_ids and now_ms - voter.last_caught_up_timestamp > LAG_MS_MAX:

@@ -1,6 +1,6 @@
-"""Finds, for `tinykraft migrate check`, the TLS key stores and trust stores that the other kind of broker would reject.
+"""Finds, for `tinykraft migrate check`, the TLS key stores and trust stores that would fail after a switch of brokers.
 
-A store that cannot be read is skipped, because the check may run on a different machine than the node.
+The switch is from tinykraft to Apache Kafka, or back. Unreadable stores are skipped, since the check may run on another machine.
 """
 
 from collections.abc import Iterator, Mapping
@@ -29,7 +29,7 @@ def store_problems_on_tinykraft(config: BrokerConfig) -> Iterator[str]:
     for listener in config.tls_listener_names:
         settings = tls_settings(config, listener)
         try:
-            server_context(settings, pem_of(settings, _read))
+            server_context(settings, pem_of(settings, _read))  # Loads the stores as a starting broker does.
         except TlsConfigError as error:
             yield str(error)
         except _Unreadable:
@@ -37,7 +37,7 @@ def store_problems_on_tinykraft(config: BrokerConfig) -> Iterator[str]:
 
 
 def store_problems_on_kafka(config: BrokerConfig) -> Iterator[str]:
-    """Yield a message for each store that Apache Kafka would reject. It trusts `ssl.*.type`, and reads only PKCS #8 keys."""
+    """Yield a message for each store that Apache Kafka would reject. Kafka obeys `ssl.*.type`, and needs PKCS #8 keys."""
     for listener in config.tls_listener_names:
         settings = tls_settings(config, listener)
         for store, location, inline in (("keystore", KEY_STORE, KEY), ("truststore", TRUST_STORE, TRUSTED)):
@@ -52,6 +52,7 @@ def store_problems_on_kafka(config: BrokerConfig) -> Iterator[str]:
 
 
 def _text(settings: Mapping[str, str], location: str, inline: str) -> str:
+    """Return a store's content, from the file that the setting `location` names or else from the setting `inline`."""
     try:
         return _read(settings[location]).decode("latin-1") if settings[location] else settings[inline]
     except _Unreadable:

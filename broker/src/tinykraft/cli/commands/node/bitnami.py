@@ -20,7 +20,7 @@ from tinykraft.controller.scram import record_of
 from tinykraft.sasl.listeners import CONTROLLER_MECHANISM, ENABLED, INTER_BROKER_MECHANISM, JAAS_CONFIG, MODULES
 
 CERTIFICATE_DIRECTORIES = ("/opt/bitnami/kafka/config/certs", "/bitnami/kafka/config/certs")
-CLIENTS = ("KAFKA_CLIENT_USERS", "KAFKA_CLIENT_PASSWORDS")
+CLIENTS = ("KAFKA_CLIENT_USERS", "KAFKA_CLIENT_PASSWORDS")  # Each pair names the variables for users and for passwords.
 BROKER = ("KAFKA_INTER_BROKER_USER", "KAFKA_INTER_BROKER_PASSWORD")
 CONTROLLER = ("KAFKA_CONTROLLER_USER", "KAFKA_CONTROLLER_PASSWORD")
 
@@ -40,6 +40,7 @@ def first_users(config: BrokerConfig, environment: Mapping[str, str]) -> list[Re
         record_of(upsertion_of(name, user, {"password": password}))
         for name in SCRAMS
         if name in enabled
+        # The inter-broker user gets a credential only for the mechanism that brokers use among themselves.
         for user, password in (clients | broker if name == config.value(INTER_BROKER_MECHANISM).upper() else clients).items()
     ]
 
@@ -48,7 +49,7 @@ def _users(environment: Mapping[str, str], variables: tuple[str, str]) -> dict[s
     """Return the passwords by user name. Only the variables for clients may hold lists."""
     names, passwords = (environment.get(name, "") for name in variables)
     if variables is CLIENTS:
-        users, secrets = (re.findall(r"[^,;\s]+", text) for text in (names, passwords))
+        users, secrets = (re.findall(r"[^,;\s]+", text) for text in (names, passwords))  # Split at commas, semicolons, spaces.
     else:
         users, secrets = ([text] if text else [] for text in (names, passwords))
     if len(users) != len(secrets):
@@ -57,20 +58,21 @@ def _users(environment: Mapping[str, str], variables: tuple[str, str]) -> dict[s
 
 
 def _sasl_settings(config: BrokerConfig, environment: Mapping[str, str]) -> dict[str, str]:
+    """Return the enabled mechanisms and each SASL listener's JAAS settings. Controller listeners get only the controller user."""
     if not config.sasl_listener_names:
         return {}
     clients, broker, controller = (_users(environment, variables) for variables in (CLIENTS, BROKER, CONTROLLER))
     found = {ENABLED: ",".join((PLAIN, *SCRAMS))} if clients or broker or controller else {}
     for listener in config.sasl_listener_names:
-        own = broker if listener == config.inter_broker_listener_name else {}
-        users = clients | own
+        own = broker if listener == config.inter_broker_listener_name else {}  # The node's own login on this listener.
+        users = clients | own  # The logins that the listener accepts.
         if listener in config.controller_listener_names:
             own = users = controller
             if controller and CONTROLLER_MECHANISM in config.given:
                 found[override_name(listener, ENABLED)] = config.value(CONTROLLER_MECHANISM)
         login = next(({"username": user, "password": password} for user, password in own.items()), {})
         if users:
-            options = login | {f"user_{user}": password for user, password in users.items()}
+            options = login | {f"user_{user}": password for user, password in users.items()}  # Kafka's JAAS form for PLAIN.
             found[override_name(listener, JAAS_CONFIG, PLAIN)] = render_module(MODULES[PLAIN], options)
         if login:
             found |= {override_name(listener, JAAS_CONFIG, name): render_module(MODULES[name], login) for name in SCRAMS}

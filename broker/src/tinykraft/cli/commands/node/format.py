@@ -52,9 +52,10 @@ def _parser() -> argparse.ArgumentParser:
     return parser
 
 
+# Writes the cluster id, the node id, and any initial feature levels, SCRAM users and quorum voters to the log directory.
 def main(argv: list[str]) -> int:
     options = _parser().parse_args(argv)
-    loop = asyncio.new_event_loop()
+    loop = asyncio.new_event_loop()  # It never runs; the storage and the clock only need one to be constructed.
     storage = RealStorage(loop.call_soon_threadsafe)
     try:
         chosen = options.release_version is not None or options.feature
@@ -63,15 +64,15 @@ def main(argv: list[str]) -> int:
         if users and levels is not None and levels[METADATA_VERSION_FEATURE] < SCRAM_SINCE:
             raise UsageError(f"--add-scram needs {METADATA_VERSION_FEATURE} {RELEASES[SCRAM_SINCE]} or later")
         config = load_config(options.config, options.override)
-        check_bootstrap_server(config)
+        check_bootstrap_server(config)  # Finds out whether the node joins a quorum, or only names itself.
         randomness = Randomness()
-        # A script that formats before every start keeps working when the settings of its quorum change.
+        # Skip the quorum checks for a formatted directory, so that a script that formats at every start survives quorum changes.
         is_skipped = options.ignore_formatted and storage.exists(f"{config.log_directory}/{MetaProperties.FILE}")
         voters = None if is_skipped else initial_voters(options, config, randomness.uuid4())
-        for line in [*foreign(os.environ), *config.without_effect(), *config.doubtful_paths()]:
+        for line in [*foreign(os.environ), *config.without_effect(), *config.doubtful_paths()]:  # Ignored or suspect settings.
             print(f"tinykraft format: warning: {line}", file=sys.stderr)
         logs = LogManager(storage, RealClock(loop), config.log_directory, lambda failure: None)
-        logs.claim()
+        logs.claim()  # Creates and locks the directory, and reads an existing meta.properties into `logs.meta`.
         try:
             if logs.meta is not None and options.ignore_formatted:
                 print(f"{config.log_directory} is already formatted for cluster {logs.meta.cluster_id}")

@@ -1,4 +1,8 @@
-"""The options of `tinykraft format` that choose the first voters of a dynamic quorum (KIP-853), as kafka-storage.sh has them."""
+"""The options of `tinykraft format` that choose the first voters of a dynamic quorum (KIP-853), as kafka-storage.sh has them.
+
+The voters are the controllers that elect the metadata leader. A static quorum lists them in controller.quorum.voters; a dynamic
+one stores them in its log. `config.joins_quorum` means that no voters are set and the bootstrap servers name another node.
+"""
 
 import argparse
 import re
@@ -18,7 +22,7 @@ from tinykraft.raft.voter_set import DYNAMIC, STATIC, Voter, VoterSet
 
 FLAGS = "--standalone, --initial-controllers or --no-initial-controllers"
 ENTRY_FORM = "ID@HOST:PORT:DIRECTORY_ID"
-ENTRY = re.compile(r"([0-9]{1,10})@(\[[^\]]{1,255}\]|[^:@\[\]\s]{1,255}):([0-9]{1,5}):(.+)")
+ENTRY = re.compile(r"([0-9]{1,10})@(\[[^\]]{1,255}\]|[^:@\[\]\s]{1,255}):([0-9]{1,5}):(.+)")  # IPv6 hosts are in brackets.
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -34,9 +38,9 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 
 def initial_voters(options: argparse.Namespace, config: BrokerConfig, directory_id: UUID) -> VoterSet | None:
-    """Return the voters to write, or None. `directory_id` is for --standalone. Raises UsageError for a contradiction."""
+    """Return the voters to store, or None if the options choose none. `directory_id` is for --standalone. Raises UsageError."""
     voters = _chosen_voters(options, config, directory_id)
-    level = named_levels(options.feature).get(KRAFT_FEATURE)
+    level = named_levels(options.feature).get(KRAFT_FEATURE)  # From --feature kraft.version=N, if given.
     if level == STATIC and voters is not None:
         raise UsageError(f"{KRAFT_FEATURE}=0 is a static quorum: name it in {VOTERS}, and leave out {FLAGS}")
     if level == DYNAMIC and voters is None and not config.joins_quorum:
@@ -63,7 +67,7 @@ def _chosen_voters(options: argparse.Namespace, config: BrokerConfig, directory_
         raise UsageError(f"--no-initial-controllers needs a quorum to join: name its controllers in {BOOTSTRAP_SERVERS}")
     if config.joins_quorum and config.is_controller and not options.no_initial_controllers:
         raise UsageError(f"{VOTERS} is not set, and {BOOTSTRAP_SERVERS} names another node: give one of {FLAGS}")
-    if config.is_alone and config.quorum_bootstrap_servers:
+    if config.is_alone and config.quorum_bootstrap_servers:  # `is_alone`: the settings name no other node.
         print(
             f"tinykraft format: warning: this founds a new cluster, because {BOOTSTRAP_SERVERS} names only this node. "
             "To replace a lost disk, name the other controllers there, and give --no-initial-controllers",

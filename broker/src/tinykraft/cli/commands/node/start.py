@@ -38,7 +38,7 @@ def load_config(file: str | None, overrides: list[str]) -> BrokerConfig:
         text = None if file is None else read_text(file)
     except UsageError as error:
         raise ConfigError(str(error)) from error
-    settings = sources.combine(text, sources.with_secrets(os.environ, _secret), overrides, _provided)
+    settings = sources.combine(text, sources.with_secrets(os.environ, _read_secret), overrides, _resolve_config_providers)
     config = BrokerConfig(settings)
     is_secured = config.sasl_listener_names or config.tls_listener_names
     if is_secured and sources.is_for_bitnami(os.environ):
@@ -47,7 +47,7 @@ def load_config(file: str | None, overrides: list[str]) -> BrokerConfig:
     return config
 
 
-def _provided(settings: dict[str, str]) -> dict[str, str]:
+def _resolve_config_providers(settings: dict[str, str]) -> dict[str, str]:
     if not any(name.startswith(sources.PROVIDERS) for name in settings):
         return settings
     from tinykraft.config.providers import Providers  # noqa: PLC0415 - few brokers need it
@@ -59,6 +59,7 @@ def _provided(settings: dict[str, str]) -> dict[str, str]:
 
 
 def _as_bitnami(config: BrokerConfig, settings: dict[str, str]) -> BrokerConfig:
+    """Add the SASL and TLS settings, and the initial users, that the variables of Bitnami's Kafka image imply."""
     from tinykraft.cli.commands.node import bitnami  # noqa: PLC0415 - it imports SASL
 
     try:
@@ -69,7 +70,7 @@ def _as_bitnami(config: BrokerConfig, settings: dict[str, str]) -> BrokerConfig:
     return config
 
 
-def _secret(path: str) -> str | None:
+def _read_secret(path: str) -> str | None:
     try:
         return read_text(path)
     except UsageError:
@@ -99,13 +100,13 @@ def main(argv: list[str], world: MakeWorld = real_world) -> int:
     try:
         logging.basicConfig(level=_log_level(), stream=sys.stderr, format="[%(asctime)s] %(levelname)s %(message)s (%(name)s)")
         config = load_config(options.file, options.override)
-        check_bootstrap_server(config)
+        check_bootstrap_server(config)  # Finds out whether the node joins a quorum, or only names itself.
         find_host_name(config)
         _read_jaas_file(config)
-        for line in [*sources.foreign(os.environ), *config.without_effect(), *config.doubtful_paths()]:
+        for line in [*sources.foreign(os.environ), *config.without_effect(), *config.doubtful_paths()]:  # Ignored settings.
             log.warning(line)
         metrics = _metrics_address(options.metrics)
-        if metrics is not None and metrics[1] and metrics[1] in [endpoint.port for endpoint in config.listeners]:
+        if metrics is not None and metrics[1] and metrics[1] in [endpoint.port for endpoint in config.listeners]:  # [1]: port
             raise ConfigError(
                 f"the port {metrics[1]} is that of a listener; metrics need one of their own (--metrics, {METRICS})"
             )
@@ -117,9 +118,9 @@ def main(argv: list[str], world: MakeWorld = real_world) -> int:
 
 
 def find_host_name(config: BrokerConfig) -> None:
-    """As in Kafka, a listener on every address is advertised under the machine's name, unless the whole quorum is local."""
+    """Set `config.host_name`, under which a listener on all interfaces is advertised as in Kafka, unless the quorum is local."""
     if config.is_alone or any(voter.node_id == config.node_id for voter in config.voters):
-        return
+        return  # The node is on its own, or controller.quorum.voters already gives its host.
     quorum = [voter.host for voter in config.voters] or [host for host, _ in config.quorum_bootstrap_servers]
     if not all(map(is_loopback, quorum)) and any(endpoint.host in sources.ANY_HOST for endpoint in config.advertised.values()):
         config.host_name = socket.getfqdn()
@@ -159,7 +160,7 @@ def _metrics_address(option: str | None) -> Address | None:
     name, text = ("--metrics", option) if option is not None else (METRICS, os.environ.get(METRICS, ""))
     if not text and option is None:
         return None
-    found = re.fullmatch(r"(\[[^]]+\]|[^:]*):(\d{1,5})", text)
+    found = re.fullmatch(r"(\[[^]]+\]|[^:]*):(\d{1,5})", text)  # HOST:PORT or [IPv6]:PORT
     if found is None or int(found[2]) > PORT_MAX:
         raise ConfigError(
             f"{name}={text} is not allowed: it takes HOST:PORT, such as 127.0.0.1:9404; an empty HOST is every IPv4 address"

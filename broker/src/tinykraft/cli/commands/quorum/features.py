@@ -31,6 +31,7 @@ from tinykraft.controller.risks import of_features
 from tinykraft.metadata.records import METADATA_VERSION, METADATA_VERSION_FEATURE
 from tinykraft.metadata.releases import DEPENDENCIES, FEATURES, KRAFT_FEATURE, RELEASES, levels_of_release
 
+# A feature level switches a format or protocol on; 0 is off. Nodes support a range, and the cluster has one finalized level.
 DESCRIBE, UPGRADE, DOWNGRADE, DISABLE = "describe", "upgrade", "downgrade", "disable"
 MAPPING, DEPENDS = "version-mapping", "feature-dependencies"
 # For each subcommand, the options that it accepts.
@@ -85,9 +86,6 @@ def api_versions(node: Connection) -> ApiVersionsResponse:
     return node.ask(request, ApiVersionsResponse)
 
 
-# Describing.
-
-
 def _described_node(cluster: Cluster, node_id: int | None) -> Connection:
     if node_id is not None and node_id < 0:
         raise UsageError(f"Invalid node id {node_id}: must be non-negative.")
@@ -129,7 +127,7 @@ def _print_dependencies(pairs: list[str] | None) -> None:
             print(f"{name}={level} ({RELEASES[level]}) has no dependencies.")
         elif name not in FEATURES:
             raise UsageError(f"Unknown feature: {name}")
-        elif not 0 <= level <= FEATURES[name][0]:
+        elif not 0 <= level <= FEATURES[name][0]:  # [0] is the feature's highest level.
             raise UsageError(f"No feature:{name} with feature level {level}")
         elif needed := DEPENDENCIES.get((name, level)):
             print(f"{name}={level} requires:\n    {METADATA_VERSION_FEATURE}={needed} ({RELEASES[needed]})")
@@ -137,10 +135,8 @@ def _print_dependencies(pairs: list[str] | None) -> None:
             print(f"{name}={level} has no dependencies.")
 
 
-# Changing.
-
-
 def _wanted(options: argparse.Namespace) -> dict[str, int]:
+    """Return the level that the options request for each feature. An upgrade to a release leaves out its features at 0."""
     pairs = options.feature or []
     if options.release_version is not None:
         if pairs or options.metadata is not None:
@@ -163,7 +159,7 @@ def _update(cluster: Cluster, options: argparse.Namespace, levels: dict[str, int
     def node() -> Connection:
         return cluster.any() if options.bootstrap_controller is None else cluster.active_controller()
 
-    cluster.describe()
+    cluster.describe()  # Rejects a controller's address in --bootstrap-server, and the reverse.
     versions = api_versions(node())
     if all(api.api_key != ApiKey.UPDATE_FEATURES for api in versions.api_keys):
         raise Failure(f"the release of {node().address} cannot change feature levels: restart every node on this release first")
@@ -172,7 +168,7 @@ def _update(cluster: Cluster, options: argparse.Namespace, levels: dict[str, int
     kind = UpgradeType.UNSAFE_DOWNGRADE if options.unsafe else UpgradeType.SAFE_DOWNGRADE
     kind = UpgradeType.UPGRADE if options.command == UPGRADE else kind
     request = UpdateFeaturesRequest(
-        # Shorter than the client's timeout, so that the broker's error arrives first if no controller is active.
+        # 90% of the client's timeout, in ms, so that the broker's error arrives first if no controller is active.
         timeout_ms=int(cluster.request_timeout_s * 900),
         feature_updates=[FeatureUpdateKey(feature=name, max_version_level=at, upgrade_type=kind) for name, at in levels.items()],
         validate_only=bool(options.dry_run),
@@ -186,7 +182,7 @@ def _update(cluster: Cluster, options: argparse.Namespace, levels: dict[str, int
 
     failures = _failures(levels, with_retries(send, [ErrorCode.NOT_CONTROLLER]))
     before = {feature.name: feature.max_version_level for feature in versions.finalized_features}
-    warn(of_features(before, {name: level for name, level in levels.items() if name not in failures}))
+    warn(of_features(before, {name: level for name, level in levels.items() if name not in failures}))  # Risky changes.
     _report(options, levels, failures)
 
 

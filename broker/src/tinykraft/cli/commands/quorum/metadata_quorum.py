@@ -39,10 +39,10 @@ COMMANDS = {
     REMOVE: ("controller_id", "controller_directory_id", "dry_run"),
 }
 HEADER = ("NodeId", "DirectoryId", "LogEndOffset", "Lag", "LastFetchTimestamp", "LastCaughtUpTimestamp", "Status")
-# The leader may have moved between two requests.
+# The errors to retry, because the quorum's leader may have changed between two requests.
 MOVED = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.REQUEST_TIMED_OUT)
-NEVER = -1
-Endpoints = Mapping[int, list[Listener]]
+NEVER = -1  # The timestamp of a replica that has never fetched, or never caught up.
+Endpoints = Mapping[int, list[Listener]]  # By node id.
 
 
 def main(argv: list[str]) -> int:
@@ -92,6 +92,7 @@ def _run(options: argparse.Namespace) -> int:
 
 
 def _risks_of_removal(options: argparse.Namespace) -> Iterator[Risk]:
+    """Yield warnings about the removal just made, judged by the number of voters that remain."""
     settings = read_properties(options.command_config)
     with connect(options, "metadata-quorum", client_settings(options.command_config, [], known=settings)) as cluster:
         quorum, _ = with_retries(lambda: quorum_of(cluster, controllers=options.bootstrap_controller is not None), MOVED)
@@ -110,7 +111,7 @@ def quorum_of(cluster: Cluster, *, controllers: bool) -> tuple[ResponsePartition
 
 
 def _print_status(cluster_id: str, quorum: ResponsePartitionData, leader: ReplicaState, endpoints: Endpoints) -> None:
-    last = min(quorum.current_voters, key=lambda voter: voter.log_end_offset)
+    last = min(quorum.current_voters, key=lambda voter: voter.log_end_offset)  # The voter that is furthest behind.
     if last is leader:
         behind_ms = 0
     elif NEVER in (leader.last_caught_up_timestamp, last.last_caught_up_timestamp):

@@ -51,14 +51,15 @@ def add_controller(options: argparse.Namespace) -> None:
 
 
 def _identity(settings: Mapping[str, str], file: str) -> tuple[BrokerConfig, MetaProperties]:
-    own = {name: text for name, text in settings.items() if name.startswith(IDENTITY) and name in BY_NAME}
+    """Return the new controller's settings, and the meta.properties of its log directory, which has its directory id."""
+    own = {name: text for name, text in settings.items() if name.startswith(IDENTITY) and name in BY_NAME}  # Known settings only.
     if directory := settings.get("metadata.log.dir") or settings.get("log.dirs", "").split(",")[0]:
         own["log.dirs"] = directory
     try:
         config = BrokerConfig(own)
         if not config.is_controller:
             raise ConfigError("process.roles does not include controller")
-        find_host_name(config)
+        find_host_name(config)  # Sets the host that is advertised for a listener on all interfaces.
         return config, MetaProperties.parse(Path(config.log_directory, MetaProperties.FILE).read_bytes(), config.log_directory)
     except (ConfigError, DirectoryError) as error:
         raise UsageError(f"{file}: {error}") from None
@@ -83,7 +84,7 @@ def _submit(
     options: argparse.Namespace, settings: Mapping[str, str], request: AddRaftVoterRequest | RemoveRaftVoterRequest
 ) -> None:
     with connect(options, "metadata-quorum", settings) as cluster:
-        cluster.describe()
+        cluster.describe()  # Rejects a controller's address in --bootstrap-server, and the reverse.
         if all(api.api_key != ApiKey.ADD_RAFT_VOTER for api in api_versions(cluster.any()).api_keys):
             raise Failure(
                 f"the release of {cluster.any().address} cannot change voters: restart every node on this release first"
@@ -93,7 +94,7 @@ def _submit(
             node = cluster.any() if options.bootstrap_controller is None else cluster.active_controller()
             response: AddRaftVoterResponse | RemoveRaftVoterResponse
             if isinstance(request, AddRaftVoterRequest):
-                # The leader's response comes before this client's own timeout.
+                # 90% of the client's timeout, in ms, so that the leader's response arrives first.
                 request.timeout_ms = int(cluster.request_timeout_s * 900)
                 response = node.ask(request, AddRaftVoterResponse)
             else:

@@ -24,7 +24,7 @@ from tinykraft.cli.commands.quorum.metadata_quorum import MOVED, quorum_of
 from tinykraft.cli.failures import Failure, Unavailable, check
 from tinykraft.cli.options import at_least, client_settings, connect, make_parser, run
 
-# Topics that are created meanwhile can get replicas on the broker, which takes another plan.
+# How often to plan at most. Topics created during the moves can get replicas on the broker, which then needs another plan.
 MAX_PLANS = 5
 AS_ANOTHER_USER = "Run the command as a user who may describe all topics"
 
@@ -44,27 +44,27 @@ def _run(options: argparse.Namespace) -> int:
 
 def decommission(cluster: Cluster, options: argparse.Namespace) -> None:
     """Run the command with its parsed options. Raises Failure or KafkaError."""
-    leaving, mover = options.broker, Mover(cluster, options)
+    leaving, mover = options.broker, Mover(cluster, options)  # `Mover` runs the reassignments, with retries.
     is_voter = leaving in mover.retried(lambda: _voters(cluster))
-    layout = mover.layout()
+    layout = mover.layout()  # A snapshot of the brokers, the replicas and the reassignments in progress.
     if _has_replicas(layout, leaving) or any(broker.id == leaving for broker in layout.brokers):
         layout = _empty(cluster, mover, layout, leaving, dry_run=options.dry_run)
     else:
-        mover.finish(elect=False)
+        mover.finish(elect=False)  # Only removes a throttle that an earlier run may have left.
     brokers = {broker.id: broker for broker in layout.brokers}
     if leaving not in brokers:
         print(f"Broker {leaving} is not registered. The brokers are {joined(brokers)}.")
     elif options.dry_run:
         print(f"Broker {leaving} would be empty, and be unregistered once it is stopped.")
-    elif brokers[leaving].fenced:
+    elif brokers[leaving].fenced:  # The broker is down.
         mover.retried(lambda: _unregister(cluster, leaving))
-        # The broker could get a replica until now, and the metadata that showed it empty may have been behind.
+        # Check again: the broker could get new replicas until it was unregistered, and the metadata may have been stale.
         if _has_replicas(layout := mover.layout(), leaving):
             _empty(cluster, mover, layout, leaving, dry_run=False)
         print(f"Broker {leaving} is empty and unregistered.")
     else:
         print(f"Broker {leaving} is empty and still running. Stop it, and run this command again to unregister it.")
-        if not brokers[leaving].cordoned:
+        if not brokers[leaving].cordoned:  # A cordoned broker gets no new replicas.
             # The command sets no cordon itself, because that would outlive the broker and apply to the next with its id.
             print("Until it stops, new topics can get replicas on it. To prevent that, set cordoned.log.dirs=* on it.")
     if is_voter:
@@ -75,7 +75,7 @@ def decommission(cluster: Cluster, options: argparse.Namespace) -> None:
 
 
 def _has_replicas(layout: Layout, broker: int) -> bool:
-    """The controller's list of moves and the broker's own disk count too, because the metadata may be behind them."""
+    """Whether the metadata, a running reassignment or the broker's disk (`unlisted`) shows a replica. The metadata may lag."""
     assigned = [*(state.replica_nodes for state in layout.states.values()), *(move.replicas for move in layout.moves.values())]
     return any(broker in replicas for replicas in assigned) or bool(layout.unlisted.get(broker))
 
@@ -87,15 +87,15 @@ def _empty(cluster: Cluster, mover: Mover, layout: Layout, leaving: int, *, dry_
     planner = partial(plan, leaving=leaving)
     for _ in range(MAX_PLANS):
         mover.retried(partial(_check_nothing_is_hidden, cluster, layout, leaving))
-        layout = mover.resume(leaving, planner)
+        layout = mover.resume(leaving, planner)  # Waits for the reassignments in progress.
         if targets := plan_within_space(layout, planner):
             mover.carry_out(layout, targets)
         elif _has_replicas(layout, leaving):
-            cluster.clock.sleep(PAUSE_S)  # Their topics may just have been created or deleted.
+            cluster.clock.sleep(PAUSE_S)  # Nothing to plan: the replicas' topics may just have been created or deleted.
         layout = mover.layout() if targets else layout
         if dry_run or not _has_replicas(layout, leaving):
             mover.finish()
-            # The broker may have stopped meanwhile.
+            # Check again: if the broker has stopped meanwhile, it no longer reports the replicas that ACLs hide.
             mover.retried(partial(_check_nothing_is_hidden, cluster, layout, leaving))
             return layout
     mover.finish(elect=False)

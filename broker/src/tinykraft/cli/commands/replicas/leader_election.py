@@ -49,7 +49,7 @@ def _run(options: argparse.Namespace) -> int:
         raise UsageError("exactly one of --topic, --all-topic-partitions and --path-to-json-file is needed")
     if (options.topic is None) != (options.partition is None):
         raise UsageError("--topic and --partition must be used together")
-    wanted = None
+    wanted = None  # None means all partitions.
     if options.topic is not None:
         wanted = [(options.topic, options.partition)]
     elif options.path_to_json_file is not None:
@@ -79,13 +79,13 @@ def _report(response: ElectLeadersResponse, kind: str) -> int:
         for result in topic.partition_result
     }
     elected = [name for name, (code, _) in results.items() if code is ErrorCode.NONE]
-    right = [name for name, (code, _) in results.items() if code is ErrorCode.ELECTION_NOT_NEEDED]
+    not_needed = [name for name, (code, _) in results.items() if code is ErrorCode.ELECTION_NOT_NEEDED]
     if elected:
         print(f"Successfully completed leader election ({kind}) for partitions {', '.join(elected)}")
-        warn(of_unclean_election(elected if kind == "UNCLEAN" else ()))
-    if right:
-        print(f"Valid replica already elected for partitions {', '.join(right)}")
-    failed = {name: result for name, result in results.items() if name not in elected and name not in right}
+        warn(of_unclean_election(elected if kind == "UNCLEAN" else ()))  # Warns that records may be lost.
+    if not_needed:
+        print(f"Valid replica already elected for partitions {', '.join(not_needed)}")
+    failed = {name: result for name, result in results.items() if name not in elected and name not in not_needed}
     for name, (code, message) in failed.items():
         print(f"Error completing leader election ({kind}) for partition: {name}: {code.name}: {meaning(code, message)}")
     if failed:

@@ -31,7 +31,7 @@ OPTIONS = {
     "cancel": ([FILE], ["--preserve-throttles", "--timeout", "--bootstrap-controller"]),
     "list": ([], ["--bootstrap-controller"]),
 }
-NO_THROTTLE = (None, -1)
+NO_THROTTLE = (None, -1)  # The option is absent, or -1.
 
 
 def main(argv: list[str]) -> int:
@@ -89,7 +89,7 @@ def _run(options: argparse.Namespace) -> int:
 
 
 def _generate(cluster: Cluster, options: argparse.Namespace) -> None:
-    """Kafka's tool places every partition anew. This proposal is that of `rebalance`, which copies as few as possible."""
+    """Print a proposal from the planner of `rebalance`, which copies few replicas. Kafka's tool places every partition anew."""
     layout = read_layout(cluster, reassignment_file.read_topics(options.topics_to_move_json_file))
     _check_brokers(cluster, options.broker_list)
     brokers = [broker for broker in layout.brokers if broker.id in options.broker_list]
@@ -104,6 +104,7 @@ def _generate(cluster: Cluster, options: argparse.Namespace) -> None:
 
 
 def _execute(cluster: Cluster, options: argparse.Namespace) -> None:
+    """Validate the file's plan, print the current assignment for a rollback, set the throttles, and start the moves."""
     targets, directories = reassignment_file.read_assignment(options.reassignment_json_file)
     _check_targets(targets)
     moves = reassignments.list_moves(cluster.any())
@@ -121,7 +122,7 @@ def _execute(cluster: Cluster, options: argparse.Namespace) -> None:
         _check_factors({key: moves[key].target if key in moves else current[key] for key in targets}, targets)
     print(f"Current partition replica assignment\n\n{_with_directories(cluster, current)}\n")
     print(f"Save this to use as the {FILE} option during rollback")
-    found = risks.checked(risks.of_reassignments(cluster, cluster.any(), targets, moves))
+    found = risks.checked(risks.of_reassignments(cluster, cluster.any(), targets, moves))  # Warnings, judged before the change.
     rate, directory_rate = options.throttle, options.replica_alter_log_dirs_throttle
     if rate not in NO_THROTTLE or directory_rate not in NO_THROTTLE:
         print("Warning: You must run --verify periodically, until the reassignment completes, to ensure the throttle is removed.")
@@ -133,7 +134,7 @@ def _execute(cluster: Cluster, options: argparse.Namespace) -> None:
         throttles.alter_brokers(cluster, _brokers_of(directories), {throttles.LOG_DIRECTORY_RATE: str(directory_rate)})
         print(f"The replica-alter-dir throttle limit was set to {directory_rate} B/s")
     refused = reassignments.reassign(cluster.any(), targets, same_factor=bool(options.disallow_replication_factor_change))
-    risks.warn(found if len(refused) < len(targets) else ())
+    risks.warn(found if len(refused) < len(targets) else ())  # Warn only if some move has started.
     if refused:
         raise Failure("\n".join(["Error reassigning partition(s):", *refused]))
     print(f"Successfully started partition reassignment{_plural(targets)} for {joined(map(name_of, targets))}")
@@ -160,7 +161,7 @@ def _cancel(cluster: Cluster, options: argparse.Namespace) -> None:
     targets, _ = reassignment_file.read_assignment(options.reassignment_json_file)
     node = _node(cluster, options)
     moves = reassignments.list_moves(node)
-    active = dict.fromkeys(sorted(targets.keys() & moves.keys()))
+    active = dict.fromkeys(sorted(targets.keys() & moves.keys()))  # A target of None cancels the reassignment.
     found = risks.checked(risks.of_reassignments(cluster, node, active, moves, has_metadata=not options.bootstrap_controller))
     refused = reassignments.reassign(node, active)
     risks.warn(found if len(refused) < len(active) else ())
@@ -188,9 +189,9 @@ def _node(cluster: Cluster, options: argparse.Namespace) -> Connection:
 def _clear_throttles(cluster: Cluster, options: argparse.Namespace, targets: Assignment) -> None:
     if options.preserve_throttles:
         return
-    rates = dict.fromkeys([*throttles.RATES, throttles.LOG_DIRECTORY_RATE])
+    rates = dict.fromkeys([*throttles.RATES, throttles.LOG_DIRECTORY_RATE])  # A value of None deletes the setting.
     if options.bootstrap_controller:
-        # A controller does not list the brokers. A rate that stays on another one applies to no replica.
+        # A controller does not list the brokers, so clear only the plan's. A rate left elsewhere applies to no replica.
         brokers = sorted({broker for replicas in targets.values() for broker in replicas})
         throttles.alter(cluster.active_controller(), BROKER_RESOURCE, dict.fromkeys(map(str, brokers), rates))
     else:
@@ -232,7 +233,7 @@ def _plural(things: Sized) -> str:
     return "" if len(things) == 1 else "s"
 
 
-# Log directories. The file for a rollback names them, so a directory is accepted where there is no other choice.
+# Log directories. The rollback file that --execute prints names them, so a plan may name a broker's only directory.
 
 
 def _check_directories(cluster: Cluster, directories: Mapping[Replica, str]) -> None:

@@ -12,8 +12,7 @@ from tinykraft.cli.failures import UsageError
 TOPICS_FORMAT = '{"version": 1, "topics": [{"topic": "foo"}]}'
 FORMAT = '{"version": 1, "partitions": [{"topic": "foo", "partition": 1, "replicas": [1, 2, 3]}]}'
 ANY_DIRECTORY = "any"
-# The broker, the topic and the index of the partition.
-Replica = tuple[int, str, int]
+Replica = tuple[int, str, int]  # The broker, the topic and the index of the partition.
 
 
 def read_topics(path: str) -> list[str]:

@@ -35,28 +35,28 @@ def _run(options: argparse.Namespace) -> int:
 
 def rebalance(cluster: Cluster, options: argparse.Namespace) -> None:
     """Run the command with its parsed options. Raises Failure or KafkaError."""
-    mover = Mover(cluster, options, options.topic)
+    mover = Mover(cluster, options, options.topic)  # Runs the partition reassignments, with a throttle and retries.
     planner = partial(plan, replication_factor=options.replication_factor, even_bytes=options.even_bytes)
     subject = "The topics are" if options.topic else "The cluster is"
     if not options.topic and mover.retried(lambda: may_hide_topics(cluster)):
         print("ACLs may hide topics from this user. Those are neither counted nor moved.")
         subject = "The topics that this user may describe are"
-    layout = mover.resume(planner=planner)
-    if targets := plan_within_space(layout, planner):
+    layout = mover.resume(planner=planner)  # Waits for running reassignments; returns a snapshot of brokers and replicas.
+    if targets := plan_within_space(layout, planner):  # The new replicas of the partitions that change, within free disk space.
         mover.carry_out(layout, targets)
     else:
         print("Nothing to move.")
         print_loads(layout, {})
-    mover.finish()
+    mover.finish()  # Removes the throttle, and elects the preferred leaders.
     if not options.dry_run:
         print(_verdict(mover.layout() if targets else layout, planner, subject))
 
 
 def _verdict(layout: Layout, planner: Planner, subject: str) -> str:
     """Return the closing message. It says "balanced" only if the planner finds nothing left to move."""
-    with contextlib.suppress(Failure):
+    with contextlib.suppress(Failure):  # If planning fails now, the cluster has changed.
         if not layout.moves and not planner(layout.brokers, layout.partitions):
-            is_limited = any(broker.fenced or broker.cordoned for broker in layout.brokers)
+            is_limited = any(broker.fenced or broker.cordoned for broker in layout.brokers)  # Down, or closed to new replicas.
             return f"{subject} balanced{', as far as fenced and cordoned brokers allow' if is_limited else ''}."
         if not layout.moves and not plan_within_space(layout, planner):
             return f"{subject} balanced only as far as the free space of the brokers allows."

@@ -149,7 +149,7 @@ def resources(options: argparse.Namespace) -> list[Resource]:
 
 
 def entries_by_resource(options: argparse.Namespace) -> dict[Resource, list[Entry]]:
-    """Return the entries to add or remove. An empty list means all. Raises UsageError for an invalid resource or operation."""
+    """Return the entries to add or remove; an empty list removes all. Raises UsageError for an invalid resource or operation."""
     if not resources(options):
         raise UsageError("a resource is needed: --topic, --group, --transactional-id or --cluster")
     found = {}
@@ -165,6 +165,7 @@ def entries_by_resource(options: argparse.Namespace) -> dict[Resource, list[Entr
 
 
 def _operations(resource: Resource, options: argparse.Namespace) -> Sequence[AclOperation]:
+    """Return the operations for a resource: those that --producer and --consumer imply, or else --operation, or else ALL."""
     roles = [ROLES[name] for name in ROLES if getattr(options, name)]
     if not roles:
         return options.operation or [AclOperation.ALL]
@@ -189,7 +190,7 @@ def _entries(options: argparse.Namespace, operations: Sequence[AclOperation]) ->
 
 
 def _spellings(host: str, *, is_new: bool) -> list[str]:
-    """Brokers compare addresses as text, so a new ACL gets their form. Removal also tries the form that was typed."""
+    """Return the host in the brokers' canonical form, since they compare addresses as text; for a removal, also as typed."""
     if is_new and host != WILDCARD and address_of(host) is None:
         raise UsageError(f"the host {host} would match no client: brokers compare with one IP address, not a name or a range")
     return [acl_host(host)] if is_new else [host, acl_host(host)]

@@ -29,7 +29,7 @@ def _run(options: argparse.Namespace) -> int:
     check_options(options)
     changes = {} if options.list else entries_by_resource(options)
     with connect(options, "acls", client_settings(options.command_config, [])) as cluster:
-        node = cluster.any if options.bootstrap_controller is None else cluster.active_controller
+        node = cluster.any if options.bootstrap_controller is None else cluster.active_controller  # Returns a connection.
         if options.list:
             _list(node(), resources(options), options.principal)
         for resource, entries in changes.items():
@@ -53,7 +53,7 @@ def _list(node: Connection, wanted: list[Resource], principals: list[str]) -> No
 def _print(acls: Iterable[Acl]) -> None:
     by_resource: dict[Resource, list[Entry]] = {}
     for acl in sorted(acls):
-        by_resource.setdefault(Resource(*acl[:3]), []).append(Entry(*acl[3:]))
+        by_resource.setdefault(Resource(*acl[:3]), []).append(Entry(*acl[3:]))  # An Acl is a Resource followed by an Entry.
     for resource, entries in by_resource.items():
         print(f"Current ACLs for resource `{_resource_text(resource)}`:\n{_lines(entries)}\n")
 
@@ -69,7 +69,7 @@ def _add(node: Connection, resource: Resource, entries: list[Entry]) -> None:
     print(f"Adding ACLs for resource `{_resource_text(resource)}`: \n {_lines(new)}\n")
     acls = [Acl._make((*resource, *entry)) for entry in new]
     create_acls(node, acls)
-    warn(of_acls(acls, ()))
+    warn(of_acls(acls, ()))  # Warns if a new DENY could stop replication between brokers.
 
 
 def _is_confirmed(resource: Resource, entries: list[Entry]) -> bool:
@@ -86,7 +86,7 @@ def _remove(node: Connection, resource: Resource, entries: list[Entry]) -> None:
     every = AclFilter(*resource)
     wanted = [every._replace(**entry._asdict()) for entry in entries] or [every]
     removed = delete_matching_acls(node, wanted)
-    warn(of_acls((), removed))
+    warn(of_acls((), removed))  # Warns if the removal could stop replication between brokers.
     if not removed:
         # Kafka's tool prints nothing here, so users wrongly believe that the permission is gone.
         print(f"tinykraft acls: no ACL of `{_resource_text(resource)}` matched, so none was removed", file=sys.stderr)

@@ -33,13 +33,14 @@ from tinykraft.metadata.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESO
 
 TOPICS, BROKERS, GROUPS = "topics", "brokers", "groups"
 RESOURCES = {TOPICS: TOPIC_RESOURCE, BROKERS: BROKER_RESOURCE, GROUPS: GROUP_RESOURCE}
+# The config source of a value that was set on the entity itself, and (`SOURCES`) the names that Kafka prints for sources.
 OWN_SOURCES = {TOPICS: ConfigSource.TOPIC, BROKERS: ConfigSource.DYNAMIC_BROKER, GROUPS: ConfigSource.GROUP}
 TYPES = (TOPICS, BROKERS, GROUPS, USERS, CLIENTS, IPS)
 SOURCES = {source.value: f"{source.name}_CONFIG" for source in ConfigSource} | {
     source.value: f"DYNAMIC_{source.name}_CONFIG" for source in (ConfigSource.TOPIC, ConfigSource.GROUP)
 }
 _KEY = r"[$\w.-]+"
-# Brackets group a value with commas; it ends at the bracket before the next key.
+# Matches one `key=[a,b]` (group 2) or `key=value` (group 3). A bracketed value ends at the `]` before the next key or the end.
 _ADDED = re.compile(rf"\s*({_KEY})\s*=\s*(?:\[(.*?)\]\s*(?:,(?=\s*{_KEY}\s*=)|,?\s*\Z)|([^,\[]*)(?:,|\Z))", re.DOTALL | re.ASCII)
 
 
@@ -56,7 +57,7 @@ def _parser() -> Parser:
     parser.add_argument("--entity-type", dest="types", action="append", default=[], choices=TYPES)
     parser.add_argument("--entity-name", dest="names", action="append", default=[], metavar="NAME")
     parser.add_argument("--entity-default", dest="names", action="append_const", const=DEFAULT, help="the default of a type")
-    for kind in TYPES:
+    for kind in TYPES:  # `kind[:-1]` is the singular, as in --topic.
         parser.add_argument(f"--{kind[:-1]}", dest=kind, metavar="NAME", help=f"as --entity-type {kind} --entity-name NAME")
         if kind not in (TOPICS, GROUPS):
             parser.add_argument(f"--{kind[:-1]}-defaults", dest=kind, action="store_const", const=DEFAULT, help="its default")
@@ -70,7 +71,7 @@ def _parser() -> Parser:
 
 def _run(options: argparse.Namespace) -> int:
     entity = _entity(options)
-    added = {name: _ungrouped(value) for name, value in read_properties(options.add_config_file).items()}
+    added = {name: _without_brackets(value) for name, value in read_properties(options.add_config_file).items()}
     for text in options.add_config:
         added |= parse_added(text)
     deleted = [name.strip() for text in options.delete_config for name in text.split(",") if name.strip()]
@@ -82,15 +83,15 @@ def _run(options: argparse.Namespace) -> int:
     with connect(options, "configs", client_settings(options.command_config, [])) as cluster:
         if options.describe and kind in RESOURCES:
             _describe(cluster, kind, name, everything=options.all, controllers=options.bootstrap_controller is not None)
-        elif options.describe:
+        elif options.describe:  # Users, clients and IP addresses have quotas and passwords instead of settings.
             configs_clients.describe(cluster.any(), entity)
         else:
             broker = cluster.any() if options.bootstrap_controller is None else cluster.active_controller()
             if kind in RESOURCES:
-                has_metadata = options.bootstrap_controller is None
+                has_metadata = options.bootstrap_controller is None  # Controllers serve no Metadata requests.
                 node = cluster.node(int(name)) if kind == BROKERS and name and has_metadata else broker
-                changes = dict.fromkeys(deleted) | added
-                found = risks.checked(
+                changes = dict.fromkeys(deleted) | added  # None deletes.
+                found = risks.checked(  # Warnings are worked out before the change, and printed after it.
                     risks.of_settings(cluster, node, RESOURCES[kind], name or DEFAULT, changes, has_metadata=has_metadata)
                 )
                 _alter(node, kind, name or DEFAULT, added, deleted)
@@ -105,6 +106,7 @@ def _run(options: argparse.Namespace) -> int:
 
 
 def _entity(options: argparse.Namespace) -> Entity:
+    """Return the selected entity types, each with a name, DEFAULT ("") for the type's default, or None for all entities."""
     flagged = {kind: getattr(options, kind) for kind in TYPES if getattr(options, kind) is not None}
     if flagged and (options.types or options.names):
         raise UsageError("--entity-type, --entity-name and --entity-default cannot be used with options such as --topic")
@@ -134,7 +136,7 @@ def parse_added(text: str) -> dict[str, str]:
     return found
 
 
-def _ungrouped(value: str) -> str:
+def _without_brackets(value: str) -> str:
     return value[1:-1] if value.startswith("[") and value.endswith("]") else value
 
 
@@ -149,7 +151,7 @@ def _alter(broker: Connection, kind: str, name: str, added: dict[str, str], dele
 def _describe(cluster: Cluster, kind: str, name: str | None, *, everything: bool, controllers: bool) -> None:
     if kind == BROKERS:
         existing = [*(str(node_id) for node_id in sorted(broker.broker_id for broker in cluster.describe().brokers)), DEFAULT]
-    elif controllers and name is not None:
+    elif controllers and name is not None:  # A controller cannot list topics or groups, so assume that it exists.
         existing = [name]
     elif kind == GROUPS:
         existing = _groups(cluster)

@@ -23,7 +23,7 @@ from tinykraft.cli.commands.scram_options import upsertion
 from tinykraft.cli.failures import UsageError, check
 
 USERS, CLIENTS, IPS = "users", "clients", "ips"
-DEFAULT = ""
+DEFAULT = ""  # Names a type's default entity, whose quotas apply to all that have none of their own. Requests use None.
 # Maps each entity type to a name, to DEFAULT, or to None for all entities of that type.
 Entity = dict[str, str | None]
 # The names of the entity types in requests, and in the output.

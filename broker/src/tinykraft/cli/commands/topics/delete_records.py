@@ -78,17 +78,16 @@ def _delete(cluster: Cluster, offsets: dict[TopicPartition, int]) -> list[str]:
                 lines.append(f"partition: {topic.name}-{partition.partition_index}\t{outcome}")
                 if not code:
                     starts[topic.name, partition.partition_index] = partition.low_watermark
-    warn(_risks(cluster, starts) if starts else ())
+    warn(_risks(cluster, starts) if starts else ())  # `starts` has the new log start offsets (low watermarks).
     return lines
 
 
 def _risks(cluster: Cluster, starts: dict[TopicPartition, int]) -> Iterator[Risk]:
-    """Compare the new start offsets with the offsets of the groups that the user may describe."""
+    """Yield a warning for each group that had not read the deleted records, among the groups that the user may describe."""
     for group in list_all_groups(cluster):
         if group.protocol_type == "share":
             offsets = {key: state.start_offset for key, state in share_offsets(cluster, group.group_id).items()}
         else:
             offsets = {key: commit.offset for key, commit in committed(cluster, group.group_id).items()}
         yield from of_deleted_records(group.group_id, offsets, starts)
-        # Each group has a connection of its own.
-        cluster.forget_coordinator(group.group_id)
+        cluster.forget_coordinator(group.group_id)  # Closes this group's connection, so that they do not pile up.

@@ -13,8 +13,9 @@ from tinykraft.metadata.topic_names import INTERNAL
 TIMES = {"latest": LATEST, "earliest": EARLIEST, "max-timestamp": MAX_TIMESTAMP}
 # The special --time values for tiered storage, which this broker does not have.
 TIERED = ("earliest-local", "latest-tiered", "earliest-pending-upload", "-4", "-5", "-6")
+# One item of --topic-partitions: a topic regex, optionally with `:index` or `:low-high`, where either bound may be left out.
 PATTERN = re.compile(r"(?P<topic>[^:,]*)(?::(?:(?P<index>[0-9]+)|(?P<low>[0-9]*)(?P<range>-)(?P<high>[0-9]*))?)?")
-Filter = Callable[[str, int], bool]
+Filter = Callable[[str, int], bool]  # Accepts or rejects a topic name and partition index.
 
 
 def main(argv: list[str]) -> int:
@@ -51,7 +52,7 @@ def _run(options: argparse.Namespace) -> int:
             raise UsageError("Could not match any topic-partitions with the specified filters")
         found = list_offsets(cluster, wanted, timestamp)
     for (topic, index), offset in sorted(found.items(), key=lambda item: f"{item[0][0]}-{item[0][1]}"):
-        if offset >= 0:
+        if offset >= 0:  # -1 means that no record is at or after that time.
             print(f"{topic}:{index}:{offset}")
     return 0
 

@@ -45,6 +45,7 @@ FOR_ACTIONS = {
     "under_min_isr_partitions": ("describe",),
     "at_min_isr_partitions": ("describe",),
 }
+# The options of --describe that select partitions.
 REPORTS = ("unavailable_partitions", "under_replicated_partitions", "under_min_isr_partitions", "at_min_isr_partitions")
 COLLISION = (
     "WARNING: Due to limitations in metric names, topics with a period ('.') or underscore ('_') could collide. "
@@ -53,7 +54,7 @@ COLLISION = (
 REPLICATION_FACTOR_MAX = 2**15 - 1
 # How long the brokers may take to create, alter or delete a topic.
 TIMEOUT_MS = 30_000
-BY_DEFAULT = -1
+BY_DEFAULT = -1  # Asks the broker to use its default number of partitions or replicas.
 
 
 def main(argv: list[str]) -> int:
@@ -175,7 +176,7 @@ def _alter(cluster: Cluster, options: argparse.Namespace) -> None:
     assignments = _assignments(options.replica_assignment)
     wanted = []
     for topic in _matching(cluster, options, needed=not options.if_exists):
-        added = assignments[len(topic.partitions) :]
+        added = assignments[len(topic.partitions) :]  # The option also lists the existing partitions.
         wanted.append(
             CreatePartitionsTopic(
                 name=topic.name or "",
@@ -185,7 +186,7 @@ def _alter(cluster: Cluster, options: argparse.Namespace) -> None:
         )
     if wanted:
         chosen = {topic.name: [assignment.broker_ids for assignment in topic.assignments or ()] for topic in wanted}
-        found = risks.checked(risks.of_growth(cluster, chosen))
+        found = risks.checked(risks.of_growth(cluster, chosen))  # Warnings, worked out before the change and printed after it.
         results = (
             cluster.any().ask(CreatePartitionsRequest(topics=wanted, timeout_ms=TIMEOUT_MS), CreatePartitionsResponse).results
         )

@@ -21,8 +21,7 @@ from tinykraft.cli.client.configs import min_isr_of, topic_settings
 from tinykraft.cli.client.reassignments import Move, Moves, list_moves
 from tinykraft.cli.failures import Unavailable
 
-# The config source of a setting that has its default value.
-DEFAULT_CONFIG = 5
+DEFAULT_CONFIG = 5  # The config source of a setting that has its default value.
 PARTITIONS_PER_RESPONSE = 2000
 CONTROLLER_TIMEOUT_S = 5.0
 
@@ -67,14 +66,14 @@ def _moves(cluster: Cluster) -> Moves:
 
 
 def _replication_factor(partition: DescribeTopicPartitionsResponsePartition, move: Move | None) -> int:
-    """Replicas that are being added do not count. The move may have ended since it was listed."""
+    """Count the replicas, without those that a reassignment is adding. A `move` that no longer matches them is ignored."""
     return len(move.sources if move and list(move.replicas) == partition.replica_nodes else partition.replica_nodes)
 
 
 def _topics(cluster: Cluster, names: list[str]) -> Iterator[DescribeTopicPartitionsResponseTopic]:
     """Yield each topic with all its partitions, following the pagination cursor. Deleted topics are left out."""
     cursor = None
-    held: DescribeTopicPartitionsResponseTopic | None = None
+    held: DescribeTopicPartitionsResponseTopic | None = None  # The last topic seen; the next page may continue it.
     while True:
         request = DescribeTopicPartitionsRequest(
             topics=[TopicRequest(name=name) for name in names if cursor is None or name >= cursor.topic_name],
@@ -103,12 +102,12 @@ def _is_wanted(
     min_isr: int,
     move: Move | None,
 ) -> bool:
-    led = partition.leader_id != NO_LEADER
+    has_leader = partition.leader_id != NO_LEADER
     in_sync = len(partition.isr_nodes)
     return bool(
         (options.unavailable_partitions and partition.leader_id not in alive)
         or (options.under_replicated_partitions and in_sync < _replication_factor(partition, move))
-        or (options.under_min_isr_partitions and (not led or in_sync < min_isr))
+        or (options.under_min_isr_partitions and (not has_leader or in_sync < min_isr))
         or (options.at_min_isr_partitions and in_sync == min_isr)
     )
 
