@@ -133,6 +133,7 @@ class MoveThrottle:
         return sorted({broker for move in moves.values() for broker in move.replicas}.intersection(self._cluster.node_ids()))
 
     def _change_lists(self, moves: Moves) -> bool:
+        """Add the entries for `moves` to the topics' lists, and drop those of finished moves. Returns whether any changed."""
         lists = throttles.topic_values(self._cluster)
         changes = list_changes(lists, _needed_entries(moves), {*moves, *list_moves(self._cluster.any())})
         existing = {topic.name for topic in self._cluster.metadata(None).topics}
