@@ -1,4 +1,8 @@
-"""Tests the parsing of the output of Kafka's producer and consumer performance tools, on samples from Kafka 4.3.1."""
+"""Tests the parsing of the output of Kafka's producer and consumer performance tools, on samples from Kafka 4.3.1.
+
+The tools count a MB as 2**20 bytes and the parsers convert to 10**6, so 100 MB/s becomes 104.8576. The second argument of a
+parser is the expected number of records.
+"""
 
 import pytest
 
@@ -23,6 +27,7 @@ def test_producer_figures_come_from_the_last_summary_line() -> None:
     }
 
 
+# The throughput comes from the column fetch.MB.sec (200), not from MB.sec.
 def test_consumer_throughput_excludes_the_rebalance_time() -> None:
     assert parse_consumed(NAMES + CONSUMED, 8000) == {"kafka-consumer-perf-test 1 kB, MB/s": pytest.approx(209.7152)}
 

@@ -1,4 +1,9 @@
-"""Tests how benchmark results are written into the two documentation pages, on temporary copies of those pages."""
+"""Tests how benchmark results are written into the two documentation pages, on temporary copies of those pages.
+
+`RESULTS_PATH` is the page with a table of results in each section. `METHOD_PATH` is the page whose "Runs" table says when and how
+each of those rows was measured. An input row is (metric, median, range, bound, verdict), or in a comparison with Apache Kafka
+(metric, ours, Kafka's, ratio, bound, verdict). A bound is a hard limit ("must") or a goal ("aim").
+"""
 
 from pathlib import Path
 
@@ -7,13 +12,16 @@ import pytest
 from bench.report import document
 
 RUNS = "## Runs\n\n| table | rows | run |\n|---|---|---|\n"
+# The text of the test's results page before and after the rows of the section "One".
 BEFORE = "# Title\n\n## Text only\n\n## One\n\nHow.\n\n| metric | measured | goal |\n|---|---:|---|\n"
 AFTER = "\nNotes.\n\n## Two\n\n| metric | measured |\n|---|---|\n| a | 1 |\n"
+# Read at import, before `small_pages` replaces the paths.
 REAL_PAGES = {name: getattr(document, name).read_text("utf-8") for name in ("RESULTS_PATH", "METHOD_PATH")}
 
 
 @pytest.fixture(autouse=True)
 def small_pages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Point the module at two small temporary pages."""
     results, runs = f"{BEFORE}| a | 1 | ≤5 |\n| b | 2 |  |\n{AFTER}", f"{RUNS}| Two | all | May |\n| One | `b` | June |\n"
     for name, text in (("RESULTS_PATH", results), ("METHOD_PATH", runs)):
         (tmp_path / name).write_text(text, "utf-8")

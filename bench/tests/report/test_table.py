@@ -1,4 +1,10 @@
-"""Tests how benchmark results become table rows: medians, quartiles, ratios to Apache Kafka, bounds and failures."""
+"""Tests how benchmark results become table rows: medians, quartiles, ratios to Apache Kafka, bounds and failures.
+
+Each measurement is repeated in rounds on two sides: this project's broker (`OURS`) and Apache Kafka (`THEIRS`). A figure is one
+named number from a round. `rows(results, brokers)` takes {measurement: {side: Outcome}} and returns rows of (metric, ours,
+theirs, ratio, bound, verdict). `verdict(name, value, ratio, brokers)` returns the last two cells. Bounds are looked up by the
+figure's name; "must" is a hard limit and "aim" a goal.
+"""
 
 import pytest
 
@@ -39,7 +45,7 @@ def test_results_are_rounded_to_three_significant_digits() -> None:
 
 
 def test_ratios_are_computed_round_by_round() -> None:
-    """The machine was slow in the second round, for both."""
+    """The machine was slow in the second round for both sides, which must not affect the ratio."""
     assert ratios([10, 100], [5, 50]) == [2, 2]
 
 

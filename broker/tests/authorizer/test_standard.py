@@ -1,4 +1,9 @@
-"""Tests of the ACL authorizer in isolation: its decisions (compared with a naive model of Kafka's rules), cache and log."""
+"""Tests of the ACL authorizer in isolation: its decisions (compared with a naive model of Kafka's rules), cache and log.
+
+`allows(caller, permission, name)` decides on one resource; with `quiet`, a denial is neither logged nor counted. `allows_some`
+asks whether the caller has the permission on at least one resource. `SHIPPED` holds the settings of Kafka's sample
+server.properties: a single node 1 that is both broker and controller.
+"""
 
 import random
 import uuid
@@ -17,6 +22,7 @@ from tinykraft_wire.protocol.acls import OPERATIONS, Acl, AclOperation, AclPermi
 
 ALLOW, DENY = AclPermissionType.ALLOW, AclPermissionType.DENY
 LITERAL, PREFIXED = PatternType.LITERAL, PatternType.PREFIXED
+# Allows alice, from any host, to write to the topic "t".
 WRITE = Acl(ResourceType.TOPIC, "t", LITERAL, "User:alice", "*", AclOperation.WRITE, ALLOW)
 
 
@@ -33,6 +39,8 @@ ALICE = Caller(Principal("alice"))
 
 
 class Authorizer(standard.StandardAuthorizer):
+    """The real authorizer on a simulated clock. Until it gets ACLs, it behaves as before the metadata is loaded."""
+
     def __init__(self, *acls: Acl, settings: dict[str, str] | None = None) -> None:
         self.clock = SimulatedClock()
         super().__init__(BrokerConfig(SHIPPED | (settings or {})), self.clock)
@@ -40,6 +48,7 @@ class Authorizer(standard.StandardAuthorizer):
             self.load(*acls)
 
     def load(self, *acls: Acl) -> None:
+        """Replace all ACLs, as a change of the cluster metadata does."""
         image = MetadataImage(acls={uuid.uuid5(uuid.NAMESPACE_OID, repr(acl)): acl for acl in acls})
         self.follow(image, image)
 
@@ -53,6 +62,7 @@ def reference_decision(acls: list[Acl], who: Caller, operation: AclOperation, na
         and (name.startswith(acl.resource_name) if acl.pattern_type == PREFIXED else acl.resource_name in (name, "*"))
     ]
     mine = [acl for acl in named if acl.principal in (str(who.principal), "User:*") and acl.host in (who.client_host, "*")]
+    # Being allowed one of these operations implies being allowed the requested one. Denials imply nothing.
     implying = {"DESCRIBE": ["READ", "WRITE", "DELETE", "ALTER"], "DESCRIBE_CONFIGS": ["ALTER_CONFIGS"]}.get(operation.name, [])
     given = {kind: {AclOperation(acl.operation).name for acl in mine if acl.permission_type == kind} for kind in (ALLOW, DENY)}
     if given[DENY] & {operation.name, "ALL"}:
@@ -65,6 +75,7 @@ def reference_decision(acls: list[Acl], who: Caller, operation: AclOperation, na
 def test_decisions_match_the_reference_model_while_acls_change(default: bool) -> None:
     chance = random.Random(1)
     names, operations = ["a", "ab", "abc", "b", "*"], OPERATIONS[ResourceType.TOPIC]
+    # The values to draw from, for each field of `Acl`. A repeated value is more likely.
     choices = (
         [ResourceType.TOPIC, ResourceType.TOPIC, ResourceType.GROUP],
         names,
@@ -140,6 +151,7 @@ def test_allows_some_is_true_unless_a_denial_covers_every_allowed_topic(
     allowed: tuple[str, int], denied: tuple[str, int], expected: bool
 ) -> None:
     denial = Acl(ResourceType.TOPIC, *denied, "User:*", "*", AclOperation.ALL, DENY)
+    # The principal, host, operation and type of WRITE.
     authorizer = Authorizer(Acl(ResourceType.TOPIC, *allowed, *WRITE[3:]), denial)
     assert authorizer.allows_some(ALICE, WRITE_TOPIC) == expected
     assert not authorizer.allows_some(Caller(Principal("bob")), WRITE_TOPIC)
@@ -152,6 +164,7 @@ def test_decisions_are_cached_within_a_size_limit(monkeypatch: pytest.MonkeyPatc
     authorizer, long = Authorizer(WRITE), "g" * 1000
     for name in ("a", "a", long, long, "b", "a", "c", "a"):
         authorizer.allows(ALICE, READ_GROUP, name)
+    # `asked` has the cache misses. Long names are never cached, and the third short name clears the full cache.
     assert asked == ["a", long, long, "b", "c", "a"]
 
 

@@ -1,4 +1,9 @@
-"""Tests the commands and `tinykraft_cluster` against a SASL_SSL broker with users from `format --add-scram` and a JAAS file."""
+"""Tests the commands and `tinykraft_cluster` against a SASL_SSL broker with users from `format --add-scram` and a JAAS file.
+
+`--command-config` names a client properties file, in the format of Kafka's Java client or of librdkafka. The fixture `run` runs a
+`tinykraft` command and returns its status and output. `tinykraft_cluster` is the library that takes snapshots of a cluster's
+state for monitoring. Every password contains "s3cret", so that a leak is easy to find.
+"""
 
 import asyncio
 from collections.abc import Iterator
@@ -15,6 +20,7 @@ from tinykraft_wire.client.security import ClientSecurity
 from .conftest import Run
 
 KAFKA = "org.apache.kafka.common.security"
+# With a byte order mark and CRLF, as Windows editors save it.
 JAAS = f"""\ufeffKafkaServer {{\r
     {KAFKA}.scram.ScramLoginModule required;\r
     {KAFKA}.plain.PlainLoginModule required\r
@@ -23,6 +29,8 @@ JAAS = f"""\ufeffKafkaServer {{\r
 
 
 class Secured(NamedTuple):
+    """The secured broker's address, and methods that write a client properties file for it and return the path."""
+
     address: str
     directory: Path
 
@@ -32,12 +40,14 @@ class Secured(NamedTuple):
         return str(path)
 
     def java(self, password: str = "alice,s3cret") -> str:
+        """Log in as alice with SCRAM, in the Java client's format."""
         entry = f'{KAFKA}.scram.ScramLoginModule required \\\n  username="alice" \\\n  password="{password}";'
         return self.file(
             f"sasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config={entry}\nssl.truststore.location={self.directory}/ca.crt"
         )
 
     def librdkafka(self, more: str = "") -> str:
+        """Log in as bob with PLAIN, in librdkafka's format. The lines in `more` are appended."""
         login = "sasl.mechanisms=PLAIN\nsasl.username=bob\nsasl.password=bob-s3cret"
         return self.file(f"{login}\nssl.ca.location={self.directory}/ca.crt\n{more}")
 
@@ -56,6 +66,7 @@ def secured(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Secured]:
     assert cli.main(["format", "-t", "secured", "--override", f"log.dirs={broker.data}", "--add-scram", user]) == 0
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("KAFKA_OPTS", f"-Xss1m -Djava.security.auth.login.config={directory}/jaas.conf")
+        # `BrokerProcess` normally withholds KAFKA_* variables from the broker.
         patch.setattr(process, "MEANT_FOR_OTHERS", ())
         broker.start()
     yield Secured(broker.bootstrap_servers, directory)

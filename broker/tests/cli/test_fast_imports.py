@@ -10,10 +10,11 @@ import pytest
 from tinykraft.cli.fast_imports import fast_imports
 
 SLOW_MODULES = {"http", "urllib.request", "decimal", "multiprocessing", "cryptography"}
-# Each costs about half a millisecond. Measure the start before you raise this.
+# Each tinykraft module costs about half a millisecond. Measure the start before you raise this.
 OWN_MODULES_MAX = 305
-# Without `fast_imports` there are about a hundred on Python 3.11.
+# Without `fast_imports` there are about a hundred garbage collections on Python 3.11.
 COLLECTIONS_MAX = 40
+# Runs a broker. After it has stopped, prints the number of collections and the names of all imported modules.
 START = """
 import gc, sys
 from tinykraft.cli.main import main
@@ -25,6 +26,7 @@ print(sum(generation["collections"] for generation in gc.get_stats()), *sys.modu
 
 @pytest.fixture(autouse=True)
 def unfreeze() -> Iterator[None]:
+    """Undo the `gc.freeze()` with which `fast_imports` ends."""
     yield
     gc.unfreeze()
 

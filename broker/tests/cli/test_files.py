@@ -1,4 +1,7 @@
-"""Tests that commands read files in the encodings of Windows editors, and with Unicode spaces pasted from web pages."""
+"""Tests that commands read files in the encodings of Windows editors, and with Unicode spaces pasted from web pages.
+
+The Korean, German and Chinese words are only samples of non-ASCII text.
+"""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -11,6 +14,7 @@ from tinykraft.cli.options import read_properties
 from tinykraft.config import ConfigError
 
 Save = Callable[[str], bytes]
+# The ways in which an editor may save a text. A "mark" is a byte order mark.
 SAVED: dict[str, Save] = {
     "utf-8 with a mark": lambda text: text.encode("utf-8-sig"),
     "utf-16": lambda text: text.encode("utf-16"),
@@ -31,6 +35,8 @@ PROPERTIES = "# 가장 작은 설정, größer\nnode.id = 7\nlisteners=PLAINTEXT
 
 @pytest.fixture(params=SAVED)
 def saved(request: pytest.FixtureRequest, tmp_path: Path) -> Callable[[str], str]:
+    """A function that saves a text in one of the ways of `SAVED`, and returns the file's path."""
+
     def save(text: str) -> str:
         (tmp_path / "file").write_bytes(SAVED[request.param](text))
         return str(tmp_path / "file")
@@ -43,6 +49,7 @@ def test_every_file_format_is_read_in_every_encoding(saved: Callable[[str], str]
     assert load_config(saved("node.id=7\n# 설정, größer\n"), []).node_id == 7
     partitions = '{"partitions": [\n  {"topic": "t", "partition": 1}\n]}\n'
     assert read_partitions(saved(partitions), "") == [{"topic": "t", "partition": 1}]
+    # The CSV file of `consumer-groups --reset-offsets` (topic, partition, offset), read for the group "g".
     assert read_plan(saved("t,0,5\nt, 1, 6,\n,,\n"), ["g"]) == {"g": {("t", 0): 5, ("t", 1): 6}}
     assert caplog.messages == []
 

@@ -1,4 +1,8 @@
-"""Tests what the commands share: option and settings parsing, one-line errors, and exit statuses after signals."""
+"""Tests what the commands share: option and settings parsing, one-line errors, and exit statuses after signals.
+
+`run(parser, arguments, action)` parses the arguments, calls the action, and turns the outcome into an exit status.
+`client_settings(file, pairs, extra_names)` merges a properties file with key=value options.
+"""
 
 import argparse
 import os
@@ -21,7 +25,7 @@ from tinykraft.cli.options import (
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
 
-def ending(error: BaseException | None, status: int = 0) -> int:
+def exit_status(error: BaseException | None, status: int = 0) -> int:
     """Run a command that raises `error` or returns `status`, and return its exit status."""
 
     def act(options: argparse.Namespace) -> int:
@@ -33,8 +37,8 @@ def ending(error: BaseException | None, status: int = 0) -> int:
 
 
 def test_the_action_decides_the_status(capsys: pytest.CaptureFixture[str]) -> None:
-    assert ending(None, 0) == 0
-    assert ending(None, 1) == 1
+    assert exit_status(None, 0) == 0
+    assert exit_status(None, 1) == 1
     assert capsys.readouterr() == ("", "")
 
 
@@ -48,13 +52,13 @@ def test_the_action_decides_the_status(capsys: pytest.CaptureFixture[str]) -> No
     ],
 )
 def test_expected_failure_is_printed_as_one_line(error: Exception, words: str, capsys: pytest.CaptureFixture[str]) -> None:
-    assert ending(error) == 1
+    assert exit_status(error) == 1
     assert capsys.readouterr() == ("", f"tinykraft tool: {words}\n")
 
 
 def test_unexpected_exception_propagates() -> None:
     with pytest.raises(ZeroDivisionError):
-        ending(ZeroDivisionError())
+        exit_status(ZeroDivisionError())
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
@@ -87,6 +91,7 @@ def test_signal_is_not_caught_by_except_exception() -> None:
 
 def test_unknown_and_refused_options_are_named() -> None:
     parser = make_parser("tool", "")
+    # `refuse` declares an option of Kafka's tool that is not supported here; `value` says whether it takes a value.
     parser.refuse("--old", why="it is gone")
     parser.refuse("--flag", value=False)
     for arguments, words in (
@@ -131,6 +136,7 @@ def test_missing_properties_file_is_reported(tmp_path: Path) -> None:
 
 def test_number_flag_and_choice_settings_are_parsed() -> None:
     settings = {"n": "7", "bad": "x", "yes": " TRUE ", "codec": "lz4"}
+    # The arguments after the name are the default, and then the minimum or the allowed values.
     assert number(settings, "n", 1, 0) == 7
     assert number(settings, "m", 1, 0) == 1
     assert flag(settings, "yes", False)

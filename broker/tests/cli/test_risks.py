@@ -1,4 +1,9 @@
-"""Tests that risky admin changes succeed, and that both the command and a broker's log warn of them (docs/reliability.md)."""
+"""Tests that risky admin changes succeed, and that both the command and a broker's log warn of them (docs/reliability.md).
+
+A change is risky if it can lose data or lock brokers out. The tests run on real broker processes (`Cluster`); most share three
+brokers in two racks. The fixture `run` runs a `tinykraft` command, and `fresh(prefix)` returns an unused name.
+`operator.warned(command, *texts)` is the main assertion: without texts, it asserts that the command gives no warning.
+"""
 
 import json
 from collections.abc import Iterator
@@ -40,6 +45,7 @@ class Operator:
         self.logged()
 
     def logged(self) -> str:
+        """Return the warnings that the nodes have logged since the previous call."""
         added = []
         for node_id, process in self.nodes.brokers.items():
             lines = process.log_path.read_text().splitlines()
@@ -53,7 +59,7 @@ class Operator:
         return result
 
     def warned(self, command: str, *texts: str) -> None:
-        """Each text must be in a warning of the command and of the log, and the command must have no other."""
+        """Run the command. It must print exactly one warning for each text, and a node must log that text too."""
         self.logged()
         printed, logged = self.run(command).err.splitlines(), self.logged()
         assert len(printed) == len(texts), printed
@@ -64,6 +70,7 @@ class Operator:
 
     def settle(self) -> None:
         """Wait until every running broker has the metadata that was committed so far."""
+        # Metadata is applied in order, so a broker that knows this new topic has all earlier changes.
         name = f"marker-{len(self.nodes.metadata().topics)}"
         self._run("topics", "--create", "--topic", name, "--replication-factor", "1", server=self.nodes.healthiest_servers)
         for node_id in self.nodes.broker_ids:
@@ -72,6 +79,7 @@ class Operator:
                     wait_until(lambda: not broker.metadata([name]).topics[0].error_code, "the metadata arrives")
 
     def create(self, topic: str, settings: str = "", replicas: str = "1:2:3") -> None:
+        """Create a topic with one partition on the brokers `replicas`. `settings` has key=value pairs, separated by spaces."""
         self.run(
             f"topics --create --topic {topic} --replica-assignment {replicas}"
             + "".join(f" --config {pair}" for pair in settings.split())
@@ -79,11 +87,13 @@ class Operator:
         self.settle()
 
     def file(self, topic: str, **fields: object) -> Path:
+        """Write the JSON file that names partition 0 of the topic with these fields, and return its path."""
         path = self._directory / "partitions.json"
         path.write_text(json.dumps({"partitions": [{"topic": topic, "partition": 0, **fields}]}))
         return path
 
     def read_one_of_three(self, topic: str, group: str) -> None:
+        """Create a topic with three records, of which the group has read one."""
         self.create(topic)
         self.run(f"console-producer --topic {topic}", b"a\nb\nc\n")
         self.run(f"console-consumer --topic {topic} --group {group} --from-beginning --max-messages 1")
@@ -127,6 +137,7 @@ def test_risky_topic_settings_give_warnings(
 
 @pytest.mark.parametrize("entity", ["--broker-defaults", "--broker 2"])
 def test_changed_default_warns_only_for_topics_that_inherit_it(operator: Operator, entity: str) -> None:
+    # The first topic inherits the retention, and the second has its own. The names sort first, as a warning lists only a few.
     operator.create("a-follower" + entity[-1])
     operator.create("a-a-keeper" + entity[-1], "retention.ms=-1")
     operator.warned(f"configs --alter {entity} --add-config log.retention.ms=7200000")
@@ -140,6 +151,7 @@ def test_changed_default_warns_only_for_topics_that_inherit_it(operator: Operato
 def test_legacy_alter_configs_logs_a_warning_for_the_settings_that_it_resets(operator: Operator, fresh: Fresh) -> None:
     operator.create(topic := fresh("topic"), "cleanup.policy=compact")
     with Connections(operator.nodes.bootstrap_servers, "tests") as cluster:
+        # Resource type 2 is a topic. The legacy request resets every setting that it leaves out.
         request = AlterConfigsRequest(resources=[AlterConfigsResource(resource_type=2, resource_name=topic)])
         assert not cluster.any().ask(request, AlterConfigsResponse).responses[0].error_code
     assert f"{topic}: cleanup.policy changes from compact to delete" in operator.logged()
@@ -198,6 +210,7 @@ def test_skipping_and_deleting_unread_records_give_warnings(operator: Operator) 
 def test_resetting_a_share_group_gives_a_warning(operator: Operator) -> None:
     operator.create("queue")
     reset = "share-groups --group workers --reset-offsets --topic queue --to-latest --execute"
+    # The first reset creates the group, so only the second can skip records.
     operator.warned(reset)
     operator.warned(reset, "group workers: records before the new start offsets are skipped")
 

@@ -25,7 +25,7 @@ def test_uuids_are_of_version_4_and_do_not_begin_with_a_dash() -> None:
     assert len(set(made)) == len(made)
     firsts = {uuid_to_base64(value)[0] for value in made}
     assert "-" not in firsts
-    assert len(firsts) == 63
+    assert len(firsts) == 63  # All characters of URL-safe base64 but the dash.
 
 
 def test_randint_includes_both_bounds() -> None:

@@ -14,6 +14,7 @@ def test_callbacks_run_in_order_and_not_early() -> None:
         start = clock.monotonic_ms()
 
         def note(name: str, due: int) -> None:
+            """Record that the callback has run, and whether its due time had come."""
             # A loop may wake a clock tick early; a millisecond is rounded down on both sides.
             ran.append((name, clock.monotonic_ms() >= due - 1))
 
@@ -26,6 +27,7 @@ def test_callbacks_run_in_order_and_not_early() -> None:
         await asyncio.wait_for(over.wait(), 30)
         return ran
 
+    # "past" and "soon" are both due at once, so their order is open.
     assert sorted(asyncio.run(run())[:2]) == [("past", True), ("soon", True)]
     assert asyncio.run(run())[2:] == [("sooner", True), ("later", True)]
 

@@ -1,4 +1,8 @@
-"""Tests of the simulated clock and its per-node views: order of callbacks, cancellation, and crashed or paused nodes."""
+"""Tests of the simulated clock and its per-node views: order of callbacks, cancellation, and crashed or paused nodes.
+
+Time passes only in `run_until(ms)`, and in `step()`, which runs the next callback and returns whether there was one. A
+`NodeClock` is one simulated node's view of the shared clock. An incarnation is one run of a node's process, up to a crash.
+"""
 
 import random
 

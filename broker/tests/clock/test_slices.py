@@ -1,6 +1,9 @@
 """Tests of `Slices`, which gives all background jobs one shared budget per iteration (turn) of the event loop.
 
 The budget is a time limit, plus a limit on steps for the simulation, where work takes no time.
+
+A job is a generator that yields after each step. `slices.add(job)` runs its first step at once if the budget allows, and the
+others in later turns. `take_step()` lets other code use up one step of the budget.
 """
 
 from collections.abc import Iterator
@@ -35,7 +38,7 @@ def test_jobs_alternate_and_share_the_time_budget() -> None:
     world = World(step_ms=BUDGET_MS // 5)
     for name, steps in (("a", 6), ("b", 2), ("c", 1)):
         world.slices.add(world.work(name, steps))
-    assert "".join(world.done) == "abc", "there is time to begin at once"
+    assert "".join(world.done) == "abc", "each job takes its first step when it is added"
     assert world.turn() == "abaaa"
     assert world.turn() == "a"
     assert world.turn() == ""

@@ -1,4 +1,9 @@
-"""Tests of `BrokerConfig` and `TopicConfig`: typed values, precedence, and the invalid settings that prevent a start."""
+"""Tests of `BrokerConfig` and `TopicConfig`: typed values, precedence, and the invalid settings that prevent a start.
+
+`SHIPPED` holds the settings of Kafka's sample server.properties: a single node 1 that is both broker and controller.
+`without_effect()` returns the warnings about settings that are accepted but ignored. `TopicConfig.from_overrides(broker,
+topic_settings, dynamic)` resolves a topic's settings; dynamic settings are broker settings that were changed at run time.
+"""
 
 import re
 
@@ -10,6 +15,7 @@ from tinykraft.config.sources import SHIPPED
 
 
 def config(**settings: str) -> BrokerConfig:
+    """Return the sample configuration with these settings. Underscores in their names stand for dots."""
     return BrokerConfig(SHIPPED | {name.replace("_", "."): text for name, text in settings.items()})
 
 
@@ -169,7 +175,7 @@ def test_a_bad_topic_value_is_refused_when_it_is_set() -> None:
 
 
 def test_setting_without_effect_is_reported() -> None:
-    assert config().without_effect() == [], "the shipped file says it as well"
+    assert config().without_effect() == [], "the values of Kafka's sample file give no warning"
     broker_config = config(num_io_threads="16", num_network_threads="3", transaction_state_log_min_isr="2", num_partitions="7")
     assert broker_config.without_effect() == ["num.io.threads=16 has no effect: one event loop does the work"]
 

@@ -1,4 +1,9 @@
-"""Tests of the table of settings: defaults equal Kafka 4.3's, and errors name the key, the value and what is allowed."""
+"""Tests of the table of settings: defaults equal Kafka 4.3's, and errors name the key, the value and what is allowed.
+
+`BROKER_SETTINGS` lists the definitions; `BY_NAME` and `TOPIC_SETTINGS` index them by their broker and topic names. A definition's
+`coarser` names the same setting in a larger unit (hours for minutes), which applies if this one is unset. Its `without_effect` is
+the reason why this broker ignores it.
+"""
 
 import re
 from pathlib import Path
@@ -69,6 +74,7 @@ KAFKA_DEFAULTS = {
     "broker.heartbeat.interval.ms": "2000",
     "broker.session.timeout.ms": "9000",
 }
+# Topic settings, each with the broker setting that supplies its default.
 TOPIC_NAMES = {
     "cleanup.policy": "log.cleanup.policy",
     "compression.type": "compression.type",
@@ -196,7 +202,7 @@ def test_a_bad_topic_value_names_the_topics_key() -> None:
     ],
 )
 def test_unsupported_topic_value_is_rejected_by_name(name: str, default: str, text: str) -> None:
-    assert len(TOPIC_SETTINGS) == 33, "Kafka 4.3 describes so many"
+    assert len(TOPIC_SETTINGS) == 33, "Kafka 4.3 has 33 topic settings"
     assert parse_topic(name, default) == find_topic(name).default
     with pytest.raises(ConfigError, match=rf"^{re.escape(f'{name}={text}')} is not supported yet: "):
         parse_topic(name, text)
@@ -208,6 +214,7 @@ SOURCES = Path(config.__file__).parents[1]
 @pytest.mark.full
 def test_every_setting_is_used_or_listed_in_the_readme_as_without_effect() -> None:
     """Searches the source for each name: a setting that is never read must have a reason in the README's table."""
+    # These files only list settings, so a name in them does not count as being read.
     tables = [
         SOURCES / "config" / name for name in ("definitions.py", "group_definitions.py", "groups.py", "later.py", "security.py")
     ]
@@ -221,17 +228,18 @@ def test_every_setting_is_used_or_listed_in_the_readme_as_without_effect() -> No
     text = _without_annotations(re.sub(r"SHIPPED = \{.*?\n\}", "", text, flags=re.DOTALL))
     readme = (SOURCES.parents[1] / "README.md").read_text(encoding="utf-8")
     table = readme.partition("### Settings without effect")[2].partition("###")[0]
+    # The README's rows have the form | `name` | reason |.
     listed = dict(re.findall(r"^\| `(.+?)` \| (.+?) \|$", table, flags=re.MULTILINE))
     assert listed == {setting.name: setting.without_effect for setting in BROKER_SETTINGS if setting.without_effect}
     for setting in BROKER_SETTINGS:
         names = {setting.name, attribute(setting.name)} | ({attribute(setting.topic)} if setting.topic else set())
-        if setting.name in BOUNDED:  # read under the name that it has for a group, or with the kind of group left open
+        if setting.name in BOUNDED:  # Groups may override it, so the code may read it without its prefix.
             names |= {setting.name.removeprefix("group."), setting.name.split(".", 2)[2]}
-        # A pattern that begins with the name is found many times faster than one that begins with a choice of characters.
+        # Find the name after a quote, dot or underscore. A lookbehind after the name is much faster than a leading class.
         is_read = any(re.search(rf"{name}\b(?<=[\"._]{name})", text) for name in map(re.escape, names))
         is_read |= any(other.coarser == setting.name for other in BROKER_SETTINGS)
         is_read |= any(setting.name in bound_names(name) for name in BOUNDED)
-        # Their choices are the classes that are built in.
+        # Callback handler settings only accept the names of built-in classes.
         is_read |= setting.name.endswith(".callback.handler.class")
         assert is_read == (not setting.without_effect), setting.name
 

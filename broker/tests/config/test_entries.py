@@ -1,4 +1,9 @@
-"""Tests of the entries that DescribeConfigs returns: value, source, and synonyms (the values that would apply otherwise)."""
+"""Tests of the entries that DescribeConfigs returns: value, source, and synonyms (the values that would apply otherwise).
+
+`topic_entries(broker, topic_overrides, dynamic)` and `broker_entries` build the entries. Static settings come from the broker's
+start. Dynamic ones are set at run time, for this broker (`own`) or for all brokers (`cluster`). `SHIPPED` holds the settings of
+Kafka's sample server.properties: a single node 1 that is both broker and controller.
+"""
 
 import pytest
 from tinykraft.config import BrokerConfig
@@ -14,7 +19,7 @@ from tinykraft.config.entries import (
 from tinykraft.config.sources import SHIPPED
 
 BROKER = BrokerConfig(SHIPPED | {"message.max.bytes": "1000", "log.retention.ms": "1000"})
-NONE = DynamicSettings()
+NO_DYNAMIC = DynamicSettings()
 
 
 def find(entries: list[ConfigEntry], name: str) -> ConfigEntry:
@@ -23,7 +28,7 @@ def find(entries: list[ConfigEntry], name: str) -> ConfigEntry:
 
 
 def test_topic_without_overrides_shows_the_brokers_value() -> None:
-    entry = find(topic_entries(BROKER, {}, NONE), "max.message.bytes")
+    entry = find(topic_entries(BROKER, {}, NO_DYNAMIC), "max.message.bytes")
     assert (entry.value, entry.source, entry.read_only) == ("1000", ConfigSource.STATIC_BROKER, False)
     assert entry.synonyms == [
         Synonym("message.max.bytes", "1000", ConfigSource.STATIC_BROKER),
@@ -50,8 +55,8 @@ def test_value_derived_from_a_larger_unit_is_reported_as_default(given: dict[str
     """As in Kafka 4.3.1: topics show the value, the broker's own setting is null, and the hours are not a synonym."""
     broker = BrokerConfig(SHIPPED | given)
     of_a_topic, of_the_broker = (
-        find(topic_entries(broker, {}, NONE), "retention.ms"),
-        find(broker_entries(broker, NONE), "log.retention.ms"),
+        find(topic_entries(broker, {}, NO_DYNAMIC), "retention.ms"),
+        find(broker_entries(broker, NO_DYNAMIC), "log.retention.ms"),
     )
     assert (of_a_topic.value, of_a_topic.source, of_a_topic.synonyms) == (expected, ConfigSource.DEFAULT, [])
     assert (of_the_broker.value, of_the_broker.source, of_the_broker.synonyms) == (None, ConfigSource.DEFAULT, [])
@@ -59,7 +64,7 @@ def test_value_derived_from_a_larger_unit_is_reported_as_default(given: dict[str
 
 def test_settings_in_larger_units_follow_as_synonyms() -> None:
     broker = BrokerConfig(SHIPPED | {"log.retention.hours": "1", "log.retention.minutes": "5"})
-    minutes = find(broker_entries(broker, NONE), "log.retention.minutes")
+    minutes = find(broker_entries(broker, NO_DYNAMIC), "log.retention.minutes")
     assert (minutes.value, minutes.source) == ("5", ConfigSource.STATIC_BROKER)
     behind = [
         Synonym("log.retention.hours", "1", ConfigSource.STATIC_BROKER),
@@ -76,19 +81,19 @@ def test_settings_in_larger_units_follow_as_synonyms() -> None:
 
 
 def test_names_are_sorted_and_documented() -> None:
-    for entries in (topic_entries(BROKER, {}, NONE), broker_entries(BROKER, NONE)):
+    for entries in (topic_entries(BROKER, {}, NO_DYNAMIC), broker_entries(BROKER, NO_DYNAMIC)):
         assert [entry.name for entry in entries] == sorted(entry.name for entry in entries)
         assert all(entry.doc for entry in entries)
 
 
 def test_types_are_kafkas_numbers() -> None:
-    entries = broker_entries(BROKER, NONE)
+    entries = broker_entries(BROKER, NO_DYNAMIC)
     names = ("auto.create.topics.enable", "compression.type", "num.partitions", "log.retention.ms", "log.cleanup.policy")
-    assert [find(entries, name).type for name in names] == [1, 2, 3, 5, 7]
+    assert [find(entries, name).type for name in names] == [1, 2, 3, 5, 7]  # BOOLEAN, STRING, INT, LONG, LIST.
 
 
 def test_only_dynamic_settings_are_writable() -> None:
-    entries = broker_entries(BROKER, NONE)
+    entries = broker_entries(BROKER, NO_DYNAMIC)
     assert find(entries, "node.id").read_only
     assert not find(entries, "log.retention.ms").read_only
     assert find(entries, "node.id").source is ConfigSource.STATIC_BROKER
@@ -96,6 +101,6 @@ def test_only_dynamic_settings_are_writable() -> None:
 
 
 def test_cluster_entries_list_only_cluster_wide_dynamic_settings() -> None:
-    assert cluster_entries(BROKER, NONE) == []
+    assert cluster_entries(BROKER, NO_DYNAMIC) == []
     (entry,) = cluster_entries(BROKER, DynamicSettings(own={"message.max.bytes": "5"}, cluster={"log.retention.ms": "9"}))
     assert (entry.name, entry.value, entry.source) == ("log.retention.ms", "9", ConfigSource.DYNAMIC_DEFAULT_BROKER)

@@ -1,4 +1,10 @@
-"""Tests that existing Kafka configurations are accepted: those of testcontainers, Confluent and Bitnami, and all defaults."""
+"""Tests that existing Kafka configurations are accepted: those of testcontainers, Confluent and Bitnami, and all defaults.
+
+`combine(file_text, environment, overrides)` merges the three sources of settings; None means no file. `foreign(environment)`
+returns a warning for each `KAFKA_*` variable that is ignored. `SHIPPED` holds the settings of Kafka's sample server.properties: a
+single node 1 that is both broker and controller. `without_effect()` returns the warnings about settings that are accepted but
+ignored. `is_alone` means that the node is the only voter of its controller quorum.
+"""
 
 from pathlib import Path
 
@@ -7,6 +13,7 @@ from tinykraft.config import BrokerConfig, ConfigError
 from tinykraft.config.sources import SHIPPED, cluster_id, combine, foreign
 from tinykraft_wire.client.properties import parse_properties
 
+# The environment variables of each image's usual setup, separated by whitespace.
 TESTCONTAINERS = """
 CLUSTER_ID=4L6g3nShT-eMCtK--X86sw KAFKA_NODE_ID=1 KAFKA_BROKER_ID=1 KAFKA_PROCESS_ROLES=broker,controller
 KAFKA_LISTENERS=PLAINTEXT://0.0.0.0:9092,BROKER://0.0.0.0:9093,CONTROLLER://0.0.0.0:9094,TC-0://0.0.0.0:19092
@@ -84,7 +91,7 @@ def test_bitnami_variables_beat_other_variables_but_not_overrides() -> None:
 
 
 def test_every_setting_may_be_given_at_kafkas_default() -> None:
-    # With these two, Kafka has no controller listener either.
+    # Leave out the listener settings: with their defaults, Kafka has no controller listener either.
     defaults = {name: text for name, text in KAFKA_DEFAULTS.items() if not name.startswith("listener")}
     environment = {f"KAFKA_{name.upper().replace('.', '_')}": text for name, text in defaults.items()}
     overrides = [f"{name}={text}" for name, text in defaults.items()]
@@ -122,7 +129,7 @@ def test_a_listener_named_after_a_protocol_has_that_protocol() -> None:
 def test_path_with_shell_syntax_gives_a_warning(name: str, path: str, hint: str) -> None:
     (line,) = BrokerConfig(SHIPPED | {name: path}).doubtful_paths()
     assert line.startswith(f"{name}={path}: {hint}")
-    assert BrokerConfig(SHIPPED | {name: "/내 자료/a~1"}).doubtful_paths() == []
+    assert BrokerConfig(SHIPPED | {name: "/내 자료/a~1"}).doubtful_paths() == []  # Korean for "my data": a harmless path.
 
 
 @pytest.mark.parametrize("path", [r"C:\kafka\logs", r"c:\\kafka\\logs", "D:/kafka-logs", r".\tmp", r".\\data"])

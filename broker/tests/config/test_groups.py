@@ -1,4 +1,8 @@
-"""Tests of the settings of groups: a group's own values override the broker's, within bounds that the broker sets."""
+"""Tests of the settings of groups: a group's own values override the broker's, within bounds that the broker sets.
+
+`check_group(broker, settings)` validates a group's settings when they are set. `GroupConfig(broker, settings)` resolves stored
+ones, and never fails. `share.*` settings belong to share groups (KIP-932), whose state is in an internal topic.
+"""
 
 import pytest
 from tinykraft.config import BrokerConfig, ConfigError
@@ -12,6 +16,7 @@ LOCK, RESET = "share.record.lock.duration.ms", "share.auto.offset.reset"
 
 
 def broker(**settings: str) -> BrokerConfig:
+    """Return a broker's configuration with these settings. Underscores in their names stand for dots."""
     return BrokerConfig({"node.id": "1"} | {name.replace("_", "."): text for name, text in settings.items()})
 
 
@@ -73,9 +78,11 @@ def test_segment_size_of_the_share_state_topic_is_raised_to_the_minimum(given: i
 
 def test_dynamic_changes_apply_to_groups() -> None:
     configs, image = GroupConfigs(broker()), MetadataImage()
+    # `image` is the cluster metadata. Groups without settings of their own share one configuration object.
     assert configs.of(image, "a") is configs.of(image, "b")
     changes = [
         ConfigRecord(resource_type=GROUP_RESOURCE, resource_name="a", name=LOCK, value="20000"),
+        # The empty name stands for all brokers.
         ConfigRecord(resource_type=BROKER_RESOURCE, resource_name="", name="group.share.assignment.interval.ms", value="7"),
     ]
     image = image.apply(changes, 1)

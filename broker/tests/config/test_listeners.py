@@ -1,4 +1,11 @@
-"""Tests of listener settings: security protocols, per-listener overrides, and that passwords are never shown."""
+"""Tests of listener settings: security protocols, per-listener overrides, and that passwords are never shown.
+
+`SHIPPED` holds the settings of Kafka's sample server.properties: a single node 1 that is both broker and controller.
+`combine(file_text, environment, overrides)` merges the three sources of settings; None means no file. `foreign(environment)`
+returns a warning for each `KAFKA_*` variable that is ignored. `without_effect()` returns the warnings about settings that are
+accepted but ignored. `with_secrets(environment, read_file)` adds the paths and passwords that Kafka's Docker images take from
+/etc/kafka/secrets.
+"""
 
 import pytest
 from tinykraft.config import BrokerConfig, ConfigError
@@ -63,6 +70,7 @@ def test_ssl_variables_of_the_kafka_images_are_understood() -> None:
         "KAFKA_SSL_KEYSTORE_FILENAME": "broker.p12",
         "KAFKA_SSL_KEYSTORE_CREDENTIALS": "credentials",
         "KAFKA_SSL_CLIENT_AUTH": "",
+        # In a variable's name, two underscores stand for one literal underscore.
         "KAFKA_LISTENER_NAME_IN__SIDE_SSL_ENDPOINT_IDENTIFICATION_ALGORITHM": "",
     }
     broker_config = config(combine("", with_secrets(environment, {"/etc/kafka/secrets/credentials": "s3cret\n"}.get), []))

@@ -1,4 +1,7 @@
-"""Tests of config providers: values such as `${env:NAME}` or `${file:PATH:KEY}`, as Strimzi's properties files use them."""
+"""Tests of config providers: values such as `${env:NAME}` or `${file:PATH:KEY}`, as Strimzi's properties files use them.
+
+`without_effect()` returns the warnings about settings that are accepted but ignored.
+"""
 
 from pathlib import Path
 
@@ -19,6 +22,7 @@ config.providers.dir.class=org.apache.kafka.common.config.provider.DirectoryConf
 
 @pytest.fixture(autouse=True)
 def sources(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Create the variables and files that the providers read."""
     monkeypatch.setenv("OWN_ZONE", "north")
     monkeypatch.setenv("OTHER_ZONE", "south")
     for name in ("allowed", "allowed-not"):
@@ -28,6 +32,7 @@ def sources(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def load(here: Path, lines: str) -> BrokerConfig:
+    """Load a properties file made of `PROVIDERS` and `lines`, in which HERE stands for the directory `here`."""
     (here / "server.properties").write_text((PROVIDERS + lines).replace("HERE", str(here)))
     return load_config(str(here / "server.properties"), [])
 

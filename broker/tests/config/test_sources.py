@@ -1,4 +1,11 @@
-"""Tests of the sources of settings and their precedence: properties files, `KAFKA_*` variables and `--override`."""
+"""Tests of the sources of settings and their precedence: properties files, `KAFKA_*` variables and `--override`.
+
+`combine(file_text, environment, overrides)` merges the three sources of settings; None means no file. `foreign(environment)`
+returns a warning for each `KAFKA_*` variable that is ignored. `SHIPPED` holds the settings of Kafka's sample server.properties: a
+single node 1 that is both broker and controller. `without_effect()` returns the warnings about settings that are accepted but
+ignored. `BY_NAME` has the supported settings, `LATER` those of Kafka that are not supported yet, and `NOT_SETTINGS` the variables
+that only the scripts of Kafka's Docker image use.
+"""
 
 import pytest
 from tinykraft.config.broker import BrokerConfig
@@ -63,7 +70,7 @@ def test_a_continuation_at_the_end_of_the_file_is_not_lost() -> None:
         ("a\\:b:c", {"a:b": "c"}),
         ("a", {"a": ""}),
         ("a=x\\ty\\nz", {"a": "x\ty\nz"}),
-        ("a=\\uac8c\\q", {"a": "게q"}),
+        ("a=\\uac8c\\q", {"a": "게q"}),  # U+AC8C is this Korean syllable.
         ("a=C\\:\\\\data\\\\", {"a": "C:\\data\\"}),
         ("a=1,\\\n  2,\\\n\n3=4", {"a": "1,2,", "3": "4"}),
         ("a=1\\\n#2", {"a": "1#2"}),
@@ -115,6 +122,7 @@ def test_server_properties_shipped_with_kafka_is_accepted() -> None:
 @pytest.mark.parametrize(
     ("variable", "name"),
     [
+        # One underscore stands for a dot, two for an underscore, and three for a dash.
         ("KAFKA_LISTENERS", "listeners"),
         ("KAFKA_A____B", "a-.b"),
         ("KAFKA_A_____B", "a-_b"),
@@ -185,7 +193,7 @@ def test_with_a_file_kafkas_built_in_defaults_apply() -> None:
 def test_broker_id_is_an_alias_of_node_id() -> None:
     assert combine("broker.id=7", {}, []) == {"node.id": "7"}
     assert combine("broker.id=7\nnode.id=7", {}, []) == {"node.id": "7"}
-    assert combine(None, {"KAFKA_BROKER_ID": "7"}, [])["node.id"] == "7", "the shipped value is nobody's wish"
+    assert combine(None, {"KAFKA_BROKER_ID": "7"}, [])["node.id"] == "7", "the default node.id does not conflict with broker.id"
     with pytest.raises(ConfigError, match=r"^broker\.id=7 is not allowed: it must equal node\.id=8"):
         combine("broker.id=7", {}, ["node.id=8"])
 
@@ -199,7 +207,7 @@ def test_a_variable_of_another_program_is_ignored_and_named() -> None:
     """Apache Kafka's image ignores it as well. Its value may be a password."""
     environment = {"KAFKA_BOOTSTRAP_SERVERS": "kafka:9092", "KAFKA_API_KEY": "s3cret", "KAFKA_LOG_RETENTON_MS": "7"}
     assert combine(None, environment, []) == SHIPPED
-    assert combine(None, {"KAFKA_TOPIC": "", "KAFKA_BROKER_ID": "1"}, [])["node.id"] == "1", "an empty one says nothing"
+    assert combine(None, {"KAFKA_TOPIC": "", "KAFKA_BROKER_ID": "1"}, [])["node.id"] == "1", "an empty variable is ignored"
     lines = foreign(environment | {"KAFKA_TOPIC": "", "KAFKA_NODE_ID": "1", "KAFKA_BROKER_ID": "1", "KAFKA_HEAP_OPTS": "-Xmx1g"})
     assert [line.partition(" is ignored, as by Apache Kafka: ")[0] for line in lines] == sorted(environment)
     assert "log.retenton.ms is not a setting of a broker; did you mean log.retention.ms?" in lines[2]
@@ -238,7 +246,7 @@ def test_every_kafka_setting_is_either_supported_or_listed_as_unsupported() -> N
     assert not LATER & BY_NAME.keys()
     # Two are ours, and two are read by Kafka's authorizer, not by its broker.
     others = {"unclean.recovery.timeout.ms", "sasl.scram.strict.enable", "super.users", "allow.everyone.if.no.acl.found"}
-    assert len((LATER | BY_NAME.keys()) - others - set(THROTTLES)) == 359, "Apache Kafka 4.3 has so many, and broker.id"
+    assert len((LATER | BY_NAME.keys()) - others - set(THROTTLES)) == 359, "Kafka 4.3 has 359 settings besides broker.id"
 
 
 def test_a_line_of_jaas_that_has_lost_its_backslash_is_not_shown() -> None:

@@ -1,4 +1,10 @@
-"""Tests of unknown setting names: they give a warning, but a misspelt security setting stops the broker from starting."""
+"""Tests of unknown setting names: they give a warning, but a misspelt security setting stops the broker from starting.
+
+`combine(file_text, environment, overrides)` merges the three sources of settings; None means no file. `foreign(environment)`
+returns a warning for each `KAFKA_*` variable that is ignored. `SHIPPED` holds the settings of Kafka's sample server.properties: a
+single node 1 that is both broker and controller. `without_effect()` returns the warnings about settings that are accepted but
+ignored. Values contain "s3cret" to check that no message shows them.
+"""
 
 import warnings
 
@@ -13,7 +19,7 @@ SECURED = SHIPPED | {
 }
 
 
-def start(source: str, name: str, text: str, base: dict[str, str] = SECURED) -> list[str]:
+def startup_warnings(source: str, name: str, text: str, base: dict[str, str] = SECURED) -> list[str]:
     """Return the warnings of a broker that gets one more setting from this source."""
     file = "\n".join(f"{key}={value}" for key, value in (base | ({name: text} if source == "file" else {})).items())
     environment = {f"KAFKA_{name.upper().replace('.', '_')}": text} if source == "variable" else {}
@@ -37,7 +43,7 @@ def start(source: str, name: str, text: str, base: dict[str, str] = SECURED) -> 
     ],
 )
 def test_an_unknown_name_gives_a_warning_without_its_value(source: str, name: str, advice: str) -> None:
-    (line,) = start(source, name, "SSL-s3cret")
+    (line,) = startup_warnings(source, name, "SSL-s3cret")
     assert (name in line, advice in line, "s3cret" in line) == (True, True, False)
 
 
@@ -54,22 +60,22 @@ def test_an_unknown_name_gives_a_warning_without_its_value(source: str, name: st
 )
 def test_misspelt_security_setting_stops_the_start_unless_it_is_a_variable(source: str, name: str, meant: str) -> None:
     with pytest.raises(ConfigError, match=f"^{name} .*did you mean {meant}") as refusal:
-        start(source, name, "SSL-s3cret")
+        startup_warnings(source, name, "SSL-s3cret")
     assert "s3cret" not in str(refusal.value)
-    (line,) = start("variable", name, "SSL-s3cret")
+    (line,) = startup_warnings("variable", name, "SSL-s3cret")
     assert (f"did you mean {meant}?" in line, "INSECURE" in line, "s3cret" in line) == (True, True, False)
 
 
 @pytest.mark.parametrize("source", ["file", "variable", "override"])
 def test_misspelt_security_setting_of_one_listener_always_stops_the_start(source: str) -> None:
     with pytest.raises(ConfigError, match=r"^listener\.name\.plaintext.*did you mean ssl\.client\.auth") as refusal:
-        start(source, "listener.name.plaintext.ssl.client.aut", "SSL-s3cret")
+        startup_warnings(source, "listener.name.plaintext.ssl.client.aut", "SSL-s3cret")
     assert "s3cret" not in str(refusal.value)
 
 
 @pytest.mark.parametrize("name", ["ssl.truststore.locaton", "sasl.oauthbearer.method", "listener"])
 def test_misspelling_that_weakens_no_security_only_warns(name: str) -> None:
-    assert name in start("file", name, "x", SHIPPED)[0]
+    assert name in startup_warnings("file", name, "x", SHIPPED)[0]
 
 
 @pytest.mark.parametrize(
@@ -91,19 +97,20 @@ def test_misspelling_that_weakens_no_security_only_warns(name: str) -> None:
     ],
 )
 def test_setting_of_another_program_is_not_taken_for_a_misspelling(name: str) -> None:
-    assert name in start("file", name, "SASL_SSL")[0]
+    assert name in startup_warnings("file", name, "SASL_SSL")[0]
 
 
 @pytest.mark.parametrize(("count", "suggestions"), [(2, 2), (20, 0)])
 def test_suggestions_are_skipped_when_many_dynamic_settings_are_unknown(
     caplog: pytest.LogCaptureFixture, count: int, suggestions: int
 ) -> None:
+    # `changed_by` applies settings that were changed at run time.
     BrokerConfig(SHIPPED).changed_by({f"log.retention.{count}.{number}": "1" for number in range(count)})
     assert (caplog.text.count("is not a setting"), caplog.text.count("did you mean")) == (count, suggestions)
 
 
 def test_stray_line_of_a_private_key_is_not_shown() -> None:
-    (line,) = start("file", "MIIEvQIBADANBgkqhkiG9w0BAQ", "=")
+    (line,) = startup_warnings("file", "MIIEvQIBADANBgkqhkiG9w0BAQ", "=")
     assert "MIIE" not in line
 
 

@@ -1,4 +1,11 @@
-"""Tests of the controller's CreateAcls and DeleteAcls, and of how ACLs restrict creating, deleting and growing topics."""
+"""Tests of the controller's CreateAcls and DeleteAcls, and of how ACLs restrict creating, deleting and growing topics.
+
+`Cluster(broker_ids, fenced_ids, **settings)` is a controller's state in memory, by default with broker 1. Its `image` is the
+cluster metadata. `decide(handler, request)` runs a request handler, applies the metadata records that it produced, keeps them in
+`records`, and returns the response. `context` is the read-only view of the state that handlers get. `create(topic(name,
+partitions, replication_factor))` builds a CreateTopics request. `outcomes` turns results into (error name, message) pairs; the
+error "NONE" is success.
+"""
 
 from dataclasses import replace
 from types import SimpleNamespace
@@ -42,12 +49,14 @@ class Secured(Cluster):
         return replace(super().context, authorizer=self.authorizer, caller=self.caller)
 
     def as_alice(self, *rules: Acl) -> "Secured":
+        """Add these ACLs, and make all later requests come from the user alice."""
         add(self, *rules)
         self.caller = SimpleNamespace(principal=Principal("alice"), client_host="127.0.0.1", client_id="app")
         return self
 
 
 def add(cluster: Cluster, *rules: Acl) -> list[tuple[str, str | None]]:
+    """Send CreateAcls, and return the outcome for each ACL."""
     creations = [
         AclCreation(resource_pattern_type=fields.pop("pattern_type"), **fields) for fields in (rule._asdict() for rule in rules)
     ]
@@ -55,6 +64,7 @@ def add(cluster: Cluster, *rules: Acl) -> list[tuple[str, str | None]]:
 
 
 def remove(cluster: Cluster, *wanted: AclFilter) -> list[Any]:
+    """Send DeleteAcls, and return the result of each filter."""
     filters = [
         DeleteAclsFilter(
             resource_type_filter=rule.resource_type,
@@ -71,6 +81,7 @@ def remove(cluster: Cluster, *wanted: AclFilter) -> list[Any]:
 
 
 def matched(result: Any) -> set[Acl]:
+    """Check that a filter succeeded, and return the ACLs that it removed."""
     assert set(outcomes([result, *result.matching_acls])) == {ACCEPTED}
     return {Acl(*(getattr(found, field) for field in Acl._fields)) for found in result.matching_acls}
 
@@ -130,6 +141,7 @@ def test_a_request_with_too_many_changes_is_refused_whole(monkeypatch: pytest.Mo
 
 
 def allowed(operation: AclOperation, name: str = "orders") -> Acl:
+    """Return an ACL that allows alice the operation on a topic, or on the cluster if the name is "kafka-cluster"."""
     resource_type = ResourceType.CLUSTER if name == "kafka-cluster" else ResourceType.TOPIC
     return READ._replace(resource_type=resource_type, resource_name=name, operation=operation)
 

@@ -1,6 +1,16 @@
 """Tests of how the controller handles brokers: registration, heartbeats, fencing, controlled shutdown and producer ids.
 
 Each test calls a decision function on an in-memory `Cluster`. An incarnation is one run of a broker's process.
+
+`Cluster(broker_ids, fenced_ids, **settings)` is a controller's state in memory, by default with broker 1. Its `image` is the
+cluster metadata. `decide(handler, request)` runs a request handler, applies the metadata records that it produced, keeps them in
+`records`, and returns the response. `replay(records)` applies metadata records directly. `context` is the read-only view of the
+state that handlers get. `create(topic(name, partitions, replication_factor))` builds a CreateTopics request; `topic(name, -1, -1,
+[(partition, replicas)])` assigns the replicas by hand. `codes` turns results into sorted (name, error name) pairs.
+
+A fenced broker is registered but not serving, so it cannot lead. A broker's epoch identifies its registration, and its session
+lasts until it has been silent for a timeout. The ELR (eligible leader replicas, KIP-966) are replicas outside the ISR that still
+have every committed record. Activation is what a controller does when it becomes the quorum's leader.
 """
 
 from collections.abc import Sequence
@@ -43,15 +53,15 @@ from tinykraft_wire.protocol.types import UUID
 from .cluster import CLUSTER_ID, Cluster, codes, create, topic
 
 
-def able(name: str, lowest: int, highest: int) -> Feature:
+def supported(name: str, lowest: int, highest: int) -> Feature:
     """A feature with the range of levels that a broker supports."""
     return Feature(name=name, min_supported_version=lowest, max_supported_version=highest)
 
 
-METADATA_FEATURE = able("metadata.version", 7, METADATA_VERSION)
-ELR_FEATURE = able("eligible.leader.replicas.version", 0, ELR_VERSION)
-TRANSACTION_FEATURE = able("transaction.version", 0, 2)
-OTHER_FEATURES = [ELR_FEATURE, TRANSACTION_FEATURE, able("group.version", 0, 1), able("share.version", 0, 1)]
+METADATA_FEATURE = supported("metadata.version", 7, METADATA_VERSION)
+ELR_FEATURE = supported("eligible.leader.replicas.version", 0, ELR_VERSION)
+TRANSACTION_FEATURE = supported("transaction.version", 0, 2)
+OTHER_FEATURES = [ELR_FEATURE, TRANSACTION_FEATURE, supported("group.version", 0, 1), supported("share.version", 0, 1)]
 
 
 def registration(broker_id: int = 1, incarnation: int = 5, **changes: Any) -> BrokerRegistrationRequest:
@@ -67,13 +77,13 @@ def registration(broker_id: int = 1, incarnation: int = 5, **changes: Any) -> Br
     return BrokerRegistrationRequest(**fields | changes)
 
 
-def enter(cluster: Cluster, broker_id: int = 1, incarnation: int = 5, **changes: Any) -> BrokerRegistrationResponse:
+def register_broker(cluster: Cluster, broker_id: int = 1, incarnation: int = 5, **changes: Any) -> BrokerRegistrationResponse:
     """Register a broker and return the response."""
     response: BrokerRegistrationResponse = cluster.decide(register, registration(broker_id, incarnation, **changes))
     return response
 
 
-def beat(
+def heartbeat_request(
     epoch: int, offset: int, broker_id: int = 1, *, want_fence: bool = False, want_shut_down: bool = False
 ) -> BrokerHeartbeatRequest:
     return BrokerHeartbeatRequest(
@@ -85,29 +95,32 @@ def beat(
     )
 
 
-def hear(cluster: Cluster, broker_id: int = 1, **wishes: bool) -> BrokerHeartbeatResponse:
+def send_heartbeat(cluster: Cluster, broker_id: int = 1, **wishes: bool) -> BrokerHeartbeatResponse:
     """Send a heartbeat of a registered broker that has caught up with the metadata."""
     known = cluster.image.brokers[broker_id]
-    response: BrokerHeartbeatResponse = cluster.decide(heartbeat, beat(known.epoch, cluster.image.offset, broker_id, **wishes))
+    response: BrokerHeartbeatResponse = cluster.decide(
+        heartbeat, heartbeat_request(known.epoch, cluster.image.offset, broker_id, **wishes)
+    )
     return response
 
 
-def serve(*broker_ids: int, **settings: str) -> Cluster:
+def running_cluster(*broker_ids: int, **settings: str) -> Cluster:
     """Return a cluster in which these brokers are registered and unfenced."""
     cluster = Cluster((), **settings)
     for broker_id in broker_ids:
-        enter(cluster, broker_id)
-        assert not hear(cluster, broker_id).is_fenced
+        register_broker(cluster, broker_id)
+        assert not send_heartbeat(cluster, broker_id).is_fenced
     return cluster
 
 
-def make(cluster: Cluster, *replicas: Sequence[int]) -> None:
+def add_topics(cluster: Cluster, *replicas: Sequence[int]) -> None:
     """Create topics t0, t1, … with one partition each, on the given replicas."""
     topics = [topic(f"t{number}", -1, -1, [(0, brokers)]) for number, brokers in enumerate(replicas)]
     assert {code for _, code in codes(cluster.decide(create_topics, create(*topics)).topics)} == {"NONE"}
 
 
 def partition(cluster: Cluster, number: int = 0) -> PartitionImage:
+    """Return the only partition of the topic t0, t1, … with this number."""
     return cluster.image.topics[f"t{number}"].partitions[0]
 
 
@@ -122,7 +135,9 @@ def test_activation_on_an_empty_log_writes_features_and_min_insync_replicas() ->
         "share.version": 1,
     }
     assert cluster.image.configs == {(BROKER_RESOURCE, ""): {"min.insync.replicas": "2"}}
-    assert activation_records(cluster.image, Cluster((), min_insync_replicas="3").config) == [], "whatever another file says"
+    assert activation_records(cluster.image, Cluster((), min_insync_replicas="3").config) == [], (
+        "a later controller's own setting changes nothing"
+    )
 
 
 def test_activation_aborts_an_unfinished_metadata_transaction() -> None:
@@ -149,7 +164,7 @@ def test_activation_adds_a_missing_min_insync_replicas_only_with_elr() -> None:
 def test_a_broker_registers_fenced_with_the_offset_as_its_epoch() -> None:
     cluster = Cluster((2,))
     offset = cluster.image.offset + 1
-    response = enter(cluster)
+    response = register_broker(cluster)
     assert (response.error_code, response.broker_epoch) == (ErrorCode.NONE, offset)
     known = cluster.image.brokers[1]
     assert (known.epoch, known.registered_at, known.fenced, known.rack) == (offset, offset, True, "r")
@@ -159,20 +174,20 @@ def test_a_broker_registers_fenced_with_the_offset_as_its_epoch() -> None:
 
 def test_a_new_incarnation_has_a_new_epoch() -> None:
     cluster = Cluster(())
-    first = enter(cluster).broker_epoch
+    first = register_broker(cluster).broker_epoch
     cluster.now_ms += cluster.config.broker_session_timeout_ms
-    second = enter(cluster, incarnation=6)
+    second = register_broker(cluster, incarnation=6)
     assert second.error_code == ErrorCode.NONE
     assert second.broker_epoch > first
-    assert cluster.decide(heartbeat, beat(first, 100)).error_code == ErrorCode.STALE_BROKER_EPOCH
+    assert cluster.decide(heartbeat, heartbeat_request(first, 100)).error_code == ErrorCode.STALE_BROKER_EPOCH
 
 
 def test_repeated_registration_of_the_same_incarnation_keeps_epoch_and_partitions() -> None:
     """A broker registers again when the response was lost."""
-    cluster = serve(1)
-    make(cluster, [1])
+    cluster = running_cluster(1)
+    add_topics(cluster, [1])
     before, epoch = partition(cluster), cluster.image.brokers[1].epoch
-    again = enter(cluster, listeners=[Listener(name="PLAINTEXT", host="elsewhere", port=9092)])
+    again = register_broker(cluster, listeners=[Listener(name="PLAINTEXT", host="elsewhere", port=9092)])
     assert (again.error_code, again.broker_epoch) == (ErrorCode.NONE, epoch)
     known = cluster.image.brokers[1]
     assert (known.fenced, known.epoch, known.endpoints[0].host) == (False, epoch, "elsewhere")
@@ -180,32 +195,33 @@ def test_repeated_registration_of_the_same_incarnation_keeps_epoch_and_partition
 
 
 def test_duplicate_broker_id_is_rejected_until_the_session_expires() -> None:
-    cluster = serve(1)
+    cluster = running_cluster(1)
     timeout_ms = cluster.config.broker_session_timeout_ms
     cluster.now_ms += timeout_ms - 1
-    assert (enter(cluster, incarnation=6).error_code, cluster.records) == (ErrorCode.DUPLICATE_BROKER_REGISTRATION, [])
-    assert not hear(cluster).is_fenced, "the one that has it is not harmed"
+    assert (register_broker(cluster, incarnation=6).error_code, cluster.records) == (ErrorCode.DUPLICATE_BROKER_REGISTRATION, [])
+    assert not send_heartbeat(cluster).is_fenced, "the running incarnation is not affected"
     cluster.now_ms += timeout_ms - 1
-    assert enter(cluster, incarnation=6).error_code == ErrorCode.DUPLICATE_BROKER_REGISTRATION
+    assert register_broker(cluster, incarnation=6).error_code == ErrorCode.DUPLICATE_BROKER_REGISTRATION
     cluster.now_ms += 1
-    assert enter(cluster, incarnation=6).error_code == ErrorCode.NONE
+    assert register_broker(cluster, incarnation=6).error_code == ErrorCode.NONE
 
 
 def test_new_controller_accepts_a_new_incarnation_before_any_heartbeat() -> None:
     """The controller knows the previous incarnation only from the log."""
     cluster = Cluster((1,))
     cluster.sessions.begin(cluster.image.brokers.values(), cluster.now_ms)
-    assert enter(cluster).error_code == ErrorCode.NONE
+    assert register_broker(cluster).error_code == ErrorCode.NONE
 
 
 @pytest.mark.parametrize("cluster_id", ["", "MkU3OEVBNTcwNTJENDM2Qg"])
 def test_broker_of_another_cluster_is_rejected(cluster_id: str) -> None:
     cluster = Cluster(())
-    assert enter(cluster, cluster_id=cluster_id).error_code == ErrorCode.INCONSISTENT_CLUSTER_ID
+    assert register_broker(cluster, cluster_id=cluster_id).error_code == ErrorCode.INCONSISTENT_CLUSTER_ID
     assert (cluster.records, cluster.image.brokers) == ([], {})
 
 
 @pytest.mark.parametrize(
+    # Directory ids as numbers. `Cluster` gives broker 1 the directory 101, and broker 2 the directory 102.
     ("directories", "code"),
     [
         ([], ErrorCode.INVALID_REGISTRATION),
@@ -219,7 +235,7 @@ def test_broker_of_another_cluster_is_rejected(cluster_id: str) -> None:
 )
 def test_registration_needs_valid_directories_that_no_other_broker_has(directories: list[int], code: ErrorCode) -> None:
     cluster = Cluster((1, 2))
-    response = enter(cluster, log_dirs=[UUID(int=number) for number in directories])
+    response = register_broker(cluster, log_dirs=[UUID(int=number) for number in directories])
     assert response.error_code == code
     assert bool(cluster.records) == (code is ErrorCode.NONE)
 
@@ -230,9 +246,12 @@ def test_registration_needs_valid_directories_that_no_other_broker_has(directori
         ([], ErrorCode.INVALID_REGISTRATION),
         ([ELR_FEATURE], ErrorCode.INVALID_REGISTRATION),
         ([METADATA_FEATURE, TRANSACTION_FEATURE], ErrorCode.UNSUPPORTED_VERSION),
-        ([METADATA_FEATURE, able(ELR_FEATURE.name, 0, 0), TRANSACTION_FEATURE], ErrorCode.UNSUPPORTED_VERSION),
-        ([able("metadata.version", METADATA_VERSION + 1, METADATA_VERSION + 2), *OTHER_FEATURES], ErrorCode.UNSUPPORTED_VERSION),
-        ([able("metadata.version", 7, METADATA_VERSION - 1), *OTHER_FEATURES], ErrorCode.UNSUPPORTED_VERSION),
+        ([METADATA_FEATURE, supported(ELR_FEATURE.name, 0, 0), TRANSACTION_FEATURE], ErrorCode.UNSUPPORTED_VERSION),
+        (
+            [supported("metadata.version", METADATA_VERSION + 1, METADATA_VERSION + 2), *OTHER_FEATURES],
+            ErrorCode.UNSUPPORTED_VERSION,
+        ),
+        ([supported("metadata.version", 7, METADATA_VERSION - 1), *OTHER_FEATURES], ErrorCode.UNSUPPORTED_VERSION),
         ([METADATA_FEATURE, ELR_FEATURE, TRANSACTION_FEATURE], ErrorCode.NONE),
     ],
     ids=["none", "no metadata.version", "no ELR", "ELR too old", "too new", "too old", "right"],
@@ -240,7 +259,7 @@ def test_registration_needs_valid_directories_that_no_other_broker_has(directori
 def test_broker_must_support_the_finalized_feature_levels(features: list[Feature], code: ErrorCode) -> None:
     cluster = Cluster(())
     cluster.replay(activation_records(cluster.image, cluster.config))
-    assert enter(cluster, features=features).error_code == code
+    assert register_broker(cluster, features=features).error_code == code
     assert (1 in cluster.image.brokers) == (code is ErrorCode.NONE)
 
 
@@ -249,55 +268,55 @@ def test_broker_must_support_the_finalized_feature_levels(features: list[Feature
 
 def test_first_heartbeat_that_has_caught_up_unfences_the_broker() -> None:
     cluster = Cluster(())
-    epoch = enter(cluster).broker_epoch
-    late = cluster.decide(heartbeat, beat(epoch, epoch - 1))
+    epoch = register_broker(cluster).broker_epoch
+    late = cluster.decide(heartbeat, heartbeat_request(epoch, epoch - 1))
     assert (late.is_caught_up, late.is_fenced, cluster.records) == (False, True, [])
-    done = cluster.decide(heartbeat, beat(epoch, epoch))
+    done = cluster.decide(heartbeat, heartbeat_request(epoch, epoch))
     assert (done.error_code, done.is_caught_up, done.is_fenced) == (0, True, False)
     assert not cluster.image.brokers[1].fenced
-    again = cluster.decide(heartbeat, beat(epoch, epoch + 1))
+    again = cluster.decide(heartbeat, heartbeat_request(epoch, epoch + 1))
     assert (again.is_fenced, cluster.records) == (False, [])
 
 
 def test_broker_stays_fenced_until_it_has_replayed_its_registration_record() -> None:
     """The registration record can have a higher offset than the broker epoch."""
-    cluster = serve(1)
-    make(cluster, [1], [1])
+    cluster = running_cluster(1)
+    add_topics(cluster, [1], [1])
     cluster.now_ms += cluster.config.broker_session_timeout_ms
-    epoch = enter(cluster, incarnation=6).broker_epoch
+    epoch = register_broker(cluster, incarnation=6).broker_epoch
     registered_at = cluster.image.brokers[1].registered_at
-    assert registered_at == epoch + 2, "it left two partitions"
-    assert cluster.decide(heartbeat, beat(epoch, registered_at - 1)).is_fenced
-    assert not cluster.decide(heartbeat, beat(epoch, registered_at)).is_fenced
+    assert registered_at == epoch + 2, "the changes of its two partitions come before the registration record"
+    assert cluster.decide(heartbeat, heartbeat_request(epoch, registered_at - 1)).is_fenced
+    assert not cluster.decide(heartbeat, heartbeat_request(epoch, registered_at)).is_fenced
 
 
 def test_fenced_broker_stays_fenced_while_it_asks_for_it() -> None:
     cluster = Cluster(())
-    enter(cluster)
-    assert hear(cluster, want_fence=True).is_fenced
+    register_broker(cluster)
+    assert send_heartbeat(cluster, want_fence=True).is_fenced
     assert cluster.records == []
 
 
 def test_broker_that_asks_to_be_fenced_is_fenced() -> None:
-    cluster = serve(1, 2)
-    make(cluster, [1, 2])
-    assert hear(cluster, want_fence=True).is_fenced
+    cluster = running_cluster(1, 2)
+    add_topics(cluster, [1, 2])
+    assert send_heartbeat(cluster, want_fence=True).is_fenced
     assert cluster.image.brokers[1].fenced
     assert (partition(cluster).leader, partition(cluster).isr) == (2, (2,))
-    assert not hear(cluster).is_fenced, "as soon as it wants it no more"
+    assert not send_heartbeat(cluster).is_fenced, "it is unfenced as soon as it stops asking to be fenced"
 
 
 @pytest.mark.parametrize(("broker_id", "epoch"), [(1, 99), (7, 0)])
 def test_heartbeat_with_a_stale_epoch_is_rejected(broker_id: int, epoch: int) -> None:
     cluster = Cluster((1,))
-    response = cluster.decide(heartbeat, beat(epoch, 100, broker_id))
+    response = cluster.decide(heartbeat, heartbeat_request(epoch, 100, broker_id))
     assert (response.error_code, cluster.records) == (ErrorCode.STALE_BROKER_EPOCH, [])
     assert not cluster.sessions.is_valid(broker_id, epoch, cluster.now_ms)
 
 
 def test_fenced_broker_loses_leadership_and_is_unfenced_by_its_next_heartbeat() -> None:
-    cluster = serve(1, 2, 3)
-    make(cluster, [1, 2, 3], [2, 1, 3], [1])
+    cluster = running_cluster(1, 2, 3)
+    add_topics(cluster, [1, 2, 3], [2, 1, 3], [1])
     cluster.replay(fence(cluster.image.brokers[1], cluster.context))
     assert cluster.image.brokers[1].fenced
     assert [(partition(cluster, number).leader, partition(cluster, number).isr) for number in range(3)] == [
@@ -305,8 +324,8 @@ def test_fenced_broker_loses_leadership_and_is_unfenced_by_its_next_heartbeat() 
         (2, (2, 3)),
         (NO_LEADER, ()),
     ]
-    assert partition(cluster, 2).elr == (1,), "it has what was committed"
-    assert not hear(cluster).is_fenced
+    assert partition(cluster, 2).elr == (1,), "the last replica has all committed records"
+    assert not send_heartbeat(cluster).is_fenced
     assert [(partition(cluster, number).leader, partition(cluster, number).isr) for number in range(3)] == [
         (2, (2, 3)),
         (2, (2, 3)),
@@ -320,13 +339,13 @@ def test_fenced_broker_loses_leadership_and_is_unfenced_by_its_next_heartbeat() 
 
 def test_restarted_broker_leads_again_in_a_new_leader_epoch() -> None:
     """The new epoch tells clients and followers that its log may have changed."""
-    cluster = serve(1, 2)
-    make(cluster, [1], [2], [2, 1])
+    cluster = running_cluster(1, 2)
+    add_topics(cluster, [1], [2], [2, 1])
     before = [partition(cluster, number) for number in range(3)]
     cluster.now_ms += cluster.config.broker_session_timeout_ms
-    enter(cluster, incarnation=6, previous_broker_epoch=cluster.image.brokers[1].epoch)
+    register_broker(cluster, incarnation=6, previous_broker_epoch=cluster.image.brokers[1].epoch)
     assert partition(cluster, 0).leader == NO_LEADER
-    hear(cluster)
+    send_heartbeat(cluster)
     after = [partition(cluster, number) for number in range(3)]
     assert [state.leader for state in after] == [1, 2, 2]
     assert after[0].leader_epoch > before[0].leader_epoch
@@ -336,26 +355,27 @@ def test_restarted_broker_leads_again_in_a_new_leader_epoch() -> None:
 
 @pytest.mark.parametrize(("clean", "elr", "recovers"), [(True, (1,), False), (False, (), True)], ids=["clean", "unclean"])
 def test_broker_that_stopped_uncleanly_leaves_the_elr(clean: bool, elr: tuple[int, ...], recovers: bool) -> None:
-    """It may have lost the end of its log. If it led last and no replica is eligible, it still leads, as RECOVERING."""
-    cluster = serve(1)
-    make(cluster, [1])
+    """An unclean stop may lose the end of the log. If no replica is eligible, the last leader still leads, as RECOVERING."""
+    cluster = running_cluster(1)
+    add_topics(cluster, [1])
     cluster.now_ms += cluster.config.broker_session_timeout_ms
-    enter(cluster, incarnation=6, previous_broker_epoch=cluster.image.brokers[1].epoch if clean else -1)
+    # A broker proves a clean shutdown by registering with its previous epoch.
+    register_broker(cluster, incarnation=6, previous_broker_epoch=cluster.image.brokers[1].epoch if clean else -1)
     gone = partition(cluster)
     assert (gone.leader, gone.isr, gone.elr, gone.last_known_elr) == (NO_LEADER, (), elr, (1,))
-    hear(cluster)
+    send_heartbeat(cluster)
     back = partition(cluster)
     assert (back.leader, back.isr, bool(back.leader_recovery_state)) == (1, (1,), recovers)
 
 
 def test_unclean_shutdown_is_also_detected_for_a_fenced_broker() -> None:
-    cluster = serve(1, 2)
-    make(cluster, [1, 2])
+    cluster = running_cluster(1, 2)
+    add_topics(cluster, [1, 2])
     for broker_id in (2, 1):
         cluster.replay(fence(cluster.image.brokers[broker_id], cluster.context))
         cluster.sessions.close(broker_id)
     assert (partition(cluster).leader, partition(cluster).isr, partition(cluster).elr) == (NO_LEADER, (), (1,))
-    enter(cluster, incarnation=6, previous_broker_epoch=-1)
+    register_broker(cluster, incarnation=6, previous_broker_epoch=-1)
     assert partition(cluster).elr == ()
 
 
@@ -363,9 +383,9 @@ def test_unclean_shutdown_is_also_detected_for_a_fenced_broker() -> None:
 
 
 def test_leaders_move_away_before_a_broker_stops() -> None:
-    cluster = serve(1, 2)
-    make(cluster, [1, 2], [2, 1])
-    asked = hear(cluster, want_shut_down=True)
+    cluster = running_cluster(1, 2)
+    add_topics(cluster, [1, 2], [2, 1])
+    asked = send_heartbeat(cluster, want_shut_down=True)
     assert (asked.is_fenced, asked.should_shut_down) == (False, False)
     assert cluster.image.brokers[1].in_controlled_shutdown
     moved = cluster.image.offset
@@ -373,8 +393,8 @@ def test_leaders_move_away_before_a_broker_stops() -> None:
     # It may stop only after all active brokers have replayed the move.
     second = cluster.image.brokers[2]
     for offset in (moved - 1, moved):
-        cluster.decide(heartbeat, beat(second.epoch, offset, 2))
-        again = hear(cluster, want_shut_down=True)
+        cluster.decide(heartbeat, heartbeat_request(second.epoch, offset, 2))
+        again = send_heartbeat(cluster, want_shut_down=True)
         assert again.should_shut_down == (offset == moved)
     assert again.is_fenced
     assert cluster.image.brokers[1].fenced
@@ -383,64 +403,64 @@ def test_leaders_move_away_before_a_broker_stops() -> None:
 
 def test_shutdown_waits_for_the_offset_at_which_leaders_were_really_moved() -> None:
     """The first decision is not written, as on a full disk, so other records come before the move."""
-    cluster = serve(1, 2)
-    make(cluster, [1, 2])
+    cluster = running_cluster(1, 2)
+    add_topics(cluster, [1, 2])
     first, second = cluster.image.brokers[1], cluster.image.brokers[2]
-    assert heartbeat(beat(first.epoch, cluster.image.offset, want_shut_down=True), cluster.context).records
+    assert heartbeat(heartbeat_request(first.epoch, cluster.image.offset, want_shut_down=True), cluster.context).records
     cluster.decide(create_topics, create(topic("other", 5)))
-    hear(cluster, want_shut_down=True)
+    send_heartbeat(cluster, want_shut_down=True)
     moved = cluster.image.offset
-    cluster.decide(heartbeat, beat(second.epoch, moved - 1, 2))
-    assert not hear(cluster, want_shut_down=True).should_shut_down
-    hear(cluster, 2)
-    assert hear(cluster, want_shut_down=True).should_shut_down
+    cluster.decide(heartbeat, heartbeat_request(second.epoch, moved - 1, 2))
+    assert not send_heartbeat(cluster, want_shut_down=True).should_shut_down
+    send_heartbeat(cluster, 2)
+    assert send_heartbeat(cluster, want_shut_down=True).should_shut_down
 
 
 def test_a_broker_that_leads_nothing_stops_at_once() -> None:
-    cluster = serve(1, 2)
-    make(cluster, [2, 1])
-    response = hear(cluster, want_shut_down=True)
+    cluster = running_cluster(1, 2)
+    add_topics(cluster, [2, 1])
+    response = send_heartbeat(cluster, want_shut_down=True)
     assert (response.is_fenced, response.should_shut_down) == (True, True)
     assert (partition(cluster).leader, partition(cluster).isr) == (2, (2,))
     # It stopped voluntarily, so a new incarnation may register at once.
-    assert enter(cluster, incarnation=6).error_code == ErrorCode.NONE
+    assert register_broker(cluster, incarnation=6).error_code == ErrorCode.NONE
     assert not cluster.image.brokers[1].in_controlled_shutdown
 
 
 def test_fenced_broker_may_shut_down_at_once() -> None:
     cluster = Cluster(())
-    enter(cluster)
-    response = hear(cluster, want_shut_down=True)
+    register_broker(cluster)
+    response = send_heartbeat(cluster, want_shut_down=True)
     assert (response.is_fenced, response.should_shut_down, cluster.records) == (True, True, [])
 
 
 def test_last_broker_may_shut_down_although_its_partitions_lose_their_leader() -> None:
-    cluster = serve(1)
-    make(cluster, [1])
-    assert not hear(cluster, want_shut_down=True).should_shut_down
+    cluster = running_cluster(1)
+    add_topics(cluster, [1])
+    assert not send_heartbeat(cluster, want_shut_down=True).should_shut_down
     assert (partition(cluster).leader, partition(cluster).elr) == (NO_LEADER, (1,))
-    assert hear(cluster, want_shut_down=True).should_shut_down
-    enter(cluster, incarnation=6, previous_broker_epoch=cluster.image.brokers[1].epoch)
-    hear(cluster)
+    assert send_heartbeat(cluster, want_shut_down=True).should_shut_down
+    register_broker(cluster, incarnation=6, previous_broker_epoch=cluster.image.brokers[1].epoch)
+    send_heartbeat(cluster)
     assert (partition(cluster).leader, partition(cluster).leader_recovery_state) == (1, 0)
 
 
 def test_broker_in_controlled_shutdown_is_not_elected() -> None:
-    cluster = serve(1, 2)
-    make(cluster, [1, 2])
-    hear(cluster, want_shut_down=True)
+    cluster = running_cluster(1, 2)
+    add_topics(cluster, [1, 2])
+    send_heartbeat(cluster, want_shut_down=True)
     cluster.replay(fence(cluster.image.brokers[2], cluster.context))
     assert partition(cluster).leader == NO_LEADER
-    hear(cluster)
-    assert cluster.image.brokers[1].in_controlled_shutdown, "a heartbeat that was under way does not take it back"
+    send_heartbeat(cluster)
+    assert cluster.image.brokers[1].in_controlled_shutdown, "a delayed ordinary heartbeat does not cancel the shutdown"
 
 
 # Unregistering.
 
 
 def test_unregistered_broker_is_removed_from_isr_and_elr() -> None:
-    cluster = serve(1, 2)
-    make(cluster, [1, 2], [1])
+    cluster = running_cluster(1, 2)
+    add_topics(cluster, [1, 2], [1])
     epoch = cluster.image.brokers[1].epoch
     response = cluster.decide(unregister, UnregisterBrokerRequest(broker_id=1))
     assert (response.error_code, response.error_message) == (ErrorCode.NONE, None)
@@ -448,8 +468,8 @@ def test_unregistered_broker_is_removed_from_isr_and_elr() -> None:
     assert list(cluster.image.brokers) == [2]
     assert (partition(cluster, 0).leader, partition(cluster, 0).isr) == (2, (2,))
     assert (partition(cluster, 1).leader, partition(cluster, 1).isr, partition(cluster, 1).elr) == (NO_LEADER, (), ())
-    assert cluster.decide(heartbeat, beat(epoch, 100)).error_code == ErrorCode.STALE_BROKER_EPOCH
-    assert enter(cluster).error_code == ErrorCode.NONE, "the same incarnation as well, which then has a new epoch"
+    assert cluster.decide(heartbeat, heartbeat_request(epoch, 100)).error_code == ErrorCode.STALE_BROKER_EPOCH
+    assert register_broker(cluster).error_code == ErrorCode.NONE, "the same incarnation may register again, with a new epoch"
     assert cluster.image.brokers[1].epoch > epoch
 
 
@@ -464,7 +484,7 @@ def test_unregistering_an_unknown_broker_fails() -> None:
 
 
 def test_every_block_of_producer_ids_is_given_once() -> None:
-    cluster = serve(1, 2)
+    cluster = running_cluster(1, 2)
     epochs = {broker_id: known.epoch for broker_id, known in cluster.image.brokers.items()}
     starts = [
         cluster.decide(allocate_producer_ids, AllocateProducerIdsRequest(broker_id=broker_id, broker_epoch=epochs[broker_id]))
@@ -484,6 +504,6 @@ def test_broker_with_a_stale_epoch_gets_no_producer_ids(broker_id: int, epoch: i
 
 
 def test_fence_record_names_the_broker_and_its_epoch() -> None:
-    cluster = serve(1)
+    cluster = running_cluster(1)
     known = cluster.image.brokers[1]
     assert fence(known, cluster.context) == [BrokerRegistrationChangeRecord(broker_id=1, broker_epoch=known.epoch, fenced=1)]

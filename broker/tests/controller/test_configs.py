@@ -1,6 +1,14 @@
 """Tests of the controller's IncrementalAlterConfigs.
 
 The expected error codes and messages are those of Apache Kafka 4.3.1, except where Kafka would ignore a setting.
+
+`Cluster(broker_ids, fenced_ids, **settings)` is a controller's state in memory, by default with broker 1. Its `image` is the
+cluster metadata. `decide(handler, request)` runs a request handler, applies the metadata records that it produced, keeps them in
+`records`, and returns the response. `replay(records)` applies metadata records directly. `context` is the read-only view of the
+state that handlers get. `create(topic(name, partitions, replication_factor))` builds a CreateTopics request; `topic(name, -1, -1,
+[(partition, replicas)])` assigns the replicas by hand. `codes` turns results into sorted (name, error name) pairs. For a broker
+resource, the name "" means the default of all brokers. The ELR (eligible leader replicas, KIP-966) are replicas outside the ISR
+that still have every committed record.
 """
 
 import pytest
@@ -19,7 +27,7 @@ from tinykraft_wire.protocol.messages.metadata_records import FeatureLevelRecord
 from .cluster import Cluster, codes, create, topic
 
 SET, DELETE, APPEND, SUBTRACT = Operation
-Change = tuple[str, int, str | None]
+Change = tuple[str, int, str | None]  # (setting, operation, value)
 
 
 @pytest.fixture
@@ -42,12 +50,14 @@ def request_of(*resources: AlterConfigsResource, validate_only: bool = False) ->
 
 
 def alter(cluster: Cluster, *changes: Change, name: str = "t", kind: int = TOPIC_RESOURCE) -> tuple[str, str | None]:
+    """Change the settings of one resource, by default the topic "t". Return the error's name and message."""
     (response,) = cluster.decide(alter_configs, request_of(resource(name, *changes, kind=kind))).responses
     assert (response.resource_type, response.resource_name) == (kind, name)
     return ErrorCode(response.error_code).name, response.error_message
 
 
 def settings(cluster: Cluster, name: str = "t", kind: int = TOPIC_RESOURCE) -> dict[str, str]:
+    """Return the settings that the metadata stores for a resource."""
     return dict(cluster.image.config(kind, name))
 
 
@@ -182,6 +192,7 @@ def test_invalid_broker_change_is_rejected(cluster: Cluster, change: Change, cod
 
 
 def test_an_empty_cordon_for_all_brokers_is_accepted(cluster: Cluster) -> None:
+    """Cordoned directories get no new replicas. Only the empty list may be set for all brokers at once."""
     assert alter(cluster, ("cordoned.log.dirs", SET, ""), name="", kind=BROKER_RESOURCE) == ("NONE", None)
 
 
@@ -231,7 +242,7 @@ def test_changing_min_insync_replicas_clears_the_elr(kind: int, name: str, gone:
     assert settings(cluster, name, kind) == {"min.insync.replicas": "2"}
     assert eligible(cluster) == before | dict.fromkeys(gone, ((), ()))
     assert alter(cluster, ("min.insync.replicas", SET, "2"), name=name, kind=kind) == ("NONE", None)
-    assert cluster.records == [], "it is the same minimum"
+    assert cluster.records == [], "setting the same value again writes nothing"
 
 
 def test_elr_is_kept_unless_min_insync_replicas_really_changes() -> None:

@@ -1,4 +1,10 @@
-"""Tests of `DecisionContext`, the read-only view of the cluster that the controller's decision functions get."""
+"""Tests of `DecisionContext`, the read-only view of the cluster that the controller's decision functions get.
+
+A decision function handles one request, and returns the response and the metadata records to append. `Cluster(broker_ids,
+fenced_ids, **settings)` is a controller's state in memory, by default with broker 1. Its `image` is the cluster metadata.
+`replay(records)` applies metadata records directly. `context` is the read-only view of the state that handlers get. A broker's
+epoch equals its id. A fenced broker is registered but not serving, so it cannot lead.
+"""
 
 from tinykraft.metadata.image import BROKER_RESOURCE
 from tinykraft_wire.protocol.messages.metadata_records import BrokerRegistrationChangeRecord, ConfigRecord
@@ -17,6 +23,7 @@ def test_usable_brokers_include_fenced_ones_but_not_those_shutting_down() -> Non
 def test_dynamic_settings_contain_only_cluster_wide_values() -> None:
     cluster = Cluster()
     assert cluster.context.dynamic == {}
+    # The resource name "" is the default of all brokers, and "1" is broker 1.
     for name, value in (("", "1"), ("1", "2")):
         cluster.replay([ConfigRecord(resource_type=BROKER_RESOURCE, resource_name=name, name="log.retention.ms", value=value)])
     assert cluster.context.dynamic == {"log.retention.ms": "1"}
@@ -31,7 +38,7 @@ def test_next_offset_follows_the_replayed_records() -> None:
 
 def test_session_is_valid_until_its_timeout() -> None:
     cluster = Cluster((1,))
-    cluster.sessions.touch(1, 1, 5, 0)
+    cluster.sessions.touch(broker_id=1, epoch=1, metadata_offset=5, now_ms=0)
     cluster.now_ms = cluster.config.broker_session_timeout_ms - 1
     context = cluster.context
     assert (context.cluster_id, context.now_ms) == (CLUSTER_ID, cluster.now_ms)

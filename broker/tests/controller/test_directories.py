@@ -1,4 +1,9 @@
-"""Tests of AssignReplicasToDirs, with which an Apache Kafka broker reports the log directory of each replica."""
+"""Tests of AssignReplicasToDirs, with which an Apache Kafka broker reports the log directory of each replica.
+
+`Cluster(broker_ids, fenced_ids, **settings)` is a controller's state in memory, by default with broker 1. Its `image` is the
+cluster metadata. `decide(handler, request)` runs a request handler, applies the metadata records that it produced, keeps them in
+`records`, and returns the response. `replay(records)` applies metadata records directly. A broker's epoch equals its id.
+"""
 
 from typing import Any
 
@@ -23,6 +28,7 @@ OWN, LOST = UUID(int=101), UUID(int=999)
 
 @pytest.fixture
 def cluster() -> Cluster:
+    """Brokers 1 and 2, and the topic "t" with partition 0 on both and partition 1 only on broker 2."""
     made = Cluster((1, 2))
     partition = PartitionRecord(partition_id=0, topic_id=TOPIC, replicas=[1, 2], isr=[1, 2], leader=1)
     elsewhere = PartitionRecord(partition_id=1, topic_id=TOPIC, replicas=[2], isr=[2], leader=2)
@@ -31,6 +37,7 @@ def cluster() -> Cluster:
 
 
 def ask(cluster: Cluster, directory: UUID, *indexes: int, topic: UUID = TOPIC, epoch: int = 1) -> Any:
+    """Let broker 1 report that these partitions are in `directory`, and return the response."""
     topics = [TopicData(topic_id=topic, partitions=[PartitionData(partition_index=index) for index in indexes])]
     directories = [DirectoryData(id=directory, topics=topics)]
     return cluster.decide(assign_replicas, AssignReplicasToDirsRequest(broker_id=1, broker_epoch=epoch, directories=directories))
@@ -41,10 +48,10 @@ def test_directory_of_a_replica_is_recorded(cluster: Cluster) -> None:
     codes = {result.partition_index: ErrorCode(result.error_code).name for result in response.directories[0].topics[0].partitions}
     assert codes == {0: "NONE", 1: "NOT_LEADER_OR_FOLLOWER", 2: "UNKNOWN_TOPIC_OR_PARTITION"}
     partition = cluster.image.topics["t"].partitions[0]
-    assert partition.directories == (OWN, UUID(int=0))
+    assert partition.directories == (OWN, UUID(int=0))  # The zero id means unassigned.
     assert (partition.leader, partition.isr) == (1, (1, 2))
     ask(cluster, OWN, 0)
-    assert not cluster.records, "its answer was lost: there is nothing to change"
+    assert not cluster.records, "a repeated request changes nothing"
     (other,) = ask(cluster, OWN, 0, topic=LOST).directories[0].topics[0].partitions
     assert other.error_code == ErrorCode.UNKNOWN_TOPIC_ID
 

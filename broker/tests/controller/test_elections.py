@@ -1,4 +1,10 @@
-"""Tests of `PartitionChange`: how one change affects a partition's leader, in-sync replicas (ISR) and eligible replicas (ELR)."""
+"""Tests of `PartitionChange`: how one change affects a partition's leader, in-sync replicas (ISR) and eligible replicas (ELR).
+
+The ELR (eligible leader replicas, KIP-966) are replicas outside the ISR that still have every committed record. When a partition
+loses its last leader, `last_known_elr` records that broker. A leader that may lack committed records starts as RECOVERING. An
+ONLINE election picks a safe leader if one is needed, a PREFERRED one tries the first replica, and an UNCLEAN one accepts any live
+replica.
+"""
 
 import uuid
 from collections.abc import Iterable
@@ -20,6 +26,7 @@ def partition(
     state: int = RECOVERED,
     replicas: tuple[int, ...] = (1, 2, 3),
 ) -> PartitionImage:
+    """Return a partition in leader epoch 5 and partition epoch 8. `last` is its `last_known_elr`."""
     return PartitionImage(replicas, isr, leader, 5, 8, (), elr, last, state)
 
 
@@ -33,7 +40,11 @@ def after(
     minimum: int = 2,
     state: int | None = None,
 ) -> PartitionImage:
-    """Return the partition after the record of the change has been replayed."""
+    """Return the partition after a change, by building the change's metadata record and replaying it.
+
+    `alive` are the brokers that may lead, `isr` is the requested ISR, `unclean` are brokers that shut down uncleanly, `minimum`
+    is min.insync.replicas, and `state` is the requested recovery state.
+    """
     living = set(alive)
     change = PartitionChange(
         before,
@@ -151,6 +162,7 @@ def test_min_isr_is_capped_at_the_number_of_replicas() -> None:
 
 def test_without_the_elr_a_cancellation_that_drops_the_whole_isr_puts_the_first_replica_into_it() -> None:
     before = partition((3,), 3)
+    # Cancelling a reassignment restores the replicas 1 and 2, and drops broker 3, the only one in sync. No broker is alive.
     change = PartitionChange(before, 1, lambda replica: False, with_elr=False, assignment=Assignment((1, 2)))
     record = change.record(TopicImage("t", TOPIC_ID, {0: before}), 0)
     assert record is not None

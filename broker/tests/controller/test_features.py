@@ -1,4 +1,15 @@
-"""Tests of UpdateFeatures: which changes of feature levels are accepted, the errors for the others, and their side effects."""
+"""Tests of UpdateFeatures: which changes of feature levels are accepted, the errors for the others, and their side effects.
+
+A feature level is a number in the metadata that switches a format or protocol on for the whole cluster. Each node registers the
+range of levels that it supports. Voters are the controllers of the quorum. The ELR (eligible leader replicas, KIP-966) are
+replicas outside the ISR that still have every committed record.
+
+`Cluster(broker_ids, fenced_ids, **settings)` is a controller's state in memory, by default with broker 1. Its `image` is the
+cluster metadata. `decide(handler, request)` runs a request handler, applies the metadata records that it produced, keeps them in
+`records`, and returns the response. `replay(records)` applies metadata records directly. `context` is the read-only view of the
+state that handlers get. `create(topic(name, partitions, replication_factor))` builds a CreateTopics request; `topic(name, -1, -1,
+[(partition, replicas)])` assigns the replicas by hand.
+"""
 
 from collections.abc import Mapping
 
@@ -35,11 +46,12 @@ Ranges = Mapping[str, tuple[int, int]]
 UP, DOWN, UNSAFE = UpgradeType
 GROUPS = {"group.version": 1, "share.version": 1}
 WITHOUT_GROUPS = {name: levels for name, levels in SUPPORTED_FEATURES.items() if name not in GROUPS}
+# The supported ranges, and below the levels, of a release without transactions, consumer groups (KIP-848) and share groups.
 OLDER_RELEASE = {name: levels for name, levels in WITHOUT_GROUPS.items() if name != TRANSACTIONS}
 OLDER_LEVELS = {METADATA: 30, ELR: 1}
 
 
-def begun(levels: Mapping[str, int] = NEWEST_LEVELS) -> Cluster:
+def activated(levels: Mapping[str, int] = NEWEST_LEVELS) -> Cluster:
     """Return a newly activated cluster with node 1 as the controller, in which no node has registered yet."""
     cluster = Cluster((), controller_quorum_voters="1@a:9093,2@b:9093,3@c:9093", min_insync_replicas="2")
     cluster.replay(activation_records(cluster.image, cluster.config, levels))
@@ -47,7 +59,8 @@ def begun(levels: Mapping[str, int] = NEWEST_LEVELS) -> Cluster:
 
 
 def running(levels: Mapping[str, int] = NEWEST_LEVELS, ranges: Ranges = SUPPORTED_FEATURES) -> Cluster:
-    cluster = begun(levels)
+    """Return a cluster at these levels, whose nodes 1 to 3 are registered as brokers and controllers that support `ranges`."""
+    cluster = activated(levels)
     for node_id in (1, 2, 3):
         assert start_broker(cluster, node_id, ranges) is ErrorCode.NONE
         start_controller(cluster, node_id, ranges)
@@ -105,7 +118,7 @@ def test_level_can_be_raised_only_when_all_brokers_and_voters_support_it() -> No
     assert change(cluster, UP, {TRANSACTIONS: 2}) == refused.format("Broker 3"), "a broker that is down may come back"
     start_broker(cluster, 3)
     assert why_no_transactions(cluster.image) is None
-    assert cluster.image.features == OLDER_LEVELS, "nothing rises by itself"
+    assert cluster.image.features == OLDER_LEVELS, "levels are never raised automatically"
     start_controller(cluster, 2)
     assert change(cluster, UP, {TRANSACTIONS: 2}) == refused.format("Controller 3")
     start_controller(cluster, 3)
@@ -128,7 +141,7 @@ def test_broker_of_an_older_release_can_register_only_after_a_downgrade() -> Non
 
 
 def test_unregistered_voter_blocks_an_upgrade() -> None:
-    cluster = begun(OLDER_LEVELS)
+    cluster = activated(OLDER_LEVELS)
     start_controller(cluster, 2)
     assert str(change(cluster, UP, {TRANSACTIONS: 1})).endswith(
         "controller 3 has not registered, and may not support this feature"
@@ -136,23 +149,23 @@ def test_unregistered_voter_blocks_an_upgrade() -> None:
 
 
 def test_new_cluster_lowers_its_levels_for_a_voter_of_an_older_release() -> None:
-    cluster = begun()
-    assert start_broker(cluster, 4, OLDER_RELEASE) is ErrorCode.UNSUPPORTED_VERSION, "it is no voter"
-    assert start_broker(cluster, 2, {METADATA: (7, 30)}) is ErrorCode.UNSUPPORTED_VERSION, "it lacks more"
+    cluster = activated()
+    assert start_broker(cluster, 4, OLDER_RELEASE) is ErrorCode.UNSUPPORTED_VERSION, "node 4 is not a voter"
+    assert start_broker(cluster, 2, {METADATA: (7, 30)}) is ErrorCode.UNSUPPORTED_VERSION, "this voter also lacks the ELR feature"
     assert cluster.image.features == NEWEST_LEVELS
     assert start_broker(cluster, 2, OLDER_RELEASE) is ErrorCode.NONE
     assert (cluster.image.features, cluster.image.brokers[2].fenced) == (OLDER_LEVELS, False)
 
 
 def test_only_features_that_the_older_voter_lacks_are_lowered() -> None:
-    cluster = begun()
+    cluster = activated()
     assert start_broker(cluster, 2, WITHOUT_GROUPS) is ErrorCode.NONE
     assert cluster.image.features == OLDER_LEVELS | {TRANSACTIONS: 2}
 
 
 @pytest.mark.parametrize("name", ["__transaction_state", "__consumer_offsets", "__share_group_state"])
 def test_cluster_that_may_have_used_a_feature_does_not_lower_it(name: str) -> None:
-    cluster = begun()
+    cluster = activated()
     cluster.replay([TopicRecord(name=name, topic_id=UUID(int=9))])
     assert start_broker(cluster, 2, OLDER_RELEASE) is ErrorCode.UNSUPPORTED_VERSION
     assert cluster.image.features == NEWEST_LEVELS
@@ -202,6 +215,7 @@ def test_the_metadata_version_goes_down_only_where_its_records_are_the_same() ->
 
 
 def set_minimum(cluster: Cluster, broker: str, value: str) -> ErrorCode:
+    """Set min.insync.replicas for one broker, and return the error code."""
     setting = AlterableConfig(name="min.insync.replicas", value=value)
     resource = AlterConfigsResource(resource_type=BROKER_RESOURCE, resource_name=broker, configs=[setting])
     return ErrorCode(cluster.decide(alter_configs, IncrementalAlterConfigsRequest(resources=[resource])).responses[0].error_code)
@@ -221,7 +235,7 @@ def test_enabling_elr_replaces_per_broker_min_isr_with_a_cluster_wide_one() -> N
 
 
 def lose_all(cluster: Cluster) -> PartitionImage:
-    """A partition on three brokers that are fenced one after the other."""
+    """Create a partition on three brokers, fence one after the other, and return the partition."""
     cluster.decide(create_topics, create(topic("t", -1, -1, [(0, [1, 2, 3])])))
     for node_id in (1, 2, 3):
         cluster.replay(fence(cluster.image.brokers[node_id], cluster.context))
@@ -258,4 +272,4 @@ def test_old_metadata_version_stores_no_controllers_or_directories() -> None:
     assert start_controller(cluster, 2) is ErrorCode.UNSUPPORTED_VERSION
     assert (cluster.image.controllers, cluster.image.brokers[1].directories, lose_all(cluster).directories) == ({}, (), ())
     assert cluster.decide(assign_replicas, AssignReplicasToDirsRequest(broker_id=1)).error_code == ErrorCode.UNSUPPORTED_VERSION
-    assert change(cluster, UP, {METADATA: 30}) is None, "nothing can be known of the voters"
+    assert change(cluster, UP, {METADATA: 30}) is None, "voters cannot register at this level, so they are not checked"

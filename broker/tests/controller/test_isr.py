@@ -1,4 +1,11 @@
-"""Tests of AlterPartition, with which a leader asks the controller to change a partition's in-sync replicas (ISR)."""
+"""Tests of AlterPartition, with which a leader asks the controller to change a partition's in-sync replicas (ISR).
+
+`Cluster(broker_ids, fenced_ids, **settings)` is a controller's state in memory, by default with broker 1. Its `image` is the
+cluster metadata. `decide(handler, request)` runs a request handler, applies the metadata records that it produced, keeps them in
+`records`, and returns the response. `replay(records)` applies metadata records directly. The ELR (eligible leader replicas,
+KIP-966) are replicas outside the ISR that still have every committed record. A leader is RECOVERING after an unclean election,
+until it reports otherwise.
+"""
 
 from typing import Any
 
@@ -17,7 +24,7 @@ TOPIC = UUID(int=7)
 
 
 def cluster(**partition: Any) -> Cluster:
-    """Three brokers, each registered under its id as its epoch, and a partition that 1 leads in epoch 4, partition epoch 8."""
+    """Return brokers 1 to 3, whose epochs equal their ids, and one partition with the ISR [1, 2], led by broker 1."""
     state = Cluster((1, 2, 3))
     settings: dict[str, Any] = {"replicas": [1, 2, 3], "isr": [1, 2], "leader": 1, "leader_epoch": 4, "partition_epoch": 8}
     state.replay(
@@ -27,10 +34,12 @@ def cluster(**partition: Any) -> Cluster:
 
 
 def members(*ids: int, epoch: int | None = None) -> list[BrokerState]:
+    """Return the entries of a proposed ISR, by default with the correct broker epochs."""
     return [BrokerState(broker_id=broker_id, broker_epoch=broker_id if epoch is None else epoch) for broker_id in ids]
 
 
 def ask(state: Cluster, *, broker_epoch: int = 1, broker_id: int = 1, topic: UUID = TOPIC, **settings: Any) -> Any:
+    """Send AlterPartition and return the response. By default it is the leader's valid request to add broker 3 to the ISR."""
     defaults: dict[str, Any] = {
         "partition_index": 0,
         "leader_epoch": 4,
@@ -65,7 +74,7 @@ def test_an_isr_grows_and_shrinks() -> None:
     assert partition(state).isr == (1, 2, 3)
     response = ask(state, partition_epoch=9, new_isr_with_epochs=members(1)).topics[0].partitions[0]
     assert (response.isr, response.partition_epoch) == ([1], 10)
-    assert (partition(state).isr, partition(state).leader_epoch) == ((1,), 4), "nobody is elected because of that"
+    assert (partition(state).isr, partition(state).leader_epoch) == ((1,), 4), "shrinking the ISR keeps the leader epoch"
 
 
 def test_leader_that_removes_itself_from_the_isr_triggers_an_election() -> None:
@@ -85,6 +94,7 @@ def test_unchanged_isr_is_confirmed_without_a_record() -> None:
     [
         ({"topic": UUID(int=8)}, "UNKNOWN_TOPIC_ID"),
         ({"partition_index": 1}, "UNKNOWN_TOPIC_OR_PARTITION"),
+        # An epoch newer than the controller knows means that this controller is out of date.
         ({"leader_epoch": 5}, "NOT_CONTROLLER"),
         ({"partition_epoch": 9}, "NOT_CONTROLLER"),
         ({"leader_epoch": 3}, "FENCED_LEADER_EPOCH"),

@@ -1,4 +1,15 @@
-"""Tests of preferred and unclean leader elections, both requested (ElectLeaders) and automatic, and of their warnings."""
+"""Tests of preferred and unclean leader elections, both requested (ElectLeaders) and automatic, and of their warnings.
+
+A preferred election returns leadership to the first replica. An unclean election picks a replica outside the ISR: brokers report
+where their logs end, and the most complete log wins. An automatic one waits up to 30 seconds for these reports, and
+`elect_awaited` finishes it. `changes_with(context, None)` returns the elections of a newly active controller. `last_known_elr`
+records the last leader of a leaderless partition. A fenced broker is registered but not serving, so it cannot lead.
+
+`Cluster(broker_ids, fenced_ids, **settings)` is a controller's state in memory, by default with broker 1. Its `image` is the
+cluster metadata. `decide(handler, request)` runs a request handler, applies the metadata records that it produced, keeps them in
+`records`, and returns the response. `replay(records)` applies metadata records directly. `context` is the read-only view of the
+state that handlers get. `outcomes` turns results into (error name, message) pairs; the error "NONE" is success.
+"""
 
 from dataclasses import replace
 from typing import Any
@@ -29,7 +40,7 @@ PREFERRED, UNCLEAN = 0, 1
 
 
 def cluster(*partitions: tuple[int, list[int]], fenced: tuple[int, ...] = ()) -> Cluster:
-    """Topic t, with the leader and the ISR of each partition; replicas are 1, 2, 3 in this order."""
+    """Return a cluster with the topic "t". Each argument is the (leader, ISR) of a partition on the replicas 1, 2 and 3."""
     state = Cluster((1, 2, 3), fenced)
     state.replay([TopicRecord(name="t", topic_id=UUID(int=7))])
     for index, (leader, isr) in enumerate(partitions):
@@ -67,6 +78,7 @@ def report(state: Cluster, ends: dict[int, tuple[int, int]]) -> None:
 
 
 @pytest.mark.parametrize(
+    # `second` and `third` are the logs of brokers 2 and 3, as (last leader epoch, end offset). An epoch of -1 is unknown.
     ("second", "third", "leader"),
     [((3, 10), (3, 11), 3), ((2, 90), (3, 11), 3), ((3, 11), (3, 11), 2), ((3, 11), (-1, 0), 2), ((3, 11), (-1, 12), 3)],
 )
@@ -115,6 +127,7 @@ def test_warning_mentions_data_loss_only_if_it_is_possible(
 
 
 def test_a_new_disk_is_remembered_while_the_election_waits() -> None:
+    """The metadata places broker 1's replica in a directory that the broker no longer has, so its log may have been lost."""
     state, place = cluster((NO_LEADER, [])), {"topic_id": UUID(int=7), "partition_id": 0}
     state.replay([PartitionChangeRecord(**place, last_known_elr=[1], directories=[UUID(int=2**99), UUID(int=0), UUID(int=0)])])
     report(state, {1: (-1, 0), 2: (3, 9)})

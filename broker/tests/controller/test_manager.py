@@ -2,6 +2,14 @@
 
 Each decision sees the earlier ones at once, responses wait for the commit, and after a failover the next controller continues
 from the committed state. Fencing, periodic elections and idle records are covered too.
+
+`Controller` is one simulated node with its `manager`, disk (`storage`) and Raft `driver`; `Controllers` is a quorum of three.
+`lead()` makes a single node the leader, and `begin(*broker_ids)` also registers these brokers. `enter(id)` registers and unfences
+a broker, and `hear(id)` sends its heartbeat. `submit` sends a request whose response arrives in `responses`, while `ask` waits
+for it. `settle(ms)` lets time pass, and `live(ms, *broker_ids)` does so while these brokers send heartbeats. `make(name,
+*replicas)` creates a topic with one partition. `crash()` and `kill()` end the process, and `open()` prepares its restart. A
+node's `active` counts its activations since then. `metadata.image` is the committed metadata, and `manager._image` includes
+uncommitted changes. A fenced broker is registered but not serving, so it cannot lead.
 """
 
 import errno
@@ -34,12 +42,14 @@ UNCLEAN = setting("unclean.leader.election.enable", "true", "t")
 
 @pytest.fixture
 def controller() -> Controller:
+    """A single active controller, with broker 1 registered and unfenced."""
     node = Controller()
     node.begin()
     return node
 
 
 def names(controller: Controller) -> list[str]:
+    """Return the names of the committed topics."""
     return sorted(controller.metadata.image.topics)
 
 
@@ -108,7 +118,7 @@ def test_acknowledged_topics_survive_a_crash(mode: str) -> None:
         node.lead()
         found = names(node)
         assert set(responded) <= set(found), f"seed {seed}"
-        assert all(len(node.metadata.image.topics[name].partitions) == 2 for name in found), "no half of a topic"
+        assert all(len(node.metadata.image.topics[name].partitions) == 2 for name in found), "a topic is never stored in part"
 
 
 def test_request_before_activation_gets_not_controller() -> None:
@@ -128,6 +138,7 @@ def test_full_disk_gives_a_storage_error_and_changes_nothing(controller: Control
 
 
 @pytest.mark.full
+# `left` is the free space on the disk, in bytes.
 @pytest.mark.parametrize("left", range(0, 700, 50))
 def test_controller_with_a_full_disk_rejects_requests_until_it_can_activate(left: int) -> None:
     """No broker may register before the initial feature levels are written."""
@@ -137,7 +148,7 @@ def test_controller_with_a_full_disk_rejects_requests_until_it_can_activate(left
     node.settle(3000)
     node.submit(registration())
     if node.manager.active:
-        assert node.manager._image.features == FEATURES, "it is on its way"
+        assert node.manager._image.features == FEATURES, "the feature levels are already appended"
     else:
         assert [response.error_code for response in node.responses] == [ErrorCode.NOT_CONTROLLER]
     node.storage.capacity_bytes = None
@@ -198,7 +209,7 @@ def test_a_broker_that_was_silent_for_a_session_is_fenced() -> None:
     assert node.fenced() == [2]
     assert (node.partition("t").leader, node.partition("t").isr) == (1, (1,))
     node.hear(2)
-    assert node.fenced() == [], "it is back by its next heartbeat"
+    assert node.fenced() == [], "the next heartbeat unfences the broker"
     assert node.partition("t").leader == 1, "but it has to catch up before it leads"
     node.live(2 * SESSION_MS, 1, 2)
     assert node.fenced() == []
@@ -258,6 +269,7 @@ def test_fencing_is_retried_after_a_full_disk() -> None:
 def test_a_failed_probe_does_not_fence_a_broker_that_still_sends_heartbeats() -> None:
     node = Controller()
     node.begin(1, 2)
+    # `doubt` reports a lost connection to the broker, and `node_down` that the attempt to reconnect (the probe) failed too.
     node.manager.doubt(2)
     node.hear(2)
     node.manager.node_down(2)
@@ -278,7 +290,7 @@ def test_unheard_brokers_lists_unfenced_brokers_without_a_recent_heartbeat() -> 
     since = node.clock.monotonic_ms()
     assert node.manager.unheard_brokers(since) == [1, 2]
     node.hear(2)
-    assert node.manager.unheard_brokers(since) == [1], "and whoever is fenced is not missed"
+    assert node.manager.unheard_brokers(since) == [1], "the fenced broker 3 is not listed"
     node.settle(10)
     assert node.manager.unheard_brokers(node.clock.monotonic_ms()) == [1, 2]
 
@@ -298,7 +310,7 @@ def without_leader(node: Controller) -> None:
     assert (node.partition("t").leader, node.partition("t").elr) == (NO_LEADER, (2,))
 
 
-def balanced(node: Controller) -> None:
+def await_leader_balancing(node: Controller) -> None:
     """Let broker 2 lead topic t while the preferred broker 1 is back in the ISR, and then wait 6 seconds."""
     node.begin(1, 2)
     node.make("t", 1, 2)
@@ -317,13 +329,13 @@ def balanced(node: Controller) -> None:
 
 def test_preferred_leaders_are_restored_periodically() -> None:
     node = Controller(leader_imbalance_check_interval_seconds="5")
-    balanced(node)
+    await_leader_balancing(node)
     assert node.partition("t").leader == 1
 
 
 def test_preferred_leaders_are_not_restored_if_auto_rebalance_is_disabled() -> None:
     node = Controller(leader_imbalance_check_interval_seconds="5", auto_leader_rebalance_enable="false")
-    balanced(node)
+    await_leader_balancing(node)
     assert node.partition("t").leader == 2
 
 
@@ -450,7 +462,7 @@ def test_idle_controller_commits_no_op_records_periodically() -> None:
     assert names(node) == ["t"]
     node.crash()
     node.lead()
-    assert names(node) == ["t"], "a start goes on behind them"
+    assert names(node) == ["t"], "a restart replays past the no-op records"
 
 
 def test_busy_controller_writes_no_no_op_records() -> None:
@@ -459,7 +471,7 @@ def test_busy_controller_writes_no_no_op_records() -> None:
     node.settle(700)
     end = node.log.log_end_offset
     for number in range(10):
-        node.ask(setting_of_all(1000 + number))
+        node.ask(cluster_wide_retention(1000 + number))
         node.settle(600)
     assert node.log.log_end_offset - end <= 11
 
@@ -481,7 +493,7 @@ def test_no_op_records_are_not_written_when_disabled_inactive_or_out_of_space(ho
         assert node.log.log_end_offset > end
 
 
-def setting_of_all(retention_ms: int) -> IncrementalAlterConfigsRequest:
+def cluster_wide_retention(retention_ms: int) -> IncrementalAlterConfigsRequest:
     change = AlterableConfig(name="log.retention.ms", config_operation=0, value=str(retention_ms))
     return IncrementalAlterConfigsRequest(
         resources=[AlterConfigsResource(resource_type=BROKER_RESOURCE, resource_name="", configs=[change])]

@@ -1,4 +1,11 @@
-"""Tests of replica placement: replicas are spread evenly over brokers and racks, and fenced brokers never lead."""
+"""Tests of replica placement: replicas are spread evenly over brokers and racks, and fenced brokers never lead.
+
+`place(context, partitions, replication_factor)` returns the replica list of each new partition, whose first broker is the
+preferred leader. `new_partition(context, topic_id, index, replicas)` builds a partition's metadata record. A fenced broker is
+registered but not serving, so it cannot lead. `Cluster(broker_ids, fenced_ids, **settings)` is a controller's state in memory, by
+default with broker 1. Its `image` is the cluster metadata. `replay(records)` applies metadata records directly. `context` is the
+read-only view of the state that handlers get. Broker n has the log directory id 100 + n.
+"""
 
 import pytest
 from tinykraft.controller.placement import check_assignment, new_partition, place
@@ -79,7 +86,7 @@ def test_broker_in_controlled_shutdown_gets_no_replicas() -> None:
     with pytest.raises(KafkaError, match=r"only 1 broker\(s\) are registered"):
         place(cluster.context, 1, 2)
     record = new_partition(cluster.context, TOPIC, 0, [1, 2])
-    assert (record.leader, record.isr) == (2, [2]), "where it is named, it does not lead"
+    assert (record.leader, record.isr) == (2, [2]), "in a manual assignment, the stopping broker does not lead"
 
 
 def test_first_replica_leads_a_new_partition_and_all_are_in_the_isr() -> None:
@@ -111,7 +118,7 @@ def test_empty_duplicate_or_unknown_replicas_are_rejected() -> None:
 
 
 def in_racks(racks, fenced=()):
-    """Broker n is in the rack with the nth letter, counted from 0."""
+    """Return the context of a cluster with one broker for each letter, which is its rack. Broker ids count from 0."""
     cluster = Cluster(())
     cluster.replay([RegisterBrokerRecord(broker_id=n, rack=rack, fenced=n in fenced) for n, rack in enumerate(racks)])
     return cluster.context

@@ -1,4 +1,10 @@
-"""Tests of AlterClientQuotas: which entities and values are accepted, and that an entity is changed atomically."""
+"""Tests of AlterClientQuotas: which entities and values are accepted, and that an entity is changed atomically.
+
+An entity is what a quota applies to: a list of (type, name) pairs, where the name None is the default for that type.
+`Cluster(broker_ids, fenced_ids, **settings)` is a controller's state in memory, by default with broker 1. Its `image` is the
+cluster metadata. `decide(handler, request)` runs a request handler, applies the metadata records that it produced, keeps them in
+`records`, and returns the response. `outcomes` turns results into (error name, message) pairs; the error "NONE" is success.
+"""
 
 import math
 from collections.abc import Sequence
@@ -16,7 +22,7 @@ ACCEPTED = ("NONE", None)
 
 
 def entry(entity: Entity, *changes: tuple[str, float | None]) -> EntryData:
-    """A value of None removes the quota."""
+    """Return a request entry that changes the entity's quotas by (key, value) pairs. A value of None removes the quota."""
     return EntryData(
         entity=[EntityData(entity_type=kind, entity_name=name) for kind, name in entity],
         ops=[OpData(key=key, value=0.0 if value is None else float(value), remove=value is None) for key, value in changes],

@@ -1,4 +1,14 @@
-"""Tests of partition reassignments: they start, complete and are cancelled as in Kafka, and no dropped replica can be elected."""
+"""Tests of partition reassignments: they start, complete and are cancelled as in Kafka, and no dropped replica can be elected.
+
+During a reassignment (a move), a partition has both its old and its new replicas. The move completes when the new ones are in the
+ISR. The ELR (eligible leader replicas, KIP-966) are replicas outside the ISR that still have every committed record.
+`Cluster(broker_ids, fenced_ids, **settings)` is a controller's state in memory, by default with broker 1. Its `image` is the
+cluster metadata. `decide(handler, request)` runs a request handler, applies the metadata records that it produced, keeps them in
+`records`, and returns the response. `replay(records)` applies metadata records directly. `context` is the read-only view of the
+state that handlers get. `create(topic(name, partitions, replication_factor))` builds a CreateTopics request; `topic(name, -1, -1,
+[(partition, replicas)])` assigns the replicas by hand. `outcomes` turns results into (error name, message) pairs; the error
+"NONE" is success. Broker n has the log directory id 100 + n.
+"""
 
 import random
 
@@ -26,7 +36,7 @@ from tinykraft_wire.protocol.types import UUID
 from .cluster import Cluster, create, outcomes, topic
 
 
-class Moving(Cluster):
+class MovingCluster(Cluster):
     """A cluster of six brokers and one partition, with helpers that reassign it and change its ISR."""
 
     def __init__(self, replicas=(1, 2, 3), *, elr=True, **configs):
@@ -41,14 +51,17 @@ class Moving(Cluster):
 
     @property
     def assignment(self):
+        """The partition's (replicas, replicas being added, replicas being removed)."""
         return self.partition.replicas, self.partition.adding, self.partition.removing
 
     def move(self, *targets, name="t", index=0, **options):
+        """Request a move to the target replicas, and return the error's name. A target of None cancels the move."""
         asked = [ReassignablePartition(partition_index=index, replicas=target) for target in targets]
         request = AlterPartitionReassignmentsRequest(topics=[ReassignableTopic(name=name, partitions=asked)], **options)
         return ErrorCode(self.decide(reassignments.alter_reassignments, request).responses[0].partitions[0].error_code).name
 
     def in_sync(self, *members):
+        """Let the leader change the ISR to these brokers, and return the error's name."""
         now = self.partition
         data = PartitionData(leader_epoch=now.leader_epoch, partition_epoch=now.partition_epoch, new_isr=list(members))
         asked = TopicData(topic_id=self.image.topics["t"].topic_id, partitions=[data])
@@ -56,13 +69,14 @@ class Moving(Cluster):
         return ErrorCode(self.decide(isr.alter_partition, request).topics[0].partitions[0].error_code).name
 
     def heartbeat(self, broker_id, **fields):
+        """Send a broker's heartbeat. It unfences the broker, or with `want_fence=True` takes it out of service."""
         offset = self.image.offset
         request = BrokerHeartbeatRequest(broker_id=broker_id, broker_epoch=broker_id, current_metadata_offset=offset, **fields)
         self.decide(brokers.heartbeat, request)
 
 
 def test_old_replicas_are_dropped_when_all_new_ones_are_in_sync():
-    cluster = Moving()
+    cluster = MovingCluster()
     assert cluster.move([5, 1, 4]) == "NONE"
     cluster.in_sync(1, 2, 3, 4)
     assert (cluster.assignment, cluster.partition.leader_epoch) == (((5, 1, 4, 2, 3), (4, 5), (2, 3)), 0)
@@ -72,7 +86,7 @@ def test_old_replicas_are_dropped_when_all_new_ones_are_in_sync():
 
 
 def test_a_removed_leader_hands_over_in_a_clean_election():
-    cluster = Moving([1])
+    cluster = MovingCluster([1])
     cluster.move([2])
     before = cluster.context
     assert cluster.in_sync(1, 2) == "NEW_LEADER_ELECTED"
@@ -81,13 +95,13 @@ def test_a_removed_leader_hands_over_in_a_clean_election():
 
 
 def test_reordering_replicas_does_not_change_the_leader():
-    cluster = Moving()
+    cluster = MovingCluster()
     cluster.move([3, 2, 1])
     assert (cluster.assignment, cluster.partition.leader, cluster.partition.leader_epoch) == (((3, 2, 1), (), ()), 1, 0)
 
 
 def test_a_lower_replication_factor_waits_for_the_whole_target():
-    cluster = Moving()
+    cluster = MovingCluster()
     cluster.in_sync(1, 3)
     cluster.move([1, 2])
     assert cluster.partition.removing == (3,)
@@ -96,7 +110,7 @@ def test_a_lower_replication_factor_waits_for_the_whole_target():
 
 
 def test_a_dead_broker_that_stays_does_not_block_a_move():
-    cluster = Moving(min_insync_replicas="3")
+    cluster = MovingCluster(min_insync_replicas="3")
     cluster.heartbeat(2, want_fence=True)
     cluster.move([1, 2, 4])
     cluster.in_sync(1, 3, 4)
@@ -114,7 +128,7 @@ def test_a_dead_broker_that_stays_does_not_block_a_move():
     ],
 )
 def test_a_second_request_replaces_the_first(second, expected):
-    cluster = Moving()
+    cluster = MovingCluster()
     cluster.move([1, 2, 4])
     assert (cluster.move(second), cluster.assignment) == ("NONE", expected)
 
@@ -133,14 +147,14 @@ def test_a_second_request_replaces_the_first(second, expected):
     ],
 )
 def test_invalid_reassignment_is_rejected(targets, options, code):
-    cluster = Moving()
+    cluster = MovingCluster()
     assert (cluster.move(*targets, **options), cluster.records) == (code, [])
 
 
 @pytest.mark.parametrize("elr", [True, False])
 @pytest.mark.parametrize(("unclean", "code", "leader"), [("false", "INVALID_REPLICA_ASSIGNMENT", 2), ("true", "NONE", 1)])
 def test_cancelling_with_only_new_replicas_in_sync_needs_unclean_elections(elr, unclean, code, leader):
-    cluster = Moving([1], elr=elr, unclean_leader_election_enable=unclean)
+    cluster = MovingCluster([1], elr=elr, unclean_leader_election_enable=unclean)
     cluster.move([2, 3])
     cluster.in_sync(1, 2)
     cluster.heartbeat(1, want_fence=True)
@@ -152,7 +166,7 @@ def test_cancelling_with_only_new_replicas_in_sync_needs_unclean_elections(elr, 
 @pytest.mark.parametrize("elr", [True, False])
 @pytest.mark.parametrize("is_requested", [True, False])
 def test_only_an_operator_elects_a_replica_that_is_still_being_copied(elr, is_requested):
-    cluster = Moving([1], elr=elr, unclean_leader_election_enable="true")
+    cluster = MovingCluster([1], elr=elr, unclean_leader_election_enable="true")
     cluster.move([2])
     cluster.heartbeat(1, want_fence=True)
     assert (cluster.partition.leader, cluster.assignment) == (-1, ((2, 1), (2,), (1,)))
@@ -163,7 +177,7 @@ def test_only_an_operator_elects_a_replica_that_is_still_being_copied(elr, is_re
 
 
 def test_partitions_that_are_added_during_a_move_get_the_replication_factor_of_its_target():
-    cluster = Moving()
+    cluster = MovingCluster()
     cluster.move([4, 5, 6])
     more = CreatePartitionsTopic(name="t", count=2, assignments=None)
     cluster.decide(topics.create_partitions, CreatePartitionsRequest(topics=[more]))
@@ -171,7 +185,8 @@ def test_partitions_that_are_added_during_a_move_get_the_replication_factor_of_i
 
 
 def test_a_cordoned_broker_gets_no_replicas_until_it_reports_otherwise():
-    cluster = Moving()
+    """A broker cordons its directories to get no new replicas. None in a heartbeat leaves the cordon as it is."""
+    cluster = MovingCluster()
     cluster.heartbeat(4, cordoned_log_dirs=[UUID(int=104)])
     cluster.heartbeat(4, cordoned_log_dirs=None)
     assert cluster.move([1, 2, 4]) == "INVALID_REPLICA_ASSIGNMENT"
@@ -184,7 +199,7 @@ def test_a_cordoned_broker_gets_no_replicas_until_it_reports_otherwise():
 @pytest.mark.parametrize("elr", [True, False])
 @pytest.mark.parametrize("unclean", ["true", "false"])
 def test_any_sequence_of_changes_keeps_the_partition_consistent(elr, unclean):
-    cluster = Moving(elr=elr, min_insync_replicas="2", unclean_leader_election_enable=unclean)
+    cluster = MovingCluster(elr=elr, min_insync_replicas="2", unclean_leader_election_enable=unclean)
     for _ in range(400):
         before, broker_id, step = cluster.partition, random.randint(1, 6), random.randrange(6)
         if step == 0:
@@ -196,12 +211,13 @@ def test_any_sequence_of_changes_keeps_the_partition_consistent(elr, unclean):
         after = cluster.partition
         assert {*after.isr, *after.elr, *after.last_known_elr, *after.adding, *after.removing} <= set(after.replicas)
         assert after.leader == NO_LEADER or (after.leader in after.isr and elections.is_active(cluster.context, after.leader))
+        # The directories stay aligned with the replicas, and dropping a replica raises the leader epoch.
         assert [directory.int - 100 for directory in after.directories] == list(after.replicas)
         assert set(before.replicas) <= set(after.replicas) or after.leader_epoch > before.leader_epoch
 
 
 def test_an_election_from_the_elr_completes_a_move():
-    cluster = Moving([1, 2], min_insync_replicas="2")
+    cluster = MovingCluster([1, 2], min_insync_replicas="2")
     for broker_id in (1, 2):
         cluster.heartbeat(broker_id, want_fence=True)
     cluster.move([2])
@@ -229,7 +245,7 @@ def moves(*targets, name="t", **options):
     ],
 )
 def test_a_refused_move_says_why(asked, code, message):
-    cluster = Moving()
+    cluster = MovingCluster()
     response = cluster.decide(reassignments.alter_reassignments, asked)
     assert (outcomes([response]), cluster.records) == ([("NONE", None)], [])
     assert response.allow_replication_factor_change == asked.allow_replication_factor_change
@@ -239,7 +255,7 @@ def test_a_refused_move_says_why(asked, code, message):
 
 def test_moves_beyond_the_limit_of_a_request_are_rejected_individually(monkeypatch):
     monkeypatch.setattr(reassignments, "RECORDS_PER_REQUEST_MAX", 1)
-    cluster = Moving()
+    cluster = MovingCluster()
     cluster.decide(topics.create_topics, create(topic("u", -1, -1, [(0, [1]), (1, [1])])))
     (result,) = cluster.decide(reassignments.alter_reassignments, moves((0, [2]), (1, [2]), name="u")).responses
     refusal = ("POLICY_VIOLATION", "One request changes at most 1 partitions; send this one again.")

@@ -1,4 +1,11 @@
-"""Tests of the warnings that the controller logs when it accepts a risky change, such as a lower retention or min ISR."""
+"""Tests of the warnings that the controller logs when it accepts a risky change, such as a lower retention or min ISR.
+
+`Cluster(broker_ids, fenced_ids, **settings)` is a controller's state in memory, by default with broker 1. Its `image` is the
+cluster metadata. `decide(handler, request)` runs a request handler, applies the metadata records that it produced, keeps them in
+`records`, and returns the response. `replay(records)` applies metadata records directly. `create(topic(name, partitions,
+replication_factor))` builds a CreateTopics request; `topic(name, -1, -1, [(partition, replicas)])` assigns the replicas by hand.
+A voter is a member of the controller quorum.
+"""
 
 from collections.abc import Sequence
 
@@ -41,11 +48,13 @@ class Watched(Cluster):
         self.warnings = risks.lines(risks_between(before, self.image, self.config, voters=[1]))
 
     def after(self, *records: Record) -> list[str]:
+        """Apply these metadata records, and return the warnings about them."""
         self.replay(records)
         return self.warnings
 
 
 def setting(name: str, value: object, resource: str = "t", kind: int = TOPIC_RESOURCE) -> ConfigRecord:
+    """Return the metadata record that changes a setting, by default of the topic "t"."""
     return ConfigRecord(resource_type=kind, resource_name=resource, name=name, value=str(value))
 
 
@@ -124,6 +133,7 @@ def test_an_internal_topic_with_the_cleanup_that_its_coordinator_expects_is_no_r
 
 
 def grown(cluster: Watched, name: str = "t") -> list[str]:
+    """Add a second partition to the topic, and return the warnings."""
     request = CreatePartitionsRequest(topics=[CreatePartitionsTopic(name=name, count=2, assignments=None)])
     cluster.decide(topics.create_partitions, request)
     return cluster.warnings
@@ -188,7 +198,7 @@ def test_acl_change_warns_when_it_removes_the_cluster_action_permission(
 
 def test_password_change_warns_only_for_the_inter_broker_user() -> None:
     cluster = Watched(super_users="User:broker", sasl_mechanism_inter_broker_protocol="SCRAM-SHA-256")
-    credentials = [("broker", 1), ("broker", 2), ("alice", 1)]
+    credentials = [("broker", 1), ("broker", 2), ("alice", 1)]  # (user, mechanism): 1 is SCRAM-SHA-256, and 2 is SCRAM-SHA-512.
     warning = "user broker: brokers that log in with the previous SCRAM-SHA-256 password of this user cannot replicate"
     for salt, expected in ((b"first", []), (b"second", [warning])):
         records = [UserScramCredentialRecord(name=name, mechanism=mechanism, salt=salt) for name, mechanism in credentials]

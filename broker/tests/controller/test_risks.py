@@ -1,4 +1,8 @@
-"""Unit tests of the warnings about risky administrative changes. `cli/test_risks.py` covers those that real commands reach."""
+"""Unit tests of the warnings about risky administrative changes. `cli/test_risks.py` covers those that real commands reach.
+
+Each `of_*` function yields the `Risk(subject, consequence)` items of one kind of change, and `lines` turns them into warnings.
+`Assignment(replicas)` holds a partition's brokers, and `.towards(target)` is the assignment while it is being moved there.
+"""
 
 from tinykraft.config import BrokerConfig, TopicConfig
 from tinykraft.config.sources import SHIPPED
@@ -14,6 +18,7 @@ def reassigned(old: Assignment, new: Assignment, isr: tuple[int, ...] = (1,), **
 
 
 def test_moving_to_stopped_brokers_warns() -> None:
+    # Only brokers 1 to 3 are running.
     assert reassigned(Assignment((1,)), Assignment((1,)).towards([9])) == ["t: none of the assigned brokers is running"]
 
 
@@ -28,6 +33,7 @@ def test_weakness_that_existed_before_the_move_does_not_warn() -> None:
 
 
 def test_without_super_users_only_a_deleted_credential_is_a_risk() -> None:
+    # The arguments: the user, the credential's mechanism, the mechanism between brokers, and the super users.
     assert not list(of_credential("any", "SCRAM-SHA-256", "SCRAM-SHA-256", [], deleted=False))
     assert not list(of_credential("any", "SCRAM-SHA-256", "PLAIN", [], deleted=True))
     assert list(of_credential("any", "SCRAM-SHA-256", "SCRAM-SHA-256", [], deleted=True))

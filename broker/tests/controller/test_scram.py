@@ -1,4 +1,10 @@
-"""Tests of AlterUserScramCredentials (KIP-554): what is stored of a password, and which changes are rejected."""
+"""Tests of AlterUserScramCredentials (KIP-554): what is stored of a password, and which changes are rejected.
+
+`Cluster(broker_ids, fenced_ids, **settings)` is a controller's state in memory, by default with broker 1. Its `image` is the
+cluster metadata. `decide(handler, request)` runs a request handler, applies the metadata records that it produced, keeps them in
+`records`, and returns the response. `replay(records)` applies metadata records directly. `outcomes` turns results into (error
+name, message) pairs; the error "NONE" is success.
+"""
 
 import hashlib
 import hmac
@@ -19,6 +25,7 @@ ACCEPTED = ("NONE", None)
 
 
 def at_version(metadata_version: int = 11) -> Cluster:
+    """Return a cluster at this metadata.version. Level 11 (Kafka 3.5) is the first that stores SCRAM credentials."""
     cluster = Cluster()
     cluster.replay([FeatureLevelRecord(name="metadata.version", feature_level=metadata_version)])
     return cluster
@@ -34,6 +41,7 @@ def deletion(name: str = "alice", mechanism: int = SHA_256) -> ScramCredentialDe
 
 
 def alter(cluster: Cluster, *changes: scram.Change) -> dict[str, tuple[str, str | None]]:
+    """Send the changes in one request, and return (error name, message) by user."""
     request = AlterUserScramCredentialsRequest(
         deletions=[change for change in changes if isinstance(change, ScramCredentialDeletion)],
         upsertions=[change for change in changes if isinstance(change, ScramCredentialUpsertion)],

@@ -1,4 +1,11 @@
-"""Tests of `BrokerSessions`, with which the controller tracks heartbeats and decides which brokers have timed out."""
+"""Tests of `BrokerSessions`, with which the controller tracks heartbeats and decides which brokers have timed out.
+
+`open(broker_id, epoch, now_ms)` starts a session at a registration, and `touch(broker_id, epoch, metadata_offset, now_ms)` renews
+it at a heartbeat. The epoch identifies one run of the broker's process, an incarnation. `is_valid(broker_id, epoch, now_ms)` is
+true if the session is confirmed and has not expired; then no other process may register with that id. A session is unconfirmed
+until the next heartbeat after `begin` (a new controller takes over) or `doubt` (a connection ended). `hold` suspends the timeout
+until `response_sent`. A fenced broker is registered but not serving, so it cannot lead.
+"""
 
 from dataclasses import replace
 
@@ -19,7 +26,7 @@ def test_registration_opens_a_session_and_heartbeats_extend_it() -> None:
     sessions.open(1, 5, 0)
     assert sessions.is_valid(1, 5, TIMEOUT_MS - 1)
     assert not sessions.is_valid(1, 5, TIMEOUT_MS)
-    assert not sessions.is_valid(1, 4, 0), "another incarnation"
+    assert not sessions.is_valid(1, 4, 0), "the session belongs to one broker epoch"
     sessions.touch(1, 5, 7, 4000)
     assert sessions.is_valid(1, 5, TIMEOUT_MS + 3999)
 
@@ -58,12 +65,13 @@ def test_session_needs_a_new_heartbeat_after_the_connection_ended() -> None:
     sessions.open(1, 5, 0)
     sessions.doubt(1)
     assert not sessions.is_valid(1, 5, 1)
-    assert sessions.next_deadline() == TIMEOUT_MS, "its session goes on, though"
+    assert sessions.next_deadline() == TIMEOUT_MS, "an unconfirmed session keeps its deadline"
     sessions.touch(1, 5, 0, 2)
     assert sessions.is_valid(1, 5, 2)
 
 
 def test_lowest_active_offset_ignores_fenced_and_stopping_brokers() -> None:
+    """This is the metadata offset that all active brokers have replayed, or the largest int64 if none has a session."""
     sessions = BrokerSessions(TIMEOUT_MS)
     brokers = [broker(1), broker(2), broker(3, fenced=True), broker(4, in_controlled_shutdown=True)]
     image = MetadataImage(brokers={known.broker_id: known for known in brokers})
@@ -85,7 +93,7 @@ def test_session_does_not_expire_while_the_broker_waits_for_a_response() -> None
     assert (sessions.expired(10 * TIMEOUT_MS), sessions.next_deadline()) == ([], None)
     assert sessions.is_valid(1, 5, 10 * TIMEOUT_MS), "nobody else gets its id meanwhile"
     sessions.response_sent(held, 20 * TIMEOUT_MS)
-    assert sessions.expired(30 * TIMEOUT_MS) == [], "another answer is under way"
+    assert sessions.expired(30 * TIMEOUT_MS) == [], "the second hold is still in force"
     sessions.response_sent(held, 31 * TIMEOUT_MS)
     assert sessions.expired(32 * TIMEOUT_MS - 1) == []
     assert sessions.expired(32 * TIMEOUT_MS) == [1]
@@ -103,6 +111,7 @@ def test_response_to_an_old_incarnation_does_not_extend_the_new_session() -> Non
 
 
 def test_only_another_unfenced_broker_with_a_recent_unconfirmed_session_is_awaited() -> None:
+    """`awaits_any` says whether a broker other than `but` has an unconfirmed session that began after `since_ms`."""
     brokers = {1: broker(1), 2: broker(2), 3: broker(3, fenced=True)}
     image = replace(MetadataImage(), brokers=brokers)
     sessions = BrokerSessions(TIMEOUT_MS)

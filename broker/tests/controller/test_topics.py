@@ -1,4 +1,13 @@
-"""Tests of the controller's CreateTopics, DeleteTopics and CreatePartitions. Errors and messages match Apache Kafka 4.3.1."""
+"""Tests of the controller's CreateTopics, DeleteTopics and CreatePartitions. Errors and messages match Apache Kafka 4.3.1.
+
+`Cluster(broker_ids, fenced_ids, **settings)` is a controller's state in memory, by default with broker 1. Its `image` is the
+cluster metadata. `decide(handler, request)` runs a request handler, applies the metadata records that it produced, keeps them in
+`records`, and returns the response. `replay(records)` applies metadata records directly. `create(topic(name, partitions,
+replication_factor))` builds a CreateTopics request; `topic(name, -1, -1, [(partition, replicas)])` assigns the replicas by hand.
+`codes` turns results into sorted (name, error name) pairs. `outcomes` turns results into (error name, message) pairs; the error
+"NONE" is success. Broker n has the log directory id 100 + n. The `refuse_*` functions build the response to a request that failed
+whole.
+"""
 
 from collections.abc import Sequence
 from typing import Any
@@ -26,10 +35,11 @@ from tinykraft_wire.protocol.types import UUID
 
 from .cluster import Cluster, codes, create, outcomes, topic
 
-STRANGER = UUID(int=77)
+UNKNOWN_ID = UUID(int=77)
 
 
 def created(*topics: CreatableTopic, cluster: Cluster | None = None) -> list[tuple[str, str]]:
+    """Create the topics, by default in a new cluster, and return (name, error name) for each."""
     made = cluster or Cluster()
     return codes(made.decide(create_topics, create(*topics)).topics)
 
@@ -55,6 +65,7 @@ def test_the_response_shows_all_settings() -> None:
     cluster = Cluster(log_retention_ms="9")
     (result,) = cluster.decide(create_topics, create(topic("t", segment_bytes="2000000"))).topics
     shown = {entry.name: (entry.value, entry.config_source) for entry in result.configs}
+    # Kafka's config sources: 1 is the topic, 4 the broker's static configuration, and 5 the default.
     assert shown["segment.bytes"] == ("2000000", 1)
     assert shown["retention.ms"] == ("9", 4)
     assert shown["min.insync.replicas"] == ("1", 5)
@@ -67,7 +78,7 @@ def test_broker_defaults_apply_to_partitions_and_replication_factor() -> None:
 
 
 def test_invalid_topic_names_are_rejected() -> None:
-    bad = ("", ".", "..", "a b", "x" * 250, "게시글")
+    bad = ("", ".", "..", "a b", "x" * 250, "게시글")  # Korean for "post": names must be ASCII.
     assert {code for _, code in created(*(topic(name) for name in bad))} == {"INVALID_TOPIC_EXCEPTION"}
 
 
@@ -292,11 +303,11 @@ def test_recreated_topic_has_a_new_id_and_no_old_settings(cluster: Cluster) -> N
     ("request_", "expected"),
     [
         (delete("no"), [("no", "UNKNOWN_TOPIC_OR_PARTITION", "This server does not host this topic-partition.")]),
-        (delete(ids=[STRANGER]), [(None, "UNKNOWN_TOPIC_ID", "This server does not host this topic ID.")]),
+        (delete(ids=[UNKNOWN_ID]), [(None, "UNKNOWN_TOPIC_ID", "This server does not host this topic ID.")]),
         (delete("b", "b"), [("b", "INVALID_REQUEST", "Duplicate topic name.")]),
-        (delete(ids=[STRANGER] * 2), [(None, "INVALID_REQUEST", "Duplicate topic id.")]),
+        (delete(ids=[UNKNOWN_ID] * 2), [(None, "INVALID_REQUEST", "Duplicate topic id.")]),
         (
-            delete(states=[DeleteTopicState(name="a", topic_id=STRANGER)]),
+            delete(states=[DeleteTopicState(name="a", topic_id=UNKNOWN_ID)]),
             [("a", "INVALID_REQUEST", "You may not specify both topic name and topic id.")],
         ),
         (
@@ -333,6 +344,7 @@ def test_deletion_can_be_disabled() -> None:
 
 
 def grow(name: str, count: int, assignments: Sequence[Sequence[int]] | None = None) -> CreatePartitionsTopic:
+    """Return the request entry that raises a topic's partition count to `count`."""
     made = None if assignments is None else [CreatePartitionsAssignment(broker_ids=list(brokers)) for brokers in assignments]
     return CreatePartitionsTopic(name=name, count=count, assignments=made)
 
@@ -417,6 +429,7 @@ def test_create_response_shows_dynamic_broker_settings() -> None:
     cluster = Cluster()
     cluster.replay([ConfigRecord(resource_type=BROKER_RESOURCE, resource_name="", name="log.retention.ms", value="3")])
     (result,) = cluster.decide(create_topics, create(topic("t"))).topics
+    # Config source 3 is the dynamic default of all brokers.
     assert [(entry.value, entry.config_source) for entry in result.configs if entry.name == "retention.ms"] == [("3", 3)]
 
 

@@ -1,6 +1,11 @@
 """Tests of `CoordinatorRuntime`, which replays an internal topic into a state machine and writes that machine's records.
 
 Incremental loading is tested in `group/test_loading.py`.
+
+When this node is elected leader of a partition, the runtime creates a state machine and replays the partition into it. The
+machine writes through its `Journal`: `write(records, done)` appends and replays them at once, and calls `done(error_code)` after
+the commit. `on_commit` waits for all writes so far, and `after` sets a timer. A marker ends a producer's transaction. `MemoryLog`
+stands in for the topic: `refuse` fails the next append, and `hold` delays commits until `release(code)`.
 """
 
 from collections.abc import Iterator
@@ -18,7 +23,11 @@ from .memory_log import MemoryLog
 
 
 class RecordingMachine:
-    """A state machine that records every call in `events`."""
+    """A state machine that records every call in `events`.
+
+    A record becomes (offset, key, value, producer id or -1), and a marker (producer id, committed). Tests also append the
+    outcomes of their writes there.
+    """
 
     def __init__(self, journal: Journal) -> None:
         self.journal = journal
@@ -39,12 +48,15 @@ class RecordingMachine:
 
 
 class World:
+    """A runtime on an in-memory log with one partition, and a simulated clock."""
+
     def __init__(self) -> None:
         self.clock = SimulatedClock()
         self.log = MemoryLog()
         self.runtime = CoordinatorRuntime(self.log, Slices(self.clock), RecordingMachine)
 
     def elect(self, epoch: int = 0) -> RecordingMachine:
+        """Make this node the partition's leader, finish the load, and return the new state machine."""
         self.runtime.on_elected(0, epoch)
         self.clock.run_until(self.clock.now_ms)
         return self.runtime.find("any")

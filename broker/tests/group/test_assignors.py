@@ -1,4 +1,9 @@
-"""Property tests of the uniform and range assignors of consumer groups, for any subscriptions and previous assignments."""
+"""Property tests of the uniform and range assignors of consumer groups, for any subscriptions and previous assignments.
+
+An assignment maps topic ids to sets of partitions, and `counts` maps them to partition counts. A member is `Subscriber(topics,
+previous_assignment, instance_id)`; one with an instance id is static. An assignor is a generator that yields after
+`WORK_PER_STEP` units of work, so that it never blocks the event loop. `finish` runs it to its end.
+"""
 
 from collections import Counter
 from uuid import UUID
@@ -15,7 +20,10 @@ subscriptions = st.frozensets(st.sampled_from(TOPICS))
 
 @st.composite
 def groups(draw, *, alike=False):
-    """Generate a group. Previous assignments may include deleted partitions and topics that the member has unsubscribed from."""
+    """Generate (members, partition counts). With `alike`, all members have the same subscription.
+
+    Previous assignments may include deleted partitions, and topics that the member has unsubscribed from.
+    """
     counts = draw(st.dictionaries(st.sampled_from(TOPICS), st.integers(1, 12)))
     names = [f"m{number}" for number in range(draw(st.integers(1, 7)))]
     targets = {name: {} for name in names}
@@ -32,6 +40,7 @@ def assign(name, members, counts):
 
 
 def flat(assignment):
+    """Return an assignment as a set of (topic, partition) pairs."""
     return {(topic, partition) for topic, partitions in assignment.items() for partition in partitions}
 
 
@@ -87,6 +96,7 @@ def test_uniform_moves_as_few_as_possible_between_equal_subscriptions(group):
     everything = {partition for assignment in result.values() for partition in flat(assignment)}
     per_member, extra = divmod(len(everything), len(members))
     had = sorted((len(flat(member.assignment) & everything) for member in members.values()), reverse=True)
+    # Each member can keep at most its fair share. The `extra` partitions go to the members that had the most.
     could_stay = sum(min(count, per_member + (number < extra)) for number, count in enumerate(had))
     assert sum(len(flat(result[member_id]) & flat(members[member_id].assignment)) for member_id in members) == could_stay
 

@@ -1,4 +1,9 @@
-"""Tests of `ClassicGroup`: state transitions, members, the leader, protocol selection, subscriptions and the stored record."""
+"""Tests of `ClassicGroup`: state transitions, members, the leader, protocol selection, subscriptions and the stored record.
+
+A classic group rebalances with JoinGroup and SyncGroup. A protocol is an assignor that a member offers, and a static member is
+one with an instance id. A member's `join_reply` or `sync_reply` holds a callback while it waits for that response; the tests use
+`print` as a dummy. `subscription(topics)` encodes the subscription bytes that a consumer sends.
+"""
 
 import pytest
 from tinykraft.group.classic_group import ClassicGroup, GroupState, Member, Protocols, subscription_topics
@@ -10,6 +15,7 @@ NOW_MS = 1_700_000_000_000
 
 
 def member(name: str, *protocols: str, instance: str | None = None, topics: str = "t", rebalance_ms: int = 1000) -> Member:
+    """Return a member with a session timeout of 6000 ms, which offers these protocols in order of preference."""
     offered: Protocols = [(protocol, subscription(topics.split(","))) for protocol in protocols or ("range",)]
     return Member(name, instance, "client", "/127.0.0.1", rebalance_ms, 6000, offered)
 
@@ -143,7 +149,7 @@ def test_subscribed_topics_are_the_union_of_the_members_subscriptions() -> None:
 
 def test_unreadable_subscriptions_count_as_all_topics() -> None:
     broken = member("a")
-    broken.protocols = [("range", b"\0\0\0\0\0\x09")]
+    broken.protocols = [("range", b"\0\0\0\0\0\x09")]  # Claims nine topics, and has none.
     group = group_of(broken)
     group.next_generation(NOW_MS)
     assert group.subscribed_topics is None
@@ -155,7 +161,9 @@ def test_unreadable_subscriptions_count_as_all_topics() -> None:
 
 
 @pytest.mark.parametrize(
-    "metadata", [b"", b"\0\0", b"\0\0\0\0\0\1", b"\0\0\0\0\0\1\0\5ab", b"\0\0\xff\xff\xff\xff", b"\0\0\0\0\0\1\xff\xff"]
+    # The format is an int16 version, an int32 count, and topics with int16 lengths. Each case is cut short or negative.
+    "metadata",
+    [b"", b"\0\0", b"\0\0\0\0\0\1", b"\0\0\0\0\0\1\0\5ab", b"\0\0\xff\xff\xff\xff", b"\0\0\0\0\0\1\xff\xff"],
 )
 def test_damaged_subscriptions_are_refused(metadata: bytes) -> None:
     import struct

@@ -1,6 +1,10 @@
 """Tests of removing many committed offsets after a topic's deletion, a group's deletion or expiry.
 
 The work is spread over many iterations (turns) of the event loop, and must respect commits that arrive in between.
+
+One step of that work removes `PER_STEP` offsets, and one turn runs at most `STEPS_PER_TURN` steps, which is called a slice.
+`MemoryLog` stands in for `__consumer_offsets`: `uncommitted(0).stop` is its end offset, `refuse` fails the next append, and
+`hold` delays commits until `release()`. A shard is the state in memory of one partition of that topic.
 """
 
 import uuid
@@ -32,13 +36,14 @@ from tinykraft_wire.protocol.messages.offset_fetch import OffsetFetchRequestGrou
 from ..coordinator.memory_log import MemoryLog
 
 OFFSETS, PER_STEP = 300, 3
-OLD, NEW, KEPT = (uuid.UUID(int=number) for number in (1, 2, 3))
-CHECK_MS, MONTH_MS = 600_000, 30 * 86_400_000
-SHAPES = pytest.mark.parametrize("groups", [1, OFFSETS // 2])
+OLD, NEW, KEPT = (uuid.UUID(int=number) for number in (1, 2, 3))  # Topic ids: "t", "t" created again, and the others.
+CHECK_MS, MONTH_MS = 600_000, 30 * 86_400_000  # The interval of the expiry check, and an age beyond the retention.
+ONE_OR_MANY_GROUPS = pytest.mark.parametrize("groups", [1, OFFSETS // 2])
 
 
 @pytest.fixture(autouse=True)
 def small_steps(monkeypatch):
+    """Make every step handle only `PER_STEP` offsets, so that the work takes many turns."""
     monkeypatch.setattr(cleanup, "STEP_COST", PER_STEP * cleanup.TOMBSTONE_COST)
     monkeypatch.setattr(manager, "DELETED_AT_ONCE_MAX", PER_STEP)
     monkeypatch.setattr(manager, "DELETED_PER_STEP", PER_STEP)
@@ -66,6 +71,7 @@ class World:
         )
 
     def elect(self):
+        """Make the coordinator load its log, as after a failover."""
         self.manager.on_elected(0)
         self.run()
 
@@ -102,6 +108,7 @@ class World:
         self.manager.complete_transaction(0, producer_id, committed=committed, append=append, done=lambda code: None)
 
     def fetched(self):
+        """Return the offsets that clients see, by (group, topic, partition)."""
         return {
             (group, topic.name, partition.partition_index): partition.committed_offset
             for group in self.groups
@@ -110,7 +117,10 @@ class World:
         }
 
     def stored(self):
-        """Return the offsets in the log, including those that the coordinator hides."""
+        """Return the offsets in the log, including hidden ones.
+
+        It reloads the coordinator without any topic metadata, so that no offset is hidden as that of a deleted topic.
+        """
         self.topics = {}
         self.elect()
         return self.fetched()
@@ -119,7 +129,7 @@ class World:
         return [group.group_id for group in self.manager.list_groups(ListGroupsRequest()).groups]
 
 
-@SHAPES
+@ONE_OR_MANY_GROUPS
 def test_the_offsets_of_a_deleted_topic_are_hidden_at_once_and_removed_in_slices(groups):
     world = World(groups)
     world.commit("g0", 0, 5, "kept")
@@ -133,7 +143,7 @@ def test_the_offsets_of_a_deleted_topic_are_hidden_at_once_and_removed_in_slices
     assert world.stored() == {("g0", "kept", 0): 5}
 
 
-@SHAPES
+@ONE_OR_MANY_GROUPS
 def test_a_topic_that_is_created_again_keeps_its_new_offsets(groups):
     world = World(groups)
     world.delete_topic()
@@ -209,7 +219,7 @@ def test_the_removal_waits_for_followers(monkeypatch):
     assert world.stored() == {}
 
 
-@SHAPES
+@ONE_OR_MANY_GROUPS
 def test_offsets_expire_in_slices_and_one_that_is_committed_meanwhile_stays(groups):
     world = World(groups, MONTH_MS)
     group, index = world.last
@@ -224,7 +234,7 @@ def test_offsets_expire_in_slices_and_one_that_is_committed_meanwhile_stays(grou
     assert world.stored() == {(group, "t", index): 7}
 
 
-@SHAPES
+@ONE_OR_MANY_GROUPS
 def test_groups_are_deleted_in_slices(groups):
     world, responses = World(groups), []
     request = DeleteGroupsRequest(groups_names=world.groups)

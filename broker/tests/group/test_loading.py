@@ -1,4 +1,8 @@
-"""Tests of how a newly elected group coordinator loads its log: in steps, rejecting requests meanwhile, and with retries."""
+"""Tests of how a newly elected group coordinator loads its log: in steps, rejecting requests meanwhile, and with retries.
+
+`MemoryLog` stands in for `__consumer_offsets`. A load ends only when all that it read is committed (replicated), which the tests
+trigger with `world.commit()`. `on_elected` and `on_resigned` tell the manager that this node gained or lost a partition.
+"""
 
 from collections.abc import Callable, Iterator
 
@@ -25,7 +29,7 @@ from tinykraft_wire.record.batch import BatchHeader
 from ..coordinator.memory_log import NODE_ID, MemoryLog
 
 
-def commit(partition: int, offset: int) -> KeyValue:
+def offset_commit(partition: int, offset: int) -> KeyValue:
     return offset_record("g", "t", partition, OffsetCommitValue(offset=offset, commit_timestamp=0))
 
 
@@ -58,7 +62,7 @@ class World:
         self.clock = SimulatedClock()
         self.log = SlowLog()
         for number in range(records):
-            self.log.add([commit(number % 7, number)])
+            self.log.add([offset_commit(number % 7, number)])
         self.manager = GroupManager(self.clock, Slices(self.clock), Randomness(1), BrokerConfig(SHIPPED), self.log)
 
     def elect(self) -> None:
@@ -68,6 +72,7 @@ class World:
         self.clock.run_until(self.clock.now_ms + milliseconds)
 
     def commit(self) -> None:
+        """Report the log as committed to the loads that wait for that."""
         waiting, self.log.waiting = self.log.waiting, []
         for done in waiting:
             done()
@@ -87,6 +92,7 @@ class World:
 
     @property
     def answer(self) -> ErrorCode:
+        """The error code that an OffsetFetch gets now."""
         return ErrorCode(self.fetch().error_code)
 
 
@@ -94,12 +100,13 @@ def test_requests_are_rejected_until_the_log_is_loaded_and_committed() -> None:
     world = World(3 * RECORDS_PER_STEP + 5)
     world.elect()
     assert world.answer is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
-    assert world.log.read == RECORDS_PER_STEP, "others have their turn"
+    assert world.log.read == RECORDS_PER_STEP, "only one step is read before other work runs"
     world.run()
     assert world.log.read == 3 * RECORDS_PER_STEP + 5
     assert world.answer is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, "a failover could still take back what was read"
     world.commit()
     (topic,) = world.fetch().topics
+    # The records cycle through 7 partitions, so partition 0 has the last multiple of 7.
     assert topic.partitions[0].committed_offset == (3 * RECORDS_PER_STEP + 4) // 7 * 7
 
 
@@ -107,22 +114,22 @@ def test_list_groups_fails_while_any_partition_is_loading() -> None:
     """One partition is loaded while the other is read, fails and awaits its commit; no response has only half of the groups."""
     world = World(RECORDS_PER_STEP + 1)
     world.log.add([offset_record("other", "t", 0, OffsetCommitValue(offset=1, commit_timestamp=0))], partition=1)
-    assert world.listed == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, "it leads both, and has begun with neither"
+    assert world.listed == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, "neither partition has begun to load"
     world.manager.on_elected(1)
     world.commit()
-    assert world.listed == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, "its turn has not come"
+    assert world.listed == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, "partition 0 has not begun to load"
     world.elect()
-    assert world.listed == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, "it is read"
+    assert world.listed == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, "partition 0 is being read"
     world.log.failures = 1
     world.run()
     assert (world.log.failures, world.listed) == (0, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS), "reading has failed"
     world.run(LOAD_RETRY_MS)
-    assert world.listed == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, "it is not committed"
+    assert world.listed == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, "partition 0 is not committed yet"
     world.commit()
     assert world.listed == ["g", "other"]
     world.log.leaders[0] = NODE_ID + 1
     world.manager.on_resigned(0)
-    assert world.listed == ["other"], "another node has the rest"
+    assert world.listed == ["other"], "another node now leads partition 0"
 
 
 @pytest.mark.parametrize("when", ["while it reads", "while it waits"])
@@ -142,7 +149,7 @@ def test_new_election_restarts_the_load() -> None:
     world.elect()
     old = world.log.waiting
     world.log.waiting = []
-    world.log.add([commit(0, 55)])
+    world.log.add([offset_commit(0, 55)])
     world.elect()
     for done in old:
         done()

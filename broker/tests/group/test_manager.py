@@ -1,4 +1,9 @@
-"""Runs the group coordinator's scenario files (`testdata/*.txt`), and tests how group ids map to partitions."""
+"""Runs the group coordinator's scenario files (`testdata/*.txt`), and tests how group ids map to partitions.
+
+A scenario file lists commands, such as `join m1`, with their expected output. `GroupStage` executes them on a simulated
+coordinator. With pytest's `--rewrite` option, the files are updated instead of compared. A group's partition of
+`__consumer_offsets` decides which broker coordinates it; the Korean word ("read") and the emoji test Java's UTF-16 hash.
+"""
 
 from pathlib import Path
 

@@ -1,6 +1,9 @@
 """Tests of JoinGroup in classic groups: member ids, limits, and that a rejected join leaves no state.
 
 Exchanges between several members are scenario files in `testdata`, which `test_manager.py` runs.
+
+From version 4 of the request, a first join without an instance id gets MEMBER_ID_REQUIRED and a pending member id to join with
+(KIP-394). The tests use version 3 to join in one step.
 """
 
 from collections.abc import Callable
@@ -19,8 +22,8 @@ from .offsets_log import loaded_coordinator
 from .stage import SETTINGS, subscription
 
 
-class Fixture:
-    """The members of one shard on a virtual clock."""
+class GroupHarness:
+    """A group coordinator on an in-memory log and a simulated clock. `shard` holds its groups."""
 
     def __init__(self, **settings: str) -> None:
         config = BrokerConfig(SETTINGS | {name.replace("_", "."): value for name, value in settings.items()})
@@ -29,6 +32,7 @@ class Fixture:
         self.shard, self.membership = coordinator.shard, coordinator.membership
 
     def join(self, version: int = 9, **options: Any) -> Any:
+        """Send JoinGroup. Return the immediate response, or None if the member was accepted and waits for the rebalance."""
         values: dict[str, Any] = {
             "group_id": "g",
             "session_timeout_ms": 10_000,
@@ -43,7 +47,7 @@ class Fixture:
 
 
 def test_member_id_begins_with_the_client_id_or_instance_id() -> None:
-    fixture = Fixture()
+    fixture = GroupHarness()
     first, second = fixture.join().member_id, fixture.join().member_id
     assert first.startswith("the-client-")
     assert first != second
@@ -55,7 +59,7 @@ def test_member_id_begins_with_the_client_id_or_instance_id() -> None:
 
 def test_number_of_pending_member_ids_is_limited(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "PENDING_MEMBERS_MAX", 3)
-    fixture = Fixture()
+    fixture = GroupHarness()
     codes = [ErrorCode(fixture.join().error_code).name for _ in range(4)]
     assert codes == ["MEMBER_ID_REQUIRED"] * 3 + ["GROUP_MAX_SIZE_REACHED"]
     # Pending ids expire after a session timeout.
@@ -74,7 +78,7 @@ def test_number_of_pending_member_ids_is_limited(monkeypatch: pytest.MonkeyPatch
     ],
 )
 def test_session_timeout_must_be_within_bounds(session_ms: int, code: str) -> None:
-    fixture = Fixture(group_initial_rebalance_delay_ms="0")
+    fixture = GroupHarness(group_initial_rebalance_delay_ms="0")
     response = fixture.join(version=3, session_timeout_ms=session_ms)
     assert (response is None) == (code == "NONE")
     if response is not None:
@@ -83,14 +87,14 @@ def test_session_timeout_must_be_within_bounds(session_ms: int, code: str) -> No
 
 
 def test_join_of_an_unknown_member_creates_no_group() -> None:
-    fixture = Fixture()
+    fixture = GroupHarness()
     assert fixture.join(member_id="stranger").error_code == ErrorCode.UNKNOWN_MEMBER_ID
     assert fixture.shard.groups == {}
 
 
 @pytest.mark.parametrize("size", [1, 2])
 def test_group_size_is_checked_before_the_protocol(size: int) -> None:
-    fixture = Fixture(group_initial_rebalance_delay_ms="0", group_max_size=str(size))
+    fixture = GroupHarness(group_initial_rebalance_delay_ms="0", group_max_size=str(size))
     for _ in range(size):
         assert fixture.join(version=3) is None
     fixture.clock.run_until(0)
@@ -100,7 +104,7 @@ def test_group_size_is_checked_before_the_protocol(size: int) -> None:
 
 
 def test_pending_member_id_is_dropped_when_the_group_is_full() -> None:
-    fixture = Fixture(group_initial_rebalance_delay_ms="0", group_max_size="1")
+    fixture = GroupHarness(group_initial_rebalance_delay_ms="0", group_max_size="1")
     out = fixture.join().member_id
     assert fixture.join(version=3) is None
     refused = fixture.join(member_id=out)
@@ -109,7 +113,7 @@ def test_pending_member_id_is_dropped_when_the_group_is_full() -> None:
 
 
 def test_a_sync_timer_of_an_earlier_generation_removes_nobody(monkeypatch: pytest.MonkeyPatch) -> None:
-    fixture = Fixture(group_initial_rebalance_delay_ms="0")
+    fixture = GroupHarness(group_initial_rebalance_delay_ms="0")
     timers: list[Callable[[], None]] = []
     monkeypatch.setattr(fixture.membership.rebalance.timers, "set_sync", lambda group, delay, expired: timers.append(expired))
     assert fixture.join(version=3) is None

@@ -23,11 +23,12 @@ from .stage import SETTINGS
 
 MINUTE_MS = 60_000
 RETENTION_MINUTES = 60
+# Two ids of the topic "t", as before and after it is created again.
 FIRST, SECOND = uuid.UUID(int=1), uuid.UUID(int=2)
 
 
-class Fixture:
-    """The offsets of one shard on a virtual clock."""
+class OffsetsHarness:
+    """A group coordinator on an in-memory log and a simulated clock. `shard` holds its groups and their offsets."""
 
     def __init__(self) -> None:
         config = BrokerConfig(SETTINGS | {"offsets.retention.minutes": str(RETENTION_MINUTES)})
@@ -37,6 +38,7 @@ class Fixture:
         self.shard, self.offsets = coordinator.shard, coordinator.offsets
 
     def commit(self, *partitions: OffsetCommitRequestPartition, topic_id: uuid.UUID = FIRST, **options: Any) -> list[ErrorCode]:
+        """Commit offsets of the topic "t" for the group "g", and return the error code of each partition."""
         responses: list[Any] = []
         topics = [OffsetCommitRequestTopic(name="t", topic_id=topic_id, partitions=list(partitions))]
         request = OffsetCommitRequest(**{"group_id": "g", "topics": topics, **options})
@@ -44,6 +46,7 @@ class Fixture:
         return [ErrorCode(result.error_code) for topic in responses[0].topics for result in topic.partitions]
 
     def fetched(self, topic_id: uuid.UUID, index: int = 0) -> Any:
+        """Return the OffsetFetch result of one partition of "t". Its offset is -1 if none is committed."""
         topics = [OffsetFetchRequestTopics(name="t", topic_id=topic_id, partition_indexes=[index])]
         return self.offsets.fetch(OffsetFetchRequestGroup(group_id="g", topics=topics)).topics[0].partitions[0]
 
@@ -55,7 +58,7 @@ def partition(index: int, offset: int, *, epoch: int = -1, metadata: str | None 
 
 
 def test_commit_writes_all_valid_offsets_in_one_batch() -> None:
-    fixture = Fixture()
+    fixture = OffsetsHarness()
     codes = fixture.commit(partition(0, 5, epoch=3, metadata="note"), partition(1, 6, metadata="x" * 5000), partition(2, 7))
     assert [code.name for code in codes] == ["NONE", "OFFSET_METADATA_TOO_LARGE", "NONE"]
     (batch,) = fixture.log.batches
@@ -71,13 +74,13 @@ def test_commit_writes_all_valid_offsets_in_one_batch() -> None:
 
 
 def test_commit_of_only_invalid_offsets_writes_nothing() -> None:
-    fixture = Fixture()
+    fixture = OffsetsHarness()
     fixture.commit(partition(0, 5, metadata="x" * 5000))
     assert fixture.log.batches == []
 
 
 def test_an_offset_belongs_to_the_topic_it_was_committed_for() -> None:
-    fixture = Fixture()
+    fixture = OffsetsHarness()
     fixture.commit(partition(0, 5))
     none = uuid.UUID(int=0)
     assert [fixture.fetched(topic_id).committed_offset for topic_id in (FIRST, SECOND, none)] == [5, -1, 5]
@@ -87,7 +90,7 @@ def test_an_offset_belongs_to_the_topic_it_was_committed_for() -> None:
 
 
 def test_tombstones_cover_all_offsets_and_the_group() -> None:
-    fixture = Fixture()
+    fixture = OffsetsHarness()
     fixture.commit(partition(1, 6), partition(0, 5))
     records = [decode(key, value) for key, value in fixture.offsets.tombstones("g")]
     assert records[:2] == [OffsetRecord("g", "t", 0, None), OffsetRecord("g", "t", 1, None)]
@@ -96,10 +99,11 @@ def test_tombstones_cover_all_offsets_and_the_group() -> None:
 
 @pytest.mark.parametrize("subscribed", [True, False])
 @pytest.mark.parametrize("state", list(GroupState), ids=lambda state: state.value)
+# `kind` is the group's protocol type. None is a group that only commits offsets, and never had members.
 @pytest.mark.parametrize("kind", ["consumer", "connect", None], ids=str)
 def test_offset_expiry_depends_on_group_state_and_subscription(kind: str | None, state: GroupState, subscribed: bool) -> None:
     """Follows Kafka's ``ClassicGroup.offsetExpirationCondition``. The commit is an hour old, the state half an hour."""
-    fixture = Fixture()
+    fixture = OffsetsHarness()
     now = fixture.clock.wall_ms()
     topics = frozenset({"t"} if subscribed else {"u"}) if kind == "consumer" else None
     group = ClassicGroup("g", protocol_type=kind, state=state, state_since_ms=now - 30 * MINUTE_MS, subscribed_topics=topics)
@@ -115,13 +119,13 @@ def test_offset_expiry_depends_on_group_state_and_subscription(kind: str | None,
     elif state is GroupState.STABLE:
         assert gone == (kind == "consumer" and not subscribed)
     else:
-        # An empty group has been so for too short a time, and one in a rebalance is left alone.
+        # An empty group has been empty for less than the retention, and offsets never expire during a rebalance.
         assert not gone
 
 
 @pytest.mark.parametrize(("minutes", "kept"), [(59, True), (60, False)])
 def test_empty_group_is_deleted_with_its_last_offset(minutes: int, kept: bool) -> None:
-    fixture = Fixture()
+    fixture = OffsetsHarness()
     fixture.commit(partition(0, 5))
     fixture.clock.run_until(minutes * MINUTE_MS)
     fixture.offsets.expire()
@@ -129,8 +133,8 @@ def test_empty_group_is_deleted_with_its_last_offset(minutes: int, kept: bool) -
 
 
 def test_retention_counts_from_the_commit_if_the_group_has_no_state_timestamp() -> None:
-    """Values of versions 0 and 1 have no time of the state."""
-    fixture = Fixture()
+    """Group records of versions 0 and 1 do not store when the state last changed."""
+    fixture = OffsetsHarness()
     now = fixture.clock.wall_ms()
     fixture.shard.groups["g"] = ClassicGroup("g", protocol_type="consumer", subscribed_topics=frozenset())
     fixture.shard.offsets["g"] = {
@@ -143,7 +147,7 @@ def test_retention_counts_from_the_commit_if_the_group_has_no_state_timestamp() 
 
 
 def test_offset_with_its_own_retention_time_expires_then() -> None:
-    fixture = Fixture()
+    fixture = OffsetsHarness()
     assert fixture.commit(partition(0, 5), retention_time_ms=1000) == [ErrorCode.NONE]
     fixture.clock.run_until(999)
     fixture.offsets.expire()

@@ -2,6 +2,9 @@
 
 Members of one group join, sync, send heartbeats, leave, return under their instance ids and go silent, while appends sometimes
 fail and the broker crashes. The seed is part of the test's id.
+
+`MemoryLog` stands in for `__consumer_offsets`, and survives crashes; `refuse` fails its next append. `NodeClock.crash()` drops
+all timers of the broker. An incarnation is one run of the broker, and a share is the assignment that one member gets.
 """
 
 import random
@@ -29,7 +32,7 @@ from .stage import SETTINGS, subscription
 STEPS = 400
 CLIENTS = 6
 LONG_MS = 60 * 60_000
-RETRY = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_INSTANCE_ID)
+MEMBER_ID_LOST = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_INSTANCE_ID)
 
 
 class Walk:
@@ -39,13 +42,15 @@ class Walk:
         self.rng = random.Random(seed)
         self.clock = SimulatedClock()
         self.log = MemoryLog()
+        # The member id and the generation that each client was last told.
         self.ids: dict[int, str] = {}
         self.generations: dict[int, int] = {}
+        # By request number: how often it was sent, and how often answered.
         self.asked: Counter[int] = Counter()
         self.answered: Counter[int] = Counter()
         self.requests = 0
-        self.highest = 0
-        # Who was given a share in a generation.
+        self.highest = 0  # The highest generation since the last crash.
+        # The client that got each (generation, share).
         self.owners: dict[tuple[int, str], int] = {}
         self.incarnations = 0
         self.start()
@@ -63,7 +68,7 @@ class Walk:
         return self.manager.runtime.machines[0].shard.groups.get("g")
 
     def reply(self, then: Any = lambda response: None) -> Any:
-        """A reply that must be given exactly once, unless the broker dies."""
+        """Return a response callback that calls `then`. It must be called exactly once, unless the broker crashes first."""
         number, incarnation = self.requests, self.incarnations
         self.requests += 1
         self.asked[number] += 1
@@ -76,7 +81,7 @@ class Walk:
 
         return respond
 
-    # What clients do. Even ones are static.
+    # What clients do. Those with even numbers are static members, which have an instance id.
 
     def instance(self, client: int) -> str | None:
         return f"i{client}" if client % 2 == 0 else None
@@ -102,7 +107,7 @@ class Walk:
                 if response.members:
                     assert response.leader == response.member_id
                     assert response.member_id in {member.member_id for member in response.members}
-            if code in RETRY:
+            if code in MEMBER_ID_LOST:
                 self.ids.pop(client, None)
 
         version = self.rng.choice([3, 9]) if self.instance(client) is None else 9
@@ -163,13 +168,14 @@ class Walk:
 
     def crash(self) -> None:
         self.node.crash()
-        self.asked = Counter(self.answered)
+        self.asked = Counter(self.answered)  # Requests that were pending are never answered.
         self.highest = 0
         # A generation that was not written yet is given out again.
         self.owners.clear()
         self.start()
 
     def check(self) -> None:
+        """Assert the group's invariants."""
         group = self.group
         if group is None:
             return

@@ -1,6 +1,9 @@
 """Tests that the records of `__consumer_offsets` are encoded to the same bytes as in Apache Kafka, and decoded again.
 
 The expected bytes come from ``GroupCoordinatorRecordHelpers`` in group-coordinator-4.3.1.jar.
+
+A key begins with its record type as an int16: 0 and 1 are offset commits, and 2 is a classic group. `decode` handles only these.
+A value begins with its version, and the value None is a tombstone.
 """
 
 from uuid import UUID
@@ -10,7 +13,7 @@ from tinykraft.group.records import GroupRecord, OffsetRecord, decode, group_rec
 from tinykraft_wire.protocol.codec import MalformedMessage
 from tinykraft_wire.protocol.messages.group_records import GroupMetadataValue, MemberMetadata, OffsetCommitValue
 
-GROUP = "읽기-group"
+GROUP = "읽기-group"  # Korean for "read": names may be non-ASCII.
 OFFSET_KEY = "0001000cec9dbdeab8b02d67726f7570000d61727469636c652d746f70696300000002"
 OFFSET_VALUE = "0004000000000000002a0000000707eba994ebaaa80000018bcfe5687b0100100123456789abcdef0fedcba987654321"
 OFFSET_VALUE_PLAIN = "0004000000000000002affffffff010000018bcfe5687b00"
@@ -26,6 +29,7 @@ WRITTEN_MS = 1_700_000_000_123
 
 TOPIC_ID = UUID("01234567-89ab-cdef-0fed-cba987654321")
 PLAIN = OffsetCommitValue(offset=42, commit_timestamp=WRITTEN_MS)
+# The metadata is Korean for "memo".
 WITH_ALL = OffsetCommitValue(offset=42, leader_epoch=7, metadata="메모", commit_timestamp=WRITTEN_MS, topic_id=TOPIC_ID)
 EXPIRING = OffsetCommitValue(offset=42, metadata="m", commit_timestamp=WRITTEN_MS, expire_timestamp=WRITTEN_MS + 60_000)
 STABLE = GroupMetadataValue(

@@ -1,4 +1,9 @@
-"""Tests the checks that `rebalance` and `decommission` make before they change anything, on hand-made layouts."""
+"""Tests the checks that `rebalance` and `decommission` make before they change anything, on hand-made layouts.
+
+A layout is a snapshot of the brokers and their replicas, and a move is the reassignment of one partition. `redirections(layout,
+leaving)` returns new targets for the moves in progress that wait for the broker that is being removed. `plan_within_space` plans
+around full disks, and `moves_to` turns a plan into moves. A fenced broker is one that is down.
+"""
 
 from functools import partial
 
@@ -11,11 +16,15 @@ from tinykraft.cli.failures import Failure
 from tinykraft.controller.assignment import Assignment
 from tinykraft_wire.protocol.messages.metadata import MetadataResponsePartition
 
-KEY = "t", 0
+KEY = "t", 0  # The only partition, as (topic, index).
 MB = 10**6
 
 
 def layout_of(sources, target=None, *, brokers=4, down=(), free=None, size=0) -> Layout:
+    """Return a layout whose partition is on the brokers `sources`, and is being moved to `target` if that is given.
+
+    The brokers have the ids 1 to `brokers`. `free` maps a broker to its free bytes, and `size` is the partition's bytes.
+    """
     return Layout(
         [Broker(broker, fenced=broker in down) for broker in range(1, brokers + 1)],
         [Partition(*KEY, target or sources, size)],
@@ -31,6 +40,7 @@ def layout_of(sources, target=None, *, brokers=4, down=(), free=None, size=0) ->
 def test_a_move_that_waits_for_the_leaving_broker_gets_a_target_that_can_be_reached(target, dead):
     alive, moving = {1, 2, 3, 4} - {dead}, Assignment((1, 2, 3)).towards(target)
     redirected = move_checks.redirections(layout_of((1, 2, 3), target, down=[dead]), dead)
+    # The move is redirected exactly if the live brokers cannot complete it.
     assert bool(redirected) != moving.can_complete(sorted(alive))
     for move in redirected.values():
         assert len(move.target) == len(target) and set(target) - {dead} <= set(move.target) <= alive
@@ -80,13 +90,15 @@ def test_a_move_that_would_wait_for_a_dead_broker_is_refused():
     ],
 )
 def test_a_plan_warns_of_what_it_puts_at_risk(target, settings, warning):
-    layout = Layout([Broker(node_id, None, False, False) for node_id in (1, 2, 3)], [], {}, {}, {})
+    layout = Layout([Broker(node_id, rack=None, fenced=False, cordoned=False) for node_id in (1, 2, 3)], [], {}, {}, {})
     values = {("t", name): value for name, value in settings.items()}
     found = move_checks.warnings(layout, {KEY: Move.between((1, 2), target)}, values)
     assert [warning in text for text in found] == ([True] if warning else [])
 
 
 def test_a_move_that_still_awaits_a_dropped_replica_is_cancelled_only_while_an_original_one_leads():
+    # Move(replicas, adding, removing). Broker 4 was dropped from the target, but Apache Kafka still lists it as being added and
+    # waits for it. Only a cancellation ends such a move, which is safe only while an original replica (broker 2) leads.
     redirected, as_kafka_lists_it = {KEY: Move([2, 3, 4], [3], [4])}, {KEY: Move([2, 3, 4], [3, 4], [4])}
     old_leads, new_leads = ({KEY: MetadataResponsePartition(leader_id=leader)} for leader in (2, 3))
     assert move_checks.stuck_moves(old_leads, as_kafka_lists_it, redirected) == [KEY]

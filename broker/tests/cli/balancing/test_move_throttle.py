@@ -1,4 +1,14 @@
-"""Tests that the throttle of `rebalance` and `decommission` leaves the throttles that others have set unchanged."""
+"""Tests that the throttle of `rebalance` and `decommission` leaves the throttles that others have set unchanged.
+
+Kafka throttles a replica if its broker has a rate and its topic lists it as `partition:broker`. The commands mark their own list
+entries with a zero before the broker id ("0:01"). Beside each rate they store a marker setting, whose name records the previous
+rate. `rate_changes(settings, rate)` returns the changes that set a rate, or with None restore the previous one. `list_changes`
+removes the commands' own entries for partitions that are no longer `moving`, and adds the `needed` ones. In a change, the value
+None deletes the setting.
+
+The fixtures from `cli/conftest.py` share one real broker, node 1. `make_topic(partitions=1)` creates a topic and returns its
+name.
+"""
 
 import pytest
 from tinykraft.cli.balancing.move_throttle import list_changes, rate_changes
@@ -6,7 +16,7 @@ from tinykraft.cli.client import throttles
 from tinykraft.cli.client.throttles import APPEND, FOLLOWERS, LEADERS, RATES, SUBTRACT, ListEdit
 from waiting import wait_until
 
-SENDS, FETCHES = RATES
+SENDS, FETCHES = RATES  # The names of the leader's and the follower's rate settings.
 
 
 def after(settings, rate):
@@ -16,6 +26,7 @@ def after(settings, rate):
     return kept | {name: value if name in RATES else None for name, value in changes.items() if value is not None}
 
 
+# `by_hand` is what an operator had set. `rates` has the rate of each run that was interrupted before its cleanup.
 @pytest.mark.parametrize("by_hand", [{}, {SENDS: "7"}, {SENDS: "100", FETCHES: "200"}, {"log.retention.ms": "5"}])
 @pytest.mark.parametrize("rates", [[], [100], [100, 100], [100, 200], [200, 7, 100]])
 def test_original_rates_are_restored_after_any_number_of_interrupted_runs(by_hand, rates):
@@ -52,6 +63,7 @@ def test_a_replica_is_throttled_only_if_it_is_listed_and_its_broker_has_a_rate(c
     topic = make_topic(2)
     throttles.alter_topics(cluster.any(), {topic: {FOLLOWERS: "0:01"}})
     wait_until(lambda: (topic, FOLLOWERS) in throttles.topic_values(cluster), "the list")
+    # The arguments are the partition, its leader and its followers.
     assert not throttles.is_throttled(cluster, (topic, 0), 1, [1])
     throttles.alter_brokers(cluster, [1], {FETCHES: "100"})
     try:

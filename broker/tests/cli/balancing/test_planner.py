@@ -1,4 +1,9 @@
-"""Tests the replica planner. Small clusters are compared with an exhaustive search, and large ones with known bounds."""
+"""Tests the replica planner. Small clusters are compared with an exhaustive search, and large ones with known bounds.
+
+`plan(brokers, partitions)` evens out replicas and preferred leaders (first replicas) for `rebalance` and `decommission`. It
+returns {(topic, index): new replicas} for the partitions that change. A copy is a replica that a broker has to fetch anew. A
+fenced broker is down; a cordoned one keeps its replicas but gets no new ones.
+"""
 
 from collections import Counter
 from collections.abc import Iterable
@@ -10,7 +15,7 @@ from repeats import soak_after
 from tinykraft.cli.balancing.planner import Assignment, Broker, Partition, plan
 from tinykraft.cli.failures import Failure
 
-SEEDS = soak_after(1, range(20))
+SEEDS = soak_after(1, range(20))  # All seeds but the first run only in the soak tier.
 
 
 def brokers_in(racks: str) -> list[Broker]:
@@ -19,10 +24,12 @@ def brokers_in(racks: str) -> list[Broker]:
 
 
 def striped(topic: str, count: int, factor: int, brokers: int, size: int = 0) -> list[Partition]:
+    """Return `count` partitions with `factor` replicas each, assigned round-robin to the brokers 1 to `brokers`."""
     return [Partition(topic, index, tuple((index + n) % brokers + 1 for n in range(factor)), size) for index in range(count)]
 
 
 def scattered(random: Random, count: int, brokers: int, factors: list[int]) -> list[Partition]:
+    """Return `count` random partitions on up to `brokers` brokers, each with a replication factor from `factors`."""
     ids = range(1, random.randint(max(factors), brokers) + 1)
     return [
         Partition(random.choice("xyz"), index, tuple(random.sample(ids, random.choice(factors))), random.randrange(1000))
@@ -31,10 +38,12 @@ def scattered(random: Random, count: int, brokers: int, factors: list[int]) -> l
 
 
 def applied(partitions: list[Partition], targets: Assignment) -> list[Partition]:
+    """Return the partitions as they are after the plan `targets`."""
     return [partition._replace(replicas=targets.get(partition.key, partition.replicas)) for partition in partitions]
 
 
 def counts(partitions: Iterable[Partition], brokers: list[Broker], first: int | None = None) -> list[int]:
+    """Return the number of replicas on each broker; with `first=1`, the number of preferred leaders."""
     found = Counter(broker for partition in partitions for broker in partition.replicas[:first])
     return [found[broker.id] for broker in brokers]
 
@@ -48,17 +57,23 @@ def spread(numbers: list[int]) -> int:
 
 
 def copies(before: list[Partition], after: list[Partition]) -> int:
+    """Return the number of replicas that must be copied to a new broker."""
     return sum(len(set(new.replicas) - set(old.replicas)) for old, new in zip(before, after, strict=True))
 
 
 def in_most_racks(brokers: list[Broker], factor: int, keep: set[int]) -> list[set[int]]:
+    """Return every set of `factor` broker ids that includes `keep` and spans as many racks as possible."""
     options = [option for option in combinations(brokers, factor) if keep <= {broker.id for broker in option}]
     racks = [len({broker.rack or broker.id for broker in option}) for option in options]
     return [{broker.id for broker in option} for option, count in zip(options, racks, strict=True) if count == max(racks)]
 
 
 def assert_optimal(brokers: list[Broker], before: list[Partition], after: list[Partition], choices: list[list[set[int]]]) -> None:
-    """No combination of the choices has more equal counts, or as equal ones with fewer copies."""
+    """Assert that no other assignment is more even than `after`, or as even with fewer copies.
+
+    `choices` has the allowed replica sets of each partition. The sum of the squared replica counts measures unevenness.
+    """
+    # Dynamic programming over the partitions: maps the replica counts of all brokers to the fewest copies that reach them.
     cheapest = {(0,) * len(brokers): 0}
     for old, new, options in zip(before, after, choices, strict=True):
         assert set(new.replicas) in options
@@ -124,6 +139,7 @@ def test_fenced_and_cordoned_brokers_get_nothing(seed: int) -> None:
         after = applied(before, plan(brokers, before, **options))
         for old, new in zip(before, after, strict=True):
             assert len(new.replicas) == options.get("replication_factor", len(old.replicas))
+            # Broker 1 is fenced and broker 2 is cordoned.
             assert (1 in new.replicas) == (1 in old.replicas)
             assert new.replicas[0] != 1 or old.replicas[0] == 1
             assert (2 in new.replicas) == (2 in old.replicas)
@@ -132,6 +148,7 @@ def test_fenced_and_cordoned_brokers_get_nothing(seed: int) -> None:
 
 @pytest.mark.parametrize(("racks", "peers"), [("----", [0, 1, 2, 3]), ("------", range(6)), ("abca", [0, 3])])
 def test_new_brokers_get_their_share_of_every_topic(racks: str, peers: Iterable[int]) -> None:
+    """The brokers after the third are new. `peers` are the indexes of the brokers whose replica counts must be equal."""
     brokers = brokers_in(racks)
     topics = {"offsets": (50, 0), "large": (12, 10**9), "small": (6, 1000), "few": (3, 10**6)}
     before = [partition for name, (count, size) in topics.items() for partition in striped(name, count, 3, 3, size)]
@@ -152,7 +169,7 @@ def test_new_brokers_get_their_share_of_the_bytes_without_further_copies(seed: i
         for partition in striped("", 120, 2, 3)
     ]
     after = applied(before, plan(brokers, before))
-    assert copies(before, after) == 240 * 2 // 5
+    assert copies(before, after) == 240 * 2 // 5  # The two new brokers of five get their share of 240 replicas.
     assert min(sizes(after, brokers)) >= 0.85 * max(sizes(after, brokers))
 
 

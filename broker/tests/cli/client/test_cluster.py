@@ -1,4 +1,10 @@
-"""Tests how the commands' `Cluster` client finds brokers, leaders and coordinators, against a real broker."""
+"""Tests how the commands' `Cluster` client finds brokers, leaders and coordinators, against a real broker.
+
+The fixtures from `cli/conftest.py` share one real broker, node 1. `cluster` is the commands' client, connected to that broker.
+`bootstrap` is the broker's address. `controller_address` is the address of its controller listener. `make_topic(partitions=1)`
+creates a topic and returns its name. `fresh(prefix)` returns an unused name. `free_address()` is an address where nothing
+listens. `cluster.any()` returns a connection to any broker that responds, and `"tests"` is the client id.
+"""
 
 import socket
 
@@ -36,7 +42,7 @@ def test_hanging_bootstrap_server_is_skipped(bootstrap: str) -> None:
 
 
 def test_a_slow_broker_is_used_if_no_other_responds(bootstrap: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(module, "PASS_OVER_S", 0)
+    monkeypatch.setattr(module, "PASS_OVER_S", 0)  # How long to wait for a broker before trying the next one.
     with Cluster(f"{bootstrap},{free_address()}", "tests") as cluster:
         assert cluster.node_ids() == [1]
 
@@ -111,4 +117,4 @@ def test_the_coordinator_has_a_connection_of_its_own(cluster: Cluster) -> None:
     cluster.forget_coordinator("group-x")
     assert not held.usable
     assert cluster.coordinator("group-x") is not held
-    cluster.forget_coordinator("group-y")
+    cluster.forget_coordinator("group-y")  # Forgetting an unknown group must not raise.

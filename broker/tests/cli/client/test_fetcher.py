@@ -1,4 +1,10 @@
-"""Tests the console consumer's `Fetcher`: positions, offset resets, skipped batches and unavailable leaders."""
+"""Tests the console consumer's `Fetcher`: positions, offset resets, skipped batches and unavailable leaders.
+
+`assign({(topic, partition): offset})` sets the positions, the next offsets to read; None leaves that to auto.offset.reset. `poll`
+fetches once and yields the records. The fixtures from `cli/conftest.py` share one real broker, node 1. `run(...)` runs a
+`tinykraft` command against it in this process, and returns `(status, out, err)`. `cluster` is the commands' client, connected to
+that broker. `make_topic(partitions=1)` creates a topic and returns its name.
+"""
 
 from collections.abc import Callable, Iterator
 
@@ -28,10 +34,12 @@ def topic(run: Run, make_topic: MakeTopic) -> str:
 
 
 def values(fetcher: Fetcher, max_wait_ms: int = 100) -> list[bytes | None]:
+    """Poll once, and return the values of the records."""
     return [consumed.record.value for consumed in fetcher.poll(max_wait_ms)]
 
 
 def poll_often(fetcher: Fetcher) -> None:
+    """Poll until a shortened retry period has certainly ended."""
     for _ in range(1000):
         values(fetcher, 1)
 
@@ -103,8 +111,8 @@ def test_empty_assignment_returns_no_records(cluster: Cluster) -> None:
 def test_deleted_topic_raises_after_the_retry_period(
     cluster: Cluster, topic: str, run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(module, "UNAVAILABLE_S", 0.2)
-    monkeypatch.setattr("tinykraft.cli.client.cluster.CREATION_S", 0.1)
+    monkeypatch.setattr(module, "UNAVAILABLE_S", 0.2)  # How long to retry unavailable leaders.
+    monkeypatch.setattr("tinykraft.cli.client.cluster.CREATION_S", 0.1)  # How long to wait for auto-creation.
     fetcher = Fetcher(cluster, EARLIEST)
     fetcher.assign({(topic, 0): 10})
     assert values(fetcher, 1) == []
@@ -139,12 +147,16 @@ def test_unavailable_leaders_are_retried_until_the_deadline(
         poll_often(fetcher)
 
 
-# Batches that a broker of ours does not write yet: transactions.
+# Hand-made batches, given to the fetcher without a broker: transactions and damaged data.
 
 
 @pytest.fixture
 def take() -> Iterator[Callable[..., list[bytes | None]]]:
-    """A function that feeds batches to a fetcher as if a broker had sent them, and returns the values that it yields."""
+    """A function that feeds batches to a fetcher as if a broker had sent them, and returns the values that it yields.
+
+    `committed` selects read_committed, `aborted` lists aborted transactions as (producer id, first offset), and `at` is the
+    fetcher's position. The position afterwards is stored in the function's attribute `position`.
+    """
     unreachable = Cluster("127.0.0.1:1", "tests")
 
     def take_batches(
@@ -168,19 +180,21 @@ def transactional(offset: int, producer: int, *records: bytes) -> bytes:
     return build_batch([(None, value) for value in records], 1, base_offset=offset, producer_id=producer, transactional=True)
 
 
-def ends(offset: int, producer: int, kind: ControlType) -> bytes:
+def end_marker(offset: int, producer: int, kind: ControlType) -> bytes:
+    """Return the control batch that commits or aborts the producer's transaction."""
     batch = build_control_batch(kind, b"\0\0\0\0\0\0", 1, producer_id=producer, transactional=True)
-    return offset.to_bytes(8, "big") + batch[8:]
+    return offset.to_bytes(8, "big") + batch[8:]  # The first 8 bytes of a batch are its base offset.
 
 
+# Producer 7 aborts one transaction and commits the next. Producer 8 commits its only one.
 MIXED = (
     transactional(0, 7, b"a0", b"a1"),
     transactional(2, 8, b"b2"),
     build_batch([(None, b"plain3")], 1, base_offset=3),
-    ends(4, 7, ControlType.ABORT),
+    end_marker(4, 7, ControlType.ABORT),
     transactional(5, 7, b"a5"),
-    ends(6, 7, ControlType.COMMIT),
-    ends(7, 8, ControlType.COMMIT),
+    end_marker(6, 7, ControlType.COMMIT),
+    end_marker(7, 8, ControlType.COMMIT),
 )
 
 

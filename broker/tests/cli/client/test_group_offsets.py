@@ -1,4 +1,8 @@
-"""Tests committing and reading a group's offsets, and the retries at its coordinator, against a real broker."""
+"""Tests committing and reading a group's offsets, and the retries at its coordinator, against a real broker.
+
+The fixtures from `cli/conftest.py` share one real broker, node 1. `cluster` is the commands' client, connected to that broker.
+`make_topic(partitions=1)` creates a topic and returns its name. `fresh(prefix)` returns an unused name.
+"""
 
 import pytest
 from tinykraft.cli.client.cluster import Cluster
@@ -29,6 +33,7 @@ def test_commit_error_names_the_rejected_partition(cluster: Cluster, fresh: Fres
 
 def test_commit_by_an_unknown_member_is_rejected(cluster: Cluster, make_topic: MakeTopic, fresh: Fresh) -> None:
     topic, group = make_topic(), fresh("group")
+    # The group does not exist in the first round. The commit without a member at the end of that round creates it.
     for expected in (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.UNKNOWN_MEMBER_ID):
         with pytest.raises(KafkaError) as raised:
             commit(cluster, group, {(topic, 0): 1}, generation_id=5, member_id="nobody")
@@ -46,7 +51,7 @@ def test_coordinator_is_looked_up_again_after_it_moves(cluster: Cluster, fresh: 
             raise KafkaError(errors.pop(0))
         return cluster.coordinator(group) is first
 
-    assert with_coordinator_retries(cluster, group, ask) is False
+    assert with_coordinator_retries(cluster, group, ask) is False  # The successful attempt used a new connection.
 
 
 def test_unresponsive_coordinator_is_retried_once(cluster: Cluster, fresh: Fresh) -> None:

@@ -1,4 +1,10 @@
-"""Tests listing and describing groups, and `tinykraft groups`, against a real broker."""
+"""Tests listing and describing groups, and `tinykraft groups`, against a real broker.
+
+The fixtures from `cli/conftest.py` share one real broker, node 1. `run(...)` runs a `tinykraft` command against it in this
+process, and returns `(status, out, err)`; `.lines` has the non-empty lines of `out`, with single spaces. `cluster` is the
+commands' client, connected to that broker. `bootstrap` is the broker's address. `make_topic(partitions=1)` creates a topic and
+returns its name. `fresh(prefix)` returns an unused name.
+"""
 
 from collections.abc import Callable, Iterator
 from types import SimpleNamespace
@@ -24,6 +30,7 @@ def join(bootstrap: str) -> Iterator[Join]:
     def join_group(group: str, topic: str, **settings: object) -> Member:
         cluster = Cluster(bootstrap, "described")
         chosen = MemberSettings()._replace(**settings)  # type: ignore[arg-type]
+        # The last argument tells the member the partition count of each topic.
         member = Member(cluster, group, chosen, lambda topics: dict.fromkeys(topics, 2))
         held.append((member, cluster))
         member.join({topic})

@@ -1,4 +1,10 @@
-"""Tests the console consumer's classic group `Member` against a real broker: joining, rebalancing, committing, leaving."""
+"""Tests the console consumer's classic group `Member` against a real broker: joining, rebalancing, committing, leaving.
+
+`member.join(topics)` blocks until the rebalance ends, and returns the assigned partitions. `beat()` sends a heartbeat if one is
+due, and raises `Rejoin` if the member must join again. `leads` says whether it is the group's leader. The fixtures from
+`cli/conftest.py` share one real broker, node 1. `cluster` is the commands' client, connected to that broker. `bootstrap` is the
+broker's address. `make_topic(partitions=1)` creates a topic and returns its name. `fresh(prefix)` returns an unused name.
+"""
 
 import threading
 import time
@@ -16,6 +22,7 @@ from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
 from ..conftest import Fresh, MakeTopic
 
+# With a heartbeat interval of 0, every `beat()` sends a heartbeat.
 QUICK = MemberSettings(session_timeout_ms=5000, heartbeat_interval_ms=0, max_poll_interval_ms=10_000)
 Join = Callable[..., Member]
 
@@ -74,6 +81,7 @@ class RunningMember:
 
 
 def wait_for_rejoin(member: Member) -> None:
+    """Send heartbeats until the coordinator announces a rebalance."""
     deadline = time.monotonic() + 30
     with pytest.raises(Rejoin):  # noqa: PT012 - until the coordinator says so
         while time.monotonic() < deadline:
@@ -128,7 +136,7 @@ def test_offsets_are_committed_in_a_generation(make: Join, cluster: Cluster, top
     member.join({topic})
     member.commit({(topic, 0): 5})
     assert member.committed() == {(topic, 0): 5}
-    member._generation_id += 1
+    member._generation_id += 1  # The coordinator rejects a wrong generation.
     with pytest.raises(Rejoin):
         member.commit({(topic, 0): 6})
     assert not member.joined
@@ -142,6 +150,7 @@ def test_removed_member_rejoins_with_a_new_id(make: Join, topic: str) -> None:
     member._member_id = "nobody"
     with pytest.raises(Rejoin):
         member.beat()
+    # The share depends on whether the group still has the member's former id.
     assert len(member.join({topic})) in (0, 2, 4)
     assert member.joined
 
@@ -168,7 +177,7 @@ def test_rejected_join_raises_an_error_that_names_the_group(make: Join, group: s
 
 def test_heartbeats_are_sent_when_they_are_due(make: Join, topic: str, monkeypatch: pytest.MonkeyPatch) -> None:
     now = 1000.0
-    # Only the member's time, not that of the broker in this process.
+    # Replace the clock of the membership module only.
     monkeypatch.setattr(module, "time", SimpleNamespace(monotonic=lambda: now, sleep=time.sleep))
     member = make(QUICK._replace(heartbeat_interval_ms=3000))
     member.join({topic})
@@ -176,7 +185,7 @@ def test_heartbeats_are_sent_when_they_are_due(make: Join, topic: str, monkeypat
     monkeypatch.setattr(member, "_ask", lambda request, *rest: asked.append(request()))
     for now in (1000.0, 1002.9, 1003.0, 1003.1, 1005.9, 1006.0):  # noqa: B007 - the clock reads it
         member.beat()
-    assert len(asked) == 2
+    assert len(asked) == 2  # At 1003.0 and 1006.0.
 
 
 def test_unavailable_coordinator_raises_after_the_retry_period(make: Join, topic: str, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -192,7 +201,7 @@ def test_unavailable_coordinator_raises_after_the_retry_period(make: Join, topic
 
     monkeypatch.setattr(Cluster, "coordinator", failing)
     member.beat()
-    monkeypatch.setattr(module, "UNAVAILABLE_S", -1.0)
+    monkeypatch.setattr(module, "UNAVAILABLE_S", -1.0)  # The retry period is over at once.
     failures.append(Unavailable("it is gone"))
     with pytest.raises(Unavailable, match="it is gone"):
         member.beat()

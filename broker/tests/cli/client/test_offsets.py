@@ -1,4 +1,9 @@
-"""Tests looking up offsets by timestamp against a real broker, and grouping partitions by leader."""
+"""Tests looking up offsets by timestamp against a real broker, and grouping partitions by leader.
+
+The fixtures from `cli/conftest.py` share one real broker, node 1. `run(...)` runs a `tinykraft` command against it in this
+process, and returns `(status, out, err)`. `cluster` is the commands' client, connected to that broker. `make_topic(partitions=1)`
+creates a topic and returns its name.
+"""
 
 import pytest
 from tinykraft.cli.client.cluster import Cluster
@@ -10,11 +15,12 @@ from ..conftest import MakeTopic, Run
 
 def test_offsets_are_listed_for_latest_earliest_and_a_timestamp(cluster: Cluster, run: Run, make_topic: MakeTopic) -> None:
     topic = make_topic(2)
+    # All three records have the same key, so the other partition stays empty.
     run("console-producer", "--topic", topic, "--property", "parse.key=true", stdin=b"k\t1\nk\t2\nk\t3\n")
     partitions = [(topic, 0), (topic, 1)]
     assert sorted(list_offsets(cluster, partitions, LATEST).values()) == [0, 3]
     assert set(list_offsets(cluster, partitions, EARLIEST).values()) == {0}
-    assert sorted(list_offsets(cluster, partitions, 0).values()) == [-1, 0]
+    assert sorted(list_offsets(cluster, partitions, 0).values()) == [-1, 0]  # -1: no record at or after that time.
     assert set(list_offsets(cluster, partitions, 2**62).values()) == {-1}
     assert max(list_offsets(cluster, partitions, MAX_TIMESTAMP).values()) in (0, 1, 2)
 
@@ -33,7 +39,7 @@ def test_unknown_partition_and_topic_are_named_in_the_error(cluster: Cluster, ma
 
 
 def test_partitions_are_grouped_by_leader() -> None:
-    leaders = {"a": {0: 1, 1: 2}, "b": {0: 1, 1: -1}}
+    leaders = {"a": {0: 1, 1: 2}, "b": {0: 1, 1: -1}}  # By topic and partition; -1 means no leader.
     assert by_leader([("a", 0), ("a", 1), ("b", 0)], leaders) == {1: {"a": [0], "b": [0]}, 2: {"a": [1]}}
     with pytest.raises(KafkaError, match="b-1 has no leader"):
         by_leader([("b", 1)], leaders)

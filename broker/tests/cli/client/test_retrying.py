@@ -1,14 +1,17 @@
-"""Tests which errors `with_retries` retries, and for how long."""
+"""Tests which errors `with_retries` retries, and for how long.
+
+`with_retries(call, retriable_codes, timeout_s)` repeats a call while it raises a `KafkaError` with one of these codes.
+"""
 
 import pytest
 from tinykraft.cli.client import retrying
 from tinykraft.cli.client.retrying import with_retries
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
-PASSING = {ErrorCode.COORDINATOR_NOT_AVAILABLE}
+RETRIABLE = {ErrorCode.COORDINATOR_NOT_AVAILABLE}
 
 
-class Answers:
+class FlakyCall:
     """A callable that raises the given errors in turn, and then returns "done"."""
 
     def __init__(self, *codes: ErrorCode) -> None:
@@ -28,20 +31,20 @@ def short_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_retriable_errors_are_retried_until_success() -> None:
-    responses = Answers(*[ErrorCode.COORDINATOR_NOT_AVAILABLE] * 3)
-    assert with_retries(responses, PASSING, 60) == "done"
+    responses = FlakyCall(*[ErrorCode.COORDINATOR_NOT_AVAILABLE] * 3)
+    assert with_retries(responses, RETRIABLE, 60) == "done"
     assert responses.asked == 4
 
 
 def test_other_errors_are_raised_without_a_retry() -> None:
-    responses = Answers(ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.INVALID_GROUP_ID)
+    responses = FlakyCall(ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.INVALID_GROUP_ID)
     with pytest.raises(KafkaError, match="INVALID_GROUP_ID"):
-        with_retries(responses, PASSING, 60)
+        with_retries(responses, RETRIABLE, 60)
     assert responses.asked == 2
 
 
 def test_last_error_is_raised_after_the_deadline() -> None:
-    responses = Answers(*[ErrorCode.COORDINATOR_NOT_AVAILABLE] * 1000)
+    responses = FlakyCall(*[ErrorCode.COORDINATOR_NOT_AVAILABLE] * 1000)
     with pytest.raises(KafkaError, match="COORDINATOR_NOT_AVAILABLE"):
-        with_retries(responses, PASSING, 0.01)
+        with_retries(responses, RETRIABLE, 0.01)
     assert 1 <= responses.asked < 1000

@@ -1,4 +1,9 @@
-"""Tests the console producer's `Sender`: batching, sequence numbers, retries, and reports of undelivered records."""
+"""Tests the console producer's `Sender`: batching, sequence numbers, retries, and reports of undelivered records.
+
+`append(key, value)` adds a record to an open batch, and `flush()` sends all open batches. `failed` counts undelivered records.
+The fixtures from `cli/conftest.py` share one real broker, node 1. `cluster` is the commands' client, connected to that broker.
+`make_topic(partitions=1)` creates a topic and returns its name. `fresh(prefix)` returns an unused name.
+"""
 
 from collections import deque
 from collections.abc import Callable
@@ -22,6 +27,7 @@ from tinykraft_wire.record.batch import BatchHeader, iter_batches
 
 from ..conftest import Fresh, MakeTopic
 
+# The scripted outcomes of the next Produce requests: an error response, a lost connection, or None for the real broker.
 Answers = deque["ErrorCode | Unavailable | None"]
 
 
@@ -31,6 +37,7 @@ class Leader:
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.answers: Answers = deque()
         self.batches: list[tuple[int, BatchHeader]] = []
+        # `Connection.begin` sends a request and returns a `Pending`; `wait` blocks for its response. Both are patched below.
         self._begin, self._wait = Connection.begin, Connection.wait
         self._planned: dict[Pending, ErrorCode | Unavailable] = {}
         leader = self
@@ -50,6 +57,7 @@ class Leader:
             if isinstance(planned, ErrorCode):
                 for part in parts:
                     part.error_code = planned
+            # Completes `pending` with this response.
             pending.take(ProduceResponse(responses=[TopicProduceResponse(name="t", partition_responses=parts)]))
             return pending
 
@@ -70,11 +78,14 @@ def leader(monkeypatch: pytest.MonkeyPatch) -> Leader:
 
 @pytest.fixture
 def reports() -> list[str]:
+    """The error messages that the sender has reported."""
     return []
 
 
 @pytest.fixture
 def make(cluster: Cluster, make_topic: MakeTopic, reports: list[str]) -> Callable[..., Sender]:
+    """A function that creates a topic with that many partitions, and returns a sender for it."""
+
     def make_sender(partitions: int = 1, **settings: object) -> Sender:
         chosen = SenderSettings(retry_backoff_ms=1)._replace(**settings)
         return Sender(cluster, make_topic(partitions), chosen, reports.append)
@@ -83,6 +94,7 @@ def make(cluster: Cluster, make_topic: MakeTopic, reports: list[str]) -> Callabl
 
 
 def stored(cluster: Cluster, sender: Sender) -> dict[int, int]:
+    """Return the number of records that the broker has in each partition of the sender's topic."""
     ends = list_offsets(cluster, [(sender._topic, index) for index in sender._leaders], LATEST)
     return {index: end for (_, index), end in ends.items()}
 
@@ -151,7 +163,7 @@ def test_without_idempotence_there_is_no_producer_id(cluster: Cluster, make: Cal
         sender.append(None, b"v")
         sender.flush()
         assert (leader.batches[-1][1].producer_id, leader.batches[-1][1].base_sequence) == (-1, -1)
-        # A response on the same connection: what was sent without one was taken by then.
+        # acks=0 gets no response, but this lookup uses the same connection, so the broker handles it after the write.
         assert stored(cluster, sender) == {0: 1}
 
 
@@ -170,7 +182,7 @@ def test_retriable_error_resends_the_identical_batch(
 
 
 def test_duplicate_sequence_number_counts_as_delivered(cluster: Cluster, make: Callable[..., Sender], leader: Leader) -> None:
-    """The first response was lost: the leader knows the sequence numbers."""
+    """This error means that the leader already has the batch, and only the response to it was lost."""
     sender = make()
     sender.append(None, b"first")
     sender.flush()
@@ -202,6 +214,7 @@ def test_rejected_batch_is_reported_and_the_next_is_delivered(
 def test_unknown_outcome_gets_a_new_producer_id(
     cluster: Cluster, make: Callable[..., Sender], leader: Leader, reports: list[str]
 ) -> None:
+    """The leader may or may not have the batch, so the next sequence number of the old producer id is unknown."""
     sender = make(retries=1)
     sender.append(None, b"first")
     sender.flush()

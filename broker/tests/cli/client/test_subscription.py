@@ -1,4 +1,11 @@
-"""Tests the console consumer's record sources against a real broker: commits, rebalances and metadata changes."""
+"""Tests the console consumer's record sources against a real broker: commits, rebalances and metadata changes.
+
+A source is `OnePartition`, which reads without a group, or `GroupSubscription`, which reads as a group member. Its `poll(ms)`
+yields records. The protocol "consumer" is that of KIP-848. The fixtures from `cli/conftest.py` share one real broker, node 1.
+`run(...)` runs a `tinykraft` command against it in this process, and returns `(status, out, err)`. `cluster` is the commands'
+client, connected to that broker. `bootstrap` is the broker's address. `make_topic(partitions=1)` creates a topic and returns its
+name. `fresh(prefix)` returns an unused name.
+"""
 
 import time
 from collections.abc import Callable, Iterator
@@ -27,6 +34,11 @@ def group(fresh: Fresh) -> str:
 
 @pytest.fixture
 def share(bootstrap: str, group: str) -> Iterator[Share]:
+    """A function that returns a new member of `group`, subscribed to the topics. This is not a Kafka share group.
+
+    By default, periodic commits and metadata refreshes are too rare to happen in a test. A commit interval of None turns commits
+    off.
+    """
     clusters: list[Cluster] = []
 
     def make(
@@ -49,7 +61,7 @@ def share(bootstrap: str, group: str) -> Iterator[Share]:
         cluster.close()
 
 
-def fill(run: Run, topic: str, count: int) -> None:
+def produce_numbers(run: Run, topic: str, count: int) -> None:
     lines = b"".join(b"%d\n" % number for number in range(count))
     assert run("console-producer", "--topic", topic, stdin=lines).status == 0
 
@@ -64,12 +76,13 @@ def poll_until(source: GroupSubscription, count: int) -> list[bytes | None]:
 
 
 def offsets(cluster: Cluster, group: str) -> list[int]:
+    """Return the group's committed offsets, sorted."""
     return sorted(stored.offset for stored in committed(cluster, group).values())
 
 
 def test_single_partition_is_read_without_a_group(cluster: Cluster, run: Run, make_topic: MakeTopic) -> None:
     topic = make_topic(2)
-    fill(run, topic, 3)
+    produce_numbers(run, topic, 3)
     found = []
     for index in (0, 1):
         source = OnePartition(Fetcher(cluster, EARLIEST), (topic, index), None)
@@ -82,8 +95,9 @@ def test_consumed_offsets_are_committed_on_close(
     cluster: Cluster, run: Run, make_topic: MakeTopic, share: Share, group: str
 ) -> None:
     topic = make_topic()
-    fill(run, topic, 10)
+    produce_numbers(run, topic, 10)
     source = share({topic})
+    # Take exactly two of the ten fetched records.
     polled: Iterator[object] = iter(())
     while not (taken := next(polled, None)):
         polled = source.poll(50)
@@ -100,7 +114,7 @@ def test_consumed_offsets_are_committed_on_close(
 
 def test_offsets_are_committed_periodically(cluster: Cluster, run: Run, make_topic: MakeTopic, share: Share, group: str) -> None:
     topic = make_topic()
-    fill(run, topic, 3)
+    produce_numbers(run, topic, 3)
     source = share({topic}, commit_interval_ms=0)
     poll_until(source, 3)
     list(source.poll(1))
@@ -112,7 +126,7 @@ def test_nothing_is_committed_with_auto_commit_off(
     cluster: Cluster, run: Run, make_topic: MakeTopic, share: Share, group: str
 ) -> None:
     topic = make_topic()
-    fill(run, topic, 3)
+    produce_numbers(run, topic, 3)
     source = share({topic}, commit_interval_ms=None)
     poll_until(source, 3)
     source.close()
@@ -124,11 +138,11 @@ def test_second_member_resumes_where_the_first_stopped(
 ) -> None:
     """Offsets are committed before partitions are revoked, so no record is read twice or skipped."""
     topic = make_topic()
-    fill(run, topic, 5)
+    produce_numbers(run, topic, 5)
     first, second = share({topic}), share({topic})
     assert len(poll_until(first, 5)) == 5
     first.close()
-    fill(run, topic, 3)
+    produce_numbers(run, topic, 3)
     assert poll_until(second, 3) == [b"0", b"1", b"2"]
     second.close()
     assert offsets(cluster, group) == [8]
@@ -141,10 +155,10 @@ def test_with_the_consumer_protocol_a_kept_partition_continues_and_a_moved_one_r
 ) -> None:
     topics = {make_topic(), make_topic()}
     for topic in topics:
-        fill(run, topic, 3)
+        produce_numbers(run, topic, 3)
     first, second = (share(topics, commit_interval_ms, protocol="consumer") for _ in range(2))
     poll_until(first, 6)
-    again: list[list[object]] = [[], []]
+    again: list[list[object]] = [[], []]  # What each member reads from now on.
 
     def has_moved() -> bool:
         for source, found in zip((first, second), again, strict=True):
@@ -152,6 +166,7 @@ def test_with_the_consumer_protocol_a_kept_partition_continues_and_a_moved_one_r
         return len(first._fetcher.positions) == 1 and list(second._fetcher.positions.values()) == [3]
 
     wait_until(has_moved, "a partition to move")
+    # Without commits, the second member reads the three records of the moved partition again.
     assert list(map(len, again)) == [0, 0 if commit_interval_ms else 3]
     first.close()
     second.close()
@@ -161,7 +176,7 @@ def test_with_the_consumer_protocol_a_removed_member_joins_again(
     cluster: Cluster, run: Run, make_topic: MakeTopic, share: Share, group: str
 ) -> None:
     topic = make_topic()
-    fill(run, topic, 1)
+    produce_numbers(run, topic, 1)
     source = share({topic}, protocol="consumer")
     poll_until(source, 1)
     removed = [MemberIdentity(member_id=member.member_id) for member in describe_group(cluster, group).members]
@@ -174,7 +189,7 @@ def test_with_the_consumer_protocol_a_removed_member_joins_again(
 def test_added_partitions_are_consumed(run: Run, make_topic: MakeTopic, share: Share) -> None:
     topic = make_topic()
     source = share({topic}, metadata_max_age_ms=1)
-    fill(run, topic, 1)
+    produce_numbers(run, topic, 1)
     assert poll_until(source, 1) == [b"0"]
     assert run("topics", "--alter", "--topic", topic, "--partitions", "2").status == 0
     keyed = b"".join(b"key-%d\tnew\n" % number for number in range(20))
@@ -186,7 +201,7 @@ def test_added_partitions_are_consumed(run: Run, make_topic: MakeTopic, share: S
 
 def test_topics_that_match_later_are_consumed(run: Run, make_topic: MakeTopic, bootstrap: str, group: str) -> None:
     topic = make_topic()
-    fill(run, topic, 2)
+    produce_numbers(run, topic, 2)
     wanted: set[str] = set()
     with Cluster(bootstrap, "tests") as cluster:
         source = GroupSubscription(

@@ -1,4 +1,9 @@
-"""Tests the commands' blocking `Connection`: responses, pipelining, and the error for each way in which a broker can fail."""
+"""Tests the commands' blocking `Connection`: responses, pipelining, and the error for each way in which a broker can fail.
+
+`ask` sends a request and waits for the response; `begin` and `wait` are its two halves. The fixture `bootstrap` is the address of
+a real broker. `listening(handler)` runs a fake TCP server that passes each connection to the handler and then closes it, and
+`free_address()` is an address where nothing listens.
+"""
 
 import socket
 
@@ -21,6 +26,7 @@ def connect(address: str, timeout_s: float = 30.0) -> Connection:
 
 
 def silent(connection: socket.socket) -> None:
+    """Read requests and never respond."""
     while connection.recv(1024):
         pass
 
@@ -78,6 +84,7 @@ def test_server_with_another_protocol_raises_unavailable() -> None:
 def test_request_that_the_negotiated_version_cannot_encode_raises_and_keeps_the_connection(bootstrap: str) -> None:
     connection = connect(bootstrap)
     with pytest.raises(KafkaError, match="coordinator_keys"):
+        # The field `coordinator_keys` exists only from version 4.
         connection.ask(FindCoordinatorRequest(coordinator_keys=["g"]), FindCoordinatorResponse, version_max=3)
     assert connection.ask(ALL, MetadataResponse).brokers
     connection.close()

@@ -1,4 +1,10 @@
-"""Tests `tinykraft transactions`, and the console consumer's isolation levels, against a real broker."""
+"""Tests `tinykraft transactions`, and the console consumer's isolation levels, against a real broker.
+
+The fixtures from `cli/conftest.py` share one real broker, node 1. `run(...)` runs a `tinykraft` command against it in this
+process, and returns `(status, out, err)`; `.lines` has the non-empty lines of `out`, with single spaces. `server=` names another
+address. `cluster` is the commands' client, connected to that broker. `make_topic(partitions=1)` creates a topic and returns its
+name. `fresh(prefix)` returns an unused name.
+"""
 
 import time
 
@@ -16,11 +22,15 @@ from tinykraft_wire.record.builder import build_batch
 from ..conftest import Fresh, MakeTopic, Run
 
 MINUTE_MS = 60_000
+# The timestamp of all records. It is old enough for `find-hanging`, which by default looks for more than 15 minutes.
 WRITTEN_MS = time.time_ns() // 1_000_000 - 20 * MINUTE_MS
 
 
 class Producer:
-    """A transactional producer of version 2, which writes one record to each partition of a transaction."""
+    """A minimal transactional producer, which can write one record to each partition of a transaction.
+
+    It uses transaction version 2 (KIP-890), in which a Produce request of version 12 adds its partition to the transaction.
+    """
 
     def __init__(self, cluster: Cluster, name: str) -> None:
         self._cluster, self.name = cluster, name
@@ -109,6 +119,8 @@ def test_a_hanging_transaction_is_found_and_aborted(run: Run) -> None:
             return found.lines
 
         lines("topics --create --topic t --partitions 3")
+        # The coordinator knows neither producer id 5000, nor the partitions that are written with version 11. So t-1 and t-2
+        # hang.
         known, unknown = Producer(cluster, "known"), Producer(cluster, "unknown")
         unknown.id = 5000
         known.write("t", index=0)
@@ -138,6 +150,7 @@ def test_the_console_consumer_reads_by_its_isolation_level(run: Run, producer: P
     committed = ("--isolation-level", "read_committed")
     assert run(*read, "earliest", "--max-messages", "4").lines == ["kept", "aborted", "last", "open"]
     assert run(*read, "earliest", "--max-messages", "2", *committed).lines == ["kept", "last"]
+    # Each record is followed by a transaction marker, so offset 5 is the last marker, just before the open transaction.
     assert run(*read, "5", "--timeout-ms", "200", *committed).lines == []
 
 

@@ -2,6 +2,18 @@
 
 They cover what cannot be compared with Apache Kafka: records, timers, policies, failovers and groups in mid-rebalance. What
 clients normally see is in tests/conformance/test_conversion_raw.py.
+
+`Scene` is a group coordinator on an in-memory log and a simulated clock. Its `group` is "g"; topic "t" (id `T`) has four
+partitions and "u" (id `U`) has two. `join(member)` and `beat(member, epoch, owned_partitions)` send a ConsumerGroupHeartbeat and
+return the response. Epoch -1 leaves the group. The first member of a new group gets epoch 2. `partitions(response)` is the set of
+assigned partitions of "t", and `error(response)` the error's name. `pair()` lets "a" and "b" become stable in epoch 3, and
+returns the partitions of each. `load()` reloads the coordinator from its log, as after a failover. `topic(name, id, partitions)`
+creates, resizes or, with 0, deletes a topic. During `outage()` every write fails. Setting `log.refuse` fails the next write with
+that error.
+
+`written(first_batch)` lists Kafka's record types in each batch of the log, negative for a tombstone: 2 = classic group, 3 = group
+epoch, 4 = obsolete topic metadata, 5 = member, 6 = target assignment epoch, 7 = a member's target assignment, 8 = a member's
+current assignment.
 """
 
 import random
@@ -18,6 +30,7 @@ from tinykraft_wire.protocol.messages.sync_group import SyncGroupRequest, SyncGr
 from .scene import CLIENT, REBALANCE_MS, SESSION_MS, Scene, T, error, partitions
 
 ALL = {0, 1, 2, 3}
+# The session timeout of classic members. `SESSION_MS` is that of consumer-protocol members.
 OWN_SESSION_MS = 20_000
 REBALANCE = "REBALANCE_IN_PROGRESS"
 
@@ -56,6 +69,7 @@ class Classic:
         return responses
 
     def sync(self, shares: dict[str, set[int]] | None = None) -> list[Any]:
+        """Send SyncGroup. The group's leader passes `shares`, the partitions of each member."""
         request = SyncGroupRequest(**self.who, member_id=self.member_id, generation_id=self.generation)
         for member_id, share in (shares or {}).items():
             assignment = encode_assignment(("t", index) for index in share)
@@ -65,8 +79,9 @@ class Classic:
         return responses
 
     def rejoin(self, owned: set[int] = frozenset()) -> set[int]:
+        """Join and sync, and return the assigned partitions."""
         self.join(owned)
-        return share_in(self.sync()[0])
+        return partitions_in(self.sync()[0])
 
     def heartbeat(self) -> str:
         responses: list[Any] = []
@@ -79,21 +94,22 @@ class Classic:
         self.scene.manager.leave_group(request, 3, lambda response: None)
 
 
-def share_in(synced: Any) -> set[int]:
+def partitions_in(synced: Any) -> set[int]:
     assert error(synced) == "NONE", synced
     return {index for _, index in decode_assignment(synced.assignment)}
 
 
-def leader(scene: Scene, instance_id: str | None = None) -> Classic:
+def sole_classic_member(scene: Scene, instance_id: str | None = None) -> Classic:
+    """Build a stable classic group of one member that owns all partitions, and return that member."""
     member = Classic(scene, instance_id)
     member.join()
     member.sync({member.member_id: ALL})
     return member
 
 
-def mixed(scene: Scene) -> Classic:
+def mixed_group(scene: Scene) -> Classic:
     """Build a group of one classic member and the consumer-protocol member "a", stable in epoch 2; returns the former."""
-    classic = leader(scene)
+    classic = sole_classic_member(scene)
     scene.join("a")
     assert classic.rejoin() | partitions(scene.beat("a", 2)) == ALL
     return classic
@@ -101,7 +117,7 @@ def mixed(scene: Scene) -> Classic:
 
 def test_each_conversion_is_one_batch_in_kafkas_order() -> None:
     scene = new_scene()
-    mixed(scene)
+    mixed_group(scene)
     assert scene.written()[1] == [-2, 5, 3, 7, 6, 8]
     scene.beat("a", -1)
     assert scene.written()[-1] == [-8, -7, -5, -8, -7, -5, -6, -4, -3, 2]
@@ -109,7 +125,7 @@ def test_each_conversion_is_one_batch_in_kafkas_order() -> None:
 
 def test_upgrade_continues_after_a_failover() -> None:
     scene = new_scene()
-    classic = leader(scene)
+    classic = sole_classic_member(scene)
     scene.join("a")
     scene.load()
     assert (classic.heartbeat(), scene.beat("a", 2).assignment) == (REBALANCE, None)
@@ -121,7 +137,7 @@ def test_upgrade_continues_after_a_failover() -> None:
 
 def test_downgraded_group_still_rebalances_after_a_failover() -> None:
     scene = new_scene()
-    classic = mixed(scene)
+    classic = mixed_group(scene)
     scene.beat("a", -1)
     scene.load()
     assert (scene.group.type, classic.heartbeat()) == ("classic", REBALANCE)
@@ -133,7 +149,7 @@ def test_downgraded_group_still_rebalances_after_a_failover() -> None:
 
 def test_group_is_downgraded_when_its_last_consumer_protocol_member_times_out() -> None:
     scene = new_scene()
-    classic = mixed(scene)
+    classic = mixed_group(scene)
     for _ in range(3):
         assert (scene.group.type, classic.heartbeat()) == ("consumer", "NONE")
         scene.wait(SESSION_MS // 3)
@@ -142,7 +158,7 @@ def test_group_is_downgraded_when_its_last_consumer_protocol_member_times_out() 
 
 def test_classic_member_that_sends_heartbeats_but_does_not_rejoin_is_removed() -> None:
     scene = new_scene()
-    classic = leader(scene)
+    classic = sole_classic_member(scene)
     scene.join("a")
     for _ in range(2):
         assert classic.heartbeat() == REBALANCE
@@ -153,7 +169,7 @@ def test_classic_member_that_sends_heartbeats_but_does_not_rejoin_is_removed() -
 @pytest.mark.parametrize("policy", ["disabled", "downgrade"])
 def test_migration_policy_can_forbid_the_upgrade(policy: str) -> None:
     scene = new_scene(group_consumer_migration_policy=policy)
-    classic = leader(scene)
+    classic = sole_classic_member(scene)
     refused = scene.join("a")
     assert (error(refused), classic.heartbeat()) == ("GROUP_ID_NOT_FOUND", "NONE")
     assert "online upgrade is disabled" in refused.error_message
@@ -164,7 +180,7 @@ def test_migration_policy_can_forbid_the_upgrade(policy: str) -> None:
 
 def test_group_of_only_classic_members_works_when_downgrade_is_forbidden() -> None:
     scene = new_scene(group_consumer_migration_policy="upgrade")
-    classic = mixed(scene)
+    classic = mixed_group(scene)
     scene.beat("a", -1)
     assert (classic.heartbeat(), classic.rejoin(), scene.group.type) == (REBALANCE, ALL, "consumer")
     scene.topic("t", scene.image.topics["t"].topic_id, 5)
@@ -173,10 +189,10 @@ def test_group_of_only_classic_members_works_when_downgrade_is_forbidden() -> No
 
 def test_conversion_respects_the_size_limits_of_both_group_types() -> None:
     scene = new_scene(group_consumer_max_size="1")
-    leader(scene)
+    sole_classic_member(scene)
     assert (error(scene.join("a")), scene.group.type) == ("GROUP_MAX_SIZE_REACHED", "classic")
     scene = new_scene(group_max_size="1")
-    classic = mixed(scene)
+    classic = mixed_group(scene)
     Classic(scene).join()
     scene.beat("a", -1)
     assert scene.group.type == "consumer"
@@ -186,14 +202,14 @@ def test_conversion_respects_the_size_limits_of_both_group_types() -> None:
 
 def test_a_refused_write_converts_nothing() -> None:
     scene = new_scene()
-    classic = leader(scene)
+    classic = sole_classic_member(scene)
     scene.log.refuse = ErrorCode.NOT_ENOUGH_REPLICAS
     assert (error(scene.join("a")), classic.heartbeat(), scene.group.type) == ("COORDINATOR_NOT_AVAILABLE", "NONE", "classic")
 
 
 def test_a_member_leaves_even_if_the_downgrade_cannot_be_written() -> None:
     scene = new_scene()
-    classic = mixed(scene)
+    classic = mixed_group(scene)
     scene.log.refuse = ErrorCode.MESSAGE_TOO_LARGE
     assert (error(scene.beat("a", -1)), scene.group.type) == ("NONE", "consumer")
     assert (classic.heartbeat(), classic.rejoin(), scene.group.type) == (REBALANCE, ALL, "classic")
@@ -201,9 +217,9 @@ def test_a_member_leaves_even_if_the_downgrade_cannot_be_written() -> None:
 
 def test_partitions_still_being_revoked_by_a_cooperative_member_are_not_assigned() -> None:
     scene = new_scene()
-    classic = leader(scene)
+    classic = sole_classic_member(scene)
     classic.join(ALL)
-    assert share_in(classic.sync({classic.member_id: {0, 1}})[0]) == {0, 1}
+    assert partitions_in(classic.sync({classic.member_id: {0, 1}})[0]) == {0, 1}
     assert partitions(scene.join("a")) == set()
     assert classic.rejoin({0, 1}) == {0, 1}
     assert partitions(scene.beat("a", 3)) == {2, 3}
@@ -211,7 +227,7 @@ def test_partitions_still_being_revoked_by_a_cooperative_member_are_not_assigned
 
 def test_static_member_that_upgrades_in_mid_rebalance_gets_unowned_partitions() -> None:
     scene = new_scene()
-    first, second = leader(scene, "one"), Classic(scene)
+    first, second = sole_classic_member(scene, "one"), Classic(scene)
     second.join()
     first.join()
     first.sync({first.member_id: {0, 1}, second.member_id: {2, 3}})
@@ -221,7 +237,7 @@ def test_static_member_that_upgrades_in_mid_rebalance_gets_unowned_partitions() 
 
 def test_a_static_member_that_downgrades_in_mid_reconciliation_starts_a_rebalance() -> None:
     scene = new_scene()
-    classic = leader(scene)
+    classic = sole_classic_member(scene)
     scene.join("a", instance_id="one")
     back = Classic(scene, "one")
     back.join()
@@ -241,7 +257,7 @@ def test_a_static_member_that_downgrades_is_told_the_assignor_that_its_sync_must
 
 def test_a_classic_member_is_not_removed_because_its_joins_cannot_be_written() -> None:
     scene = new_scene()
-    classic = leader(scene)
+    classic = sole_classic_member(scene)
     scene.join("a")
     assert classic.heartbeat() == REBALANCE
     with scene.outage():
@@ -264,6 +280,7 @@ def test_a_subscription_is_answered_in_its_version_or_refused() -> None:
     scene.join("a")
     old = Classic(scene)
     assert error(old.join(metadata=b"\0")[0]) == "INCONSISTENT_GROUP_PROTOCOL"
+    # A subscription of version 0, to the one topic "t", with null user data. The assignment must have version 0 too.
     old.join(metadata=b"\0\0" + b"\0\0\0\1\0\1t" + b"\xff\xff\xff\xff")
     assert old.sync()[0].assignment[:2] == b"\0\0"
 
@@ -273,14 +290,15 @@ class Cooperative(Classic):
 
     def __init__(self, scene: Scene) -> None:
         super().__init__(scene)
-        self.reads: set[int] = set()
+        self.reads: set[int] = set()  # The partitions that it consumes now.
+        # `joining` and `syncing` are None without a request, empty while one is pending, and then hold its response.
         self.must_join, self.joining, self.syncing = True, None, None
 
     def step(self) -> None:
         if self.syncing:
             synced, self.syncing = self.syncing[0], None
             if self._is_fine(error(synced)):
-                self.must_join, self.reads = bool(self.reads - share_in(synced)), share_in(synced)
+                self.must_join, self.reads = bool(self.reads - partitions_in(synced)), partitions_in(synced)
         elif self.joining:
             joined, self.joining = self.joining[0], None
             if self._is_fine(error(joined)):
@@ -295,6 +313,7 @@ class Cooperative(Classic):
         return self.join(version=4)
 
     def _is_fine(self, code: str) -> bool:
+        """Return whether a response succeeded. After an error the member must rejoin, and if it was fenced it stops reading."""
         if code not in ("NONE", REBALANCE):
             self.reads, self.member_id = set(), "" if code == "UNKNOWN_MEMBER_ID" else self.member_id
         self.must_join = code != "NONE"
@@ -302,6 +321,7 @@ class Cooperative(Classic):
 
     @staticmethod
     def _shares(members: list[Any]) -> dict[str, set[int]]:
+        """Assign partitions round-robin, but leave out those that another member still owns."""
         owned = {member.member_id: decode_subscription(member.metadata).owned_partitions for member in members}
         owners = {index: member_id for member_id, topics in owned.items() for topic in topics for index in topic.partitions}
         return {
@@ -310,7 +330,7 @@ class Cooperative(Classic):
         }
 
 
-class Modern:
+class ConsumerProtocolMember:
     """A member that uses the consumer protocol; `step` sends one heartbeat."""
 
     def __init__(self, scene: Scene, member_id: str) -> None:
@@ -339,7 +359,7 @@ def test_partitions_never_have_two_readers_and_end_up_assigned_as_members_change
 
     for number in range(300):
         if chance.random() < 0.05 and len(members) < 4:
-            members.append(Cooperative(scene) if chance.random() < 0.5 else Modern(scene, f"m{number}"))
+            members.append(Cooperative(scene) if chance.random() < 0.5 else ConsumerProtocolMember(scene, f"m{number}"))
         elif chance.random() < 0.05 and len(members) > 1:
             members.pop(chance.randrange(len(members))).leave()
         step()
@@ -350,10 +370,12 @@ def test_partitions_never_have_two_readers_and_end_up_assigned_as_members_change
 
 
 def timers(scene: Scene) -> int:
+    """Return the number of the coordinator's running timers."""
     return len(scene.coordinator.shard.journal._timers)
 
 
 def join_as(scene: Scene, version: int = 3, **fields: Any) -> Any:
+    """Send one classic JoinGroup with these fields, and return its immediate response."""
     protocols = [JoinGroupRequestProtocol(name=fields.pop("assignor", "range"), metadata=encode_subscription(["t"], []))]
     usual = {"group_id": "g", "session_timeout_ms": OWN_SESSION_MS, "protocol_type": "consumer", "protocols": protocols}
     responses: list[Any] = []
@@ -376,7 +398,7 @@ def join_as(scene: Scene, version: int = 3, **fields: Any) -> Any:
 )
 def test_classic_join_to_a_consumer_group_is_validated(version: int, fields: dict[str, Any], expected: str) -> None:
     scene = new_scene(group_consumer_max_size="3")
-    mixed(scene)
+    mixed_group(scene)
     response = join_as(scene, version, **fields)
     assert (error(response), len(scene.group.members)) == (expected, 3 if expected == "NONE" else 2)
     assert bool(response.member_id) or expected != "MEMBER_ID_REQUIRED"
@@ -395,7 +417,7 @@ def test_classic_join_to_a_consumer_group_is_validated(version: int, fields: dic
 )
 def test_only_a_valid_sync_of_a_classic_member_renews_its_session(fields: dict[str, Any], expected: str) -> None:
     scene = new_scene()
-    classic, responses = mixed(scene), []
+    classic, responses = mixed_group(scene), []
     scene.wait(1)
     usual = {"group_id": "g", "member_id": classic.member_id, "generation_id": 2}
     scene.manager.sync_group(SyncGroupRequest(**usual | fields), responses.append)
@@ -405,7 +427,7 @@ def test_only_a_valid_sync_of_a_classic_member_renews_its_session(fields: dict[s
 
 def test_a_classic_member_that_joins_and_does_not_sync_is_removed() -> None:
     scene = new_scene()
-    classic = mixed(scene)
+    classic = mixed_group(scene)
     classic.join()
     scene.wait(REBALANCE_MS)
     assert (list(scene.group.members), timers(scene)) == (["a"], 1)
@@ -413,7 +435,7 @@ def test_a_classic_member_that_joins_and_does_not_sync_is_removed() -> None:
 
 def test_sync_after_a_newer_assignment_makes_the_member_rejoin() -> None:
     scene = new_scene()
-    classic = mixed(scene)
+    classic = mixed_group(scene)
     classic.join()
     scene.join("b")
     assert error(*classic.sync()) == REBALANCE
@@ -445,6 +467,7 @@ def test_an_administrator_removes_a_member_by_its_instance_id() -> None:
 @pytest.mark.parametrize(
     ("protocol_type", "assignor", "assignment", "reason"),
     [
+        # The bytes are a member's assignment. In the last two cases it has no partitions, and the user data "x".
         ("connect", "range", b"", "the group does not use the consumer embedded protocol"),
         ("consumer", "range", b"\0\0\xff", "the embedded consumer protocol is malformed"),
         ("consumer", "custom", bytes(6) + b"\0\0\0\1x", "an unsupported custom assignor is in use"),
@@ -455,7 +478,7 @@ def test_a_group_is_not_upgraded_if_something_would_be_lost(
     protocol_type: str, assignor: str, assignment: bytes, reason: str | None
 ) -> None:
     scene = new_scene()
-    member = leader(scene)
+    member = sole_classic_member(scene)
     scene.group.protocol_type, scene.group.protocol_name = protocol_type, assignor
     scene.group.members[member.member_id].assignment = assignment
     response = scene.join("a")
@@ -465,7 +488,7 @@ def test_a_group_is_not_upgraded_if_something_would_be_lost(
 
 def test_upgrade_needs_a_join_and_a_group_within_the_size_limit() -> None:
     scene = new_scene(group_consumer_max_size="1")
-    leader(scene)
+    sole_classic_member(scene)
     Classic(scene).join()
     assert scene.beat("a", 1).error_message == "Group g is not a consumer group."
     assert "exceeds the consumer group maximum size" in scene.join("a").error_message
@@ -473,7 +496,7 @@ def test_upgrade_needs_a_join_and_a_group_within_the_size_limit() -> None:
 
 def test_a_conversion_leaves_one_session_for_each_member_and_no_other_timer() -> None:
     scene = new_scene()
-    classic = leader(scene)
+    classic = sole_classic_member(scene)
     Classic(scene).join(version=4)
     scene.join("a")
     assert timers(scene) == 2
@@ -485,7 +508,7 @@ def test_a_conversion_leaves_one_session_for_each_member_and_no_other_timer() ->
 
 def test_a_static_member_that_upgrades_a_settled_group_changes_no_epoch() -> None:
     scene = new_scene()
-    leader(scene, "i")
+    sole_classic_member(scene, "i")
     joined = scene.join("a", instance_id="i")
     assert (joined.member_epoch, partitions(joined), timers(scene)) == (1, ALL, 1)
 

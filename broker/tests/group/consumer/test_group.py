@@ -1,4 +1,17 @@
-"""Tests of a consumer group (KIP-848): loading it from its records, its offsets, and listing and deleting it."""
+"""Tests of a consumer group (KIP-848): loading it from its records, its offsets, and listing and deleting it.
+
+`Scene` is a group coordinator on an in-memory log and a simulated clock. Its `group` is "g"; topic "t" (id `T`) has four
+partitions and "u" (id `U`) has two. `join(member)` and `beat(member, epoch, owned_partitions)` send a ConsumerGroupHeartbeat and
+return the response. Epoch -1 leaves the group. The first member of a new group gets epoch 2. `partitions(response)` is the set of
+assigned partitions of "t", and `error(response)` the error's name. `pair()` lets "a" and "b" become stable in epoch 3, and
+returns the partitions of each. `load()` reloads the coordinator from its log, as after a failover. `commit(member, epoch,
+partition)` commits an offset and returns the error's name. A commit with a `Producer` is transactional, and one with the member
+"" and epoch -1 comes from outside the group.
+
+`written(first_batch)` lists Kafka's record types in each batch of the log, negative for a tombstone: 1 = offset commit, 2 =
+classic group, 3 = group epoch, 4 = obsolete topic metadata, 5 = member, 6 = target assignment epoch, 7 = a member's target
+assignment, 8 = a member's current assignment, 16 = resolved regex.
+"""
 
 import random
 from dataclasses import replace
@@ -29,6 +42,7 @@ def scene() -> Scene:
 
 
 def fetched(scene: Scene, **member: Any) -> Any:
+    """Return the OffsetFetch response for all offsets of the group."""
     return scene.manager.offset_fetch(OffsetFetchRequestGroup(group_id="g", topics=None, **member))
 
 
@@ -50,6 +64,7 @@ def test_group_loads_from_the_last_record_of_each_key_in_any_order(scene: Scene,
     scene.beat("a", 3)
     before, members = scene.described(), scene.group.members
     assert members["a"].revoking
+    # Keep only the last value of each key, as compaction does.
     records = list({key: value for batch in scene.log.batches for key, value in batch}.items())
     random.Random(seed).shuffle(records)
     other = Scene()
@@ -75,6 +90,7 @@ def test_records_of_kafka_4_0_are_loaded_and_topic_metadata_is_replaced_by_a_has
 
 def test_a_member_in_a_state_of_a_later_release_must_join_again(scene: Scene) -> None:
     scene.join("a")
+    # A member state that this release does not know.
     scene.log.add([scene.group.current_record(replace(scene.group.members["a"], state=9))])
     scene.load()
     assert error(scene.beat("a", 2)) == "FENCED_MEMBER_EPOCH"

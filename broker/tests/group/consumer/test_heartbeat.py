@@ -1,6 +1,17 @@
 """Tests of ConsumerGroupHeartbeat (KIP-848): members join, hand over partitions, time out and leave.
 
-They run against one coordinator with a simulated clock (`Scene`), whose topic "t" has four partitions.
+A member's target is what it should own. A response has an assignment only if it changed, or if the request had all fields.
+
+`Scene` is a group coordinator on an in-memory log and a simulated clock. Its `group` is "g"; topic "t" (id `T`) has four
+partitions and "u" (id `U`) has two. `join(member)` and `beat(member, epoch, owned_partitions)` send a ConsumerGroupHeartbeat and
+return the response. Epoch -1 leaves the group, and -2 is the temporary leave of a static member. The first member of a new group
+gets epoch 2. `partitions(response)` is the set of assigned partitions of "t", and `error(response)` the error's name. `pair()`
+lets "a" and "b" become stable in epoch 3, and returns the partitions of each. `load()` reloads the coordinator from its log, as
+after a failover. `topic(name, id, partitions)` creates, resizes or, with 0, deletes a topic. During `outage()` every write fails.
+Setting `log.refuse` fails the next write with that error. `log.hold` delays commits until `log.release()`.
+
+`written(first_batch)` lists Kafka's record types in each batch of the log, negative for a tombstone: 3 = group epoch, 5 = member,
+7 = a member's target assignment, 8 = a member's current assignment.
 """
 
 import random
@@ -29,6 +40,7 @@ def test_a_partition_moves_only_after_its_owner_has_given_it_up(scene: Scene) ->
     assert (first.member_epoch, partitions(first), first.heartbeat_interval_ms) == (2, ALL, 5000)
     second = scene.join("b")
     assert (second.member_epoch, partitions(second), second.heartbeat_interval_ms) == (3, set(), WAITING_INTERVAL_MS)
+    # "a" is told to give up two partitions. Until it confirms that, it stays in epoch 2 and "b" gets nothing.
     revoking = scene.beat("a", 2)
     kept = partitions(revoking)
     assert (revoking.member_epoch, len(kept), scene.group.state) == (2, 2, "Reconciling")
@@ -44,7 +56,7 @@ def test_a_heartbeat_without_changes_writes_nothing_and_sets_no_timer(scene: Sce
     scene.pair()
     scene.wait(5000)
     written = len(scene.log.batches)
-    monkeypatch.delattr(type(scene.clock), "call_at")
+    monkeypatch.delattr(type(scene.clock), "call_at")  # Setting a timer would now raise.
     assert scene.beat("a", 3).assignment is None
     assert scene.written(written) == []
 
@@ -135,6 +147,7 @@ def test_topics_are_hashed_only_if_they_exist_and_may_have_changed(scene: Scene,
 
 
 def test_many_different_subscriptions_are_read_in_steps(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
+    # A heartbeat computes `STEPS_AT_ONCE` steps of an assignment. With tiny steps, the rest continues in the background.
     monkeypatch.setattr("tinykraft.group.modern.target.WORK_PER_STEP", 1)
     for number in range(2 * STEPS_AT_ONCE):
         scene.join(f"m{number}", subscribed_topic_names=["t", f"own{number}"])
@@ -256,6 +269,7 @@ def test_no_partition_has_two_owners_despite_lost_responses_and_failovers(scene:
         assert len(held) == len(set(held))
 
     for _ in range(150):
+        # At random: a member leaves, a failover happens, a write fails, or a heartbeat is sent whose response may be lost.
         name, dice = chance.choice("abcde"), chance.random()
         if dice < 0.1:
             clients[name] = (0, set())

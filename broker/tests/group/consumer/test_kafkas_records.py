@@ -2,6 +2,9 @@
 
 `RECORDS` are the bytes that Kafka 4.3.1 wrote when member "a" joined the new group "cg205b", which subscribes to a topic of the
 same name with two partitions.
+
+`Scene` is a group coordinator on an in-memory log. `topic(name, id, partitions)` creates a topic, `log.add` appends a batch,
+`load()` reloads the coordinator from the log, and `written(n)` describes the batches after the first n.
 """
 
 from typing import Any
@@ -14,7 +17,9 @@ from tinykraft_wire.protocol.messages.consumer_group_heartbeat import ConsumerGr
 from .scene import Scene, partitions
 
 NAME, TOPIC_ID = "cg205b", UUID("82563611-49df-4fd5-90c1-a7d87fbb460a")
+# The type of the record with the target assignment's epoch. Its value ends with a timestamp, which differs between runs.
 TARGET_EPOCH = 6
+# Keys and values. A key begins with its type: 5 member, 3 group epoch, 7 target assignment, 6 its epoch, 8 current assignment.
 IN_HEX = {
     "00050006636732303562000161": "00000000047261770b2f3132372e302e302e31020763673230356201000027100001000100",
     "00030006636732303562": "0000000000020100087d867200f6c939e3",

@@ -1,4 +1,17 @@
-"""Tests of regex subscriptions in consumer groups: when they are resolved, what is written, and that matching never blocks."""
+"""Tests of regex subscriptions in consumer groups: when they are resolved, what is written, and that matching never blocks.
+
+To resolve a regex is to match it against all topic names. That happens at most once per `MIN_INTERVAL_MS` (a second). A member
+that waits for the result is told the short heartbeat interval `WAITING_INTERVAL_MS`.
+
+`Scene` is a group coordinator on an in-memory log and a simulated clock. Its `group` is "g"; topic "t" (id `T`) has four
+partitions and "u" (id `U`) has two. `join(member)` and `beat(member, epoch, owned_partitions)` send a ConsumerGroupHeartbeat and
+return the response. Epoch -1 leaves the group. The first member of a new group gets epoch 2. `partitions(response)` is the set of
+assigned partitions of "t". `load()` reloads the coordinator from its log, as after a failover. `topic(name, id, partitions)`
+creates, resizes or, with 0, deletes a topic. During `outage()` every write fails.
+
+`written(first_batch)` lists Kafka's record types in each batch of the log, negative for a tombstone: 3 = group epoch, 5 = member,
+6 = target assignment epoch, 7 = a member's target assignment, 8 = a member's current assignment, 16 = resolved regex.
+"""
 
 from dataclasses import replace
 from typing import Any
@@ -13,7 +26,7 @@ from tinykraft_wire.protocol.messages.consumer_group_heartbeat import ConsumerGr
 
 from .scene import CLIENT, Scene, T, U, partitions
 
-V = UUID(int=3)
+V = UUID(int=3)  # The id of a third topic.
 
 
 def join(scene: Scene, member_id: str, regex: str) -> Any:
@@ -30,6 +43,7 @@ def beat_later(scene: Scene, milliseconds: int = MIN_INTERVAL_MS, hidden: str = 
 
 
 def many_topics(scene: Scene) -> None:
+    """Add so many topics that matching must continue in the background."""
     more = {f"{'x' * 40}{number}": TopicImage("", UUID(int=100 + number), {}) for number in range(2000)}
     scene.image = replace(scene.image, topics={**more, **scene.image.topics})
 
@@ -143,6 +157,6 @@ def test_a_second_pattern_is_matched_after_a_second_and_forgotten_with_its_membe
     beat_later(scene)
     scene.wait(0)
     assert (scene.group.subscribed_topics, scene.manager.rebalances) == ({"t", "u"}, {"consumer": 2})
-    assert (beat_later(scene, 0), scene.group.epoch) == ({T}, 3), "the hash that came with the matches holds"
+    assert (beat_later(scene, 0), scene.group.epoch) == ({T}, 3), "the topic hash stored with the matches causes no further epoch"
     scene.beat("b", -1)
     assert (list(scene.group.resolved_regexes), scene.group.subscribed_topics) == (["t"], {"t"})

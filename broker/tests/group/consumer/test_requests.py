@@ -1,4 +1,16 @@
-"""Tests of the validation of ConsumerGroupHeartbeat, and edge cases of member epochs. Messages match Apache Kafka's."""
+"""Tests of the validation of ConsumerGroupHeartbeat, and edge cases of member epochs. Messages match Apache Kafka's.
+
+`Scene` is a group coordinator on an in-memory log and a simulated clock. Its `group` is "g"; topic "t" (id `T`) has four
+partitions and "u" (id `U`) has two. `join(member)` and `beat(member, epoch, owned_partitions)` send a ConsumerGroupHeartbeat and
+return the response. Epoch -1 leaves the group, and -2 is the temporary leave of a static member. The first member of a new group
+gets epoch 2. `partitions(response)` is the set of assigned partitions of "t", and `error(response)` the error's name. `pair()`
+lets "a" and "b" become stable in epoch 3, and returns the partitions of each. `load()` reloads the coordinator from its log, as
+after a failover. `commit(member, epoch, partition)` commits an offset and returns the error's name. Setting `log.refuse` fails
+the next write with that error.
+
+`written(first_batch)` lists Kafka's record types in each batch of the log, negative for a tombstone: 3 = group epoch, 5 = member,
+6 = target assignment epoch, 7 = a member's target assignment, 8 = a member's current assignment.
+"""
 
 from typing import Any
 
@@ -14,6 +26,7 @@ from tinykraft_wire.protocol.messages.offset_commit import (
 
 from .scene import REBALANCE_MS, SESSION_MS, Scene, T, U, error, partitions
 
+# The fields of a valid first heartbeat.
 JOIN = {"group_id": "g", "member_id": "a", "rebalance_timeout_ms": 1, "topic_partitions": [], "subscribed_topic_names": []}
 NO_ID, NOT_EMPTY = "MemberId can't be empty.", "TopicPartitions must be empty when (re-)joining."
 
@@ -42,6 +55,7 @@ NO_ID, NOT_EMPTY = "MemberId can't be empty.", "TopicPartitions must be empty wh
     ],
 )
 def test_malformed_heartbeat_is_rejected(version: int, fields: dict[str, Any], message: str | None) -> None:
+    """`message` is the start of the expected error message, or None if the request is valid."""
     try:
         check_heartbeat(ConsumerGroupHeartbeatRequest(**JOIN | fields), version, ["uniform", "range"])
     except KafkaError as refusal:
@@ -96,6 +110,7 @@ def test_static_member_that_leaves_while_revoking_keeps_its_partitions_for_a_ses
     kept = partitions(scene.beat("a", 2))
     assert error(scene.beat("a", -2, instance_id="i")) == "NONE"
     scene.wait(SESSION_MS - 1)
+    # `assigned` maps each partition to the epoch in which it was assigned.
     assert scene.group.members["a"].assigned == {T: dict.fromkeys(kept, 0)}
     assert partitions(scene.join("c", instance_id="i")) == kept
     assert len(scene.coordinator.shard.journal._timers) == 2
@@ -131,7 +146,7 @@ def test_only_the_targets_that_change_are_written() -> None:
 
 @pytest.mark.parametrize("refused", [2, 3])
 def test_records_that_are_too_large_are_named_as_the_cause(refused: int, caplog: pytest.LogCaptureFixture) -> None:
-    """A first join writes the group, the member, and then the assignment."""
+    """A first join writes three batches: the group, the member and the assignment. `refused` is the one that fails, from 1."""
     scene = Scene()
     append = scene.log.append
 

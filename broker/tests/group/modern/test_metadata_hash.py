@@ -1,4 +1,8 @@
-"""Tests of the hash with which a group detects changes of its topics. Expected values are from hash4j 0.22.0 (Kafka 4.3.1)."""
+"""Tests of the hash with which a group detects changes of its topics. Expected values are from hash4j 0.22.0 (Kafka 4.3.1).
+
+The hash (XXH3) is stored in the group's records, so it must equal Kafka's. `hashes.of(topic_names, image)` computes it from an
+image, which is a snapshot of the cluster metadata.
+"""
 
 from dataclasses import replace
 from uuid import UUID
@@ -8,6 +12,7 @@ from tinykraft.group.modern.metadata_hash import MetadataHashes
 from tinykraft.group.modern.xxh3 import xxh3_64
 from tinykraft.metadata.image import BrokerImage, MetadataImage, PartitionImage, TopicImage
 
+# The expected hash by input length. The lengths lie around those at which XXH3 switches its algorithm.
 BY_LENGTH = {
     4: 0x244F36DE481E7522,
     8: 0x96CC97A6768FD7A9,
@@ -35,6 +40,7 @@ def test_xxh3_matches_hash4j(length: int) -> None:
 
 
 def with_topic(image: MetadataImage, replicas: tuple[int, ...], leader: int) -> MetadataImage:
+    """Return the metadata with only the topic "t", whose two partitions have these replicas and this leader."""
     partitions = dict.fromkeys(range(2), PartitionImage(replicas, replicas, leader, 0, 0))
     return replace(image, topics={"t": TopicImage("t", UUID(int=1), partitions)})
 

@@ -1,6 +1,14 @@
 """Tests of share groups on a whole broker with a simulated clock: timeouts, share coordinator failures and failovers.
 
 Behaviour that can be compared with Apache Kafka is in tests/conformance/test_share_groups_raw.py.
+
+A share group (KIP-932) consumes like a queue. The group coordinator manages its members. A separate share coordinator stores a
+state for each partition, with the start offset (-1 until it is set), and is reached through the `persister`. A partition is
+assigned only after its state is initialized.
+
+`Node` is a broker in this process. `ask(request)` returns the response, `send(request)` returns an object whose `answers`
+receives it later, and `until` and `pass_time` advance the clock. `codes` returns the error names of responses, and `configure`
+sets the `share.*` settings of the group "g".
 """
 
 from collections.abc import Callable
@@ -31,6 +39,7 @@ OFFSETS = describe.DescribeShareGroupOffsetsRequest(
 
 
 def make_node(**settings: str) -> Node:
+    """Return a broker with the topic "t" of two partitions, and a loaded group coordinator."""
     node = Node(offsets_topic_num_partitions="1", share_coordinator_state_topic_num_partitions="2", **settings)
     node.topic("t", 2)
     node.ask(FindCoordinatorRequest(coordinator_keys=["g"]))
@@ -44,11 +53,12 @@ def node() -> Node:
 
 
 def beat(member: str = "a", epoch: int = 0, topics: list[str] | None = None) -> ShareGroupHeartbeatRequest:
+    """Build a heartbeat. Epoch 0 joins the group and subscribes to "t", and -1 leaves it."""
     names = ["t"] if epoch == 0 else topics
     return ShareGroupHeartbeatRequest(group_id="g", member_id=member, member_epoch=epoch, subscribed_topic_names=names)
 
 
-def move(offset: int) -> alter.AlterShareGroupOffsetsRequest:
+def set_start_offset(offset: int) -> alter.AlterShareGroupOffsetsRequest:
     """Build a request that sets the group's start offset of t-0."""
     partitions = [alter.AlterShareGroupOffsetsRequestPartition(partition_index=0, start_offset=offset)]
     topic = alter.AlterShareGroupOffsetsRequestTopic(topic_name="t", partitions=partitions)
@@ -66,6 +76,7 @@ def starts(node: Node) -> list[int]:
 
 
 def reload(node: Node) -> None:
+    """Reload the group coordinator from its log, as after a failover."""
     node.services.groups.on_elected(0)
     node.until(lambda: bool(node.services.groups.runtime.machines))
 
@@ -115,6 +126,7 @@ def test_unsubscribed_topic_is_removed_before_the_next_assignment(node: Node) ->
     assert (response.member_epoch, assigned(response)) == (epoch, [])
 
 
+# `rest_ms` is the backoff before the initialization is retried after that error.
 @pytest.mark.parametrize(("code", "rest_ms"), [(ErrorCode.COORDINATOR_NOT_AVAILABLE, 0), (ErrorCode.INVALID_REQUEST, 30_000)])
 def test_partitions_are_assigned_only_once_they_are_initialized(node: Node, code: ErrorCode, rest_ms: int) -> None:
     release, began = hold(node, "initialize"), node.clock.now_ms
@@ -135,7 +147,7 @@ def test_a_new_coordinator_finishes_the_initialization(node: Node) -> None:
     reload(node)
     assert assigned(node.ask(beat())) == [0, 1]
     node.ask(beat("a", -1))
-    node.ask(move(5))
+    node.ask(set_start_offset(5))
     release()
     assert codes(waiting.answers) == ["NOT_COORDINATOR"]
     assert starts(node) == [5, -1]
@@ -162,7 +174,7 @@ def test_full_group_rejects_new_members_but_accepts_a_rejoin() -> None:
 
 def test_an_empty_group_never_expires() -> None:
     node = make_node(offsets_retention_minutes="1", offsets_retention_check_interval_ms="10000")
-    node.ask(move(5))
+    node.ask(set_start_offset(5))
     node.pass_time(80_000)
     assert starts(node) == [5]
 
@@ -170,18 +182,18 @@ def test_an_empty_group_never_expires() -> None:
 def test_each_alteration_has_a_higher_state_epoch(node: Node) -> None:
     epochs = []
     for offset in (5, 5, -1):
-        node.ask(move(offset))
+        node.ask(set_start_offset(offset))
         (shard,) = (machine for machine in node.services.persister.coordinator.runtime.machines.values() if machine.states)
         epochs += [stored.state.state_epoch for stored in shard.states.values()]
         assert starts(node) == [offset]
     assert epochs == sorted(set(epochs))
-    assert codes(node.ask(move(-2)).responses[0].partitions) == ["INVALID_REQUEST"]
+    assert codes(node.ask(set_start_offset(-2)).responses[0].partitions) == ["INVALID_REQUEST"]
 
 
 def test_other_requests_must_retry_while_offsets_are_being_altered(node: Node) -> None:
     release = hold(node, "initialize")
-    altering = node.send(move(5))
-    responses = [node.ask(beat()), node.ask(move(6)), *node.ask(DELETE).results]
+    altering = node.send(set_start_offset(5))
+    responses = [node.ask(beat()), node.ask(set_start_offset(6)), *node.ask(DELETE).results]
     assert codes(responses) == ["COORDINATOR_LOAD_IN_PROGRESS"] * 3
     release()
     assert codes(altering.answers[0].responses[0].partitions) == ["NONE"]
@@ -189,7 +201,7 @@ def test_other_requests_must_retry_while_offsets_are_being_altered(node: Node) -
 
 
 def test_group_is_deleted_only_after_its_share_states(node: Node) -> None:
-    node.ask(move(5))
+    node.ask(set_start_offset(5))
     shards = node.services.persister.coordinator.runtime.machines.values()
     release = hold(node, "delete")
     deleting = node.send(DELETE)
@@ -211,7 +223,7 @@ def test_group_whose_records_were_lost_keeps_its_start_offsets(node: Node) -> No
 
 
 def test_a_new_coordinator_restores_only_the_states_that_were_lost(node: Node) -> None:
-    node.ask(move(5))
+    node.ask(set_start_offset(5))
     node.ask(beat())
     persister, lost = node.services.persister, SharePartitionKey("g", node.topic_id("t"), 1)
     outcomes: list[object] = []
@@ -226,7 +238,8 @@ def test_a_new_coordinator_restores_only_the_states_that_were_lost(node: Node) -
 
 
 def refusals(node: Node) -> list[str]:
-    responses = [node.ask(move(0)), *node.ask(DESCRIBE).groups, *node.ask(OFFSETS).groups]
+    """Send the four administrative requests of share groups, and return their error names."""
+    responses = [node.ask(set_start_offset(0)), *node.ask(DESCRIBE).groups, *node.ask(OFFSETS).groups]
     return codes([*responses, node.ask(DeleteShareGroupOffsetsRequest(group_id="g"))])
 
 
@@ -234,6 +247,7 @@ def test_at_share_version_0_requests_fail_and_no_state_topic_is_created(node: No
     lowered = FeatureUpdateKey(feature="share.version", max_version_level=0, upgrade_type=2)
     assert codes([node.ask(UpdateFeaturesRequest(feature_updates=[lowered]))]) == ["NONE"]
     assert [*refusals(node), *codes([node.ask(beat())])] == ["UNSUPPORTED_VERSION"] * 5
+    # Key type 2 asks for the share coordinator of group:topic id:partition, which would normally create its topic.
     node.ask(FindCoordinatorRequest(key_type=2, coordinator_keys=[f"g:{'A' * 22}:0"]))
     node.pass_time(1000)
     assert "__share_group_state" not in node.services.metadata.image.topics

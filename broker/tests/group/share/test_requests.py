@@ -1,4 +1,12 @@
-"""Tests of share groups on one coordinator with a mocked state persister: validation, epochs, and initializing partitions."""
+"""Tests of share groups on one coordinator with a mocked state persister: validation, epochs, and initializing partitions.
+
+A share group (KIP-932) consumes like a queue. The persister stores a state for each of its partitions, and a partition is
+assigned only after that state is initialized. `scene.group.partitions` is (initializing, initialized, topics being deleted).
+
+`Scene` is a group coordinator on an in-memory log and a simulated clock. Its `group` is "g"; topic "t" (id `T`) has four
+partitions and "u" (id `U`) has two. `beat(member, epoch)` sends a heartbeat and returns the response; epoch -1 leaves the group.
+`partitions(response)` is the set of assigned partitions of "t", and `error(response)` the error's name.
+"""
 
 from typing import Any
 from unittest.mock import Mock
@@ -15,6 +23,8 @@ NONE, FENCED = ErrorCode.NONE, ErrorCode.FENCED_STATE_EPOCH
 
 
 class ShareScene(Scene):
+    """A `Scene` whose members send ShareGroupHeartbeat, and whose persister responds only when the test calls `respond`."""
+
     def __init__(self, **settings: str) -> None:
         super().__init__(**{"group_share_assignment_interval_ms": "0"} | settings)
         self.persister = Mock()
@@ -34,6 +44,7 @@ class ShareScene(Scene):
         done(dict.fromkeys(asked, NONE) | dict(zip(asked, codes, strict=False)))
 
     def join(self, member_id: str, *topics: str) -> Any:
+        """Join the group, complete the initialization if the response waits for it, and return the response."""
         responses = self.send(member_id, 0, subscribed_topic_names=topics or ["t"])
         if not responses:
             self.respond("initialize")
@@ -119,6 +130,7 @@ def test_initialization_backs_off_only_after_a_non_retriable_error(
     responses = scene.send("a", 0, subscribed_topic_names=["t"])
     scene.respond("initialize", FENCED, code)
     assert (partitions(*responses), scene.persister.initialize.called) == ({0}, not waits)
+    # FENCED means that partition 0 already has a newer state, so only partition 1 is still to be initialized.
     assert scene.group.partitions == ({T: {1}}, {T: {0, 2, 3}}, set())
     assert caplog.messages == [f"failed to initialize partitions of share group 'g', will retry: {code.name}"]
 

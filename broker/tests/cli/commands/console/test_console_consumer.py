@@ -1,4 +1,10 @@
-"""Tests the output, start offsets and exit conditions of `tinykraft console-consumer` against a real broker."""
+"""Tests the output, start offsets and exit conditions of `tinykraft console-consumer` against a real broker.
+
+The fixtures from `cli/conftest.py` share one real broker, node 1. `run(...)` runs a `tinykraft` command against it in this
+process, and returns `(status, out, err)`; `.lines` has the non-empty lines of `out`, with single spaces. `server=` names another
+address. `bootstrap` is the broker's address. `make_topic(partitions=1)` creates a topic and returns its name. `fresh(prefix)`
+returns an unused name. `free_address()` is an address where nothing listens.
+"""
 
 import signal
 import subprocess
@@ -140,7 +146,7 @@ def test_invalid_partitions_and_offsets_are_rejected(run: Run, topic: str) -> No
 
 
 def test_unknown_topic_error_says_how_to_create_it(run: Run, fresh: Fresh, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("tinykraft.cli.client.cluster.CREATION_S", 0.1)
+    monkeypatch.setattr("tinykraft.cli.client.cluster.CREATION_S", 0.1)  # How long to wait for auto-creation.
     name = fresh("absent")
     found = run("console-consumer", "--topic", name, "--consumer-property", "allow.auto.create.topics=false")
     assert found.status == 1
@@ -156,20 +162,23 @@ def test_unreachable_broker_is_reported(run: Run) -> None:
     assert f"no broker responds at {address}" in found.err
 
 
-def test_settings() -> None:
+def test_consumer_properties_are_parsed_into_fetcher_and_member_settings() -> None:
     assert fetcher_settings({"auto.offset.reset": "latest"}) == FetcherSettings()
     assert fetcher_settings({"auto.offset.reset": "none", "isolation.level": "read_committed"}).read_committed
     assert member_settings({}) == MemberSettings()
+    # The fields 0 and 3 are the session timeout and the instance id.
     assert member_settings({"group.instance.id": "one", "session.timeout.ms": "9"})[::3] == (9, "one")
     with pytest.raises(UsageError, match="fetch.max.wait.ms=x is not a number".replace(".", r"\.")):
         fetcher_settings({"auto.offset.reset": "latest", "fetch.max.wait.ms": "x"})
 
 
-# Ends, of a process of its own.
+# How the consumer exits when it runs as a separate process.
 
 
 @pytest.fixture
 def start(bootstrap: str, topic: str) -> Callable[..., "subprocess.Popen[bytes]"]:
+    """A function that starts a consumer process, which reads `topic` from the beginning."""
+
     def start_consumer(*arguments: str) -> "subprocess.Popen[bytes]":
         command = [sys.executable, "-m", "tinykraft.cli.main", "console-consumer", "--bootstrap-server", bootstrap]
         read = ["--topic", topic, "--from-beginning", *arguments]
@@ -191,6 +200,7 @@ def test_signal_ends_the_consumer_after_committing_its_offsets(
         out, err = process.communicate(timeout=60)
     assert (process.returncode, out, err) == (128 + number, b"", b"Processed a total of 5 messages\n")
     described = run("consumer-groups", "--describe", "--group", group)
+    # The columns are CURRENT-OFFSET, LOG-END-OFFSET and LAG.
     assert [line.split()[3:6] for line in described.lines[1:]] == [["5", "5", "0"]]
     assert "has no active members" in described.err
 

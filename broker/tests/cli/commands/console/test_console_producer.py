@@ -1,4 +1,11 @@
-"""Tests line splitting, batching, settings and the exit status of `tinykraft console-producer` against a real broker."""
+"""Tests line splitting, batching, settings and the exit status of `tinykraft console-producer` against a real broker.
+
+The fixtures from `cli/conftest.py` share one real broker, node 1. `run(...)` runs a `tinykraft` command against it in this
+process, and returns `(status, out, err)`; `.lines` has the non-empty lines of `out`, with single spaces. `server=` names another
+address. `bootstrap` is the broker's address. `make_topic(partitions=1)` creates a topic and returns its name. `fresh(prefix)`
+returns an unused name. `free_address()` is an address where nothing listens. `get-offsets` prints `topic:partition:end offset`.
+The Korean words (one, two, three) are only samples of non-ASCII text.
+"""
 
 import fcntl
 import os
@@ -19,6 +26,7 @@ from ...fake_broker import free_address
 
 
 def consume(run: Run, topic: str, count: int, *arguments: str) -> list[str]:
+    """Return the first `count` records of the topic, as the console consumer prints them."""
     read = ("--topic", topic, "--from-beginning", "--max-messages", str(count), "--timeout-ms", "10000")
     return run("console-consumer", *read, *arguments).out.splitlines()
 
@@ -153,10 +161,10 @@ def test_signal_flushes_the_lines_already_read(bootstrap: str, run: Run, make_to
         while unread_bytes(reading):
             assert time.monotonic() < deadline
             time.sleep(0.01)
-        # It has the line in its hands; it takes no time to speak of to make a record of it.
+        # The producer has read the line. Give it a moment to add the line to a batch.
         time.sleep(0.3)
         process.terminate()
-        assert process.wait(30) == 128 + 15
+        assert process.wait(30) == 128 + 15  # The exit status after SIGTERM.
         assert process.stderr.read() == b""
     os.close(reading)
     os.close(writing)
@@ -171,6 +179,7 @@ def unread_bytes(descriptor: int) -> int:
 def test_producer_properties_are_parsed_into_sender_settings() -> None:
     assert sender_settings({}) == SenderSettings()
     chosen = sender_settings({"acks": "1", "compression.type": "zstd", "batch.size": "10", "retries": "0"})
+    # Codec 4 is zstd.
     assert (chosen.acks, chosen.codec, chosen.batch_size, chosen.retries, chosen.idempotent) == (1, 4, 10, 0, False)
     assert not sender_settings({"enable.idempotence": "false"}).idempotent
     with pytest.raises(UsageError, match=r"enable\.idempotence=true needs acks=all"):
@@ -200,7 +209,7 @@ def test_invalid_options_give_a_one_line_error(run: Run, arguments: tuple[str, .
 
 
 def test_unknown_topic_fails_without_auto_creation(run: Run, fresh: Fresh, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("tinykraft.cli.client.cluster.CREATION_S", 0.1)
+    monkeypatch.setattr("tinykraft.cli.client.cluster.CREATION_S", 0.1)  # How long to wait for auto-creation.
     name = fresh("absent")
     with BrokerThread({"auto.create.topics.enable": "false"}) as broker:
         found = run("console-producer", "--topic", name, stdin=b"x\n", server=broker.bootstrap_servers)
@@ -228,6 +237,7 @@ def test_producer_reports_undelivered_records_and_exits_when_the_broker_stops(ru
 
 
 def wait_for_end(run: Run, address: str, expected: str) -> None:
+    """Wait until `get-offsets` prints the expected end offset of the topic "t"."""
     deadline = time.monotonic() + 30
     while run("get-offsets", "--topic", "t", server=address).lines != [expected]:
         assert time.monotonic() < deadline

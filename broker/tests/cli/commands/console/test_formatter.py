@@ -1,4 +1,8 @@
-"""Tests how the console consumer's `Formatter` turns records into lines."""
+"""Tests how the console consumer's `Formatter` turns records into lines.
+
+`Formatter` takes the properties of Kafka's DefaultMessageFormatter. The Korean words ("none", "one") are samples of non-ASCII
+text.
+"""
 
 import pytest
 from tinykraft.cli.client.fetcher import Consumed
@@ -17,6 +21,7 @@ def consumed(
     kind: TimestampType = TimestampType.CREATE_TIME,
     timestamp: int = 1700,
 ) -> Consumed:
+    """Return a record as it was fetched from offset 5 of partition 2 of the topic "t"."""
     return Consumed("t", 2, kind, Record(5, timestamp, key, value, headers))
 
 

@@ -6,6 +6,7 @@ from tinykraft.cli.failures import UsageError
 
 
 def parse(line: bytes, **properties: str) -> ParsedLine:
+    """Parse a line into (key, value, headers). A keyword such as `parse_key` stands for the property `parse.key`."""
     return LineReader({name.replace("_", "."): value for name, value in properties.items()}).parse(line)
 
 
@@ -22,7 +23,7 @@ def test_whole_line_is_the_value_by_default() -> None:
         (b"k:v:w", ":", (b"k", b"v:w")),
         (b":v", ":", (b"", b"v")),
         (b"k:", ":", (b"k", b"")),
-        ("열쇠→값".encode(), "→", ("열쇠".encode(), "값".encode())),
+        ("열쇠→값".encode(), "→", ("열쇠".encode(), "값".encode())),  # Korean for "key" and "value".
     ],
 )
 def test_key_is_split_off_at_the_separator(line: bytes, separator: str, expected: tuple[bytes, bytes]) -> None:
@@ -35,7 +36,7 @@ def test_headers_are_parsed_with_default_and_custom_separators() -> None:
     assert both == (b"k", b"v", [("a", b"x:y")])
     own = {"headers.separator": "[;|]", "headers.delimiter": "=>", "headers.key.separator": "="}
     assert LineReader({"parse.headers": "true", **own}).parse(b"a=1;b=2|c==>v").headers == [("a", b"1"), ("b", b"2"), ("c", b"")]
-    # As Java splits: nothing after the last separator is no header.
+    # As with Java's String.split, empty items at the end are dropped.
     assert parse(b"a:1,,\tv", parse_headers="true", ignore_error="true").headers == [("a", b"1")]
 
 

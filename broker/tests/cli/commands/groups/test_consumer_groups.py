@@ -1,4 +1,10 @@
-"""Tests the actions and error messages of `tinykraft consumer-groups` against a real broker."""
+"""Tests the actions and error messages of `tinykraft consumer-groups` against a real broker.
+
+The fixtures from `cli/conftest.py` share one real broker, node 1. `run(...)` runs a `tinykraft` command against it in this
+process, and returns `(status, out, err)`; `.lines` has the non-empty lines of `out`, with single spaces. `server=` names another
+address. `make_topic(partitions=1)` creates a topic and returns its name. `fresh(prefix)` returns an unused name. `free_address()`
+is an address where nothing listens.
+"""
 
 from pathlib import Path
 
@@ -37,10 +43,12 @@ def test_list_shows_groups_and_their_states(run: Run, group: str) -> None:
 def test_describe_shows_offsets_and_lag(run: Run, group: str, topic: str) -> None:
     found = run("consumer-groups", "--describe", "--group", group)
     assert found.status == 0
+    # The columns: group, topic, partition, committed offset, log end offset, lag, consumer id, host, client id.
     assert found.lines[1:] == [f"{group} {topic} 0 2 5 3 - - -"]
     assert run("consumer-groups", "--describe", "--group", group, "--offsets").lines == found.lines
+    # The last columns: assignor, state, number of members.
     assert run("consumer-groups", "--describe", "--group", group, "--state").lines[1].endswith("- Empty 0")
-    assert len(run("consumer-groups", "--describe", "--group", group, "--members").lines) == 1
+    assert len(run("consumer-groups", "--describe", "--group", group, "--members").lines) == 1  # Only the header.
     assert any(group in line for line in run("consumer-groups", "--describe", "--all-groups").lines)
 
 
@@ -57,7 +65,7 @@ def test_reset_offsets_changes_them_only_with_execute(run: Run, group: str, topi
     assert dry.lines == ["GROUP TOPIC PARTITION NEW-OFFSET", f"{group} {topic} 0 4"]
     assert "--execute option is missing" in dry.err
     assert run("consumer-groups", *reset, "--dry-run").err == ""
-    assert run("consumer-groups", "--describe", "--group", group).lines[1].split()[3] == "2"
+    assert run("consumer-groups", "--describe", "--group", group).lines[1].split()[3] == "2"  # The committed offset.
     exported = run("consumer-groups", *reset, "--dry-run", "--export")
     assert exported.lines == [f"{topic},0,4"]
     file = tmp_path / "plan.csv"

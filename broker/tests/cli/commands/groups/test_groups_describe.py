@@ -1,4 +1,9 @@
-"""Tests the tables that `tinykraft consumer-groups --describe` prints, mostly from hand-made groups."""
+"""Tests the tables that `tinykraft consumer-groups --describe` prints, mostly from hand-made groups.
+
+Only the last test needs a broker. The fixtures from `cli/conftest.py` share one real broker, node 1. `run(...)` runs a
+`tinykraft` command against it in this process, and returns `(status, out, err)`. `cluster` is the commands' client, connected to
+that broker. `make_topic(partitions=1)` creates a topic and returns its name. `fresh(prefix)` returns an unused name.
+"""
 
 import pytest
 from tinykraft.cli.client.cluster import Cluster, Node
@@ -16,15 +21,18 @@ from tinykraft.cli.commands.groups.groups_describe import (
 
 from ...conftest import Fresh, MakeTopic, Run
 
+# The fields: member id, instance id, client id, host, assigned partitions.
 ONE = GroupMember("c-1", "", "client-a", "/10.0.0.1", [("t", 0)])
 TWO = GroupMember("c-2", "", "client-b", "/10.0.0.2", [("t", 2), ("t", 1)])
 IDLE = GroupMember("c-3", "", "client-c", "/10.0.0.3", [])
+# The fields: id, state, assignor, coordinator, members.
 GROUP = Group("g", "Stable", "range", Node(1, "host", 9092), [ONE, TWO, IDLE])
 
 
 @pytest.fixture
 def offsets(monkeypatch: pytest.MonkeyPatch) -> Cluster:
-    """A cluster where group g committed on t-0 (epoch 3), t-2 and u-0, and t has no t-9."""
+    """An unconnected client whose lookups are faked. Group g has committed on t-0, t-2 and u-0; u-0 has no log end offset."""
+    # Committed(offset, leader epoch), where -1 is an unknown epoch.
     committed = {("t", 0): Committed(4, 3), ("t", 2): Committed(9, -1), ("u", 0): Committed(1, -1)}
     ends = {("t", 0): 10, ("t", 1): 7, ("t", 2): 9}
     monkeypatch.setattr(module, "committed", lambda cluster, group: committed)
@@ -33,6 +41,7 @@ def offsets(monkeypatch: pytest.MonkeyPatch) -> Cluster:
 
 
 def rows(capsys: pytest.CaptureFixture[str]) -> list[list[str]]:
+    """Return the cells of the printed table. Blank cells are dropped."""
     return [line.split() for line in capsys.readouterr().out.splitlines() if line]
 
 

@@ -1,4 +1,12 @@
-"""Tests the new offsets that `--reset-offsets` computes, its parsing of times and durations, and its CSV files."""
+"""Tests the new offsets that `--reset-offsets` computes, its parsing of times and durations, and its CSV files.
+
+This is an option of `tinykraft consumer-groups`. A plan maps (topic, partition) to a new offset. A scenario is, as in Kafka, the
+option that chooses the offset, such as `--to-earliest`. `within_ends` clamps a plan to the offsets that the logs have. The
+fixtures from `cli/conftest.py` share one real broker, node 1. `run(...)` runs a `tinykraft` command against it in this process,
+and returns `(status, out, err)`; `.lines` has the non-empty lines of `out`, with single spaces. `cluster` is the commands'
+client, connected to that broker. `make_topic(partitions=1)` creates a topic and returns its name. `fresh(prefix)` returns an
+unused name.
+"""
 
 import argparse
 import time
@@ -24,6 +32,7 @@ from ...conftest import Fresh, MakeTopic, Run
 
 
 def options(**given: object) -> argparse.Namespace:
+    """Return parsed command line options in which only the given ones are set."""
     nothing = dict.fromkeys(SCENARIOS) | {"to_earliest": False, "to_latest": False, "to_current": False}
     scope = {"group": None, "topic": None, "all_topics": False, "execute": False}
     return argparse.Namespace(**(nothing | scope | given))
@@ -40,7 +49,7 @@ def topic(run: Run, make_topic: MakeTopic) -> str:
 
 @pytest.fixture
 def full(run: Run, topic: str) -> int:
-    """The partition that has the records."""
+    """The index of the partition that has the records. The empty one is `1 - full`."""
     (index,) = [line.split(":")[1] for line in run("get-offsets", "--topic", topic).lines if line.endswith(":10")]
     return int(index)
 
@@ -165,6 +174,7 @@ def test_a_duration_counts_from_now(cluster: Cluster, topic: str, full: int, fre
         reset_offsets(cluster, fresh("reset"), options(topic=[topic], by_duration="P99999D"))
 
 
+# Plans by group. The comma in a group's name must be quoted in CSV.
 PLANS = {"g,1": {("t", 1): 5, ("t", 0): 4}, "f": {("u", 0): 0}}
 
 

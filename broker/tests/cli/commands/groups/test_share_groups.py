@@ -1,4 +1,10 @@
-"""Tests the errors of `tinykraft share-groups`, and its options beyond Kafka's tool. tests/conformance compares the rest."""
+"""Tests the errors of `tinykraft share-groups`, and its options beyond Kafka's tool. tests/conformance compares the rest.
+
+A share group (KIP-932) consumes like a queue, and has a start offset for each partition instead of a committed offset. The
+fixtures from `cli/conftest.py` share one real broker, node 1. `run(...)` runs a `tinykraft` command against it in this process,
+and returns `(status, out, err)`; `.lines` has the non-empty lines of `out`, with single spaces. `make_topic(partitions=1)`
+creates a topic and returns its name. `fresh(prefix)` returns an unused name.
+"""
 
 from ...conftest import Fresh, MakeTopic, Run
 
@@ -9,15 +15,17 @@ def test_offsets_are_reset_with_every_reset_option(run: Run, fresh: Fresh, make_
     topic, group = make_topic(), fresh("shared")
     assert run("console-producer", "--topic", topic, stdin=b"v\n" * 10).status == 0
     reset = (TOOL, "--reset-offsets", "--group", group)
+    # Without --execute, the command only prints the plan (group, topic, partition, new offset) and creates no group.
     assert run(*reset, "--topic", topic, "--to-offset", "4").lines[1:] == [f"{group} {topic} 0 4"]
     assert group not in run(TOOL, "--list").lines
     assert run(*reset, "--topic", topic, "--to-offset", "4", "--execute").status == 0
     assert run(*reset, "--all-topics", "--shift-by", "2", "--execute", "--export").lines == [f"{topic},0,6"]
-    assert f"{group} {topic} 0 6 4" in run(TOOL, "--describe", "--all-groups").lines
+    assert f"{group} {topic} 0 6 4" in run(TOOL, "--describe", "--all-groups").lines  # Partition 0, start offset 6, lag 4.
     assert f"{group} Empty" in run(TOOL, "--list", "--state").lines
     members = run(TOOL, "--describe", "--group", group, "--members")
     assert (members.lines, members.err.strip()) == ([], f"Share group '{group}' has no active members.")
 
+    # Delete the offsets, with one unknown topic, and then the group.
     deleted = run(TOOL, "--delete-offsets", "--group", group, "--topic", topic, "--topic", "absent")
     assert deleted.status == 1
     assert deleted.lines[1:] == ["absent Error: This server does not host this topic-partition.", f"{topic} Successful"]

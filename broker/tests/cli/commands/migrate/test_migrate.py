@@ -1,4 +1,10 @@
-"""Tests the problems that `tinykraft migrate check` finds in a tinykraft cluster and in its nodes' properties files."""
+"""Tests the problems that `tinykraft migrate check` finds in a tinykraft cluster and in its nodes' properties files.
+
+The command checks whether the nodes can be replaced one at a time by Apache Kafka, or with `--back` by tinykraft, and prints the
+order and the next step. The fixtures from `cli/conftest.py` share one real broker, node 1. `run(...)` runs a `tinykraft` command
+against it in this process, and returns `(status, out, err)`; `.lines` has the non-empty lines of `out`, with single spaces.
+`make_topic(partitions=1)` creates a topic and returns its name. `Cluster` starts a separate cluster of real processes.
+"""
 
 from pathlib import Path
 
@@ -19,6 +25,7 @@ from waiting import wait_until
 
 from ...conftest import MakeTopic, Run
 
+# A complete server.properties, which both kinds of broker accept.
 WHOLE = """process.roles=broker,controller
 controller.listener.names=CONTROLLER
 listeners=PLAINTEXT://localhost:9092,CONTROLLER://localhost:9093
@@ -73,6 +80,7 @@ def test_group_default_outside_apache_kafkas_bounds_is_reported(run: Run, tmp_pa
     assert found.lines[1].endswith("=500 also needs group.consumer.min.heartbeat.interval.ms=500")
 
 
+# The validating handler is commented out, set for all listeners, or set for this listener. Only the last counts.
 @pytest.mark.parametrize(("prefix", "status"), [("#", 1), ("", 1), ("listener.name.plaintext.oauthbearer.", 0)])
 @pytest.mark.full
 def test_listener_that_would_accept_unsigned_tokens_on_apache_kafka_is_reported(
@@ -99,6 +107,7 @@ def test_setting_that_tinykraft_does_not_support_is_reported(run: Run, tmp_path:
 
 
 def metadata(isr: list[int]) -> MetadataResponse:
+    """Return the metadata of a partition on brokers 1 to 3, of which only those in `isr` are running."""
     partition = MetadataResponsePartition(partition_index=0, leader_id=isr[0], replica_nodes=[1, 2, 3], isr_nodes=isr)
     return MetadataResponse(
         brokers=[MetadataResponseBroker(node_id=node_id) for node_id in isr],
@@ -139,7 +148,7 @@ def test_config_of_a_single_role_node_passes_in_both_directions(run: Run, tmp_pa
 
 
 def test_lagging_controllers_are_reported() -> None:
-    times = {1: 60_000, 2: 59_500, 3: 50_000, 4: -1}
+    times = {1: 60_000, 2: 59_500, 3: 50_000, 4: -1}  # When each voter last caught up, in ms; -1 is never.
     voters = [ReplicaState(replica_id=node_id, last_caught_up_timestamp=at_ms) for node_id, at_ms in times.items()]
     found = lagging_controllers(ResponsePartitionData(leader_id=1, current_voters=voters), times)
     assert [text.partition(" is behind")[0] for text in found] == ["controller 3", "controller 4"]
@@ -150,10 +159,12 @@ def test_separate_controllers_move_too_and_must_run(capsys: pytest.CaptureFixtur
     with Cluster(1, controllers=3) as cluster:
 
         def says(status: int, text: str, *back: str) -> bool:
+            """Run the check, and return whether it exits with `status` and prints `text`."""
             found = cli.main(["migrate", "check", "--bootstrap-server", cluster.bootstrap_servers, *back])
             return text in capsys.readouterr().out and found == status
 
         def order() -> list[int]:
+            """Return the node ids in the expected order of migration: the active controller comes last."""
             return sorted([1, 2, 3, 4], key=cluster.controller_id().__eq__)
 
         wait_until(lambda: says(0, f"order: {', '.join(map(str, order()))} "), "all nodes are named")

@@ -1,4 +1,8 @@
-"""Tests that `tinykraft migrate check` reports TLS key stores that the other kind of broker would reject."""
+"""Tests that `tinykraft migrate check` reports TLS key stores that the other kind of broker would reject.
+
+The command checks whether a node can switch to Apache Kafka, or with `--back` to tinykraft, which cannot read Java key stores
+(JKS). The fixture `run` runs a command against a real broker. `WHOLE` is a complete and valid server.properties.
+"""
 
 from pathlib import Path
 
@@ -11,6 +15,7 @@ TLS = WHOLE + "listener.security.protocol.map=PLAINTEXT:SSL,CONTROLLER:SSL\nssl.
 
 
 def to_fix(run: Run, tmp_path: Path, store: Path, *options: str) -> list[str]:
+    """Check a configuration with this key store, and return the reported problems. The password must not be printed."""
     file = tmp_path / "server.properties"
     file.write_text(f"{TLS}ssl.keystore.location={store}\n")
     found = run("migrate", "check", "--config", str(file), *options)
@@ -28,6 +33,6 @@ def test_pem_store_needs_an_explicit_type_on_apache_kafka(run: Run, tmp_path: Pa
 def test_jks_store_is_reported_only_if_it_is_readable(run: Run, tmp_path: Path) -> None:
     store = tmp_path / "broker.jks"
     assert to_fix(run, tmp_path, store, "--back") == []
-    store.write_bytes(b"\xfe\xed\xfe\xed")
+    store.write_bytes(b"\xfe\xed\xfe\xed")  # The magic number of a JKS file.
     (problem,) = to_fix(run, tmp_path, store, "--back")
     assert f"keytool -importkeystore -srckeystore {store}" in problem

@@ -21,6 +21,7 @@ from tinykraft_wire.client.security import ClientSecurity
 from tinykraft_wire.tls.contexts import server_context
 from tinykraft_wire.tls.stores import pem_of
 
+# Environment variables, separated by whitespace. The controller's password has a comma and a quote on purpose.
 SASL = """
 KAFKA_CFG_NODE_ID=0 KAFKA_CFG_LISTENERS=SASL_SSL://:9092,CONTROLLER://:9093 KAFKA_CFG_CONTROLLER_QUORUM_VOTERS=0@a:9093,1@b:9093
 KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=CONTROLLER:SASL_PLAINTEXT,SASL_SSL:SASL_SSL KAFKA_CLIENT_LISTENER_NAME=SASL_SSL
@@ -33,11 +34,12 @@ Load = Callable[[str], BrokerConfig]
 
 @pytest.fixture
 def load(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Load:
+    """A function that loads the broker's configuration from only these variables. Certificates are looked up in `tmp_path`."""
     monkeypatch.setattr(bitnami, "CERTIFICATE_DIRECTORIES", (str(tmp_path),))
 
     def with_variables(text: str) -> BrokerConfig:
         monkeypatch.setattr(os, "environ", dict(pair.split("=", 1) for pair in text.split()))
-        assert foreign(os.environ) == []
+        assert foreign(os.environ) == []  # No variable is ignored as unknown.
         return load_config(None, [])
 
     return with_variables
@@ -45,11 +47,12 @@ def load(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Load:
 
 def test_nodes_get_their_logins_and_clients_cannot_log_in_to_the_controller(load: Load) -> None:
     config = load(SASL)
+    # `login_of` returns the credentials with which this node logs in to other nodes on that listener.
     assert login_of(config, "SASL_SSL", Randomness(1)) == PlainLogin("node", "n-s3cret")
     assert login_of(config, "CONTROLLER", Randomness(1)) == PlainLogin("voter", 'v,s3cret"')
     assert enabled_mechanisms(config, "CONTROLLER") == ["PLAIN"]
     assert "alice" not in config.listener_value("CONTROLLER", "sasl.jaas.config", "PLAIN").value
-    assert config.without_effect() == []
+    assert config.without_effect() == []  # No setting is reported as ignored.
 
 
 def test_every_user_needs_a_password(load: Load) -> None:
@@ -85,6 +88,7 @@ def test_clients_log_in_with_plain_and_with_scram(monkeypatch: pytest.MonkeyPatc
         assert connection.usable
         connection.close()
 
+    # `BrokerProcess` normally withholds KAFKA_* variables from the broker.
     monkeypatch.setattr("tinykraft.testing.process.MEANT_FOR_OTHERS", ())
     monkeypatch.setenv("KAFKA_CLIENT_USERS", "alice,bob")
     monkeypatch.setenv("KAFKA_CLIENT_PASSWORDS", "a-s3cret,b-s3cret")

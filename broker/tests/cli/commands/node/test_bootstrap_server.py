@@ -1,4 +1,8 @@
-"""Tests whether `format` takes `controller.quorum.bootstrap.servers` for this node or for a quorum to join, with fake DNS."""
+"""Tests how `tinykraft format` decides whether `controller.quorum.bootstrap.servers` names this node or another one.
+
+A node that names only itself forms a quorum alone. If it names another host, `format` needs an option that says whether to start
+or join a quorum. `-t` gives the cluster id, and `-c` the properties file.
+"""
 
 from pathlib import Path
 
@@ -6,6 +10,7 @@ import pytest
 from tinykraft.cli.commands.node import bootstrap_server
 from tinykraft.cli.commands.node.format import main as format_main
 
+# The fake DNS: the addresses of each host name.
 NAMES = {"mine": {"127.0.0.1"}, "other": {"127.0.0.2"}, "127.0.0.1": {"127.0.0.1"}, "127.0.0.2": {"127.0.0.2"}}
 
 
@@ -17,6 +22,7 @@ def network(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def properties(directory: Path, bound: str, server: str) -> str:
+    """Write a properties file and return its path. The controller listens on the host `bound`; "" means all interfaces."""
     file = directory / "server.properties"
     file.write_text(
         "node.id=1\nprocess.roles=broker,controller\ncontroller.listener.names=CONTROLLER\n"

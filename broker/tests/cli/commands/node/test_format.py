@@ -1,4 +1,9 @@
-"""Tests what `tinykraft format` writes into a log directory, and which options it rejects."""
+"""Tests what `tinykraft format` writes into a log directory, and which options it rejects.
+
+The options are those of kafka-storage.sh: -t cluster id, -c properties file, -r release version, -f feature level, -s standalone,
+-I initial controllers (ID@HOST:PORT:DIRECTORY_ID), -N no initial controllers. The last three set up a dynamic quorum (KIP-853),
+which controller.quorum.voters rules out.
+"""
 
 from pathlib import Path
 
@@ -6,8 +11,8 @@ import pytest
 from tinykraft.cli.commands.node.format import main
 from tinykraft.raft.kraft_version import voter_sets
 
-CLUSTER = "AAAAAAAAAAAAAAAAAAAAAA"
-FIRST, SECOND = "sPnO3zzhTtm6BXPdjZ1vuQ", "4L6g3nShT-eMCtK--X86sw"
+CLUSTER = "AAAAAAAAAAAAAAAAAAAAAA"  # The zero UUID, which is reserved as a directory id.
+FIRST, SECOND = "sPnO3zzhTtm6BXPdjZ1vuQ", "4L6g3nShT-eMCtK--X86sw"  # Directory ids.
 NO_VOTERS = ("--override", "controller.quorum.voters=")
 
 
@@ -94,6 +99,7 @@ def test_the_initial_controllers_give_the_directory_its_id(file: str, tmp_path: 
     servers = ("--override", "controller.quorum.bootstrap.servers=[::1]:9093,b:9094")
     assert main(["-t", CLUSTER, "-c", file, *NO_VOTERS, *servers, "-I", f"6@[::1]:9093:{FIRST}, 7@b:9094:{SECOND}"]) == 0
     assert f"directory.id={SECOND}" in (tmp_path / "data" / "meta.properties").read_text()
+    # The initial voters are stored in the first metadata snapshot, whose name has offset 0 and epoch 0.
     ((_, voters),) = voter_sets((tmp_path / "data" / "__cluster_metadata-0" / f"{0:020}-{0:010}.checkpoint").read_bytes())
     assert [voter.address("CONTROLLER") for voter in voters.voters.values()] == [("::1", 9093), ("b", 9094)]
 

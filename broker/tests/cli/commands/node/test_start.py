@@ -1,4 +1,7 @@
-"""Tests where `tinykraft start` gets its settings, what it prints, and how it reports a failed start."""
+"""Tests where `tinykraft start` gets its settings, what it prints, and how it reports a failed start.
+
+`load_config(file, overrides)` merges the properties file (None for no file), the `KAFKA_*` variables and the `--override` values.
+"""
 
 import signal
 import socket
@@ -73,6 +76,7 @@ def test_invalid_log_level_gives_a_one_line_error(monkeypatch: pytest.MonkeyPatc
 def test_log_level_variable_wins_over_its_alias(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("TINYKRAFT_LOG_LEVEL", raising=False)
     monkeypatch.setenv("BROKER_LOG_LEVEL", "trace")
+    # An invalid value of the alias is ignored.
     assert _log_level() == "INFO"
     monkeypatch.setenv("BROKER_LOG_LEVEL", "warn")
     assert _log_level() == "WARNING"
@@ -158,6 +162,7 @@ def test_invalid_metrics_address_gives_a_one_line_error(
 
 @pytest.mark.full
 def test_failed_start_closes_the_metrics_listener(tmp_path: Path) -> None:
+    # The broker refuses to start in a directory that holds somebody else's files.
     (tmp_path / "notes.txt").write_text("mine")
     command = [*start_command(tmp_path, "127.0.0.1:0"), "--override", f"log.dirs={tmp_path}", "--metrics", "127.0.0.1:0"]
     command[1:1] = ["-W", "error"]
@@ -181,6 +186,7 @@ def test_metrics_address_in_use_is_reported(tmp_path: Path) -> None:
 
 
 def start_command(directory: Path, address: str) -> list[str]:
+    """Return the command that starts a broker on `address`, with its data under `directory`."""
     listeners = f"listeners=PLAINTEXT://{address},CONTROLLER://127.0.0.1:0"
     overrides = [listeners, f"advertised.listeners=PLAINTEXT://{address}", f"log.dirs={directory / 'data'}"]
     return [
@@ -197,10 +203,10 @@ def test_empty_numeric_setting_uses_the_default() -> None:
 
 
 def test_bitnamis_cluster_id_applies_only_to_a_new_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    given = []
+    given = []  # The cluster id that each start passes on.
     monkeypatch.setattr("tinykraft.cli.commands.node.start.run", lambda config, cluster_id, *_, **__: given.append(cluster_id))
     monkeypatch.setenv("KAFKA_KRAFT_CLUSTER_ID", "new")
     for _ in range(2):
         assert main(["--override", f"log.dirs={tmp_path}"]) == 0
-        (tmp_path / "meta.properties").touch()
+        (tmp_path / "meta.properties").touch()  # Now the directory counts as formatted.
     assert given == ["new", None]

@@ -1,4 +1,11 @@
-"""Tests `tinykraft features` against the output of kafka-features.sh. Tests that change levels use a separate broker."""
+"""Tests `tinykraft features` against the output of kafka-features.sh. Tests that change levels use a separate broker.
+
+A feature level is a number in the cluster metadata that switches a format or protocol on; the finalized level is the one in
+force. The levels of metadata.version also have release names: 30 is 4.3-IV0. The fixtures from `cli/conftest.py` share one real
+broker, node 1. `run(...)` runs a `tinykraft` command against it in this process, and returns `(status, out, err)`; `.lines` has
+the non-empty lines of `out`, with single spaces. `server=` names another address. `controller_address` is the address of its
+controller listener.
+"""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -23,6 +30,7 @@ def older(tmp_path: Path) -> Iterator[str]:
 
 
 def finalized(run: Run, server: str) -> dict[str, str]:
+    """Return the finalized level of each feature, from the output of `features describe`."""
     return {line.split()[1]: line.split()[7] for line in run("features", "describe", server=server).lines}
 
 
@@ -34,6 +42,7 @@ def test_levels_are_raised_and_lowered(run: Run, older: str) -> None:
 
     before = {ELR: "0", "kraft.version": "0", "metadata.version": "3.9-IV0", "transaction.version": "0"}
     before |= {"group.version": "0", "share.version": "0"}
+    # Neither a dry run nor a request with one unsupported feature changes anything.
     level_1 = ("--feature", "transaction.version=1")
     assert result("upgrade", *level_1, "--dry-run") == (0, ["transaction.version can be upgraded to 1."], "")
     status, lines, error = result("upgrade", *level_1, "--feature", "streams.version=1")
@@ -44,6 +53,7 @@ def test_levels_are_raised_and_lowered(run: Run, older: str) -> None:
     ]
     assert lines[1].endswith("Local controller 1 does not support this feature.")
     assert finalized(run, older) == before
+    # An upgrade to a release raises all features but two, and says why it leaves those.
     assert result("upgrade", "--release-version", "4.3") == (
         0,
         [
@@ -56,6 +66,7 @@ def test_levels_are_raised_and_lowered(run: Run, older: str) -> None:
         "left at 0, since the brokers lack them: streams.version\n"
         "tinykraft features: left at 0, since there is no way back: kraft.version; --feature raises it",
     )
+    # Downgrades succeed with a warning, except for that of metadata.version.
     warning = "Warning: transaction.version: at level 1, a late request of a producer can reach its next transaction"
     assert result("downgrade", *level_1) == (0, ["transaction.version was downgraded to 1."], warning)
     status, lines, warning = result("disable", "--feature", ELR)

@@ -1,4 +1,11 @@
-"""Tests `tinykraft metadata-quorum describe` on a real single node, and with faked responses of larger quorums."""
+"""Tests `tinykraft metadata-quorum describe` on a real single node, and with faked responses of larger quorums.
+
+The quorum is the Raft group of controllers: voters elect its leader, and observers only fetch its log. The fixtures from
+`cli/conftest.py` share one real broker, node 1. `run(...)` runs a `tinykraft` command against it in this process, and returns
+`(status, out, err)`; `.lines` has the non-empty lines of `out`, with single spaces. `server=` names another address. `cluster` is
+the commands' client, connected to that broker. `controller_address` is the address of its controller listener. `free_address()`
+is an address where nothing listens.
+"""
 
 import re
 
@@ -13,10 +20,11 @@ from ...conftest import Run
 from ...fake_broker import free_address
 
 Endpoints = dict[int, list[Listener]]
-NO_DIRECTORY = "AAAAAAAAAAAAAAAAAAAAAA"
+NO_DIRECTORY = "AAAAAAAAAAAAAAAAAAAAAA"  # The zero UUID in base64.
 
 
 def replica(node_id: int, end: int, fetched_ms: int = -1, caught_up_ms: int = -1, directory: int = 0) -> ReplicaState:
+    """Return a quorum member's state. `end` is its log end offset, and a time of -1 means never."""
     return ReplicaState(
         replica_id=node_id,
         log_end_offset=end,
@@ -26,7 +34,8 @@ def replica(node_id: int, end: int, fetched_ms: int = -1, caught_up_ms: int = -1
     )
 
 
-def seen(monkeypatch: pytest.MonkeyPatch, quorum: ResponsePartitionData, endpoints: Endpoints | None = None) -> None:
+def fake_quorum(monkeypatch: pytest.MonkeyPatch, quorum: ResponsePartitionData, endpoints: Endpoints | None = None) -> None:
+    """Make the command see this quorum instead of asking the broker."""
     monkeypatch.setattr(metadata_quorum, "quorum_of", lambda cluster, *, controllers: (quorum, endpoints or {}))
 
 
@@ -59,7 +68,7 @@ def test_status_and_replication_of_three_voters_show_their_lag(run: Run, monkeyp
         current_voters=[replica(1, 60, 500, 400), replica(2, 80, 1000, 1000), replica(3, 80, 990, 990, directory=7)],
         observers=[replica(4, 0)],
     )
-    seen(monkeypatch, quorum, {3: [Listener(name="CONTROLLER", host="::1", port=93)]})
+    fake_quorum(monkeypatch, quorum, {3: [Listener(name="CONTROLLER", host="::1", port=93)]})
     assert run("metadata-quorum", "describe", "--status").lines[1:] == [
         "LeaderId: 2",
         "LeaderEpoch: 9",
@@ -70,6 +79,7 @@ def test_status_and_replication_of_three_voters_show_their_lag(run: Run, monkeyp
         '"endpoints": ["CONTROLLER://[::1]:93"]}]',
         'CurrentObservers: [{"id": 4}]',
     ]
+    # The columns: node, directory id, log end offset, lag, last fetch time, last caught-up time, status.
     assert run("metadata-quorum", "describe", "--replication").lines[1:] == [
         f"2 {NO_DIRECTORY} 80 0 1000 1000 Leader",
         f"1 {NO_DIRECTORY} 60 20 500 400 Follower",
@@ -80,12 +90,12 @@ def test_status_and_replication_of_three_voters_show_their_lag(run: Run, monkeyp
 
 def test_lag_time_is_unknown_for_a_follower_that_never_fetched(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     quorum = ResponsePartitionData(leader_id=1, current_voters=[replica(1, 5, 1, 1), replica(2, 0)])
-    seen(monkeypatch, quorum)
+    fake_quorum(monkeypatch, quorum)
     assert run("metadata-quorum", "describe", "--status").lines[5] == "MaxFollowerLagTimeMs: -1"
 
 
 def test_quorum_without_a_leader_is_an_error(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
-    seen(monkeypatch, ResponsePartitionData(leader_id=-1, current_voters=[replica(1, 5)]))
+    fake_quorum(monkeypatch, ResponsePartitionData(leader_id=-1, current_voters=[replica(1, 5)]))
     found = run("metadata-quorum", "describe", "--status")
     assert (found.status, found.out) == (1, "")
     assert "the quorum has no leader" in found.err

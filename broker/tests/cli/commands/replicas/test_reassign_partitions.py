@@ -1,4 +1,9 @@
-"""Tests the files and options of the reassignment commands on one broker. tests/conformance tests real moves."""
+"""Tests the files and options of the reassignment commands on one broker. tests/conformance tests real moves.
+
+The fixtures from `cli/conftest.py` share one real broker, node 1. `run(...)` runs a `tinykraft` command against it in this
+process, and returns `(status, out, err)`; `.lines` has the non-empty lines of `out`, with single spaces. `server=` names another
+address. `bootstrap` is the broker's address. `make_topic(partitions=1)` creates a topic and returns its name.
+"""
 
 import json
 from functools import partial
@@ -20,6 +25,7 @@ def test_files_are_read_as_editors_save_them(tmp_path: Path, encoding: str) -> N
     path = tmp_path / "plan.json"
     path.write_text(json.dumps({"topics": [{"topic": "t"}], "partitions": [partition]}, indent=2), encoding, newline="\r\n")
     assert read_topics(str(path)) == ["t"]
+    # The replicas by partition, and the directories other than "any" by (broker, topic, partition).
     assert read_assignment(str(path)) == ({("t", 0): (2, 1)}, {(1, "t", 0): "/my data"})
 
 
@@ -61,6 +67,7 @@ def test_a_refused_plan_sets_no_throttle_and_starts_no_move(run: Run, tmp_path: 
         path.write_text(json.dumps({"partitions": partitions}))
 
         def refusal(*arguments: str) -> str:
+            """Execute the plan, check that it fails without throttling or moving anything, and return the error."""
             found = run("reassign-partitions", "--execute", "--reassignment-json-file", str(path), "--throttle=1", *arguments)
             assert found.status == 1, found.out
             assert "throttled" not in run("configs", "--describe", "--topic", "t").out
@@ -93,6 +100,7 @@ def test_invalid_options_are_rejected_with_the_reason(run: Run, command: str, me
 
 
 def test_a_bootstrap_server_that_accepts_and_does_not_respond_is_skipped(run: Run, bootstrap: str) -> None:
+    # A fake server that closes every connection at once.
     with listening(lambda connection: None) as broken:
         assert run("rebalance", "--dry-run", server=broken).status == 1
         assert "Nothing to move." in run("rebalance", "--dry-run", server=f"{broken},{bootstrap}").lines

@@ -1,4 +1,9 @@
-"""Tests `tinykraft acls`, and other commands' errors when ACLs deny them. tests/conformance compares with kafka-acls.sh."""
+"""Tests `tinykraft acls`, and other commands' errors when ACLs deny them. tests/conformance compares with kafka-acls.sh.
+
+The fixtures from `cli/conftest.py` share one real broker, node 1. `run(...)` runs a `tinykraft` command against it in this
+process, and returns `(status, out, err)`; `.lines` has the non-empty lines of `out`, with single spaces. `server=` names another
+address.
+"""
 
 from collections.abc import Iterator
 from functools import partial
@@ -15,6 +20,7 @@ TOPIC = "ResourcePattern(resourceType=TOPIC, name={}, patternType={})"
 
 @pytest.fixture(scope="module")
 def server() -> Iterator[str]:
+    """The address of a second broker, which has an authorizer. The shared broker has none."""
     with BrokerProcess(
         {
             "authorizer.class.name": STANDARD_AUTHORIZER,
@@ -27,6 +33,7 @@ def server() -> Iterator[str]:
 
 @pytest.fixture
 def guarded(run: Run, server: str) -> Run:
+    """Like `run`, but against the broker with the authorizer."""
     return partial(run, server=server)
 
 
@@ -39,6 +46,7 @@ def test_acls_are_added_listed_and_removed(guarded: Run) -> None:
     assert guarded(*add).lines == [f"Acl (pattern={resource}, entry={entry}) already exists."]
     matching = ("acls", "--list", "--topic", "a-1", "--resource-pattern-type", "match")
     assert guarded("acls", "--list", "--topic", "a-1").lines == []
+    # Three removals that remove nothing: the pattern type differs, the answer is no, and there is no answer.
     assert "none was removed" in guarded("acls", "--remove", "--force", "--topic", "a-").err
     assert guarded("acls", "--remove", *prefix, stdin=b"n\n").status == 0
     assert "--force removes without asking" in guarded("acls", "--remove", *prefix).err
@@ -77,6 +85,7 @@ def test_acls_fail_on_a_broker_without_an_authorizer(run: Run) -> None:
 
 @pytest.mark.full
 def test_denied_commands_exit_with_an_authorization_error(guarded: Run) -> None:
+    # Everything is allowed on a resource without ACLs. The ACL below limits the topic and the group "closed" to Describe.
     assert guarded("topics", "--create", "--topic", "closed").status == 0
     assert guarded("topics", "--create", "--topic", "open").status == 0
     guarded(

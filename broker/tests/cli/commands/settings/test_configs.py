@@ -1,4 +1,9 @@
-"""Tests `tinykraft configs` against a real broker. The expected output is that of kafka-configs.sh."""
+"""Tests `tinykraft configs` against a real broker. The expected output is that of kafka-configs.sh.
+
+The fixtures from `cli/conftest.py` share one real broker, node 1. `run(...)` runs a `tinykraft` command against it in this
+process, and returns `(status, out, err)`; `.lines` has the non-empty lines of `out`, with single spaces.
+`make_topic(partitions=1)` creates a topic and returns its name. `fresh(prefix)` returns an unused name.
+"""
 
 from pathlib import Path
 
@@ -26,7 +31,7 @@ def test_the_settings_of_a_topic_are_set_shown_and_deleted(run: Run, make_topic:
 
 
 def test_a_group_has_settings_before_it_has_members(run: Run, fresh: Fresh) -> None:
-    group = fresh("작업")
+    group = fresh("작업")  # Korean for "work": a name may be non-ASCII.
     assert run("configs", "--describe", "--group", group).lines == [
         f"The group '{group}' doesn't exist and doesn't have dynamic config."
     ]
@@ -58,7 +63,7 @@ def test_broker_settings_and_defaults_are_altered_and_passwords_stay_hidden(run:
 
 
 def test_user_gets_two_scram_credentials_and_one_is_deleted(run: Run, fresh: Fresh, tmp_path: Path) -> None:
-    user = fresh("민지")
+    user = fresh("민지")  # A Korean first name.
     both = "SCRAM-SHA-256=[iterations=8192,password=a,b],SCRAM-SHA-512=[password=c]"
     assert run("configs", "--alter", "--user", user, "--add-config", both).lines == [
         f"Completed updating config for user {user}."

@@ -1,4 +1,9 @@
-"""Tests the output and the error messages of `tinykraft delete-records` against a real broker."""
+"""Tests the output and the error messages of `tinykraft delete-records` against a real broker.
+
+The fixtures from `cli/conftest.py` share one real broker, node 1. `run(...)` runs a `tinykraft` command against it in this
+process, and returns `(status, out, err)`; `.lines` has the non-empty lines of `out`, with single spaces.
+`make_topic(partitions=1)` creates a topic and returns its name.
+"""
 
 import json
 from pathlib import Path
@@ -9,6 +14,7 @@ from ...conftest import MakeTopic, Run
 
 
 def written(tmp_path: Path, *parts: tuple[str, int, int]) -> str:
+    """Write the command's JSON file for these (topic, partition, offset) triples, and return its path."""
     file = tmp_path / "offsets.json"
     partitions = [{"topic": topic, "partition": index, "offset": offset} for topic, index, offset in parts]
     file.write_text(json.dumps({"version": 1, "partitions": partitions}))
@@ -29,6 +35,7 @@ def test_records_are_deleted_and_failed_partitions_are_reported(run: Run, make_t
     beyond = run("delete-records", "--offset-json-file", written(tmp_path, (topic, 0, 4)))
     text = "The requested offset is not within the range of offsets maintained by the server."
     assert (beyond.status, beyond.lines[-1]) == (0, f"partition: {topic}-0 error: {text}")
+    # The offset -1 stands for the high watermark.
     all_of_it = run("delete-records", "--offset-json-file", written(tmp_path, (topic, 0, -1)))
     assert all_of_it.lines[-1] == f"partition: {topic}-0 low_watermark: 3"
 

@@ -1,4 +1,11 @@
-"""Tests the filters and the output of `tinykraft get-offsets` against a real broker."""
+"""Tests the filters and the output of `tinykraft get-offsets` against a real broker.
+
+The fixtures from `cli/conftest.py` share one real broker, node 1. `run(...)` runs a `tinykraft` command against it in this
+process, and returns `(status, out, err)`; `.lines` has the non-empty lines of `out`, with single spaces. `server=` names another
+address. `make_topic(partitions=1)` creates a topic and returns its name. `free_address()` is an address where nothing listens.
+
+Each line of the output is `topic:partition:offset`.
+"""
 
 import pytest
 
@@ -19,17 +26,18 @@ def test_end_offsets_are_printed_for_every_partition(run: Run, topic: str) -> No
     assert found.status == 0
     assert sorted(line.split(":")[2] for line in found.lines) == ["0", "0", "3"]
     assert [line.split(":")[:2] for line in found.lines] == [[topic, "0"], [topic, "1"], [topic, "2"]]
-    assert run("get-offsets", "--topic", topic, "--time", "-1").lines == found.lines
+    assert run("get-offsets", "--topic", topic, "--time", "-1").lines == found.lines  # -1 means latest.
     assert [line[-2:] for line in run("get-offsets", "--topic", topic, "--time", "earliest").lines] == [":0"] * 3
 
 
 def test_partitions_without_a_record_after_the_time_are_left_out(run: Run, topic: str) -> None:
-    assert run("get-offsets", "--topic", topic, "--time", "4102444800000").lines == []
+    assert run("get-offsets", "--topic", topic, "--time", "4102444800000").lines == []  # The year 2100.
     (first,) = run("get-offsets", "--topic", topic, "--time", "0").lines
     assert first.endswith(":0")
 
 
 @pytest.mark.parametrize(
+    # "{}" stands for the topic's name. A range of partitions excludes its end.
     ("arguments", "expected"),
     [
         (("--topic", "{}", "--partitions", "2,0"), [0, 2]),

@@ -1,4 +1,9 @@
-"""Tests the lines, the pagination and the partition filters of `tinykraft topics --describe`."""
+"""Tests the lines, the pagination and the partition filters of `tinykraft topics --describe`.
+
+The fixtures from `cli/conftest.py` share one real broker, node 1. `run(...)` runs a `tinykraft` command against it in this
+process, and returns `(status, out, err)`; `.lines` has the non-empty lines of `out`, with single spaces.
+`make_topic(partitions=1)` creates a topic and returns its name.
+"""
 
 import argparse
 from collections.abc import Sequence
@@ -15,6 +20,7 @@ from tinykraft_wire.protocol.messages.describe_topic_partitions import (
 
 from ...conftest import MakeTopic, Run
 
+# The options that filter partitions.
 REPORTS = ("unavailable_partitions", "under_replicated_partitions", "under_min_isr_partitions", "at_min_isr_partitions")
 
 
@@ -45,6 +51,7 @@ def test_describe_follows_the_cursor_across_responses(run: Run, make_topic: Make
 
 
 def options(*reports: str) -> argparse.Namespace:
+    """Return parsed command line options with only these filters set."""
     return argparse.Namespace(topics_with_overrides=False, **{name: name in reports for name in REPORTS})
 
 
@@ -72,10 +79,11 @@ def test_filter_options_select_the_matching_partitions(
         partitions=[
             partition(0, 1, (1, 2, 3), (1, 2, 3)),
             partition(1, 1, (1, 2, 3), (1, 2)),
-            partition(2, -1, (3, 1), (3,)),
+            partition(2, -1, (3, 1), (3,)),  # No leader.
             partition(3, 3, (1, 2, 3), (1, 2, 3)),
         ],
     )
+    # Source 5 is Kafka's DEFAULT_CONFIG.
     settings = {"t": [DescribeConfigsResourceResult(name="min.insync.replicas", value="2", config_source=5)]}
     monkeypatch.setattr(topics_describe, "_topics", lambda cluster, names: iter([topic]))
     monkeypatch.setattr(topics_describe, "topic_settings", lambda cluster, names: settings)
