@@ -1,6 +1,9 @@
 """Tests of `ClientConnection`, with which a node sends requests to another, on a fake network and a simulated clock.
 
 It connects on demand, reconnects after a failure, and completes every request with a response or an error.
+
+The tests play the peer. `broker_side` handles the bytes: `read_requests` parses frames into `Received` requests, `answer` encodes
+a response, and `versions` builds an ApiVersions response. Every test request is a Heartbeat, named by its group id.
 """
 
 import asyncio
@@ -36,6 +39,7 @@ class FakeTransport:
     abort = close
 
     def take(self) -> list[Received]:
+        """Return the requests that were written since the last call."""
         written, self.written = self.written, b""
         return read_requests(written)
 
@@ -92,11 +96,12 @@ class World:
 
     def __init__(self) -> None:
         self.network, self.clock = FakeNetwork(), SimulatedClock()
-        self.lost: list[str] = []
+        self.lost: list[str] = []  # The reason of each lost connection.
         self.outcomes: list[tuple[str, Outcome]] = []
         self.connection = ClientConnection(self.network, self.clock, "peer", 9093, "tests", on_lost=self.lost.append)
 
     def ask(self, name: str, timeout_ms: int = 1000) -> None:
+        """Submit a request. Its outcome is recorded under `name`."""
         request = HeartbeatRequest(group_id=name, generation_id=1, member_id="m")
         self.connection.submit(request, timeout_ms, lambda outcome: self.outcomes.append((name, outcome)))
 
@@ -122,7 +127,7 @@ def world() -> World:
     return World()
 
 
-def beat(received: Received, code: int = 0) -> bytes:
+def heartbeat_response(received: Received, code: int = 0) -> bytes:
     """Encode a Heartbeat response to a received request."""
     return answer(received, HeartbeatResponse(error_code=code))
 
@@ -136,7 +141,7 @@ def test_first_request_opens_the_connection(world: World) -> None:
     transport = world.open()
     assert world.connection.connected
     first, second = transport.take()
-    transport.deliver(beat(first, 3) + beat(second, 4))
+    transport.deliver(heartbeat_response(first, 3) + heartbeat_response(second, 4))
     assert world.results == [("a", 3), ("b", 4)]
 
 
@@ -144,7 +149,7 @@ def test_response_may_arrive_byte_by_byte(world: World) -> None:
     world.ask("a")
     transport = world.open()
     (received,) = transport.take()
-    transport.deliver(beat(received), piece=1)
+    transport.deliver(heartbeat_response(received), piece=1)
     assert world.results == [("a", 0)]
 
 
@@ -159,7 +164,7 @@ def test_refused_connection_fails_waiting_requests_and_next_request_reconnects(w
     world.network.refuse_at_once = False
     world.ask("b")
     transport = world.open()
-    transport.deliver(beat(transport.take()[0]))
+    transport.deliver(heartbeat_response(transport.take()[0]))
     assert world.results[-1] == ("b", 0)
 
 
@@ -177,13 +182,13 @@ def test_connection_attempt_is_abandoned_when_its_last_request_times_out(world: 
     late = world.network.open()
     assert late.closed
     transport = world.open()
-    transport.deliver(beat(transport.take()[0]))
+    transport.deliver(heartbeat_response(transport.take()[0]))
     assert world.results[-1] == ("next", 0)
 
 
 def test_connection_attempt_times_out_even_while_new_requests_arrive(world: World) -> None:
     """Otherwise a stuck attempt would hide that the peer has become reachable again."""
-    for number in range(21):
+    for number in range(21):  # The attempt is abandoned after 20 requests (10 s), and the last request starts a new one.
         world.ask(f"{number}", 5000)
         world.run_for(500)
     assert world.lost == ["cannot connect to peer:9093 in time"]
@@ -202,7 +207,7 @@ def test_lost_connection_fails_pending_requests_and_next_request_reconnects(worl
     assert not world.connection.connected
     world.ask("b")
     transport = world.open()
-    transport.deliver(beat(transport.take()[0]))
+    transport.deliver(heartbeat_response(transport.take()[0]))
     assert world.results[-1] == ("b", 0)
     assert len(world.lost) == 1
 
@@ -226,11 +231,11 @@ def test_each_request_has_its_own_deadline(world: World) -> None:
     transport = world.open()
     (first,) = transport.take()
     world.run_for(400)
-    transport.deliver(beat(first))
+    transport.deliver(heartbeat_response(first))
     world.ask("b", 500)
     (second,) = transport.take()
     world.run_for(400)
-    transport.deliver(beat(second))
+    transport.deliver(heartbeat_response(second))
     world.run_for(10_000)
     assert world.results == [("a", 0), ("b", 0)]
     assert world.connection.connected
@@ -241,7 +246,7 @@ def test_timer_of_an_answered_request_does_not_change_the_next_deadline(world: W
     world.ask("a", 500)
     transport = world.open()
     (first,) = transport.take()
-    transport.deliver(beat(first))
+    transport.deliver(heartbeat_response(first))
     world.ask("b", timeout_ms)
     world.run_for(timeout_ms - 1)
     assert world.results == [("a", 0)]
@@ -264,7 +269,7 @@ def test_callback_of_a_failed_request_may_submit_another(world: World) -> None:
     world.network.refuse()
     assert len(world.network.addresses) == 2
     transport = world.open()
-    transport.deliver(beat(transport.take()[0]))
+    transport.deliver(heartbeat_response(transport.take()[0]))
     assert world.results == [("again", 0)]
 
 

@@ -1,4 +1,8 @@
-"""Tests of the broker's metric types: counters, approximate quantiles, and the Prometheus text format."""
+"""Tests of the broker's metric types: counters, approximate quantiles, and the Prometheus text format.
+
+A `Summary` estimates quantiles from buckets, over the current and the previous period; `rotate` starts a new period.
+`ScrapedMetrics` parses a page with the official Prometheus client, and gives samples by `name{labels}`.
+"""
 
 import math
 import random
@@ -36,7 +40,7 @@ def test_quantiles_expire_after_two_rotations_but_count_and_sum_remain() -> None
     made = summary(100, 100, 100)
     made.rotate()
     made.observe(3)
-    assert made.quantiles()["0.50"] == 103
+    assert made.quantiles()["0.50"] == 103  # The upper bound of the bucket that contains 100.
     made.rotate()
     assert made.quantiles()["0.50"] == 3
     made.rotate()
@@ -46,16 +50,17 @@ def test_quantiles_expire_after_two_rotations_but_count_and_sum_remain() -> None
 
 def test_requests_are_counted_by_api() -> None:
     requests = RequestMetrics()
-    requests["Produce"].observe(2, 5, 100)
+    requests["Produce"].observe(2, 5, 100)  # Queued ms, total ms, and bytes.
     requests["Produce"].observe(0, 7, 50)
     requests["Fetch"].observe(0, 500, 10)
-    of = requests["Produce"]
-    assert (of.queued_ms.sum, of.total_ms.sum, of.total_ms.count, of.bytes) == (2, 12, 2, 150)
+    produce = requests["Produce"]
+    assert (produce.queued_ms.sum, produce.total_ms.sum, produce.total_ms.count, produce.bytes) == (2, 12, 2, 150)
     assert requests["Fetch"].bytes == 10
 
 
 def test_metrics_page_is_parsed_by_the_prometheus_client() -> None:
     page = Page()
+    # The arguments are the name, the help text, the values by label, and the label's name.
     page.counter("requests_total", "Requests.", {"Produce": 3, "Fetch": 0}, "request")
     page.gauge("lag", "Lag.", 2.5)
     page.gauge("nobody", "Nothing to tell.", {}, "follower")

@@ -1,4 +1,9 @@
-"""Tests the pytest plugin by running pytest sessions of its own: its fixtures, its options, and the manual's examples."""
+"""Tests tinykraft's pytest plugin, which gives tests Kafka brokers and topics, by running inner pytest sessions.
+
+The code in the strings is the inner sessions' tests. They run in file order, so an earlier one can break the session's shared
+broker or cluster and a later one can check that the plugin repaired it. The plugin's options and the manual's examples are tested
+too.
+"""
 
 import json
 import re
@@ -11,10 +16,11 @@ import pytest
 pytest_plugins = ["pytester"]
 pytestmark = pytest.mark.timeout(400)
 MANUAL = Path(__file__).resolve().parents[2] / "docs/testing.md"
-# ```python or ```ini, and in its first line the name of the file.
+# Matches a ```python or ```ini block of the manual, whose first line is a comment with the example's file name.
 EXAMPLE = re.compile(r"^```(?:python|ini)\n# (\S+)\n(.*?)^```$", re.DOTALL | re.MULTILINE)
 TIMEOUT_S = 100
-USES = """
+# An inner test file. It writes its broker's pid, port and directory to the file named by the variable TOLD.
+TESTS_THAT_USE_A_BROKER = """
 import json, os
 from pathlib import Path
 from tinykraft.testing import BrokerProcess, Cluster
@@ -56,7 +62,7 @@ def test_session_without_its_fixtures_does_not_import_the_broker(pytester: pytes
 
 @pytest.mark.full
 def test_concurrent_sessions_have_separate_brokers(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> None:
-    pytester.makepyfile(test_uses=USES)
+    pytester.makepyfile(test_uses=TESTS_THAT_USE_A_BROKER)
     sessions = []
     for worker in ("gw0", "gw1"):
         monkeypatch.setenv("TOLD", str(pytester.path / f"{worker}.json"))
@@ -217,6 +223,7 @@ def test_settings_come_from_the_ini_file_and_the_command_line(pytester: pytest.P
 
 @pytest.mark.full
 def test_the_option_and_the_ini_setting_have_aliases(pytester: pytest.Pytester) -> None:
+    """`--kafka-setting` is an alias of `--tinykraft-setting`, and `kafka_settings` of the ini setting `tinykraft_settings`."""
     pytester.makeini("[pytest]\nkafka_settings =\n    a=1\n    b=1\ntinykraft_settings = b=2\n")
     pytester.makepyfile("def test_settings(kafka_settings):\n    assert kafka_settings == dict(a='1', b='2', c='4', d='5')")
     options = ("--tinykraft-setting", "c=3", "--kafka-setting", "c=4", "--kafka-setting=d=5")
@@ -258,7 +265,7 @@ def test_examples_in_the_manual_run_unchanged(pytester: pytest.Pytester) -> None
     assert len(examples) == MANUAL.read_text().count("```") // 2
     for name, text in examples.items():
         (pytester.path / name).write_text(text)
-    with_two_cases = sum("parametrize" in text for text in examples.values())
+    with_two_cases = sum("parametrize" in text for text in examples.values())  # Each parametrized example has two cases.
     run(pytester).assert_outcomes(passed=sum(name.startswith("test_") for name in examples) + with_two_cases)
     for name in examples:
         if name.endswith(".py") and not name.startswith("test_"):

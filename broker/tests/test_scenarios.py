@@ -1,4 +1,8 @@
-"""Tests of the runner of scenario files (`scenarios.py`): parsing commands, comparing output, and `--rewrite`."""
+"""Tests of the runner of scenario files (`scenarios.py`): parsing commands, comparing output, and `--rewrite`.
+
+A scenario file is a data-driven test. Each block has commands, a line `----`, and the expected output (the "trace"). The commands
+are run on a "stage", an object with a `do_*` method for each. `play` returns the file's text with the actual output.
+"""
 
 from pathlib import Path
 
@@ -53,6 +57,7 @@ class Counter:
 def test_a_command_has_words_and_options() -> None:
     command = parse_command("append 5 key=a=b now timeout=1m30s")
     assert command == Command("append", ("5", "now"), {"key": "a=b", "timeout": "1m30s"})
+    # An integer selects a positional word, and a string an option. The second argument is the default.
     assert (command.number(0), command.number(7, 3), command.number("none", 4)) == (5, 3, 4)
     assert (command.milliseconds("timeout"), command.milliseconds(9, 8)) == (90_000, 8)
     assert command.flag("now") and not command.flag("later")

@@ -1,4 +1,8 @@
-"""Tests that the former package name `demo` still works, as older systemd units and Compose files need."""
+"""Tests that the former package name `demo` still works, as older systemd units and Compose files need.
+
+The package is now called `board_cli`. The tests expect an ordinary error message, which shows that the real program was reached.
+SUITES lists the test suites, and `words` are the names by which `./board test` selects one.
+"""
 
 import subprocess
 import sys
@@ -10,6 +14,7 @@ pytestmark = pytest.mark.full
 
 
 def run(directory, *arguments, **environment):
+    """Run `python -m ARGUMENTS` in the directory, and return its exit status, standard output and standard error."""
     # `git pull` leaves the former directory behind, with only bytecode in it. It must not hide the package.
     (directory / "demo/src/demo/__pycache__").mkdir(parents=True, exist_ok=True)
     command = [sys.executable, "-m", *arguments]

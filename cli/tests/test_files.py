@@ -20,7 +20,7 @@ def test_file_is_synced_before_the_rename_and_the_directory_after(tmp_path: Path
     path, synced = tmp_path / "state.json", []
     monkeypatch.setattr(os, "fsync", lambda descriptor: synced.append((os.path.isdir(descriptor), path.exists())))
     write_atomically(path, "new")
-    assert synced == [(False, False), (True, True)]
+    assert synced == [(False, False), (True, True)]  # For each fsync: is it of a directory, does the final file exist?
 
 
 def test_failed_write_keeps_the_old_content(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

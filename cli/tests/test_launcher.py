@@ -1,4 +1,13 @@
-"""Tests of the shell script `./board`, with a fake Python that records the calls of venv and pip and installs nothing."""
+"""Tests of the shell script `./board`, with a fake Python that records the calls of venv and pip and installs nothing.
+
+The launcher creates a virtual environment, installs the checkout's packages (MEMBERS) when their requirements have changed, and
+then runs `python -m board_cli`. One installation calls pip twice: for setuptools, and for the packages. The file
+`.board-installing` exists meanwhile.
+
+Variables steer the fake Python: PIP_FAILS makes pip fail, PIP_WAITS makes it wait until that file exists, LOCKS is code to run
+before the launcher's locking code, and FAKE_ALL keeps other calls from reaching the real Python. In place of a command, it prints
+"runs ARGUMENTS data DATA_DIRECTORY".
+"""
 
 import os
 import shutil
@@ -111,6 +120,7 @@ def checkout(tmp_path: Path) -> Checkout:
 
 @pytest.mark.full
 def test_an_extra_is_installed_once_when_it_is_needed(checkout: Checkout, tmp_path: Path) -> None:
+    """An extra is a set of optional dependencies: s3 for uploads in a bucket, and otel for tracing."""
     shutil.copy(ROOT / "pyproject.toml", checkout.root)
     (tmp_path / "keys").mkdir()
     (tmp_path / "keys/uploads.json").write_text('{"bucket": "s3://bucket"}')
@@ -380,8 +390,9 @@ def test_read_only_checkout_uses_the_cache_directory() -> None:
 
 @pytest.mark.full
 def test_distribution_that_left_the_checkout_is_uninstalled(checkout: Checkout) -> None:
-    """Its pytest plugin would be loaded for ever, and end every session when its files are gone."""
+    """Otherwise pytest would still load its plugin, and every session would fail because the plugin's files are gone."""
     checkout.run("status")
+    # The name of each installed distribution, where it was installed from, and whether it is editable.
     for name, place, editable in (
         ("board-broker", checkout.root / "broker", "true"),
         ("board-moved", checkout.root.parent / "where it was", "true"),

@@ -1,4 +1,7 @@
-"""Tests of polling with a deadline, on a fake clock that only `sleep` advances."""
+"""Tests of polling with a deadline, on a fake clock that only `sleep` advances.
+
+The arguments of `attempts`, and of `wait_until` after its condition, are the timeout and the pause between attempts, in seconds.
+"""
 
 from types import SimpleNamespace
 

@@ -1,4 +1,8 @@
-"""Tests of `replace_soon`, which replaces a file atomically in the background and calls back exactly once."""
+"""Tests of `replace_soon`, which replaces a file atomically in the background and calls back exactly once.
+
+The storage is an in-memory file system whose fsyncs complete when the simulated clock advances (`run_until`, in milliseconds).
+`files(surviving=True)` is what a power cut would leave, and `descriptors` counts the open files.
+"""
 
 import errno
 from collections.abc import Callable

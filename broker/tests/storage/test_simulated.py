@@ -1,6 +1,10 @@
-"""Tests of `SimulatedStorage`: what survives a crash, injected faults, and that the seed determines the outcome.
+"""Tests of `SimulatedStorage`, an in-memory file system: what survives a crash, injected faults, and seeded determinism.
 
 A crash in the mode "process" kills only the process. The mode "torn" is a power cut, which loses data that was not fsynced.
+
+`fsync_soon` is a background fsync, which calls back as the simulated clock advances. `die_after(n, rng)` makes the node crash
+(`NodeDied`) in the modifying operation after the next n. `space(path)[1]` is the free bytes, and `occurred` counts faults by
+name.
 """
 
 import contextlib
@@ -26,6 +30,7 @@ def disk(**faults: Any) -> tuple[SimulatedClock, SimulatedStorage]:
 
 
 def after_torn_crash(seed: int, act: Callable[[SimulatedStorage], None]) -> SimulatedStorage:
+    """Run `act` on a new storage, cut the power, and return the storage."""
     _, storage = disk()
     act(storage)
     storage.crash(random.Random(seed), "torn")
@@ -52,8 +57,8 @@ def test_a_power_cut_keeps_what_was_fsynced_and_a_prefix_of_the_rest() -> None:
     assert all(len(data) <= len(b"durableABCDEFGH") for data in found)
     prefixes = {data for data in found if b"durableABCDEFGH".startswith(data)}
     assert prefixes == {b"durableABCDEFGH"[:end] for end in range(7, 16)}
-    assert any(data.endswith(b"\0") for data in found), "a tail of zeros"
-    assert any(data not in prefixes and not data.endswith(b"\0") for data in found), "a tail of garbage"
+    assert any(data.endswith(b"\0") for data in found), "some crashes leave a tail of zeros"
+    assert any(data not in prefixes and not data.endswith(b"\0") for data in found), "some crashes leave a tail of garbage"
 
 
 def test_a_file_whose_name_was_not_fsynced_may_be_gone() -> None:
@@ -94,7 +99,7 @@ def test_only_a_durable_replacement_is_certain_to_survive_a_power_cut() -> None:
     assert {after_torn_crash(seed, durable).read("/d/f") for seed in SEEDS} == {b"new"}
     found = {after_torn_crash(seed, undurable).read("/d/f") for seed in SEEDS}
     assert {b"old", b"new"} < found
-    assert any(len(data) < 3 for data in found), "renamed before its bytes reached the disk"
+    assert any(len(data) < 3 for data in found), "the rename may reach the disk before the file's bytes"
 
 
 def test_power_cut_may_undo_a_truncation() -> None:
@@ -163,7 +168,7 @@ def test_fsyncing_covers_what_was_written_before_the_call_and_takes_its_time() -
     assert done == []
     clock.run_until(7)
     assert done == [7]
-    lost = set()
+    outcomes = set()
     for seed in SEEDS:
         clock, storage = disk()
         file = storage.open("/d/log")
@@ -174,8 +179,8 @@ def test_fsyncing_covers_what_was_written_before_the_call_and_takes_its_time() -
         clock.run_until(FSYNC_DELAY_MS)
         storage.crash(random.Random(seed), "torn")
         assert storage.read("/d/log").startswith(b"covered")
-        lost.add(len(storage.read("/d/log")))
-    assert min(lost) == len(b"covered")
+        outcomes.add(len(storage.read("/d/log")))
+    assert min(outcomes) == len(b"covered")
 
 
 def test_full_disk_rejects_writes_until_space_is_freed() -> None:
@@ -232,7 +237,7 @@ def test_injected_write_and_fsync_errors_are_raised_and_persist_nothing() -> Non
     with pytest.raises(OSError, match="fsync error"):
         storage.write_atomically("/d/checkpoint", b"x")
     storage.fail_fsync = False
-    lost = set()
+    outcomes = set()
     for seed in SEEDS:
         _, other = disk()
         failing = other.open("/d/log")
@@ -242,8 +247,8 @@ def test_injected_write_and_fsync_errors_are_raised_and_persist_nothing() -> Non
         with pytest.raises(OSError, match="fsync error"):
             failing.fsync()
         other.crash(random.Random(seed), "torn")
-        lost.add(other.read("/d/log"))
-    assert b"" in lost, "a failed fsync makes nothing durable"
+        outcomes.add(other.read("/d/log"))
+    assert b"" in outcomes, "a failed fsync makes nothing durable"
 
 
 def test_rename_across_directories_is_rejected() -> None:
@@ -296,7 +301,7 @@ def test_a_node_may_die_in_any_operation() -> None:
                 states.add((*names, storage.read("/d/log") if "log" in names else b""))
             else:
                 break
-        assert 15 < operations < 30
+        assert 15 < operations < 30  # `work` completes after about this many operations, so the node has died in each of them.
     logs = {state[-1] for state in states}
     assert {b"", b"fir", b"first", b"firstsec", b"firstsecond", b"firstse"} <= logs
     assert all(b"firstsecond".startswith(data) for data in logs)
@@ -352,7 +357,7 @@ def test_fsyncs_come_back_in_order_however_long_each_takes() -> None:
 def test_inside_shows_a_files_content_and_truncation_count() -> None:
     _, storage = disk()
     file = storage.open("/d/log")
-    seen = storage.inside("/d")["log"]
+    seen = storage.inside("/d")["log"]  # `inside` gives live views of a directory's files; `cuts` counts truncations.
     file.append([b"12345"])
     assert (seen.content, seen.cuts) == (b"12345", 0)  # type: ignore[union-attr]
     file.truncate(3)
@@ -366,7 +371,7 @@ def test_bad_sectors_fail_reads_until_they_are_written_anew() -> None:
     _, storage = disk()
     file = storage.open("/d/log")
     file.append([b"0123456789"])
-    storage.fail_reads("/d/log", 3, 5)
+    storage.fail_reads("/d/log", 3, 5)  # Bytes 3 and 4 become unreadable.
     for position, length in ((0, 4), (4, 1), (0, 10)):
         with pytest.raises(ReadError, match="read error") as caught:
             file.pread(length, position)
@@ -409,6 +414,7 @@ def test_a_thousand_fsyncs_take_a_thousand_times_as_long_as_one() -> None:
 
 
 def test_a_lane_does_not_wait_for_the_other() -> None:
+    """A lane is a queue of background fsyncs. The metadata quorum has its own, and the default lane is for partitions."""
     clock, storage = disk(fsync_delay_ms=3)
     done: list[str] = []
     storage.delay_fsyncs(5000)
@@ -422,6 +428,7 @@ def test_a_lane_does_not_wait_for_the_other() -> None:
 
 
 def test_descriptor_limit_also_counts_duplicates_for_fsyncs() -> None:
+    """A background fsync holds a duplicate of its file's descriptor until it completes."""
     clock, storage = disk()
     storage.descriptors_max = 2
     first, second = storage.open("/d/1"), storage.open("/d/2")
@@ -461,6 +468,7 @@ def test_fsync_without_a_descriptor_closes_its_file_generator() -> None:
 
 
 def test_on_exhausted_may_free_a_descriptor() -> None:
+    """The storage calls the hook `on_exhausted` when it has no descriptor left, and retries if the hook returns True."""
     _, storage = disk()
     files = [storage.open(f"/d/{number}") for number in range(3)]
     storage.descriptors_max = 3

@@ -1,4 +1,8 @@
-"""Tests `tinykraft.testing.Cluster` with real processes: inspecting it, killing and restarting brokers, and partitioning it."""
+"""Tests `tinykraft.testing.Cluster` with real processes: inspecting it, killing and restarting brokers, and partitioning it.
+
+`Cluster` runs brokers for tests. `partition` cuts the network between groups of nodes, `heal` reconnects them, and `mend` undoes
+all injected failures. `_wait(condition, message)` polls, and fails with the message.
+"""
 
 from collections.abc import Iterator
 
@@ -17,6 +21,7 @@ TIMEOUT_MS = 20_000
 
 
 def create(cluster: Cluster, name: str, replicas: list[int]) -> None:
+    """Create a topic with one partition on these brokers."""
     assignment = CreatableReplicaAssignment(partition_index=0, broker_ids=replicas)
     topic = CreatableTopic(name=name, num_partitions=-1, replication_factor=-1, assignments=[assignment])
     with Connections(cluster.bootstrap_servers, "tests") as connections:
@@ -33,7 +38,7 @@ def cluster() -> Iterator[Cluster]:
 
 
 @pytest.fixture(autouse=True)
-def whole(cluster: Cluster) -> Iterator[None]:
+def repair_cluster(cluster: Cluster) -> Iterator[None]:
     """Repair the shared cluster, so that every test starts with a healthy one."""
     yield
     cluster.mend()
@@ -60,7 +65,7 @@ def test_a_killed_leader_is_replaced(cluster: Cluster) -> None:
     leader = cluster.leader_of("t", 0)
     cluster.kill(leader)
     assert not cluster.brokers[leader].running
-    cluster._wait(lambda: cluster.leader_of("t", 0) != leader, "the dead one leads")
+    cluster._wait(lambda: cluster.leader_of("t", 0) != leader, "the killed broker is still the leader")
     assert leader not in cluster.isr_of("t", 0)
     cluster.start(leader)
     cluster.wait_until_in_sync()
@@ -71,7 +76,7 @@ def test_a_killed_leader_is_replaced(cluster: Cluster) -> None:
 def test_a_killed_controller_is_replaced(cluster: Cluster) -> None:
     controller = cluster.controller_id()
     cluster.kill(controller)
-    cluster._wait(lambda: cluster.controller_id() != controller, "the dead one decides")
+    cluster._wait(lambda: cluster.controller_id() != controller, "the killed broker is still the controller")
 
 
 @pytest.mark.full
@@ -94,6 +99,8 @@ def test_a_controller_that_is_cut_off_is_replaced(cluster: Cluster) -> None:
     controller = cluster.controller_id()
     cluster.partition([controller], [node_id for node_id in cluster.ids if node_id != controller])
     others = [cluster.brokers[node_id].bootstrap_servers for node_id in cluster.ids if node_id != controller]
-    cluster._wait(lambda: cluster.controller_seen_by(others[0]) not in (controller, -1), "nobody else decides")
+    cluster._wait(
+        lambda: cluster.controller_seen_by(others[0]) not in (controller, -1), "the other brokers have elected no new controller"
+    )
     cluster.heal()
     cluster.wait_until_in_sync()

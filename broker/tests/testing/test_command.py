@@ -1,4 +1,9 @@
-"""Tests `tinykraft test-cluster` as a test in another language uses it: through a process, a line of JSON, and HTTP."""
+"""Tests `tinykraft test-cluster` as a test in another language uses it: through a process, a line of JSON, and HTTP.
+
+The command starts Kafka brokers, prints one line of JSON with their addresses, a control URL and a token, and runs until its
+standard input is closed. Its HTTP API manages topics and nodes and injects faults. `call("POST /path", status, **fields)` sends
+the fields as JSON, asserts the status (200 by default), and returns the response's JSON.
+"""
 
 import http.client
 import json
@@ -26,16 +31,20 @@ TIMEOUT_S = 120
 
 
 class Command:
+    """A running `tinykraft test-cluster`, whose temporary files are in `temporary`."""
+
     def __init__(self, process: subprocess.Popen, temporary: Path) -> None:
         self.process, self.temporary = process, temporary
 
     @cached_property
     def line(self) -> dict[str, Any]:
+        """The line of JSON that the command prints when the cluster is ready."""
         line = self.process.stdout.readline()
         assert line, self.process.stderr.read()
         return json.loads(line)
 
     def send(self, route: str, body: Any = None, headers: dict[str, str] | None = None) -> http.client.HTTPConnection:
+        """Send a request without waiting for its response, which `result_of` reads."""
         connection = http.client.HTTPConnection(self.line["control_url"].removeprefix("http://"), timeout=TIMEOUT_S)
         connection.request(*route.split(), body, {"Authorization": f"Bearer {self.line['token']}"} | (headers or {}))
         return connection
@@ -68,6 +77,7 @@ def result_of(connection: http.client.HTTPConnection, status: int = 200) -> Any:
 
 @contextmanager
 def started(temporary: Path, *options: str, **arguments: object) -> Iterator[Command]:
+    """Run the command with these options during the block, and then check that it has removed its data."""
     # The command must share the port reservations of the tests that run beside it.
     ports = f"tinykraft-ports-{os.getuid()}"
     (temporary / ports).symlink_to(Path(tempfile.gettempdir()) / ports)
@@ -82,6 +92,7 @@ def started(temporary: Path, *options: str, **arguments: object) -> Iterator[Com
 
 
 def produce(client: dict[str, Any], topic: str = "orders") -> int | None:
+    """Produce a record with the client settings that the command gave, and return the error code, or None on success."""
     errors = []
     producer = Producer(client["librdkafka_properties"] | {"client.id": "shop", "log_level": 0})
     producer.produce(topic, b"tea", partition=0, on_delivery=lambda error, _: errors.append(error and error.code()))
@@ -97,6 +108,7 @@ def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Command]:
 
 @pytest.fixture
 def call(shared: Command) -> Command:
+    """The module's shared command, after a reset of its cluster."""
     shared("POST /reset")
     return shared
 
@@ -114,7 +126,7 @@ def test_topics_are_created_described_and_deleted(call: Command) -> None:
 
 def test_faults_and_requests_outlast_a_restart(call: Command) -> None:
     fault = call("POST /faults/disconnect", api="Produce", when="after", topic="orders")["id"]
-    call("POST /faults/fail?api=Produce&error=19&times=2&client_id=shop")
+    call("POST /faults/fail?api=Produce&error=19&times=2&client_id=shop")  # Error 19 is NOT_ENOUGH_REPLICAS.
     call("POST /faults/delay", api="Produce", seconds=3600, client_id="another")
     waiting = call.send(f"POST /faults/{fault}/wait")
     call("POST /nodes/1/pause")
@@ -196,12 +208,14 @@ def test_a_cluster_fails_over_and_grows(tmp_path: Path) -> None:
         call(f"POST /nodes/{leader}/pause", 409)
         call("POST /reset")
         assert call.states() == ["running"] * 3
+        # Add node 4, use it, and remove it.
         added = call("POST /nodes", rack="a")
         assert produce({"librdkafka_properties": {"bootstrap.servers": added["address"]}}) is None
         assert 4 in {request["node_id"] for request in call("GET /requests")["requests"]}
         call("DELETE /nodes/4")
         assert {request["client_id"] for request in call("GET /requests")["requests"]} == {"shop"}
         assert call("GET /nodes")["bootstrap_servers"] == call.line["bootstrap_servers"]
+        # Node 1 can be removed only when another broker can take its replicas.
         assert "Add a broker" in call("DELETE /nodes/1", 409)["error"]
         call("POST /nodes", roles="broker,controller", rack="a")
         call("DELETE /nodes/1")
@@ -327,6 +341,7 @@ def test_command_exits_when_its_standard_output_is_closed(tmp_path: Path) -> Non
 def test_command_with_empty_input_reports_whether_it_started(tmp_path: Path, option: str, status: int, texts: list[str]) -> None:
     with started(tmp_path, option, stdin=subprocess.DEVNULL) as call:
         output, errors = call.process.communicate(timeout=TIMEOUT_S)
+    # Only a successful start prints the line of JSON.
     assert (call.process.returncode, len(output.splitlines())) == (status, 1 - status)
     assert all(errors.count(text) == 1 for text in texts), errors
     assert "Traceback" not in errors

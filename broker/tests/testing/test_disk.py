@@ -1,4 +1,9 @@
-"""Tests the simulated full disk: which operations fail with ENOSPC, and that a real full file system behaves the same."""
+"""Tests the simulated full disk: which operations fail with ENOSPC, and that a real full file system behaves the same.
+
+Tests fill a broker's disk without using space: `FillableStorage` writes real files, but refuses new blocks while a flag file, the
+`Switch`, says "full". `throw_switch` sets that flag. `append` returns the position written to, and `space(path)[1]` the free
+bytes.
+"""
 
 import errno
 import json
@@ -22,7 +27,7 @@ def switch(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def storage(switch: Path) -> Iterator[FillableStorage]:
-    made = FillableStorage(lambda callback: callback(), Switch(str(switch)))
+    made = FillableStorage(lambda callback: callback(), Switch(str(switch)))  # The first argument runs callbacks at once.
     yield made
     made.close()
 
@@ -136,7 +141,7 @@ attempt(lambda: storage.write_atomically(small, b"new"))
 attempt(lambda: len(storage.read(str(directory / "log"))))
 print(json.dumps([outcomes, log.size, sorted(name for name in os.listdir(directory))]))
 """
-# A file system of 256 KiB in a mount namespace of its own; without the right to make one the machine cannot be asked.
+# Mounts a real file system of 256 KiB at $1, and runs SCRIPT ($3) on it with Python ($2). It needs its own mount namespace.
 MOUNTED = 'mount -t tmpfs -o size=256k none "$1" && exec "$2" -c "$3" "$1" kernel'
 
 

@@ -1,4 +1,8 @@
-"""Tests that fault injection can build an error response for every client API, in every version."""
+"""Tests that fault injection can build an error response for every client API, in every version.
+
+`error_response(request, version, code)` builds a response that fails everything that the request names. `generate` makes a random
+request of a type. The login APIs are left out.
+"""
 
 import random
 
@@ -36,7 +40,7 @@ def test_fetch_error_is_set_on_each_partition_and_not_at_the_top_level() -> None
     ]
 
 
-def test_response_elements_are_named_after_plain_request_values() -> None:
+def test_each_coordinator_key_of_the_request_gets_an_error_entry() -> None:
     response = error_response(FindCoordinatorRequest(coordinator_keys=["a", "b"]), 6, CODE)
     assert [(coordinator.key, coordinator.node_id, coordinator.error_code) for coordinator in response.coordinators] == [
         ("a", -1, CODE),
@@ -44,5 +48,5 @@ def test_response_elements_are_named_after_plain_request_values() -> None:
     ]
 
 
-def test_a_request_that_names_nothing_has_no_place_for_an_error() -> None:
+def test_metadata_request_without_topics_gets_no_error_because_errors_are_per_topic() -> None:
     assert not has_error(error_response(MetadataRequest(topics=None), 13, CODE))

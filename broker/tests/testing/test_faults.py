@@ -1,4 +1,9 @@
-"""Tests fault injection (`broker.faults()`) with real brokers and real Kafka clients."""
+"""Tests fault injection (`broker.faults()`) with real brokers and real Kafka clients.
+
+`fail(api, error, times)` answers the next matching requests with an error, `delay(api, seconds, times)` holds responses back, and
+`disconnect(api, when)` drops the connection. `times` is 1 by default, and None means until the `with` block ends. Each returns a
+fault whose `hits` counts the affected requests. `faults.requests()` lists the clients' requests.
+"""
 
 import asyncio
 import secrets
@@ -43,6 +48,7 @@ def topic(broker) -> str:
 
 @pytest.fixture
 def connection(broker):
+    """A raw connection, for requests that are built by hand."""
     host, _, port = broker.bootstrap_servers.rpartition(":")
     with closing(Connection(host, int(port), "by-hand", TIMEOUT_S)) as made:
         yield made
@@ -95,6 +101,7 @@ def test_the_other_topics_of_a_request_are_served(broker, faults, topic, connect
 
 @pytest.mark.parametrize(("when", "offset"), [("before", 0), ("after", 1)])
 def test_disconnect_drops_the_connection_before_or_after_the_write(broker, faults, topic, when, offset) -> None:
+    """After the write, the producer's retry stores a duplicate, whose offset is 1."""
     faults.disconnect("Produce", when, topic=topic)
     assert send(producer_of(broker), topic) == offset
 
@@ -106,7 +113,7 @@ def test_a_delayed_response_comes_when_the_faults_end(broker, topic) -> None:
         producer.produce(topic, b"x")
         producer.poll(0)
         fault.wait()
-        assert producer.flush(0.2) == 1
+        assert producer.flush(0.2) == 1  # The record is still unacknowledged.
     assert producer.flush(TIMEOUT_S) == 0
     assert send(producer, topic) == 1
 
@@ -147,6 +154,7 @@ def test_rebalance_fault_revokes_and_reassigns_partitions(broker, faults, topic,
 
 @pytest.mark.full
 def test_a_classic_member_of_a_consumer_group_rebalances(broker, faults, topic) -> None:
+    """The group uses the KIP-848 protocol, because `other` created it, and the second member uses the classic protocol."""
     group, assignments = secrets.token_hex(4), []
     settings = {"bootstrap.servers": broker.bootstrap_servers, "group.id": group}
     with closing(Consumer(settings | {"group.protocol": "consumer"})) as other:

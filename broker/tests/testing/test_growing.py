@@ -1,4 +1,8 @@
-"""Tests adding nodes to and removing nodes from a `tinykraft.testing.Cluster` of real processes."""
+"""Tests adding nodes to and removing nodes from a `tinykraft.testing.Cluster` of real processes.
+
+`Cluster(n, controllers=m)` has n brokers and m separate controllers; with 0, the brokers are also the controllers. Only a dynamic
+quorum (KIP-853) lets controllers be added and removed.
+"""
 
 from pathlib import Path
 from typing import Any
@@ -60,7 +64,7 @@ def test_a_dead_broker_is_removed_once_another_can_take_its_replicas() -> None:
 @pytest.mark.parametrize(
     ("arguments", "change", "problem"),
     [
-        ({"controllers": -1}, id, "0 or more controllers"),
+        ({"controllers": -1}, id, "0 or more controllers"),  # `id` changes nothing: the constructor itself raises.
         ({"racks": ["a"]}, id, "one name for each of the 2 brokers"),
         ({}, lambda cluster: cluster.add_node("voter"), "roles is"),
         ({}, lambda cluster: cluster.add_node("controller"), "dynamic_quorum=True"),
@@ -77,6 +81,7 @@ def test_impossible_cluster_changes_raise_value_error(
 
 def test_node_is_not_among_the_joined_nodes_until_add_node_returns(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     cluster, during_start = Cluster(1, directory=tmp_path), []
+    # `_join` would start the node. Record instead which nodes exist and which have joined at that moment.
     monkeypatch.setattr(cluster, "_join", lambda *_: during_start.extend([list(cluster.brokers), list(cluster.joined_nodes)]))
     assert cluster.add_node() == 2
     assert during_start == [[1, 2], [1]]

@@ -1,4 +1,8 @@
-"""Real clusters in processes that lack Linux's own calls. This tests the fallbacks; it does not replace a run on macOS."""
+"""Real clusters in processes that lack Linux's own calls. This tests the fallbacks; it does not replace a run on macOS.
+
+testdata/like_macos/sitecustomize.py, found through PYTHONPATH, makes each Python process look as it would on macOS. SCENARIO
+starts a cluster, checks that records survive a kill of their leader, prints the brokers' ports, and waits to be killed.
+"""
 
 import os
 import socket
@@ -49,7 +53,7 @@ def test_records_survive_a_kill_and_brokers_end_with_their_parent(tmp_path: Path
         parent.kill()
     for connection in connections:
         with connection, suppress(ConnectionResetError):
-            assert connection.recv(1) == b""
+            assert connection.recv(1) == b""  # The broker has closed the connection by exiting.
     for node_id in range(1, brokers + 1):
         log = (tmp_path / f"{node_id}/broker.log").read_text()
         assert "which started this broker, has ended" in log

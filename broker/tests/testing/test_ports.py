@@ -1,4 +1,9 @@
-"""Tests the reservation of free ports for test servers, within one process and between processes."""
+"""Tests the reservation of free ports for test servers, within one process and between processes.
+
+`free_ports` tries up to TRIED `_candidates` between FIRST_PORT and the kernel's ephemeral range, which is for outgoing
+connections. `_own` has the ports that this process has reserved; emptying it makes the process forget them. `claim_all` reserves
+given ports.
+"""
 
 import socket
 import subprocess
@@ -13,6 +18,7 @@ from tinykraft.testing.settings import HOST
 
 @pytest.fixture
 def outgoing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """A file that replaces the kernel's file with the ephemeral port range. It does not exist until a test writes it."""
     file = tmp_path / "ip_local_port_range"
     monkeypatch.setattr(ports, "OUTGOING", file)
     return file

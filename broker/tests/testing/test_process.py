@@ -1,4 +1,4 @@
-"""Tests `BrokerProcess`: restarts on the same directory, a full disk, and ending together with its parent process."""
+"""Tests `BrokerProcess`, which runs a broker for tests: restarts, a simulated full disk, and exiting with its parent process."""
 
 import os
 import signal
@@ -20,7 +20,7 @@ from tinykraft_wire.record.builder import build_batch
 
 TIMEOUT_MS = 30_000
 # Starts a broker, prints its process id and port, and has a forked child that lives on.
-STARTS_ONE = """
+PARENT_PROGRAM = """
 import os, signal, sys
 from tinykraft.testing import BrokerProcess
 
@@ -70,13 +70,13 @@ def test_full_disk_rejects_writes_until_it_is_freed() -> None:
 
 @pytest.mark.full
 def test_broker_exits_when_its_parent_is_killed(tmp_path: Path) -> None:
-    with subprocess.Popen([sys.executable, "-c", STARTS_ONE, str(tmp_path)], stdout=subprocess.PIPE, text=True) as starter:
+    with subprocess.Popen([sys.executable, "-c", PARENT_PROGRAM, str(tmp_path)], stdout=subprocess.PIPE, text=True) as starter:
         assert starter.stdout is not None
         broker, port, child = map(int, starter.stdout.readline().split())
         try:
             with socket.create_connection(("127.0.0.1", port), TIMEOUT_MS / 1000) as connection:
                 starter.kill()
-                # A broker that lives on would be silent. One that ends before it has accepted the connection resets it.
+                # A surviving broker would make `recv` time out. A broker that exits closes or resets the connection.
                 with suppress(ConnectionResetError):
                     assert connection.recv(1) == b""
         except TimeoutError:
@@ -91,6 +91,11 @@ def test_broker_exits_when_its_parent_is_killed(tmp_path: Path) -> None:
     [([], []), (["--override=a=b"], ["--override=a=b"]), ([__file__], [__file__]), (["faults", __file__], [__file__])],
 )
 def test_faults_directory_argument_is_optional(given, passed_on, monkeypatch, tmp_path) -> None:
+    """`start` is the program that `BrokerProcess` runs, and `start.start` is the real `tinykraft start` that it wraps.
+
+    Its arguments are the flag file of the full disk (`Switch`), the parent's pid, optionally a directory for injected faults, and
+    then the broker's arguments. `__file__` stands for a properties file, which must not be mistaken for that directory.
+    """
     monkeypatch.setattr(start, "Switch", lambda path: None)
     monkeypatch.setattr(start, "_end_with", lambda parent: None)
     monkeypatch.setattr(start.start, "main", lambda arguments, world: arguments)

@@ -8,7 +8,7 @@ from tinykraft.testing.proxies import Proxies
 from tinykraft.testing.settings import HOST
 
 TIMEOUT_S = 10.0
-# How long nothing has to come for a way to count as cut.
+# A route counts as cut if nothing arrives for this long.
 SILENCE_S = 0.2
 
 
@@ -20,7 +20,7 @@ class World:
         self.server.settimeout(TIMEOUT_S)
         self.proxies = Proxies()
         port = int(self.server.getsockname()[1])
-        self.there = self.proxies.add(1, 2, port)
+        self.there = self.proxies.add(1, 2, port)  # The proxy's port for the route from 1 to 2.
         with socket.create_server((HOST, 0)) as nobody:
             self.nowhere = self.proxies.add(2, 1, int(nobody.getsockname()[1]))
         self.proxies.start()
@@ -32,7 +32,7 @@ class World:
         return made
 
     def pair(self) -> tuple[socket.socket, socket.socket]:
-        """Both ends of a connection over the proxy."""
+        """Connect over the proxy, and return the client's socket (near) and the server's socket (far)."""
         near = self.connect()
         far, _ = self.server.accept()
         far.settimeout(TIMEOUT_S)

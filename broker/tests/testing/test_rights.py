@@ -1,4 +1,8 @@
-"""Tests the parsing of rights, such as "read topic orders", into ACLs."""
+"""Tests the parsing of rights, such as "read topic orders", into ACLs.
+
+Rights are a shorthand in which tests grant permissions to a user: `[deny] OPERATIONS TYPE NAMES`, separated by `;`. A name that
+ends in `*` is a prefix. `problem(acl)` returns why a broker would reject the ACL, or None.
+"""
 
 import pytest
 from tinykraft.testing.rights import acls_of
@@ -12,14 +16,14 @@ from tinykraft_wire.protocol.acls import problem
         ("write topic orders", ["ALLOW WRITE TOPIC LITERAL orders"]),
         (" Read,Describe  GROUP a:b* ;\r\n", ["ALLOW READ GROUP PREFIXED a:b", "ALLOW DESCRIBE GROUP PREFIXED a:b"]),
         ("deny all topic *, topic", ["DENY ALL TOPIC LITERAL *", "DENY ALL TOPIC LITERAL topic"]),
-        (["write transactional.id 주문"], ["ALLOW WRITE TRANSACTIONAL_ID LITERAL 주문"]),
+        (["write transactional.id 주문"], ["ALLOW WRITE TRANSACTIONAL_ID LITERAL 주문"]),  # A non-ASCII name.
         ("DescribeConfigs cluster", ["ALLOW DESCRIBE_CONFIGS CLUSTER LITERAL kafka-cluster"]),
     ],
 )
 def test_rights_become_acls(rights: str | list[str], meant: list[str]) -> None:
     acls = acls_of("alice", rights)
     codes = [(acl.permission_type, acl.operation, acl.resource_type, acl.pattern_type) for acl in acls]
-    assert [" ".join([*(code.name for code in of), acl.resource_name]) for of, acl in zip(codes, acls, strict=True)] == meant
+    assert [" ".join([*(code.name for code in row), acl.resource_name]) for row, acl in zip(codes, acls, strict=True)] == meant
     assert all((acl.principal, acl.host, problem(acl)) == ("User:alice", "*", None) for acl in acls)
 
 

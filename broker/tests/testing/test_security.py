@@ -1,4 +1,9 @@
-"""Tests secured test brokers with every client library for which `ClientSettings` has settings."""
+"""Tests secured test brokers with every client library for which `ClientSettings` has settings.
+
+`Security` chooses a test broker's protocol, login mechanism and users with their rights (a shorthand for ACLs).
+`broker.client(user)` returns that user's `ClientSettings`, by default the administrator's. Each `with_*` function produces one
+record through one library.
+"""
 
 import asyncio
 from collections.abc import Iterator
@@ -17,7 +22,7 @@ from tinykraft.testing.topics import create_topic
 
 WAIT_S = 60
 USERS = {"shop": "write topic orders-*", "guest": ""}
-PASSWORD = {"shop": 'a "b", c=\\d; 비밀 ${e}'}
+PASSWORD = {"shop": 'a "b", c=\\d; 비밀 ${e}'}  # It has characters that need escaping, and non-ASCII ones.
 CHOICES = {
     "scram": Security(users=USERS, passwords=PASSWORD),
     "plain": Security("sasl_ssl", "plain", users=USERS, passwords=PASSWORD),
@@ -81,14 +86,14 @@ def test_properties_file_works_as_command_config(broker: BrokerThread, capsys: p
 def test_changed_rights_survive_a_restart(tmp_path: Path) -> None:
     security = Security(users=USERS, passwords=PASSWORD)
     with BrokerProcess({"super.users": "User:other"}, tmp_path, security=security) as broker:
-        assert b"secret" not in Path(f"/proc/{broker.pid}/cmdline").read_bytes()
+        assert b"secret" not in Path(f"/proc/{broker.pid}/cmdline").read_bytes()  # Default passwords contain this word.
         topic = new_topic(broker)
         broker.grant("guest", f"write topic {topic}")
         with pytest.raises(LookupError, match="in the words that granted it"):
             broker.revoke("shop", f"write topic {topic}")
-        broker.revoke("shop")
+        broker.revoke("shop")  # Revokes all of the user's rights.
         broker.kill()
-        broker.mend()
+        broker.mend()  # Starts the broker again.
         with_confluent_kafka(broker.client("guest"), topic)
         with pytest.raises(confluent_kafka.KafkaException, match="TOPIC_AUTHORIZATION_FAILED"):
             with_confluent_kafka(broker.client("shop"), topic)

@@ -1,4 +1,7 @@
-"""Tests `wait_until`, the polling loop of the test helpers, with a fake clock."""
+"""Tests `wait_until`, the polling loop of the test helpers, with a fake clock.
+
+The arguments are `wait_until(check, timeout message, timeout in seconds, seconds between checks)`.
+"""
 
 from types import SimpleNamespace
 

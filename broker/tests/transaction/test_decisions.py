@@ -1,4 +1,12 @@
-"""Tests of the transaction coordinator's rules for epochs, fencing and retries in protocol versions 0 and 2 (KIP-890)."""
+"""Tests of the transaction coordinator's rules for epochs, fencing and retries in protocol versions 0 and 2 (KIP-890).
+
+`Stage` is a coordinator with a simulated clock (`run` advances it by milliseconds) and an in-memory log. `init`, `add`, `verify`
+and `end(producer, protocol version)` send InitProducerId, AddPartitionsToTxn, its verify-only form, and EndTxn, which commits by
+default. Each returns a list that receives the response, and `errors` gives the error names. `begin(*partitions)` opens a
+transaction on topic t with a new producer; ids start at 100. `write_markers` acknowledges the markers in `sent`, `elect` fails
+over to a new coordinator, `current` is the transaction's metadata, and `written` lists the states in the log. `level` is the
+cluster's feature level `transaction.version`. Epochs are 16-bit numbers, so a producer id is exhausted at epoch 32766.
+"""
 
 import pytest
 from tinykraft.transaction.decisions import ResponseData
@@ -11,7 +19,8 @@ FENCED, UNKNOWN, WRONG_STATE = "PRODUCER_FENCED", "INVALID_PRODUCER_ID_MAPPING",
 CONCURRENT = "CONCURRENT_TRANSACTIONS"
 
 
-def given(producer_id: int, epoch: int) -> list[ResponseData]:
+def assigned(producer_id: int, epoch: int) -> list[ResponseData]:
+    """Return the successful response that gives the producer this id and epoch."""
     return [ResponseData(producer=Producer(producer_id, epoch))]
 
 
@@ -25,7 +34,7 @@ def at(state: State, epoch: int = 5, level: int = 2) -> Stage:
 
 def test_a_new_producer_fences_the_last_one() -> None:
     stage = Stage()
-    assert [stage.init(), stage.init()] == [given(100, 0), given(100, 1)]
+    assert [stage.init(), stage.init()] == [assigned(100, 0), assigned(100, 1)]
     old = Producer(100, 0)
     assert (
         errors(stage.add(old, 0) + stage.verify(old, 0) + stage.end(old, 0) + stage.end(old, 2) + stage.init(old)) == [FENCED] * 5
@@ -37,14 +46,14 @@ def test_unknown_transactional_id_or_producer_id_is_rejected() -> None:
         other = Producer(8, 5)
         assert errors(stage.add(other, 0) + stage.verify(other, 0) + stage.end(other, 0) + stage.end(other, 2)) == [UNKNOWN] * 4
     assert errors(stage.init(other)) == [FENCED]
-    assert Stage().init(other) == given(100, 0), "its id has expired, and it may begin again"
+    assert Stage().init(other) == assigned(100, 0), "a producer whose transactional id has expired may begin again"
 
 
 def test_retried_init_raises_the_epoch_only_once() -> None:
     stage = at(State.COMPLETE_ABORT)
-    assert [stage.init(Producer(7, 5)) for _ in range(2)] == [given(7, 6)] * 2
+    assert [stage.init(Producer(7, 5)) for _ in range(2)] == [assigned(7, 6)] * 2
     assert errors(stage.init(Producer(7, 4)) + stage.init(Producer(7, 7))) == [FENCED] * 2
-    assert stage.init() == given(7, 7)
+    assert stage.init() == assigned(7, 7)
     assert errors(stage.init(Producer(7, 6))) == [FENCED]
 
 
@@ -59,7 +68,7 @@ def test_new_producer_aborts_the_open_transaction_in_an_epoch_of_its_own(level: 
         6,
         marker_version,
     )
-    assert retry == given(7, 7)
+    assert retry == assigned(7, 7)
 
 
 @pytest.mark.parametrize(("level", "answer"), [(0, FENCED), (2, "NONE")])
@@ -104,7 +113,7 @@ def test_version_0_ends_only_an_open_transaction(state: State, abort: str, commi
 @pytest.mark.parametrize(
     ("state", "outcomes"),
     [
-        # An abort as a retry and in the current epoch, then a commit likewise. A number is the epoch to go on with.
+        # The outcomes are for: abort in epoch 4 (a retry), abort in epoch 5, commit in 4, commit in 5. A number is the new epoch.
         (State.EMPTY, [FENCED, 6, FENCED, WRONG_STATE]),
         (State.ONGOING, [FENCED, 6, FENCED, 6]),
         (State.COMPLETE_ABORT, [5, 6, WRONG_STATE, WRONG_STATE]),
@@ -119,7 +128,7 @@ def test_version_2_recognises_a_retry_by_its_epoch(state: State, outcomes: list[
 
 def test_a_delayed_end_of_version_2_leaves_the_next_transaction_open() -> None:
     stage = at(State.ONGOING)
-    assert stage.end(Producer(7, 5), 2) == given(7, 6)
+    assert stage.end(Producer(7, 5), 2) == assigned(7, 6)
     added, delayed = stage.add(Producer(7, 6), 1), stage.end(Producer(7, 5), 2)
     stage.write_markers()
     assert (errors(added + delayed), stage.current.state) == (["NONE", FENCED], State.ONGOING)
@@ -128,7 +137,7 @@ def test_a_delayed_end_of_version_2_leaves_the_next_transaction_open() -> None:
 @pytest.mark.parametrize("failover", [False, True])
 def test_the_last_epoch_ends_with_a_new_producer_id(failover: bool) -> None:
     stage, last = at(State.ONGOING, 32766), Producer(7, 32766)
-    assert stage.end(last, 2) == given(100, 0)
+    assert stage.end(last, 2) == assigned(100, 0)
     if failover:
         stage.take()
         stage.elect()
@@ -136,16 +145,16 @@ def test_the_last_epoch_ends_with_a_new_producer_id(failover: bool) -> None:
     assert (sent.marker.producer_id, sent.marker.producer_epoch) == (7, 32767)
     if failover:
         stage.elect()
-    assert stage.end(last, 2) == given(100, 0)
+    assert stage.end(last, 2) == assigned(100, 0)
     assert errors(stage.end(last, 2, commit=False) + stage.add(Producer(100, 0), 0)) == [WRONG_STATE, "NONE"]
     assert errors(stage.end(last, 2)) == [UNKNOWN]
 
 
 def test_an_exhausted_producer_id_is_replaced_at_the_start() -> None:
     stage = at(State.EMPTY, 32765)
-    assert [stage.init(Producer(7, 32765)) for _ in range(2)] == [given(7, 32766)] * 2
-    assert [stage.init(Producer(7, 32766)) for _ in range(2)] == [given(100, 0)] * 2
-    assert at(State.EMPTY, 32766).init() == given(100, 0)
+    assert [stage.init(Producer(7, 32765)) for _ in range(2)] == [assigned(7, 32766)] * 2
+    assert [stage.init(Producer(7, 32766)) for _ in range(2)] == [assigned(100, 0)] * 2
+    assert at(State.EMPTY, 32766).init() == assigned(100, 0)
 
 
 @pytest.mark.parametrize(("level", "epoch"), [(0, 0), (2, 1)])
@@ -154,4 +163,4 @@ def test_an_exhausted_producer_can_still_be_fenced(exhausted: int, level: int, e
     stage = at(State.ONGOING, exhausted, level)
     assert errors(stage.init()) == [CONCURRENT]
     assert [(sent.marker.producer_id, sent.marker.producer_epoch) for sent in stage.write_markers()] == [(7, 32767)]
-    assert stage.init() == given(100, epoch)
+    assert stage.init() == assigned(100, epoch)

@@ -1,4 +1,11 @@
-"""Tests of sending transaction markers: a transaction completes only when retries have brought one to every partition."""
+"""Tests of sending transaction markers: a transaction completes only when retries have brought one to every partition.
+
+`Stage` is a transaction coordinator with a simulated clock, which `run` advances by milliseconds. `sent` has its unanswered
+marker requests, `take` removes and returns them, and a request's `answer` responds with one error per partition (success by
+default). `lead(*brokers)` sets the leaders of topic t's partitions: -1 is no leader, and no arguments delete the topic.
+`write_markers` acknowledges the markers in `sent`, `elect` fails over to a new coordinator, `current` is the transaction's
+metadata, and `written` lists the states in the log.
+"""
 
 from dataclasses import replace
 
@@ -15,11 +22,12 @@ from .stage import Stage
 def stage() -> Stage:
     """Broker 1 leads t-0, broker 2 leads t-1 and t-2, and a transaction on all three has just been committed."""
     stage = Stage()
-    stage.end(stage.begin(0, 1, 2), 2)
+    stage.end(stage.begin(0, 1, 2), 2)  # The last 2 is the version of the transaction protocol (KIP-890).
     return stage
 
 
 def routes(stage: Stage) -> list[tuple[int, list[int]]]:
+    """Return the broker and the partitions of each unanswered marker request."""
     return [(sent.leader, sent.indexes) for sent in stage.sent]
 
 
@@ -72,7 +80,7 @@ def test_retry_backoff_grows_to_its_limit_and_ends_with_a_new_leader(stage: Stag
     stage.lead(1, 3, -1)
     assert routes(stage) == [(3, [1])]
     stage.lead(1, 1, 1)
-    assert routes(stage) == [(3, [1]), (1, [2])], "t-1 is still on its way"
+    assert routes(stage) == [(3, [1]), (1, [2])], "the request for t-1 is still in flight, and is not repeated"
 
 
 def test_a_deleted_topic_needs_no_marker(stage: Stage) -> None:
@@ -100,10 +108,11 @@ def test_new_coordinator_resends_all_markers_and_the_old_one_stops(stage: Stage)
 
 
 def test_leader_change_cancels_the_previous_scan_for_waiting_markers(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A metadata change (`follow`) starts `hurry_markers`, a generator that retries markers. Here it records its steps."""
     stage, visits = Stage(), []
     stage.end(stage.begin(0), 2)
     monkeypatch.setattr(stage.shard, "hurry_markers", lambda: (visits.append(step) for step in range(10)))
     for _ in range(3):
         stage.coordinator.follow(replace(stage.image, topics={}), stage.image)
     stage.run(100)
-    assert sorted(visits) == [0, 0, *range(10)]
+    assert sorted(visits) == [0, 0, *range(10)]  # Two scans were cancelled after step 0, and the third ran to its end.

@@ -1,4 +1,14 @@
-"""Tests of `TransactionShard`, one partition of `__transaction_state`: ordering, timeouts, expiry, loading and limits."""
+"""Tests of `TransactionShard`, one partition of `__transaction_state`: ordering, timeouts, expiry, loading and limits.
+
+`Stage` is a coordinator with a simulated clock (`run` advances it by milliseconds) and an in-memory log. `init`, `add`, `verify`
+and `end(producer, protocol version)` send InitProducerId, AddPartitionsToTxn, its verify-only form, and EndTxn, which commits by
+default. Each returns a list that receives the response, and `errors` gives the error names. `begin(*partitions)` opens a
+transaction on topic t with a new producer; ids start at 100. `write_markers` acknowledges the markers in `sent`, `elect` fails
+over to a new coordinator, `current` is the transaction's metadata, and `written` lists the states in the log.
+
+With `stage.log.hold`, appends stay uncommitted until `release`; `stage.log.refuse` fails the next append. A request that arrives
+while its transaction is ending is held for up to HOLD_MS.
+"""
 
 from collections.abc import Callable
 
@@ -18,7 +28,7 @@ def stage() -> Stage:
     return Stage(transactional_id_expiration_ms=str(HOUR_MS))
 
 
-def test_no_response_and_no_marker_leaves_before_the_commit(stage: Stage) -> None:
+def test_no_response_or_marker_is_sent_before_the_log_record_is_committed(stage: Stage) -> None:
     producer = stage.begin(0)
     stage.log.hold = True
     added, verified, ended = stage.add(producer, 1), stage.verify(producer, 1), stage.end(producer, 0)
@@ -84,7 +94,7 @@ def test_waiting_requests_get_not_coordinator_after_a_resignation(stage: Stage) 
     producer = stage.begin(0)
     stage.end(producer, 0)
     asking: list[Callable[[ErrorCode, int], None]] = []
-    stage.next_producer_id = asking.append
+    stage.next_producer_id = asking.append  # New producer ids arrive only when the test calls back.
     held, without_id = stage.add(producer, 1), stage.init(transactional_id="other")
     stage.coordinator.runtime.on_resigned(0)
     asking.pop()(ErrorCode.NONE, 500)
@@ -139,6 +149,7 @@ def test_a_closed_coordinator_leaves_no_timer(stage: Stage) -> None:
 def test_loading_skips_what_it_cannot_read(stage: Stage, caplog: pytest.LogCaptureFixture) -> None:
     stage.begin(0)
     before = stage.current
+    # An unknown key type, an unknown value version, and a truncated value.
     stage.log.add([(b"\0\x09later", b"\0\0"), (records.encode_key(ID), b"\0\x02later"), (records.encode_key("cut"), b"\0\0\1")])
     stage.elect()
     assert stage.shard.transactions == {ID: before}

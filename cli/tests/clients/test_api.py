@@ -1,4 +1,8 @@
-"""Tests of the commands' REST client against a local HTTP server: requests, paging, error statuses and timeouts."""
+"""Tests of the commands' REST client against a local HTTP server: requests, paging, error statuses and timeouts.
+
+The client class is `Board`. It takes the services' URLs by name and the users' tokens by user id. In the calls, "1" is a message
+board, "5" an article, "6" a comment, and "7" the acting user.
+"""
 
 import json
 import threading

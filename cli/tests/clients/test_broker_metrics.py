@@ -1,11 +1,15 @@
-"""Tests that `board status` finds the brokers' problems in sample Prometheus metrics, and reports each in one line."""
+"""Tests that `board status` finds the brokers' problems in sample Prometheus metrics, and reports each in one line.
+
+`read` parses one broker's metrics page, and `judge` turns the parsed pages into findings. Only a finding with `is_fault` makes
+the status unhealthy. The tests change one value of the healthy page by replacing the end of its line.
+"""
 
 import pytest
 import requests
 from board_cli.clients import broker_metrics
 from board_cli.clients.broker_metrics import Finding, find_problems, judge, read
 
-WELL = """\
+HEALTHY_PAGE = """\
 # HELP kafka_server_replicamanager_underreplicatedpartitions Help.
 # TYPE kafka_server_replicamanager_underreplicatedpartitions gauge
 kafka_server_replicamanager_underreplicatedpartitions 0
@@ -18,7 +22,7 @@ tinykraft_follower_lag_ms{follower="3"} 100
 
 
 def test_healthy_metrics_give_no_findings() -> None:
-    assert judge({"broker-1": read(WELL), "broker-2": read(WELL)}) == []
+    assert judge({"broker-1": read(HEALTHY_PAGE), "broker-2": read(HEALTHY_PAGE)}) == []
 
 
 @pytest.mark.parametrize(
@@ -32,13 +36,13 @@ def test_healthy_metrics_give_no_findings() -> None:
     ],
 )
 def test_each_bad_metric_gives_its_finding(healthy: str, ill: str, expected: Finding) -> None:
-    text = WELL.replace(healthy, ill)
-    assert text != WELL
-    assert judge({"broker-1": read(text), "broker-2": read(WELL)}) == [expected]
+    text = HEALTHY_PAGE.replace(healthy, ill)
+    assert text != HEALTHY_PAGE
+    assert judge({"broker-1": read(text), "broker-2": read(HEALTHY_PAGE)}) == [expected]
 
 
 def test_lagging_broker_is_reported_once_with_its_largest_lag() -> None:
-    figures = {name: read(WELL.replace("} 100", f"}} {lag}")) for name, lag in (("broker-1", 7000), ("broker-2", 9000))}
+    figures = {name: read(HEALTHY_PAGE.replace("} 100", f"}} {lag}")) for name, lag in (("broker-1", 7000), ("broker-2", 9000))}
     assert judge(figures) == [Finding("broker 3 is 9 s behind", is_fault=False)]
 
 
@@ -47,7 +51,7 @@ def test_unreachable_metrics_endpoint_is_reported_as_a_fault(monkeypatch: pytest
         if url == "hangs":
             raise requests.ReadTimeout
         answer = requests.Response()
-        answer.status_code, answer._content = 200, WELL.encode()
+        answer.status_code, answer._content = 200, HEALTHY_PAGE.encode()
         return answer
 
     monkeypatch.setattr(broker_metrics, "probe", probe)

@@ -1,4 +1,9 @@
-"""Tests of reading consumer groups' offsets and of waiting for zero lag, against a real broker and with fake snapshots."""
+"""Tests of reading consumer groups' offsets and of waiting for zero lag, against a real broker and with fake snapshots.
+
+A `Position(group, topic, partition, committed offset, log end)` is a group's progress in one partition, and a `Cluster` is a
+snapshot of all groups. `wait_for_groups(servers, groups, seconds)` returns a sentence for each lag that remains. "popular" and
+"read-view" are the groups of two services.
+"""
 
 import pytest
 from board_cli.clients import groups
@@ -59,11 +64,11 @@ def test_group_positions_retries_until_the_lag_is_known(monkeypatch: pytest.Monk
     position = Position("popular", TOPIC, 0, 3, 5)
     whole = Cluster(groups={"popular": Group("popular", "Stable", 1, (), (position,))}, groups_complete=True)
     # During a leader change, the partition's end offset is unknown.
-    endless = Group("popular", "Stable", 1, (), (Position("popular", TOPIC, 0, 3, None),))
+    without_end = Group("popular", "Stable", 1, (), (Position("popular", TOPIC, 0, 3, None),))
     between = Cluster(
-        partitions={(TOPIC, 0): Partition(TOPIC, 0, None, 0, (1,), ())}, groups={"popular": endless}, groups_complete=True
+        partitions={(TOPIC, 0): Partition(TOPIC, 0, None, 0, (1,), ())}, groups={"popular": without_end}, groups_complete=True
     )
-    snapshots = iter([Cluster(), between, whole])
+    snapshots = iter([Cluster(), between, whole])  # Only the third snapshot has every value.
 
     async def take_snapshot(bootstrap_servers: str, answer_seconds: float, *, with_seconds: bool, security: object) -> Cluster:
         return next(snapshots, Cluster())

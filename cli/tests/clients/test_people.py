@@ -1,4 +1,9 @@
-"""Tests of how the commands get tokens and make staff through the web service's manage.py, and find their message board."""
+"""Tests of how the commands get tokens and make staff through the web service's manage.py, and find their message board.
+
+`log_in` returns tokens by user id. It gives staff rights to an account that somebody has registered only with `existing`, and
+`sample` selects a separate account for sample data. `ensure_board(layout, slug, Korean name, English name)` returns the id of a
+forum section, whose `reading` says who may read it.
+"""
 
 import subprocess
 from pathlib import Path
@@ -12,7 +17,7 @@ from board_cli.errors import CliError
 from board_cli.services import SERVICES
 from board_cli.startup.prepare import make_keys, migrate
 
-WEB = next(service for service in SERVICES.values() if service.keys)
+WEB = next(service for service in SERVICES.values() if service.keys)  # Only the web service has the signing keys.
 SIGN_UP = "from board_web.accounts.services import sign_up; sign_up(name='minji', password='long enough', address='127.0.0.1')"
 
 

@@ -1,4 +1,8 @@
-"""Tests of `board down`, with a small process that holds the data directory's lock in place of a supervisor."""
+"""Tests of `board down`, with a small process that holds the data directory's lock in place of a supervisor.
+
+The supervisor is the process of `board up`, which runs the message board's brokers and services. `board down` stops it with
+SIGTERM. `State(pid, base port)` is the file in which the supervisor publishes its state.
+"""
 
 import argparse
 import os
@@ -13,6 +17,7 @@ from board_cli.deployment.layout import Layout
 from board_cli.deployment.state import State
 from board_cli.errors import CliError
 
+# Holds the lock until SIGTERM. With a second argument, it ignores that signal.
 HOLDER = """
 import signal, sys, time
 from pathlib import Path
@@ -29,6 +34,7 @@ while True:
 
 
 def holder_of(layout: Layout, *more: str) -> "subprocess.Popen[str]":
+    """Start HOLDER, and return once it has the lock."""
     command = [sys.executable, "-c", HOLDER, str(layout.lock_file), *more]
     process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
     assert process.stdout is not None
@@ -42,7 +48,7 @@ def run(data: Path) -> int:
 
 
 def test_down_stops_a_supervisor_that_is_still_starting(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    """It holds the lock and has written nothing yet."""
+    """Such a supervisor holds the lock, but has not written its state file yet."""
     process = holder_of(Layout(tmp_path))
     assert run(tmp_path) == 0
     assert process.wait() == 0

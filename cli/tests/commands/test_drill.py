@@ -1,4 +1,9 @@
-"""Tests of `board drill` with a fake experiment: its output, its report, and the release of its lock after errors and signals."""
+"""Tests of `board drill` with a fake experiment: its output, its report, and the release of its lock after errors and signals.
+
+A drill is an experiment on the running cluster that answers a lesson's multiple-choice question. Its `Outcome` has the `answer`
+(an index, named by the upper-case constants, or None if none fits), whether the lesson's statement `holds`, and the measured
+`facts`. `drills.measure`, which the tests replace, runs the experiment. `drill_lock.latest` reads the report of the last run.
+"""
 
 import argparse
 import asyncio
@@ -19,8 +24,9 @@ from board_lessons.drills import DRILLS
 from board_lessons.steps import LESSONS
 
 Measure = Callable[[str, Drill], Outcome]
-FRAME = DRILLS["acks"]
-SENTENCE = next(lesson.sentence for lesson in LESSONS if lesson.drill == "acks")
+# The drill's texts. `why` explains the expected result, `otherwise` another result, and `single` a run with one replica.
+ACKS_DRILL = DRILLS["acks"]
+SENTENCE = next(lesson.sentence for lesson in LESSONS if lesson.drill == "acks")  # The lesson's statement.
 
 
 @pytest.fixture
@@ -51,16 +57,20 @@ def test_output_explains_the_measured_answer_in_the_chosen_language(
 
     assert run(monkeypatch, measure, "--language", "en") == 0
     output = capsys.readouterr().out
-    assert output.startswith(FRAME.question.en)
-    for text in (f"measured: 2. {FRAME.answers[1].en}\n  3 accepted", f"this sentence holds: {SENTENCE.en}", FRAME.why.en):
+    assert output.startswith(ACKS_DRILL.question.en)
+    for text in (
+        f"measured: 2. {ACKS_DRILL.answers[1].en}\n  3 accepted",
+        f"this sentence holds: {SENTENCE.en}",
+        ACKS_DRILL.why.en,
+    ):
         assert text in output
     assert run(monkeypatch, lambda name, drill: Outcome(None, False), "--language", "ko") == 0
     output = capsys.readouterr().out
     for text in (
-        FRAME.question.ko,
-        "측정한 답: 이 가운데에는 없습니다",
-        "이번에는 이 문장이 맞지 않았습니다",
-        FRAME.otherwise.ko,
+        ACKS_DRILL.question.ko,
+        "측정한 답: 이 가운데에는 없습니다",  # "Measured answer: none of these"
+        "이번에는 이 문장이 맞지 않았습니다",  # "This time the sentence did not hold"
+        ACKS_DRILL.otherwise.ko,
     ):
         assert text in output
     assert asked == [("acks", 3)]
@@ -83,7 +93,7 @@ def test_run_with_one_replica_gets_its_own_explanation(
 ) -> None:
     assert run(monkeypatch, lambda name, drill: Outcome(0, False, {"lost": 0}), "--language", "en", "--replicas", "1") == 0
     output = capsys.readouterr().out
-    assert FRAME.single is not None and output.endswith(f"{FRAME.single.en}\n")
+    assert ACKS_DRILL.single is not None and output.endswith(f"{ACKS_DRILL.single.en}\n")
     assert "\nwith one replica: 0 lost\nthis time the sentence does not hold: " in output and "measured" not in output
     latest = drill_lock.latest(layout)
     assert latest is not None and latest.replicas == 1
@@ -118,7 +128,7 @@ def test_sigterm_ends_the_drill_after_its_cleanup(layout: Layout, monkeypatch: p
     def ended(name: str, drill: Drill) -> Outcome:
         try:
             asyncio.run(look())
-            raise AssertionError("it continued")
+            raise AssertionError("the drill continued after the signal")
         finally:
             os.kill(os.getpid(), signal.SIGTERM)  # a second one does not disturb the restoring
             restored.append(name)
@@ -132,7 +142,7 @@ def test_ctrl_z_ends_the_drill_instead_of_suspending_it(layout: Layout, monkeypa
     def suspended(name: str, drill: Drill) -> Outcome:
         assert callable(signal.getsignal(signal.SIGTSTP)), "the signal would stop the tests"
         signal.raise_signal(signal.SIGTSTP)
-        raise AssertionError("it continued")
+        raise AssertionError("the drill continued after the signal")
 
     with pytest.raises(SystemExit, match="the drill was ended by SIGTSTP"):
         run(monkeypatch, suspended)

@@ -11,6 +11,7 @@ from tinykraft_cluster.values import Position
 
 
 def shown(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], rows: list[Position]) -> list[list[str]]:
+    """Run the command as if the broker had reported `rows`, and return the words of each printed line."""
     monkeypatch.setattr(groups, "require_running", lambda data: (Layout(data), State(1, 8000)))
     monkeypatch.setattr(groups, "group_positions", lambda bootstrap_servers, with_seconds: rows)
     assert groups.run(argparse.Namespace(data=Path("/data"))) == 0
@@ -20,6 +21,7 @@ def shown(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], r
 def test_each_partition_is_printed_as_one_row(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     member = "read-view-" + "0" * 60
     rows = [
+        # Group, topic, partition, committed offset, log end, member, host, and lag in seconds.
         Position("read-view", "article-topic", 0, 3, 5, member, "/127.0.0.1", 7.25),
         Position("read-view", "article-topic", 1, None, 0),
     ]

@@ -1,4 +1,7 @@
-"""Tests that `board jobs` extracts a readable cause from the standard error of a failed command."""
+"""Tests that `board jobs` extracts a readable cause from the standard error of a failed command.
+
+`board jobs` queues the services' periodic jobs through a Django management command, whose errors begin with "CommandError".
+"""
 
 import pytest
 from board_cli.commands import jobs

@@ -1,4 +1,13 @@
-"""Tests of a worker thread of `board load` against fake services: what it records in the ledger, and what it counts."""
+"""Tests of a worker thread of `board load` against fake services: what it records in the ledger, and what it counts.
+
+The ledger is the file in which the load generator (`board load`) records its writes, so that `board verify` can check that none
+was lost. An entry is `certain` if the write was acknowledged, and the output calls entries "promises". For a share of its writes
+(SAMPLE_SHARE), the worker also measures the delay until the read-view service shows the write in its projection (a read model
+built from Kafka events).
+
+`worker.board` is the REST client, and `_do` performs one action. The event `stop` ends the load, and `hurry` also ends the
+waiting for writes to appear.
+"""
 
 import threading
 from collections.abc import Iterator
@@ -14,7 +23,7 @@ from board_cli.sample.ledger import Entry, Ledger, read_ledgers
 from board_cli.terminal import Terminal
 
 
-class Silent:
+class Failing:
     """A board whose every write fails in the same way."""
 
     def __init__(self, error: Exception) -> None:
@@ -51,7 +60,7 @@ def worker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Worker]:
     """A worker that owns one article of version 4, and measures no delays."""
     monkeypatch.setattr(load, "SAMPLE_SHARE", 0.0)
     ledger = Ledger(tmp_path / "ledger" / "1.jsonl")
-    place = Place(Layout(tmp_path), "1", {"7": "token", "8": "token"})
+    place = Place(Layout(tmp_path), "1", {"7": "token", "8": "token"})  # The message board's id, and tokens by user id.
     worker = Worker(place, Metrics(), ledger, threading.Event(), threading.Event(), seed="1", rate=1.0)
     worker.board.close()
     worker.articles = [Article("7", 4)]
@@ -79,7 +88,7 @@ def test_every_acknowledged_write_is_recorded_in_the_ledger(worker: Worker) -> N
 
 @pytest.mark.parametrize("error", [NoResponse("no answer"), Refused(503, "busy"), Refused(500, "broken")])
 def test_write_with_an_unknown_outcome_is_recorded_as_uncertain(worker: Worker, error: Exception) -> None:
-    worker.board = Silent(error)  # type: ignore[assignment]
+    worker.board = Failing(error)  # type: ignore[assignment]
     worker._do("like")
     (entry,) = entries(worker)
     assert (entry.operation, entry.certain) == ("like", False)
@@ -90,7 +99,7 @@ def test_write_with_an_unknown_outcome_is_recorded_as_uncertain(worker: Worker, 
 
 
 def test_rejected_write_leaves_no_ledger_entry(worker: Worker) -> None:
-    worker.board = Silent(Refused(400, "bad"))  # type: ignore[assignment]
+    worker.board = Failing(Refused(400, "bad"))  # type: ignore[assignment]
     worker._do("like")
     assert entries(worker) == []
     assert worker.articles[0].certain
@@ -129,7 +138,7 @@ def test_summary_reports_rate_errors_and_delays(worker: Worker, capsys: pytest.C
     metrics = Metrics(requests=100, reads=60, writes=38, delays_ms=[float(n) for n in range(1, 101)])
     metrics.error("refused", "503 busy")
     metrics.error("refused", "503 busy")
-    load._print(Terminal(), metrics, worker.ledger, 10.0, 10.0)
+    load._print(Terminal(), metrics, worker.ledger, 10.0, 10.0)  # The seconds elapsed, and the requested rate.
     out = capsys.readouterr().out
     assert "not reached" not in out
     assert "100 requests in 10.0 s (10.0/s): 60 reads, 38 writes, 2 refused, 0 without an answer, 0 never seen" in out
@@ -141,7 +150,7 @@ def test_summary_reports_rate_errors_and_delays(worker: Worker, capsys: pytest.C
 
 
 class Answer:
-    """A response of the read-view service."""
+    """A response of the read-view service. `source` is "projection", or "origin" if it fell back to the article service."""
 
     def __init__(self, source: str, body: object) -> None:
         self.headers = {"X-Source": source}
@@ -163,7 +172,7 @@ def test_new_article_counts_as_visible_only_in_the_projections_list(worker: Work
             return made
 
         def find(self, service: str, path: str) -> None:
-            raise AssertionError("asked by id")
+            raise AssertionError("the article must not be requested by its id")
 
         def call(self, *arguments: object, **more: object) -> Answer:
             return pages.pop(0)

@@ -1,4 +1,9 @@
-"""Tests of `board move-uploads` with a fake transfer: the order of its steps, resuming, and the buckets that `up` rejects."""
+"""Tests of `board move-uploads` with a fake transfer: the order of its steps, resuming, and the buckets that `up` rejects.
+
+Uploaded pictures are in an S3 bucket or in the data directory, which is "" here and "directory" on the command line. The command
+has three steps: the action "copy", switching the stored location (`uploads_record`), and the action "move", which deletes the
+originals. `prepare_start(layout, warn)` is the check of `board up`.
+"""
 
 import shutil
 from pathlib import Path
@@ -25,7 +30,10 @@ def data(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 def move(data: Path, *words: str, failing: str = "") -> list[tuple[str, str, str]]:
-    """Return each step's action and source, and the bucket that the board would have used during it."""
+    """Run the command, and return (action, source, the board's location at that time) for each transfer.
+
+    The action `failing` is interrupted. An empty list means that the command refused, or had nothing to do.
+    """
     steps = []
 
     def transfer(layout: Layout, action: str, source: str, *_: Any) -> None:
@@ -41,7 +49,7 @@ def move(data: Path, *words: str, failing: str = "") -> list[tuple[str, str, str
 
 def test_originals_are_deleted_only_after_the_board_has_switched(data: Path) -> None:
     assert move(data, BUCKET, failing="copy") == [("copy", "", "")]
-    assert move(data, "s3://third") == []
+    assert move(data, "s3://third") == []  # Another target is refused while a move is unfinished.
     assert move(data, BUCKET, failing="move") == [("copy", "", ""), ("move", "", BUCKET)]
     assert move(data, BUCKET) == [("move", "", BUCKET)]
     assert move(data, BUCKET) == []
@@ -58,8 +66,9 @@ def test_copy_of_a_board_cannot_use_or_empty_its_originals_bucket(data: Path) ->
     with pytest.raises(CliError, match="is a copy of"):
         uploads.prepare_start(Layout(copy), pytest.fail)
     assert move(copy, "directory") == []
-    move(copy, "directory", "--keep", failing="copy")
+    move(copy, "directory", "--keep", failing="copy")  # --keep leaves the originals, also when the move is resumed.
     assert move(copy, "directory") == [("copy", BUCKET, BUCKET)]
+    # A renamed directory is not a copy.
     uploads.prepare_start(Layout(data.rename(data.with_name("renamed"))), pytest.fail)
 
 

@@ -1,4 +1,7 @@
-"""Tests that an interrupted `board republish` leaves the marker file that `board status` reports."""
+"""Tests that an interrupted `board republish` leaves the marker file that `board status` reports.
+
+A republish makes the services publish their whole state to Kafka again. `repair` is the function that does that work.
+"""
 
 import argparse
 from pathlib import Path

@@ -1,4 +1,9 @@
-"""Tests of `board seed` against fake services: it imports the sample data, and returns only when the projections show it."""
+"""Tests of `board seed` against fake services: it imports the sample data, and returns only when the projections show it.
+
+A projection is a read model built from Kafka events. The command waits for three things: the services' outboxes are empty, the
+consumer groups have no lag, and the read-view service serves each article (post) from its projection instead of the "origin", the
+article service.
+"""
 
 import argparse
 from collections.abc import Callable
@@ -15,7 +20,7 @@ from board_cli.errors import CliError
 BOARDS = {slug: str(number) for number, slug in enumerate(("free", "questions", "kafka", "django", "show", "notice"), 1)}
 
 
-class Shown:
+class FakeServices:
     """Fake services whose projection shows an imported article from the second request for it on."""
 
     def __init__(self) -> None:
@@ -48,14 +53,15 @@ class Shown:
 
 
 @pytest.fixture
-def run(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Callable[[Shown, list[str]], int]:
+def run(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Callable[[FakeServices, list[str]], int]:
+    """Return a function that runs the command against fake services. Its list has the messages about lagging consumer groups."""
     monkeypatch.setattr(seed, "require_running", lambda data: (Layout(data), State(1, 8000)))
     monkeypatch.setattr(
         seed, "log_in", lambda layout, *names, sample, staff=False: {str(number): "token" for number, _ in enumerate(names)}
     )
     monkeypatch.setattr(seed, "POLL_SECONDS", 0.0)
 
-    def seeded(board: Shown, behind: list[str]) -> int:
+    def seeded(board: FakeServices, behind: list[str]) -> int:
         monkeypatch.setattr(seed.Board, "of", lambda layout: board)
         monkeypatch.setattr(seed, "import_records", lambda layout, records: board.imported.update(records))
         monkeypatch.setattr(seed, "wait_for_groups", lambda servers, groups, seconds: behind)
@@ -65,24 +71,24 @@ def run(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Callable[[Shown, lis
 
 
 def test_seed_returns_when_the_projections_show_the_data(
-    run: Callable[[Shown, list[str]], int], capsys: pytest.CaptureFixture[str]
+    run: Callable[[FakeServices, list[str]], int], capsys: pytest.CaptureFixture[str]
 ) -> None:
-    board = Shown()
+    board = FakeServices()
     assert run(board, []) == 0
     assert len(board.imported["articles"]) == seed.SMALL_POSTS
     assert min(board.asked.values()) > 1
     assert "seeded 60 people, 30 posts, " in capsys.readouterr().out
 
 
-def test_seed_waits_until_the_outboxes_are_empty(run: Callable[[Shown, list[str]], int]) -> None:
-    board = Shown()
+def test_seed_waits_until_the_outboxes_are_empty(run: Callable[[FakeServices, list[str]], int]) -> None:
+    board = FakeServices()
     board.unsent = 20
     assert run(board, []) == 0
     assert board.unsent == 0
 
 
-def test_seed_retries_when_read_view_responds_with_503(run: Callable[[Shown, list[str]], int]) -> None:
-    class Busy(Shown):
+def test_seed_retries_when_read_view_responds_with_503(run: Callable[[FakeServices, list[str]], int]) -> None:
+    class Busy(FakeServices):
         def find(self, service: str, path: str) -> Any:
             answer = super().find(service, path)
             if answer.headers["X-Source"] == "origin":
@@ -92,13 +98,13 @@ def test_seed_retries_when_read_view_responds_with_503(run: Callable[[Shown, lis
     assert run(Busy(), []) == 0
 
 
-def test_seed_fails_if_a_consumer_group_stays_behind(run: Callable[[Shown, list[str]], int]) -> None:
+def test_seed_fails_if_a_consumer_group_stays_behind(run: Callable[[FakeServices, list[str]], int]) -> None:
     with pytest.raises(CliError, match=r"30 posts, .* are written, but not shown within 120 s; see ./board status"):
-        run(Shown(), ["group popular is behind"])
+        run(FakeServices(), ["group popular is behind"])
 
 
-def test_seed_reports_an_unreachable_service(run: Callable[[Shown, list[str]], int]) -> None:
-    board = Shown()
+def test_seed_reports_an_unreachable_service(run: Callable[[FakeServices, list[str]], int]) -> None:
+    board = FakeServices()
     board.silent = True
     with pytest.raises(CliError, match="seeding stopped: GET: ReadTimeout"):
         run(board, [])

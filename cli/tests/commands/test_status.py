@@ -1,4 +1,9 @@
-"""Tests of `board status` with fake processes: it exits with 0 only if everything is healthy, and names each problem."""
+"""Tests of `board status` with fake processes: it exits with 0 only if everything is healthy, and names each problem.
+
+A "board" is one installation of the message board with all its processes, and `Layout` gives its directories, ports and commands.
+The command probes each process (`_health`, `_readiness`), reads the brokers' metrics (`find_problems`) and the groups' lag, and
+shows when a service last compared its read model with the services that own the data, its "origins" (`_comparison`).
+"""
 
 import argparse
 import json
@@ -16,12 +21,15 @@ from board_cli.installation import PROGRAM
 from board_cli.services import SERVICES
 from tinykraft_cluster.values import Position
 
-ROW = Position("popular", "article-topic", 0, 3, 5, "member", "/127.0.0.1")
+ROW = Position("popular", "article-topic", 0, 3, 5, "member", "/127.0.0.1")  # Partition 0: committed 3, log end 5.
 
 
 @pytest.fixture
 def run(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Callable[..., int]:
-    """Run the command on a healthy board with a lag of two records. The arguments introduce problems."""
+    """Return a function that runs the command on a healthy board with a lag of two records. Its arguments introduce problems.
+
+    `states` overrides process statuses by name, the process named `ill` reports `health`, and with `silent` no broker responds.
+    """
 
     def run_status(
         *,
@@ -60,6 +68,7 @@ def test_healthy_board_exits_with_zero(run: Callable[..., int], capsys: pytest.C
     assert run() == 0
     out = capsys.readouterr().out
     compared = sum(service.jobs for service in SERVICES.values())
+    # The header, the processes, the groups' lag, a comparison for each service with periodic jobs, and the verdict.
     assert len(out.splitlines()) == 1 + len(Layout(Path("/data")).processes()) + 1 + compared + 1
     assert "groups: total lag 2" in out
     assert "read-view and its origins: compared at http://127.0.0.1:8004" in out
@@ -136,6 +145,7 @@ def test_log_fault_is_reported_with_its_remedy(run: Callable[..., int], capsys, 
 
 
 def test_lost_partition_history_is_reported(run: Callable[..., int], capsys, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The history of partition counts is checked only if a topic has more than its initial partitions 0 to 2."""
     monkeypatch.setattr(status.partitions, "problem", lambda servers: "the history is lost")
     assert run() == 0
     monkeypatch.setitem(globals(), "ROW", Position("popular", "article-topic", 3, 3, 5, "member", "/127.0.0.1"))

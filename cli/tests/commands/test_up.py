@@ -1,4 +1,9 @@
-"""Tests of `board up` without a real board: following a detached supervisor's log, and validating options and variables."""
+"""Tests of `board up` without a real board: following a detached supervisor's log, and validating options and variables.
+
+A "board" is one installation of the message board with all its processes, and `Layout` gives its directories, ports and commands.
+The supervisor runs those processes. With `--detach` it runs in the background, and the command prints its log until the line
+"ready".
+"""
 
 import subprocess
 import sys
@@ -17,6 +22,7 @@ URL = "https://board.example.org"
 
 
 def follow(tmp_path: Path, code: str) -> int:
+    """Run `code` in place of a detached supervisor, follow its log as the command does, and return the command's exit status."""
     log_path = tmp_path / "supervisor.log"
     with log_path.open("wb") as log:
         process = subprocess.Popen([sys.executable, "-u", "-c", code], stdout=log, stderr=log)

@@ -1,4 +1,8 @@
-"""Tests of when `board verify` reports differences: it repeats its comparison while events are still arriving."""
+"""Tests of when `board verify` reports differences: it repeats its comparison while events are still arriving.
+
+The command compares the services' data with the Kafka log and with the projections (read models built from that log). A
+difference may only mean that an event is in flight, so it counts only if the log did not grow between two passes.
+"""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -12,10 +16,10 @@ from board_cli.verify import Differences, LogView, SourceData
 
 @pytest.fixture
 def passes(monkeypatch: pytest.MonkeyPatch) -> Callable[..., verify.Findings]:
-    """Run the command with scripted comparison passes, each of which takes one second on a fake clock.
+    """Return a function that runs the command with scripted comparison passes, and returns the findings that it would report.
 
-    A pass is the number of events in the log, the number of differences, and whether the projection is complete. The last
-    repeats.
+    A pass is (events in the log, differences, optionally whether the projection is complete), and takes one second on a fake
+    clock. The last pass repeats.
     """
     now = [0.0]
     monkeypatch.setattr("time.monotonic", lambda: now[0])

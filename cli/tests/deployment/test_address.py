@@ -1,4 +1,9 @@
-"""Tests of BOARD_PUBLIC_URL: it is validated before a start and stored, and later commands use the running board's value."""
+"""Tests of BOARD_PUBLIC_URL: it is validated before a start and stored, and later commands use the running board's value.
+
+A board (an installation of the message board) is "public" if it has this URL, and "local" otherwise. `address.store` and `stored`
+keep the URL in the data directory together with the base port, here 8000. A directory with both another path and another base
+port counts as a copy. `service_env` is the environment of a service's processes.
+"""
 
 import os
 from pathlib import Path
@@ -55,10 +60,10 @@ def test_moved_board_keeps_its_url_but_a_copy_on_other_ports_does_not(tmp_path: 
 
 
 @pytest.mark.parametrize(
-    ("port_base", "variable", "is_told"), [(8000, None, False), (8000, URL, False), (8000, "", True), (18000, None, True)]
+    ("port_base", "variable", "expects_warning"), [(8000, None, False), (8000, URL, False), (8000, "", True), (18000, None, True)]
 )
 def test_public_board_that_starts_as_a_local_one_prints_a_warning(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Any, port_base: int, variable: str | None, is_told: bool
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Any, port_base: int, variable: str | None, expects_warning: bool
 ) -> None:
     monkeypatch.setattr("board_cli.commands.up.Supervisor.run", lambda self, on_ready: None)
     monkeypatch.delenv(address.VARIABLE, raising=False)
@@ -68,7 +73,7 @@ def test_public_board_that_starts_as_a_local_one_prints_a_warning(
     address.store(tmp_path / "first", 8000, URL)
     moved = (tmp_path / "first").rename(tmp_path / "second")
     assert main(["up", "--data", str(moved), "--port-base", str(port_base)]) == 0
-    assert ("starts as a local one" in " ".join(capsys.readouterr().out.split())) == is_told
+    assert ("starts as a local one" in " ".join(capsys.readouterr().out.split())) == expects_warning
 
 
 @pytest.mark.parametrize("damage", ["", "[]", "{}", "\0\0"])
@@ -96,6 +101,7 @@ def test_commands_use_the_running_boards_url_and_not_the_shells(
 
 
 def test_the_console_of_a_public_board_is_open_only_on_request(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The console is the web page that shows the Kafka cluster. BOARD_CONSOLE says who may see it."""
     monkeypatch.delenv("BOARD_CONSOLE", raising=False)
     layout = Layout(Path("/data"), public_url=URL)
     assert "BOARD_CONSOLE" not in layout.service_env(SERVICES["web"])

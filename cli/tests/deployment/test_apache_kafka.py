@@ -1,4 +1,9 @@
-"""Tests of finding an installation of Apache Kafka, and of the start command of brokers that were migrated to it."""
+"""Tests of finding an installation of Apache Kafka, and of the start command of brokers that were migrated to it.
+
+The message board's brokers normally run tinykraft, its own Kafka-compatible broker. `ApacheKafka(java, home, broker ids)` says
+which run Apache Kafka instead. `save` records that in the data directory, `chosen` reads the record, and `installed` searches the
+machine.
+"""
 
 from dataclasses import replace
 from pathlib import Path
@@ -82,6 +87,7 @@ def test_brokers_that_moved_keep_ports_settings_and_directories(tmp_path: Path) 
     assert [spec.kind for spec in brokers.values()] == ["", "Apache Kafka", ""]
     ours, kafka = brokers["broker-1"], brokers["broker-2"]
     assert kafka.command[0] == "/usr/bin/java"
+    # The names of the broker settings (name=value) on each command line.
     settings = [
         {part.partition("=")[0] for part in spec.command if "=" in part and not part.startswith("-")} for spec in (ours, kafka)
     ]

@@ -1,4 +1,8 @@
-"""Tests of the commands inside a Docker Compose container, where they find the board by environment variables."""
+"""Tests of the commands inside a Docker Compose container, where they find the board by environment variables.
+
+`require_running` returns the `Layout` (addresses and environment) of the running message board. The supervisor, which runs the
+processes outside Compose, does not exist here.
+"""
 
 import socket
 from pathlib import Path
@@ -13,6 +17,7 @@ from board_cli.services import SERVICES
 
 @pytest.fixture(autouse=True)
 def inside(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Set the variables of a container. MARK is the variable by which the commands recognise that they run in one."""
     monkeypatch.setenv(MARK, "1")
     monkeypatch.setenv("KAFKA_BOOTSTRAP_SERVERS", "broker-1:19092")
     for service in SERVICES.values():
@@ -20,6 +25,8 @@ def inside(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def running(monkeypatch: pytest.MonkeyPatch, *names: str) -> None:
+    """Make only these services' host names resolve, as under Compose, where a stopped container has no DNS name."""
+
     def resolve(host: str, port: None) -> None:
         if host not in names:
             raise socket.gaierror

@@ -1,4 +1,9 @@
-"""Tests that a copy of a data directory that runs next to its original shares neither cookies nor a broker with it."""
+"""Tests that a copy of a data directory that runs next to its original shares neither cookies nor a broker with it.
+
+`first_location.note` records the path and the base port with which a directory was first used. The directory counts as a copy
+only if both differ later. `Layout(directory, base port, external broker)` describes one installation, and `check_brokers` is a
+startup check. Browsers do not separate cookies by port, so a copy adds a suffix to their names.
+"""
 
 import shutil
 from pathlib import Path

@@ -1,4 +1,9 @@
-"""Tests of `Layout`: the ports, commands and environment of each process of a board. No process is started."""
+"""Tests of `Layout`: the ports, commands and environment of each process of a board. No process is started.
+
+A board is one installation of the message board: Kafka brokers, Valkey, and Django services. `processes()` gives a spec for each
+process, and `ports()` maps each port to its user. Ports are offsets from `port_base`. The control port is where the web service
+asks the supervisor to start drills (failure experiments).
+"""
 
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
@@ -20,14 +25,15 @@ def test_the_default_ports_are_those_of_the_readme() -> None:
 @pytest.mark.parametrize("port_base", [1024, PORT_BASE, PORT_BASE_MAX])
 def test_ports_are_distinct_and_in_range(port_base: int) -> None:
     ports = Layout(Path("/data"), port_base).ports()
-    # Three brokers, their controllers and metrics; Valkey, and the control port; of each service a web process and a worker, of
-    # some one for jobs.
+    # Three ports each for the brokers' clients, controllers and metrics; Valkey and the control port; and for each service a web
+    # process, a worker, and a third process if it has periodic jobs.
     assert len(ports) == 3 + 3 + 3 + 2 + sum(2 + service.jobs for service in SERVICES.values())
     assert all(1024 <= port <= 65535 for port in ports)
 
 
 def test_ports_of_the_processes_match_the_list_of_ports() -> None:
     layout = Layout(Path("/data"))
+    # The extra ports are the control port, the three controllers, and the three metrics endpoints.
     assert {spec.port for spec in layout.processes()} | {8016, 9095, 9096, 9097, 9404, 9405, 9406} == layout.ports().keys()
     urls = [spec.metrics_url for spec in layout.processes() if spec.name.startswith("broker-")]
     assert urls == [f"http://127.0.0.1:{port}/metrics" for port in (9404, 9405, 9406)]
@@ -83,6 +89,7 @@ def test_allowed_variables_are_inherited(monkeypatch: pytest.MonkeyPatch) -> Non
 
 
 def test_console_is_open_to_everybody_by_default_only_without_a_proxy(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The console is the web page that shows the Kafka cluster. A reverse proxy suggests that strangers can reach it."""
     monkeypatch.delenv("BOARD_PROXY", raising=False)
     monkeypatch.delenv("BOARD_CONSOLE", raising=False)
     layout = Layout(Path("/data"))

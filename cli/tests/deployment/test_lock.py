@@ -1,4 +1,8 @@
-"""Tests of the data directory's file lock, with real processes that hold it, compete for it, or are killed."""
+"""Tests of the data directory's file lock, with real processes that hold it, compete for it, or are killed.
+
+`lock.take` acquires the lock or raises `Held`, and `lock.holder` returns the holder's pid or None. A stale lock file is one that
+a dead process has left.
+"""
 
 import errno
 import fcntl
@@ -14,6 +18,7 @@ from typing import IO
 import pytest
 from board_cli.deployment import lock
 
+# Holds the lock until its standard input is closed.
 HOLDER = """
 import sys, time
 from pathlib import Path

@@ -1,4 +1,10 @@
-"""Tests that a board's processes, ports and settings follow the stored list of its brokers (`Membership`)."""
+"""Tests that a board's processes, ports and settings follow the stored list of its brokers (`Membership`).
+
+A "board" is one installation of the message board with all its processes, and `Layout` gives its directories, ports and commands.
+`Membership(initial count, broker ids, controller ids, quorum port base)` changes with `board brokers add` and `remove`; `adding`
+and `removing` name an unfinished change. With a port base, the metadata quorum is dynamic (KIP-853) and has stored its voters'
+addresses on those ports. Without one it is static.
+"""
 
 from pathlib import Path
 
@@ -10,6 +16,7 @@ from board_cli.startup import quorum_addresses
 
 
 def settings(layout: Layout, name: str) -> dict[str, str]:
+    """Return the broker settings on the command line of this process."""
     (command,) = (spec.command for spec in layout.processes() if spec.name == name)
     return dict(word.split("=", 1) for word in command if "=" in word)
 
@@ -67,10 +74,10 @@ def test_dynamic_quorum_gets_static_voters_after_a_port_change_or_lost_directori
     with pytest.raises(CliError, match="up --port-base 8000"):
         quorum_addresses.before_start(elsewhere)
     Membership(3, ids, ids, 8000).save(tmp_path)
-    # The last one follows a start that did not get as far as `after_start`.
-    for layout, is_told in ((here, False), (elsewhere, True), (here, True)):
+    # The third start is on the old ports, but the second never finished (`after_start`), so the stored addresses are uncertain.
+    for layout, has_static_voters in ((here, False), (elsewhere, True), (here, True)):
         quorum_addresses.before_start(layout)
-        assert ("controller.quorum.voters" in settings(layout, "broker-4")) == is_told
-    formatted.unlink()
+        assert ("controller.quorum.voters" in settings(layout, "broker-4")) == has_static_voters
+    formatted.unlink()  # The brokers' directories are lost, so the quorum becomes static again.
     quorum_addresses.before_start(here)
     assert stored(tmp_path) == Membership(3, ids, ids)

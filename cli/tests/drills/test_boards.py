@@ -1,4 +1,9 @@
-"""Tests of which drills (failure experiments) a board can run, depending on its brokers, and of the error messages."""
+"""Tests of which drills (failure experiments) a board can run, depending on its brokers, and of the error messages.
+
+A "board" is one installation of the message board with all its processes, and `Layout` gives its directories, ports and commands.
+`boards.check(layout, drill name, replicas)` raises if the drill cannot run, and `boards.offered` lists those that can. A drill
+has a text `single` if it can also run with one replica.
+"""
 
 import shlex
 from pathlib import Path
@@ -41,6 +46,7 @@ def test_error_suggests_commands_for_a_second_board_without_conflicts(tmp_path: 
     first = Layout(tmp_path / "data", brokers=1)
     with pytest.raises(CliError) as refusal:
         boards.check(first, "acks", 3)
+    # After its first line, the message has three commands: start a second board, run the drill there, and stop it.
     lines = str(refusal.value).splitlines()[1:]
     up, drill, down = (build_parser().parse_args(shlex.split(line.partition("./board")[2])) for line in lines)
     assert up.data == drill.data == down.data and drill.name == "acks"

@@ -1,6 +1,14 @@
-"""Tests of the drills (failure experiments) that break brokers, with scripted cluster snapshots and fake measurements.
+"""Tests of the drills that break brokers: which broker each breaks, and what it concludes from scripted measurements.
 
-Each checks which broker is broken, which multiple-choice `answer` is chosen, and whether the lesson's statement `holds`.
+A drill is an experiment on the running cluster that answers a lesson's multiple-choice question. Its `Outcome` has the `answer`
+(an index, named by the upper-case constants, or None if none fits), whether the lesson's statement `holds`, and the measured
+`facts`.
+
+`FakeDrill(*snapshots)` touches no broker: it sees the cluster snapshots in order, repeats the last, and lists its actions in
+`done` and its messages in `reported`. `snapshot(leader, isr)` describes partition 0 on three brokers, by default all in sync. The
+controller is broker 3, given as (id, epoch), and the group coordinator is broker 2. `FakePosting` has the measurements of the
+users who post meanwhile: `refused`, `lost` and `waiting` posts, the longest delay until a post was visible (`silence_seconds`),
+and whether posts still become visible (`flows`).
 """
 
 import pytest
@@ -75,7 +83,7 @@ def test_follower_falls_behind_chooses_its_answer_from_delay_and_isr(
         (FakePosting(refused=2, waiting=5), brokers.POSTS_REFUSED),
         (FakePosting(waiting=5), brokers.EVENTS_WAIT),
         (FakePosting(waiting=5, lost=5), brokers.POSTS_LOST),
-        (FakePosting(waiting=5, newest_shown=float("inf")), None),
+        (FakePosting(waiting=5, newest_shown=float("inf")), None),  # Posts became visible during the outage.
     ],
 )
 def test_no_majority_chooses_its_answer_from_refused_waiting_and_lost_posts(
@@ -96,7 +104,10 @@ def test_no_majority_does_not_hold_unless_min_isr_decides_the_writes(taking: set
 
 
 def with_playgrounds(monkeypatch: pytest.MonkeyPatch, posting: FakePosting, taking: set[str]) -> FakeDrill:
-    """`taking`: the topics that take a record while broker 2 is away."""
+    """Return a drill with two fake practice topics: "usual" has min.insync.replicas=2, and "strict" has 3.
+
+    `taking` has the topics that accept a record while broker 2 is down.
+    """
     monkeypatch.setattr(playground, "ensure", lambda servers, replicas: "usual")
     monkeypatch.setattr(playground, "ensure_strict", lambda servers: "strict")
     monkeypatch.setattr(brokers, "has_enough_replicas", lambda servers, topic: topic in taking)
@@ -132,7 +143,7 @@ def test_coordinator_dies_works_on_a_board_without_earlier_posts(monkeypatch: py
 
 def test_controller_dies_detects_a_restart_of_the_other_brokers() -> None:
     drill = FakeDrill(snapshot(1), snapshot(1, controller=(2, 8)))
-    pids = iter([1, 2, 11, 12])
+    pids = iter([1, 2, 11, 12])  # The pids of the other two brokers, before and after the kill.
     drill.pid_of = lambda name: next(pids)  # type: ignore[method-assign]
     outcome = brokers.controller_dies(drill)
     assert (outcome.answer, outcome.holds) == (brokers.ALL_RESTART, False)

@@ -1,4 +1,10 @@
-"""Tests of how the drills (failure experiments) about consumers choose their multiple-choice answer from measurements."""
+"""Tests of how the drills (failure experiments) about consumers choose their multiple-choice answer from measurements.
+
+A drill is an experiment on the running cluster that answers a lesson's multiple-choice question. Its `Outcome` has the `answer`
+(an index, named by the upper-case constants, or None if none fits), whether the lesson's statement `holds`, and the measured
+`facts`. `popular` is the service whose consumer the drills stop or kill. `FakeDrill` touches no broker, and its `view` answers
+queries about the cluster.
+"""
 
 import json
 from contextlib import nullcontext
@@ -10,6 +16,7 @@ from board_cli.drills.process_log import ProcessLog
 
 from .fakes import FakeDrill, record, snapshot
 
+# The seconds until each of five posts became visible. In such lists, None is a post that never did.
 FAST = [0.1, 0.2, 0.1, 0.3, 0.1]
 
 
@@ -32,6 +39,7 @@ def test_stopped_consumer_answer_depends_on_refused_and_read_posts(refused: int,
     ],
 )
 def test_killed_consumer_answer_depends_on_the_offset_where_it_resumes(began: int, answer: int | None) -> None:
+    """`began` is the offset where it resumes, and `missed` the first offset that was written during the outage."""
     assert consumers.after_kill(committed=40, missed=42, began=began) == answer
 
 
@@ -48,7 +56,10 @@ def drill(monkeypatch: pytest.MonkeyPatch) -> FakeDrill:
 def test_popular_is_killed_holds_only_if_the_group_kept_every_offset(
     drill: FakeDrill, began: int, newcomer: int, holds: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """In two partitions, the consumer has read offset 39 and missed 40. The first partition always resumes correctly."""
+    """In two partitions, the consumer has read offset 39 and missed 40. The first partition always resumes correctly.
+
+    In the second, the restarted consumer resumes at `began`, and a new member of the group at `newcomer`.
+    """
     first, second = places = [("article-topic", 0), ("article-topic", 1)]
     offsets = iter([39, 40])
     monkeypatch.setattr(drill.view, "ends", lambda topic: dict.fromkeys(places, 41))
@@ -87,6 +98,7 @@ def test_other_groups_answer_depends_on_its_median_delay(meanwhile: list[float |
     [([1, 1, 1, 1], False, members.HELPS), ([1, 1, 0, 1], False, members.IDLES), ([1, 1, 1], True, members.REFUSED)],
 )
 def test_fourth_consumer_answer_depends_on_the_assignment(shares: list[int], refused: bool, answer: int) -> None:
+    """`shares` has the number of partitions of each consumer; the topic has three."""
     assert members.use_of_last(shares, refused=refused) == answer
 
 

@@ -1,4 +1,10 @@
-"""Tests of the `Drill` toolkit with real child processes: what it suspends or stops is restored, whatever fails."""
+"""Tests of the `Drill` toolkit with real child processes: what it suspends or stops is restored, whatever fails.
+
+A drill is a failure experiment on the running cluster. It writes each change to a journal file first, so that the supervisor can
+undo the change if the drill dies. `children` has sleeping processes by name, and `became` waits until one is stopped or
+continued. `FakeView` returns the given cluster snapshots in order; `snapshot(leader, isr)` builds one, and its `controller` is
+(id, epoch).
+"""
 
 import os
 from pathlib import Path
@@ -71,6 +77,7 @@ def test_brokers_are_resumed_even_if_the_journal_cannot_be_written(
 def test_held_process_is_stopped_and_in_the_journal_only_during_the_block(
     drill: Drill, children: Children, tmp_path: Path
 ) -> None:
+    """`held` ends a process, and keeps the supervisor from restarting it until the block ends."""
     held = []
 
     def note(name: str) -> None:
@@ -93,7 +100,7 @@ def test_deletion_of_posts_is_reported_only_if_there_are_posts(
     monkeypatch.setattr(drills, "People", lambda layout, count: people)
     monkeypatch.setattr(drill, "report", lambda text: done.append(text.en))
     drill.delete_posts()
-    drill.people()
+    drill.people()  # Creates the simulated users. Before that, there are no posts to delete.
     drill.delete_posts()
     assert done == (["deleting the posts of the drill", "deleted"] if has_posts else [])
 
@@ -124,7 +131,7 @@ def test_a_follower_is_neither_leader_nor_controller(drill: Drill, leader: int, 
 def test_restart_waits_for_a_new_process_that_is_in_the_isr(drill: Drill, monkeypatch: pytest.MonkeyPatch) -> None:
     """The controller may notice late that the old process has ended."""
     monkeypatch.setattr(drill, "end", lambda name, number: None)
-    states = [("ready", 1), ("ready", 1), ("restarting", None), ("starting", 2), ("ready", 2), ("ready", 2)]
+    states = [("ready", 1), ("ready", 1), ("restarting", None), ("starting", 2), ("ready", 2), ("ready", 2)]  # Status and pid.
 
     def process(name: str) -> ProcessState:
         return ProcessState(name, *(states.pop(0) if len(states) > 1 else states[0]))

@@ -1,4 +1,9 @@
-"""Tests of the journal in which a drill records the processes that it has suspended, so that others can resume them."""
+"""Tests of the journal in which a drill records the processes that it has suspended, so that others can resume them.
+
+A drill is a failure experiment. `suspend` sends SIGSTOP, and `hold` tells the supervisor not to restart a process until
+`release`. `restore` undoes a dead drill's changes. `became` waits until a child is stopped or continued, and a `waitid` that
+returns None shows that it was not.
+"""
 
 import os
 import shutil
@@ -41,7 +46,7 @@ def test_restore_ignores_a_process_that_reuses_the_pid(
 ) -> None:
     path = tmp_path / "changes.json"
     with monkeypatch.context() as patch:
-        patch.setattr(journal, "start_time", lambda pid: "another")
+        patch.setattr(journal, "start_time", lambda pid: "another")  # A process is identified by its pid and start time.
         Journal(path).suspend(child.pid)
     assert became(child, os.WSTOPPED)
     journal.restore(path)

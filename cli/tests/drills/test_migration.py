@@ -1,4 +1,11 @@
-"""Tests of the drills that migrate the brokers to Apache Kafka and back, with fake restarts: order, rollback and answer."""
+"""Tests of the drills that migrate the brokers to Apache Kafka and back, with fake restarts: order, rollback and answer.
+
+A drill is an experiment on the running cluster that answers a lesson's multiple-choice question. Its `Outcome` has the `answer`
+(an index, named by the upper-case constants, or None if none fits), whether the lesson's statement `holds`, and the measured
+`facts`. `FakeDrill` touches no broker, and lists its actions in `done`. The stored `ApacheKafka(java, home, broker ids)` says
+which brokers run Apache Kafka instead of tinykraft. `migration.check` runs `tinykraft migrate check`, and returns the brokers to
+move, in order. `silence_seconds` is the longest delay until a user's post was visible.
+"""
 
 import subprocess
 from pathlib import Path
@@ -21,6 +28,7 @@ def drill(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeDrill:
     """A drill on three brokers with one segment each. A broker counts as migrated as soon as it is restarted."""
 
     def left(drill: Drill, *options: str) -> list[int]:
+        """Replace `migration.check`: return the brokers that still have to move in this direction."""
         kafka = apache_kafka.chosen(drill.layout.data)
         moved = kafka.brokers if kafka is not None else ()
         return [broker for broker in ORDER if (broker in moved) == ("--back" in options)]
@@ -35,6 +43,7 @@ def drill(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeDrill:
 
 
 def moved(drill: Drill) -> tuple[int, ...]:
+    """Return the ids of the brokers that are recorded as running Apache Kafka."""
     kafka = apache_kafka.chosen(drill.layout.data)
     return kafka.brokers if kafka is not None else ()
 
@@ -74,7 +83,7 @@ def test_answer_depends_on_downtime_and_copied_files(stopped: bool, copied: bool
 def test_the_board_has_stopped_if_a_post_waited_longer_than_its_own_move(
     drill: FakeDrill, monkeypatch: pytest.MonkeyPatch, waits: tuple[int, ...], answer: int
 ) -> None:
-    moves = [(0, 30), (31, 51), (52, 60)]
+    moves = [(0, 30), (31, 51), (52, 60)]  # When each broker's move begins and ends, in seconds.
     times = iter([time for move in moves for time in move])
     monkeypatch.setattr(migration, "time", SimpleNamespace(monotonic=lambda: next(times)))
     monkeypatch.setattr(drill.fake_posting, "longest_wait", lambda *move: waits[moves.index(move)])
@@ -110,7 +119,7 @@ def test_failed_restart_rolls_the_brokers_assignment_back(
 
 def test_check_retries_and_then_reports_what_blocks_the_migration(monkeypatch: pytest.MonkeyPatch) -> None:
     drill = FakeDrill(snapshot(1))
-    behind = (1, "fix first: node 2 is not running\n")
+    behind = (1, "fix first: node 2 is not running\n")  # The exit status and the output of the check.
     answers = iter([behind, (0, "cluster x\norder: 1, 3, 2 (…)\n"), (0, "done: every node is tinykraft\n"), behind])
     monkeypatch.setattr(migration, "CHECK_AGAIN_SECONDS", 0.0)
 

@@ -1,4 +1,8 @@
-"""Tests that the drills' simulated users delete their own posts afterwards, and nobody else's."""
+"""Tests that the drills' simulated users delete their own posts afterwards, and nobody else's.
+
+A drill is a failure experiment, during which simulated users (`People`) post on a message board of their own, here the one with
+id 9.
+"""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -26,6 +30,7 @@ class FakeBoard:
 
 def test_only_the_drills_posts_are_deleted_and_within_a_time_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     board = FakeBoard()
+    # All accounts that a drill may use, by user id. This drill uses only the first, but deletes the posts of them all.
     monkeypatch.setattr(people, "log_in", lambda layout, *names, sample: dict(zip("7801234", names, strict=False)))
     monkeypatch.setattr(people, "ensure_board", lambda *_: "9")
     monkeypatch.setattr(People, "open", lambda self: board)
@@ -35,7 +40,7 @@ def test_only_the_drills_posts_are_deleted_and_within_a_time_limit(monkeypatch: 
     users.delete_posts()
     assert board.deleted == [("14", "7"), ("12", "8"), ("11", "7")]
     board.deleted.clear()
-    monkeypatch.setattr(people, "DELETE_SECONDS", -1.0)
+    monkeypatch.setattr(people, "DELETE_SECONDS", -1.0)  # The time limit has already passed.
     users.delete_posts()
     assert board.deleted == []
     monkeypatch.setattr(board, "pages", lambda *_, board_id: iter([{"id": "13", "writer_id": "5"}]))

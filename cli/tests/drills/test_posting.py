@@ -1,4 +1,10 @@
-"""Tests of `Posting`, which posts in threads during a drill and measures when each post appears, against fake services."""
+"""Tests of `Posting`, which posts in threads during a drill and measures when each post appears, against fake services.
+
+A drill is a failure experiment. `Posting` counts the posts that were accepted (`taken`), `refused`, visible (`shown`) and not yet
+visible (`waiting`). `silence_seconds` is the longest delay until a post was visible, and `newest_shown` the time of the newest
+visible post. `FakePeople` accepts every second request (`asked` counts them), lists the posts only once its `shown` is set, and
+does not respond to reads while `silent`.
+"""
 
 import time
 from collections.abc import Iterator
@@ -26,7 +32,7 @@ def posting(people: FakePeople, monkeypatch: pytest.MonkeyPatch) -> Iterator[Pos
 def test_posts_are_counted_and_their_delay_is_measured(people: FakePeople, posting: Posting) -> None:
     wait_until(lambda: people.asked > 10, "posts")
     began, asked = time.monotonic(), people.asked
-    # The first of them may have begun before, and every other one is refused.
+    # Wait for three more requests: the first may have started before `began`, and every second one is refused.
     wait_until(lambda: people.asked > asked + 2, "later posts")
     assert (posting.shown, posting.silence_seconds, posting.newest_shown) == (0, 0.0, 0.0)
     assert posting.waiting > 0

@@ -1,4 +1,14 @@
-"""Tests of how the drills (experiments) about producers choose their multiple-choice answer, with fake writers."""
+"""Tests of how the drills (experiments) about producers choose their multiple-choice answer, with fake writers.
+
+A drill is an experiment on the running cluster that answers a lesson's multiple-choice question. Its `Outcome` has the `answer`
+(an index, named by the upper-case constants, or None if none fits), whether the lesson's statement `holds`, and the measured
+`facts`.
+
+`FakeDrill(*snapshots)` touches no broker: it sees the cluster snapshots in order, repeats the last, and lists its actions in
+`done` and its messages in `reported`. `snapshot(leader, isr)` describes partition 0 on three brokers, by default all in sync. A
+`Writer` produces one record to a practice topic (the "playground"), and returns the seconds until its acknowledgement. None
+stands for a failed write.
+"""
 
 from pathlib import Path
 
@@ -15,6 +25,7 @@ from .fakes import FakeDrill, snapshot
     [(None, None, producers.CANNOT_WRITE), (None, 0.1, producers.NEEDS_ALL_ADDRESSES), (0.1, 0.1, producers.CAN_WRITE)],
 )
 def test_one_address_answer_depends_on_which_writes_succeed(with_one: float | None, with_all: float | None, answer: int) -> None:
+    """The arguments are the durations of a write with one bootstrap address, and with all of them."""
     assert producers.reach(with_one, with_all) == answer
 
 
@@ -28,6 +39,7 @@ def test_one_address_answer_depends_on_which_writes_succeed(with_one: float | No
     ],
 )
 def test_acks_answer_depends_on_which_settings_respond_quickly(took: dict[str, float | None], answer: int | None) -> None:
+    """`took` has the duration of a write for each `acks` setting, while a follower is suspended."""
     assert producers.answered_at_once(took) == answer
 
 

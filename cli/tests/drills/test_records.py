@@ -1,4 +1,10 @@
-"""Tests of how the drills (experiments) about records choose their multiple-choice answer from the records they find."""
+"""Tests of how the drills (experiments) about records choose their multiple-choice answer from the records they find.
+
+A drill is an experiment on the running cluster that answers a lesson's multiple-choice question. Its `Outcome` has the `answer`
+(an index, named by the upper-case constants, or None if none fits), whether the lesson's statement `holds`, and the measured
+`facts`. Each test is named after its drill (one post, one comment, six posts, likes in turn, deleted post). `record(key, offset)`
+builds a Kafka record, whose key is a post's id. `FakeDrill` touches no broker.
+"""
 
 import json
 import os
@@ -24,6 +30,7 @@ from .fakes import FakeDrill, record, snapshot
 def test_one_post_answer_depends_on_how_the_consumer_learned_of_it(
     called: bool, reads_database: bool, has_read_event: bool, answer: int
 ) -> None:
+    """The consumer, the service `popular`, was either called over HTTP, opened the article database, or read the event."""
     assert records.way_of_learning(called=called, reads_database=reads_database, has_read_event=has_read_event) == answer
 
 
@@ -71,7 +78,7 @@ def test_six_posts_answer_depends_on_the_partitions_of_the_records(partitions: d
         records.placement({*partitions, "missing"}, found)
 
 
-WRITTEN = [("a", 1), ("b", 1), ("a", 2), ("b", 2)]
+WRITTEN = [("a", 1), ("b", 1), ("a", 2), ("b", 2)]  # Each like is a post and its new like count.
 
 
 @pytest.mark.parametrize(
@@ -93,6 +100,7 @@ def test_likes_in_turn_reports_the_written_and_the_read_order(monkeypatch: pytes
     people = SimpleNamespace(ids="12345", post=None, board=SimpleNamespace(like=lambda *_, liked: None))
     found = [record(key, value=json.dumps({"data": {"like_count": count}}).encode()) for key in "yx" for count in range(1, 6)]
     drill = FakeDrill(snapshot(1))
+    # A tail reads a topic's new records. In the facts below, post x is called A, and post y is B.
     tail = nullcontext(SimpleNamespace(of=lambda keys, count: found))
     for name, value in {"people": people, "tail": tail, "tail_from": tail}.items():
         monkeypatch.setattr(drill, name, lambda *_, value=value: value)
@@ -101,6 +109,7 @@ def test_likes_in_turn_reports_the_written_and_the_read_order(monkeypatch: pytes
         "order_written": "A1 B1 A2 B2 A3 B3 A4 B4 A5 B5",
         "order": "B1 B2 B3 B4 B5 A1 A2 A3 A4 A5",
     }
+    # Now the likes happen to be read in the order in which they were written.
     found.sort(key=lambda like: (like.value, like.key))
     by_chance = records.likes_in_turn(drill)
     assert (by_chance.answer, by_chance.holds) == (records.ALL_IN_ORDER, True)
@@ -119,4 +128,5 @@ CREATED, CHANGED, DELETED = (record("a", offset, value=value) for offset, value 
     ],
 )
 def test_deleted_post_answer_depends_on_the_record_at_its_offset(now: list[records.Record], answer: int) -> None:
+    """A post is created at offset 5, changed and deleted. `now` has the records that are in the log afterwards."""
     assert records.after_deletion(CREATED, CHANGED, now) == answer

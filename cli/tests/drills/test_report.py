@@ -1,4 +1,8 @@
-"""Tests of a drill's report file: it can be read while it is written, has a size limit, and is replaced by the next run."""
+"""Tests of a drill's report file: it can be read while it is written, has a size limit, and is replaced by the next run.
+
+A drill is a failure experiment, and the web page shows its progress from this file of JSON lines. `by` is the user who started
+it, and each step is a `Text` in Korean and English.
+"""
 
 from pathlib import Path
 

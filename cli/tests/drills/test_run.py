@@ -1,4 +1,10 @@
-"""Tests that running a drill (failure experiment) waits for a healthy cluster before and after, and reports failures."""
+"""Tests that running a drill (failure experiment) waits for a healthy cluster before and after, and reports failures.
+
+`run.measure` runs the drill's function from `SCRIPTS`, and returns its `Outcome(index of the answer, whether the lesson's
+statement holds)`. `FakeDrill(*snapshots)` touches no broker: it sees the cluster snapshots in order, repeats the last, and lists
+its actions in `done` and its messages in `reported`. `snapshot(leader, isr)` describes partition 0 on three brokers, by default
+all in sync.
+"""
 
 import pytest
 from board_cli.clients.api import NoResponse, Refused
@@ -9,7 +15,7 @@ from confluent_kafka import KafkaError, KafkaException
 
 from .fakes import FakeDrill, snapshot
 
-BROKEN = snapshot(1, (1, 2))
+BROKEN = snapshot(1, (1, 2))  # Broker 3 is not in the ISR.
 
 
 @pytest.fixture(autouse=True)
@@ -18,7 +24,7 @@ def script(monkeypatch: pytest.MonkeyPatch) -> None:
 
     def break_it(drill: Drill) -> Outcome:
         assert drill.view.snapshot() == snapshot(1)
-        drill.report(run.texts.RATE, rate=1.0)
+        drill.report(run.texts.RATE, rate=1.0)  # Any message would do.
         return Outcome(1, True)
 
     monkeypatch.setitem(run.SCRIPTS, "acks", break_it)
@@ -26,6 +32,7 @@ def script(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_cluster_is_in_sync_before_and_after_the_drill() -> None:
+    # Two snapshots for the wait before the drill, one for the drill itself, and two for the wait afterwards.
     drill = FakeDrill(BROKEN, snapshot(1), snapshot(1), BROKEN, snapshot(1))
     assert run.measure("acks", drill) == Outcome(1, True)
     assert drill.done == ["delete the posts"]

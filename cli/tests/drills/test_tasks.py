@@ -1,4 +1,9 @@
-"""Tests of how the drill that kills a Celery worker chooses its multiple-choice answer from the steps that were printed."""
+"""Tests of how the drill that kills a Celery worker chooses its multiple-choice answer from the steps that were printed.
+
+A drill is a failure experiment. This one asks whether a task of three steps is lost, continued or begun again when its worker
+dies. `judge` returns the `answer`, and whether the lesson's statement `holds`: the task is begun again, runs to its last step,
+and leaves the queue empty.
+"""
 
 import pytest
 from board_cli.drills import tasks
@@ -19,6 +24,8 @@ from board_cli.drills.tasks import Step
 def test_answer_depends_on_the_step_at_which_the_second_worker_begins(
     after: tuple[int, ...], left: int, answer: int | None, holds: bool
 ) -> None:
+    """`after` has the steps that the second worker printed, and `left` is the number of tasks still queued at the end."""
+    # A Step is (worker, step number, delivery count, time). The first worker is killed at 10.0 s, so the takeover takes 250 ms.
     seen = [Step("killed", 1, 1, 9.0), *(Step("other", number, 2, 10.25) for number in after)]
     outcome = tasks.judge(seen, "killed", 10.0, last=3, left=left)
     assert (outcome.answer, outcome.holds, outcome.facts.get("takeover_ms")) == (answer, holds, 250 if after else None)

@@ -1,4 +1,7 @@
-"""Tests that the drills' messages have the same placeholders in Korean and English, and that every drill has a function."""
+"""Tests that the drills' messages have the same placeholders in Korean and English, and that every drill has a function.
+
+A drill is a failure experiment of the lessons. `DRILLS` has the drills' definitions, and `SCRIPTS` the functions that run them.
+"""
 
 import string
 

@@ -1,4 +1,9 @@
-"""Tests of the drill that kills a transactional producer: how it judges what consumers read, and its cleanup."""
+"""Tests of the drill that kills a transactional producer: how it judges what consumers read, and its cleanup.
+
+A drill is a failure experiment. A producer writes the orders A, B and C in a transaction and dies, a plain producer writes x, and
+a successor writes the orders again and commits. `judge(first offset, ...)` returns the `answer` to which orders a read_committed
+consumer sees, and whether the lesson's statement `holds`.
+"""
 
 import asyncio
 from dataclasses import replace
@@ -13,6 +18,7 @@ from tinykraft.testing import BrokerProcess
 from tinykraft_cluster.snapshots import take_snapshot
 from waiting import TIMEOUT_SECONDS, wait_until
 
+# Seen is (last stable offset, end offset, values read with read_uncommitted, values read with read_committed).
 OPEN = Seen(10, 14, tuple("ABCx"), ())
 ENDED = Seen(19, 19, tuple("ABCxABC"), tuple("xABC"))
 
@@ -38,7 +44,7 @@ def test_statement_holds_only_if_the_open_and_the_final_state_are_right(
 @pytest.mark.soak
 def test_interrupted_drill_leaves_no_transaction_open(kafka_broker: BrokerProcess) -> None:
     def report(text: object, **values: object) -> None:
-        if text is texts.PLAIN_WRITTEN:
+        if text is texts.PLAIN_WRITTEN:  # Interrupt the drill once x is written, while the transaction is open.
             raise SystemExit
 
     def offsets() -> tuple[int | None, int | None]:

@@ -1,4 +1,9 @@
-"""Tests of `ClusterView`, with which drills poll the cluster, on scripted snapshots: reported changes, waits and lag."""
+"""Tests of `ClusterView`, with which drills poll the cluster, on scripted snapshots: reported changes, waits and lag.
+
+A drill is a failure experiment. A `Cluster` is one snapshot, and an empty one means that no broker responded. `report_changes`
+takes a snapshot and reports how it differs from the previous one. Timeouts are in seconds. `popular` is one of the services'
+consumer groups (GROUPS).
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -16,12 +21,13 @@ ALL = (1, 2, 3)
 PARTITION = ("article-topic", 0)
 State = tuple[int | None, tuple[int, ...]]
 # Leader and ISR.
-WHOLE: State = (1, ALL)
-MOVED: State = (2, (2, 3))
+IN_SYNC: State = (1, ALL)
+FAILED_OVER: State = (2, (2, 3))
 SILENT = Cluster()
 
 
 def seen(alive: tuple[int, ...], states: dict[tuple[str, int], State]) -> Cluster:
+    """Return a snapshot in which the brokers `alive` respond, and each partition has this leader and ISR."""
     return Cluster(
         brokers={node: Broker(node, "127.0.0.1", 9091 + node, fenced=False, answers=node in alive) for node in ALL},
         partitions={key: Partition(*key, leader, 0, ALL, isr) for key, (leader, isr) in states.items()},
@@ -54,8 +60,8 @@ def test_only_changes_between_snapshots_are_reported(
     cluster: ClusterView, monkeypatch: pytest.MonkeyPatch, reported: list[str]
 ) -> None:
     other = ("article-topic", 1)
-    whole = seen((1, 2, 3), {PARTITION: WHOLE, other: WHOLE})
-    show(cluster, monkeypatch, whole, whole, seen((2, 3), {PARTITION: MOVED, other: MOVED}), whole)
+    whole = seen((1, 2, 3), {PARTITION: IN_SYNC, other: IN_SYNC})
+    show(cluster, monkeypatch, whole, whole, seen((2, 3), {PARTITION: FAILED_OVER, other: FAILED_OVER}), whole)
     cluster.report_changes()
     cluster.report_changes()
     assert reported == []
@@ -74,7 +80,7 @@ def test_only_changes_between_snapshots_are_reported(
 def test_leader_changes_of_other_topics_are_not_reported(
     cluster: ClusterView, monkeypatch: pytest.MonkeyPatch, reported: list[str]
 ) -> None:
-    before, after = (seen(ALL, {(OFFSETS_TOPIC, number): state for number in range(50)}) for state in (WHOLE, MOVED))
+    before, after = (seen(ALL, {(OFFSETS_TOPIC, number): state for number in range(50)}) for state in (IN_SYNC, FAILED_OVER))
     show(cluster, monkeypatch, before, after)
     cluster.report_changes()
     cluster.report_changes()
@@ -84,7 +90,7 @@ def test_leader_changes_of_other_topics_are_not_reported(
 def test_unreachable_cluster_is_reported_once_and_changes_follow_its_return(
     cluster: ClusterView, monkeypatch: pytest.MonkeyPatch, reported: list[str]
 ) -> None:
-    show(cluster, monkeypatch, seen((1,), {PARTITION: WHOLE}), SILENT, SILENT, seen((1,), {PARTITION: (None, ALL)}))
+    show(cluster, monkeypatch, seen((1,), {PARTITION: IN_SYNC}), SILENT, SILENT, seen((1,), {PARTITION: (None, ALL)}))
     for _ in range(4):
         cluster.report_changes()
     assert reported == ["no broker answers", "a broker answers again", "leader 1 → –: article-topic-0"]
@@ -93,7 +99,8 @@ def test_unreachable_cluster_is_reported_once_and_changes_follow_its_return(
 def test_new_controller_is_reported_after_a_period_without_one(
     cluster: ClusterView, monkeypatch: pytest.MonkeyPatch, reported: list[str]
 ) -> None:
-    snapshots = [replace(seen(ALL, {PARTITION: WHOLE}), quorum=quorum) for quorum in (Quorum(1, 4, ()), None, Quorum(3, 5, ()))]
+    # A Quorum is (active controller, epoch, voters).
+    snapshots = [replace(seen(ALL, {PARTITION: IN_SYNC}), quorum=quorum) for quorum in (Quorum(1, 4, ()), None, Quorum(3, 5, ()))]
     show(cluster, monkeypatch, *snapshots)
     cluster.report_changes()
     assert cluster.report_changes().quorum is None
@@ -104,8 +111,8 @@ def test_new_controller_is_reported_after_a_period_without_one(
 @pytest.mark.parametrize(
     ("snapshot", "in_sync"),
     [
-        (seen((1, 2, 3), {PARTITION: WHOLE}), True),
-        (seen((1, 2, 3), {PARTITION: WHOLE, ("comment-topic", 0): MOVED}), False),
+        (seen((1, 2, 3), {PARTITION: IN_SYNC}), True),
+        (seen((1, 2, 3), {PARTITION: IN_SYNC, ("comment-topic", 0): FAILED_OVER}), False),
         (seen((1, 2, 3), {PARTITION: (None, ALL)}), False),
         (seen((1, 2, 3), {}), False),
         (SILENT, False),
@@ -116,12 +123,12 @@ def test_in_sync_needs_a_leader_and_a_full_isr_in_every_partition(snapshot: Clus
 
 
 def test_watch_returns_when_the_condition_holds(cluster: ClusterView, monkeypatch: pytest.MonkeyPatch) -> None:
-    show(cluster, monkeypatch, SILENT, seen((1,), {PARTITION: MOVED}), seen((1,), {PARTITION: WHOLE}))
+    show(cluster, monkeypatch, SILENT, seen((1,), {PARTITION: FAILED_OVER}), seen((1,), {PARTITION: IN_SYNC}))
     cluster.watch(lambda snapshot: snapshot.in_sync, 30, "every replica is in the ISR")
 
 
 def test_watch_raises_at_its_timeout(cluster: ClusterView, monkeypatch: pytest.MonkeyPatch) -> None:
-    show(cluster, monkeypatch, seen((1,), {PARTITION: MOVED}))
+    show(cluster, monkeypatch, seen((1,), {PARTITION: FAILED_OVER}))
     with pytest.raises(CliError, match=r"after 0 s it is not so that every replica is in the ISR; see ./board status"):
         cluster.watch(lambda snapshot: snapshot.in_sync, 0, "every replica is in the ISR")
 
@@ -140,8 +147,8 @@ def script_snapshots(monkeypatch: pytest.MonkeyPatch, *found: Cluster | None) ->
 
 
 def test_snapshot_has_only_the_boards_and_the_internal_topics(cluster: ClusterView, monkeypatch: pytest.MonkeyPatch) -> None:
-    ours = {PARTITION: MOVED, (OFFSETS_TOPIC, 0): WHOLE}
-    script_snapshots(monkeypatch, seen(ALL, {**ours, ("of-somebody-else", 0): WHOLE}))
+    ours = {PARTITION: FAILED_OVER, (OFFSETS_TOPIC, 0): IN_SYNC}
+    script_snapshots(monkeypatch, seen(ALL, {**ours, ("of-somebody-else", 0): IN_SYNC}))
     assert cluster.snapshot() == seen(ALL, ours)
 
 
@@ -167,6 +174,7 @@ def test_lag_is_reported_at_each_change_until_it_is_zero(
     """Only the records that existed at the start count, although more are written meanwhile."""
     script_snapshots(monkeypatch, behind(20), behind(20), None, behind(25), behind(9, committed=23), behind(6, committed=31))
     cluster.watch_lag(30)
+    # The log ended at 30 at the start, so 7 records are left at offset 23, and none at 31.
     assert reported == ["records that the groups have not read yet: 20", "records that the groups have not read yet: 7"]
 
 
@@ -184,6 +192,7 @@ def test_offset_queries_retry_until_the_value_is_known(cluster: ClusterView, mon
     assert cluster.ends("article-topic") == {PARTITION: 14}
     assert cluster.known_lag("popular") == 4
     assert cluster.committed("popular", PARTITION) == 10
+    # Who has read an offset.
     assert (cluster.readers_of(PARTITION, 9), cluster.readers_of(PARTITION, 10)) == ({"popular"}, set())
     monkeypatch.setattr(view, "KNOWN_SECONDS", 0.0)
     with pytest.raises(CliError, match=r"the offset of popular in article-topic-2 cannot be read; see ./board status"):
@@ -191,7 +200,7 @@ def test_offset_queries_retry_until_the_value_is_known(cluster: ClusterView, mon
 
 
 def test_all_brokers_agree_is_false_while_one_has_stale_metadata(monkeypatch: pytest.MonkeyPatch) -> None:
-    views = {"a:1": seen(ALL, {PARTITION: WHOLE}), "b:1": seen(ALL, {PARTITION: MOVED}), "c:1": None}
+    views = {"a:1": seen(ALL, {PARTITION: IN_SYNC}), "b:1": seen(ALL, {PARTITION: FAILED_OVER}), "c:1": None}
 
     async def snapshot(servers: str, **options: object) -> Cluster:
         if views[servers] is None:

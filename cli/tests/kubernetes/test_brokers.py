@@ -1,4 +1,8 @@
-"""Tests of the Helm hook that empties surplus brokers before an upgrade, with a fake cluster. tests/kubernetes uses real ones."""
+"""Tests of the Helm hook that empties surplus brokers before an upgrade, with a fake cluster. tests/kubernetes uses real ones.
+
+A broker's id is its pod's ordinal. A cordoned broker gets no new replicas, and `decommission` moves its replicas away. A fenced
+broker is down, and an empty `Cluster()` snapshot means that no broker responds.
+"""
 
 from pathlib import Path
 
@@ -11,6 +15,7 @@ from tinykraft_cluster.values import Broker, Cluster
 
 
 def commands_to_keep_three(monkeypatch: pytest.MonkeyPatch, cluster: Cluster, pods: int) -> list[str]:
+    """Scale down to brokers 0 to 2 while `pods` pods exist, and return the admin commands that would have run."""
     commands: list[str] = []
     monkeypatch.setattr(RunningCluster, "snapshot", lambda self: cluster)
     monkeypatch.setattr(RunningCluster, "_run", lambda self, *words, is_quiet: commands.append(" ".join(words)))

@@ -1,4 +1,8 @@
-"""Tests that the Helm chart's setup Job and pre-upgrade hook reject an external Valkey that evicts keys."""
+"""Tests that the Helm chart's setup Job and pre-upgrade hook reject an external Valkey that evicts keys.
+
+Valkey holds the services' read models, so an evicted key would be lost data. `ComposeLayout` finds the servers through
+environment variables, in any container. `valkey` starts a real server with the given settings.
+"""
 
 from argparse import Namespace
 from collections.abc import Callable
@@ -25,7 +29,7 @@ def test_external_valkey_with_an_eviction_policy_fails_the_step(
 
 
 def test_the_charts_own_valkey_need_not_run_before_an_upgrade(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv(KUBERNETES_MARK, "club")
+    monkeypatch.setenv(KUBERNETES_MARK, "club")  # The Helm release's name, so club-valkey is the chart's own server.
     monkeypatch.setenv("VALKEY_URL", "redis://:secret@club-valkey:6379/0")
     started: list[object] = []
     monkeypatch.setattr("subprocess.run", lambda command, **options: started.append(command))

@@ -1,4 +1,8 @@
-"""Tests of `Child`, the supervisor's handle on one process, with small real programs: start, readiness, signals and log."""
+"""Tests of `Child`, the supervisor's handle on one process, with small real programs: start, readiness, signals and log.
+
+The supervisor is the process of `board up`, which runs the message board's brokers and services. `end_of()` is None until the
+process has ended, and then says how it ended. The second argument of `wait_until` names what is awaited.
+"""
 
 import os
 import signal
@@ -15,7 +19,9 @@ from waiting import wait_until
 
 
 def child_of(tmp_path: Path, code: str, ready_url: str | None = None, port: int = 0) -> Child:
+    """Return a child that will run this Python code, with the port as its argument."""
     command = (sys.executable, "-c", code, str(port))
+    # A ProcessSpec is (name, command, directory, environment, start stage, port, readiness URL).
     return Child(ProcessSpec("web", command, tmp_path / "work", {"WORD": "hello"}, 0, port, ready_url), tmp_path / "web.log")
 
 
@@ -47,7 +53,7 @@ def test_child_without_a_url_is_ready_when_its_port_is_open(tmp_path: Path) -> N
     wait_until(child.end_of, "its end")
     assert child.end_of() == "killed by SIGKILL"
     assert not child.is_ready()
-    child.signal(signal.SIGTERM)  # to nobody: no error
+    child.signal(signal.SIGTERM)  # Signalling a process that has ended is not an error.
 
 
 @pytest.mark.parametrize(("status", "ready"), [(200, True), (503, False)])

@@ -1,4 +1,9 @@
-"""Tests of the fork servers with real processes: a forked process behaves like a new program, and survives a server failure."""
+"""Tests of the fork servers with real processes: a forked process behaves like a new program, and survives a server failure.
+
+A fork server imports modules once, and the supervisor's processes are forked from it to share that memory. `Forks(layout, check,
+print function, modules)` manages the main server. During startup, `prepare` adds a server for the modules that several process
+specs name in `shares`. `Child.end_of()` is None while a process runs, and `ends_within` waits and then kills it.
+"""
 
 import json
 import os
@@ -23,8 +28,10 @@ from waiting import wait_until
 
 from ..supervisor.supervised import is_alive
 
-# Python does not import the first by itself. The second only pads the server's command line.
+# Python does not import colorsys by itself, so it shows that a process was forked. The second name only lengthens the server's
+# command line, which a fork overwrites with its own.
 PRELOADED = ("colorsys", "not_installed" * 40)
+# Prints everything in which a forked process could differ from a new program.
 SELF_PORTRAIT = """
 import json, os, random, signal, sys
 print(json.dumps({
@@ -131,12 +138,13 @@ def test_a_server_that_hangs_is_replaced(family: Family, monkeypatch: pytest.Mon
 
 @pytest.mark.full
 def test_server_that_fails_at_its_first_fork_is_not_tried_again(family: Family) -> None:
-    family.forks = Forks(family.layout, lambda: None, family.output.append, (".relative",))
+    family.forks = Forks(family.layout, lambda: None, family.output.append, (".relative",))  # Importing this name fails.
     assert [family.portrait(family.spec(SELF_PORTRAIT))["word"] for _ in range(2)] == ["hello", "hello"]
     assert len(family.output) == 1
 
 
 def test_without_prctl_processes_start_as_new_programs(family: Family, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The fork servers need Linux's prctl, which the patched C library lacks."""
     monkeypatch.setattr("ctypes.CDLL", lambda name: object())
     family.forks = Forks(family.layout, lambda: None, family.output.append, PRELOADED)
     spec = replace(family.spec(SELF_PORTRAIT), shares=("sched",))

@@ -1,4 +1,8 @@
-"""Tests of the sample data that `board seed` generates: determinism, size and consistency. No board is started."""
+"""Tests of the sample data that `board seed` generates: determinism, size and consistency. No board is started.
+
+`generate(user ids, staff id, board ids by slug, now)` returns the articles (posts), comments and view counts of a made-up
+community, in Korean and English.
+"""
 
 import random
 from collections import Counter
@@ -30,7 +34,7 @@ def test_sample_data_has_the_expected_size_and_variety(history: History) -> None
     threads = Counter(comment["article_id"] for comment in history.comments)
     assert threads.most_common(1)[0][1] == 500
     assert len({article["writer_id"] for article in history.articles}) > 50
-    hangul = sum(any("가" <= letter <= "힣" for letter in article["title"]) for article in history.articles)
+    hangul = sum(any("가" <= letter <= "힣" for letter in article["title"]) for article in history.articles)  # Korean titles.
     assert 150 < hangul < 300
 
 
@@ -68,6 +72,7 @@ def test_staff_write_the_notices(history: History) -> None:
     ("text", "expected"), [("{책}을", "책을"), ("{지도}을", "지도를"), ("{서울}으로", "서울로"), ("{글}가", "글이")]
 )
 def test_korean_particle_agrees_with_the_chosen_word(text: str, expected: str) -> None:
+    """`chosen` fills in a template's braces. The form of a Korean particle depends on the last sound of the preceding word."""
     assert chosen(text, random.Random(1)) == expected
 
 

@@ -1,4 +1,8 @@
-"""Tests of the ledger in which `board load` records its writes: order, interrupted writes, and write errors."""
+"""Tests of the ledger in which `board load` records its writes: order, interrupted writes, and write errors.
+
+`board verify` later checks that none of these writes was lost. An `Entry` is an operation and an article id; it is `certain` if
+the service acknowledged it. `sent` records a write before its request, and `add` or `refused` records the outcome.
+"""
 
 import errno
 import os
@@ -52,7 +56,7 @@ def test_write_without_an_outcome_is_read_as_uncertain(tmp_path: Path) -> None:
     ledger.sent(other)
     ledger.refused(other)
     assert list(read_ledgers(tmp_path)) == [liked, replace(unliked, certain=False)]
-    assert ledger.count == 1, "promises alone"
+    assert ledger.count == 1, "only entries that were added are counted"
     ledger.close()
 
 
@@ -63,7 +67,7 @@ def test_missing_ledger_directory_gives_no_entries(tmp_path: Path) -> None:
 @pytest.mark.skipif(not os.path.exists("/dev/full"), reason="needs /dev/full")
 def test_ledger_rejects_all_entries_after_a_write_error() -> None:
     ledger = Ledger(Path("/dev/full"))
-    for _ in range(2):  # nothing more is taken, even if there were room again
+    for _ in range(2):  # The ledger stays failed, even if there were room again.
         with pytest.raises(OSError, match="No space left") as raised:
             ledger.add(Entry("create", "1"))
         assert raised.value.errno == errno.ENOSPC

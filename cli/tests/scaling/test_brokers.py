@@ -1,4 +1,9 @@
-"""Tests of `board brokers add` and `remove`: the choice of ids, and rejected requests. tests/e2e runs the real steps."""
+"""Tests of `board brokers add` and `remove`: the choice of ids, and rejected requests. tests/e2e runs the real steps.
+
+A "board" is one installation of the message board with all its processes, and `Layout` gives its directories, ports and commands.
+`Membership(initial count, broker ids, controller ids)` is its stored list of brokers, in which `removing` names an unfinished
+removal. A drill is a failure experiment, and `ApacheKafka` records brokers that were migrated to Apache Kafka.
+"""
 
 from pathlib import Path
 
@@ -19,12 +24,14 @@ THREE, FIVE = (1, 2, 3), (1, 2, 3, 4, 5)
 
 @pytest.fixture(autouse=True)
 def busy_ports(monkeypatch: pytest.MonkeyPatch) -> set[int]:
+    """The ports that count as in use. A test may add some."""
     busy: set[int] = set()
     monkeypatch.setattr(brokers, "port_problem", lambda port: "in use" * (port in busy))
     return busy
 
 
 def refusal(monkeypatch: pytest.MonkeyPatch, layout: Layout, words: str) -> str:
+    """Run `board brokers WORDS`, check that it fails without changing the brokers, and return its message."""
     monkeypatch.setattr(command, "require_running", lambda data: (layout, State(1, layout.port_base, phase="ready")))
     monkeypatch.setattr(command.signal, "signal", lambda number, handler: None)
     before = layout.membership

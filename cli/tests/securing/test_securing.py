@@ -1,4 +1,10 @@
-"""Tests of a secured board without starting it: the decision to secure it, its secrets and certificates, and its ACLs."""
+"""Tests of a secured board without starting it: the decision to secure it, its secrets and certificates, and its ACLs.
+
+A board is one installation of the message board. Securing it means TLS, logins and ACLs on its brokers, and a password on Valkey.
+`choice.decide(directory, explicit wish)` returns True, False, or None for the unsecured default. `Security.prepare` and
+`files.write(paths, hosts, client settings)` write the secrets, and `tick` renews certificates. Each service has a `ClientFile` of
+Kafka client properties.
+"""
 
 import ssl
 import stat
@@ -24,7 +30,7 @@ def test_explicit_choice_overrides_the_stored_one_which_overrides_the_default(tm
     choice.store(tmp_path, False)
     assert choice.decide(tmp_path, None, is_new_and_public=True) is False
     assert choice.decide(tmp_path, True, is_new_and_public=False) is True
-    (tmp_path / choice.FILE).write_bytes(b"")
+    (tmp_path / choice.FILE).write_bytes(b"")  # A damaged file counts as secured.
     assert choice.decide(tmp_path, None, is_new_and_public=False) is True
 
 
@@ -104,6 +110,7 @@ def test_only_publishers_write_events_and_consumers_read_only_their_topics() -> 
 
 def test_the_manual_names_every_topic_and_group_that_needs_a_right() -> None:
     text = (ROOT / "docs/security.md").read_text("utf-8")
+    # Dead letter topics (.dlt) need no mention.
     assert not [right for right in acls.needed() if f"`{right.name}`" not in text and not right.name.endswith(".dlt")]
 
 

@@ -1,4 +1,8 @@
-"""Tests that a board raises the Kafka feature levels of its own brokers at startup, and never those of an external cluster."""
+"""Tests that a board raises the Kafka feature levels of its own brokers at startup, and never those of an external cluster.
+
+A board is one installation of the message board. A feature level switches a protocol on for the whole cluster. A cluster that an
+older release created lacks the LEVELS, so both `board up` and docker-compose.yml raise them.
+"""
 
 import subprocess
 from collections.abc import Iterator
@@ -28,6 +32,7 @@ def older(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
 
 
 def raise_levels(layout: Layout) -> list[str]:
+    """Raise the levels, and return each printed line up to its first semicolon."""
     lines: list[str] = []
     feature_levels.raise_levels(layout, lambda: None, lines.append)
     return [line.partition(";")[0] for line in lines]
@@ -45,7 +50,7 @@ def test_levels_are_raised_once_and_only_on_the_boards_own_cluster(older: str, t
 def test_rejected_upgrade_gives_a_warning_with_the_command_to_retry(
     older: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(feature_levels, "LEVEL", 3)
+    monkeypatch.setattr(feature_levels, "LEVEL", 3)  # A transaction.version that the broker does not support.
     monkeypatch.setattr(feature_levels, "RETRY_SECONDS", 0)
     warning, *others = raise_levels(Layout(tmp_path))
     assert [line.split()[:2] for line in others] == [["raised", "group.version"], ["raised", "share.version"]]
@@ -57,6 +62,7 @@ def test_rejected_upgrade_gives_a_warning_with_the_command_to_retry(
 def test_compose_raises_the_levels_once(older: str) -> None:
     """This runs the last part of the script of the container `topics`."""
     (script,) = yaml.safe_load(generator.FILE.read_text("utf-8"))["services"]["topics"]["command"]
+    # Keep the script from its function `features()` on, and undo Compose's escaping of dollar signs.
     script = f'cluster="--bootstrap-server {older}"\n' + script[script.index("features()") :].replace("$$", "$")
     environment = {"PATH": f"{Path(tinykraft()).parent}:/usr/bin:/bin"}
     outputs = [subprocess.check_output(["sh", "-ec", script], env=environment, text=True, timeout=120) for _ in range(2)]

@@ -1,4 +1,8 @@
-"""Tests of the checks before a board starts (directory, disk space, ports, brokers), and of the remedies in their messages."""
+"""Tests of the checks before a board starts (directory, disk space, ports, brokers), and of the remedies in their messages.
+
+A "board" is one installation of the message board with all its processes, and `Layout` gives its directories, ports and commands.
+Each `check_*` function raises CliError, or returns if all is well.
+"""
 
 import socket
 from pathlib import Path
@@ -42,7 +46,7 @@ def test_directory_of_an_interrupted_first_start_is_accepted(tmp_path: Path) -> 
     layout.cluster_id_file.touch()
     preconditions.check_data_directory(layout)
     (tmp_path / "cluster-id").touch()
-    (tmp_path / "notes.txt").touch()  # somebody's own, in what is known to be a board's
+    (tmp_path / "notes.txt").touch()  # Other files are tolerated once cluster-id marks it as a board's.
     preconditions.check_data_directory(layout)
 
 
@@ -53,6 +57,7 @@ def test_low_disk_space_is_reported_with_the_sizes(tmp_path: Path, monkeypatch: 
 
 
 def free_layout() -> Layout:
+    """Return a layout with a base port at which all of the board's ports are free."""
     for base in range(20_000, 60_000, 16):
         layout = Layout(Path("/data"), base)
         try:

@@ -1,4 +1,9 @@
-"""Tests of the steps before the services start, against real brokers: topics, the cluster id, migrations and keys."""
+"""Tests of the steps before the services start, against real brokers: topics, the cluster id, migrations and keys.
+
+A "board" is one installation of the message board with all its processes, and `Layout` gives its directories, ports and commands.
+Each step takes a callback that it calls while it waits, and that raises to cancel the start: here `go_on` or `stop`. TOPICS are
+the event topics. Each has a dead letter topic (.dlt) for each of the consumer GROUPS.
+"""
 
 import base64
 import socket
@@ -20,7 +25,7 @@ from tinykraft.testing import BrokerThread, Cluster
 
 
 class Stop(Exception):
-    """What the supervisor's check raises."""
+    """Cancels a step, as the supervisor does when the board is asked to stop."""
 
 
 def go_on() -> None:
@@ -58,6 +63,7 @@ def test_topic_that_loses_events_is_rejected_with_a_command_that_fixes_it(name: 
         admin.create_topics([NewTopic(TOPICS[0], 3, config={**prepare.RETENTION_SETTINGS, name: value})])[TOPICS[0]].result(30)
         with pytest.raises(CliError, match=rf"(?s)has {name}={value} .*{TOPICS[0]} --add-config {name}=") as refused:
             prepare.create_topics(broker.bootstrap_servers, go_on)
+        # Apply the name=value at the end of the suggested command.
         setting = ConfigEntry(*str(refused.value).rpartition(" ")[2].split("="), incremental_operation=AlterConfigOpType.SET)
         resource = ConfigResource(ResourceType.TOPIC, TOPICS[0], incremental_configs=[setting])
         admin.incremental_alter_configs([resource])[resource].result()
@@ -74,6 +80,7 @@ def test_a_topic_with_too_few_partitions_is_refused() -> None:
 
 
 def forbidden(names: list[Any]) -> dict[Any, "Future[None]"]:
+    """Return an admin client's result in which every request was denied."""
     future: Future[None] = Future()
     future.set_exception(KafkaException(KafkaError(KafkaError.TOPIC_AUTHORIZATION_FAILED)))
     return dict.fromkeys(names, future)
@@ -128,6 +135,7 @@ def test_leader_election_on_hanging_brokers_times_out_and_can_be_cancelled(
 
 
 def test_other_cluster_is_rejected_unless_a_republish_is_pending(tmp_path: Path) -> None:
+    """Another cluster lacks the board's events. A republish writes the services' whole state to it again."""
     layout = Layout(tmp_path)
     with BrokerThread() as first, BrokerThread() as second:
         for _ in range(2):

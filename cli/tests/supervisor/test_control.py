@@ -1,6 +1,11 @@
 """Tests of the supervisor's control port, and of its cleanup when a drill (failure experiment) or the supervisor itself dies.
 
 A real supervisor runs two small children, `store` and `web`. fake_drill.py suspends the first and keeps the second stopped.
+
+The supervisor runs the message board's processes, and its control port is an HTTP API that starts drills. A drill records its
+changes in a journal, so that the supervisor can undo them. `Supervised` is the supervisor's process. `start("NAME=BEHAVIOUR",
+...)` names its children, `until` reads its output up to a line with that text, and `end` waits for its exit status. `pids(name)`
+has a pid for each start of a child, and `left_behind` lists the children that are still alive.
 """
 
 import signal
@@ -20,7 +25,7 @@ from waiting import wait_until
 from .supervised import Supervised, is_alive, supervised_on
 
 DRILL = Path(__file__).with_name("fake_drill.py")
-ORDER = {"name": "popular-stops", "by": "minji"}
+DRILL_REQUEST = {"name": "popular-stops", "by": "minji"}
 
 
 @pytest.fixture
@@ -54,10 +59,10 @@ def ask(board: Supervised, method: str, order: object = None, **headers: str) ->
 
 
 def is_suspended(pid: int) -> bool:
-    return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] == "T"
+    return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] == "T"  # T is the state "stopped".
 
 
-def check_whole(board: Supervised) -> None:
+def check_restored(board: Supervised) -> None:
     """Check that `store` was resumed, `web` was restarted, and the journal is gone."""
     store = board.pids("store")[0]
     wait_until(lambda: not is_suspended(store), "store to run on")
@@ -73,7 +78,7 @@ def test_supervisor_restores_what_a_killed_drill_has_broken(board: Supervised, d
     assert board.state().processes[1].status == "held"
     drill.kill()
     board.until("a drill was killed; what it had changed is restored")
-    check_whole(board)
+    check_restored(board)
     _, body = ask(board, "GET")
     assert (body["run"]["state"], body["run"]["problem"]) == ("failed", drill_lock.DIED)
 
@@ -83,7 +88,7 @@ def test_suspended_drill_is_ended_and_its_lock_is_freed(board: Supervised, drill
     drill.send_signal(signal.SIGSTOP)
     assert drill.wait(30) == -signal.SIGTERM
     board.until("a drill is suspended; ending it")
-    check_whole(board)
+    check_restored(board)
     drill_lock.take(board.layout, "acks").lock.release()
 
 
@@ -115,20 +120,20 @@ def test_stopping_the_board_ends_the_drill_and_all_children(
 
 @pytest.mark.full
 def test_second_drill_is_rejected_over_http_and_from_a_shell(board: Supervised, drill: "subprocess.Popen[str]") -> None:
-    status, body = ask(board, "POST", ORDER)
+    status, body = ask(board, "POST", DRILL_REQUEST)
     assert (status, body["run"]["name"], body["run"]["state"]) == (409, "popular-stops", "running")
     assert "started by a shell" in body["title"]
     with pytest.raises(drill_lock.Busy, match=r"the drill popular-stops .* is running, and one runs at a time"):
         drill_lock.take(board.layout, "acks")
-    (board.layout.data / "enough").touch()
+    (board.layout.data / "enough").touch()  # This file tells the fake drill to finish.
     assert drill.wait(30) == 0
-    check_whole(board)
+    check_restored(board)
 
 
 @pytest.mark.full
 def test_drill_started_over_http_is_reported_until_it_finishes(board: Supervised) -> None:
     assert ask(board, "GET") == (200, {"run": None, "offered": list(DRILLS)})
-    status, begun = ask(board, "POST", {**ORDER, "replicas": 3})
+    status, begun = ask(board, "POST", {**DRILL_REQUEST, "replicas": 3})
     assert status == 201
     assert (begun["name"], begun["by"], begun["replicas"], begun["state"]) == ("popular-stops", "minji", 3, "running")
 
@@ -140,12 +145,12 @@ def test_drill_started_over_http_is_reported_until_it_finishes(board: Supervised
     (board.layout.data / "enough").touch()
     wait_until(lambda: run()["state"] == "finished", "its end")
     assert run().items() >= {"id": begun["id"], "outcome": {"answer": 2, "holds": True, "facts": {}}, "problem": None}.items()
-    check_whole(board)
+    check_restored(board)
 
 
 @pytest.mark.full
 def test_drill_started_over_http_dies_with_the_supervisor(board: Supervised) -> None:
-    ask(board, "POST", ORDER)
+    ask(board, "POST", DRILL_REQUEST)
     board.until("a drill keeps it stopped")
     pid = int(board.layout.drill_lock_file.read_text())
     board.send(signal.SIGKILL)
@@ -166,12 +171,12 @@ def test_invalid_request_gets_400_that_names_the_field(board: Supervised) -> Non
     for order, expected in (
         ([], "the body is no JSON object"),
         ({"by": "minji"}, "name: None is no drill; there are "),
-        ({**ORDER, "name": ["x"]}, "name: ['x'] is no drill"),
+        ({**DRILL_REQUEST, "name": ["x"]}, "name: ['x'] is no drill"),
         ({"name": "popular-stops"}, "by: the name of an account is needed"),
-        ({**ORDER, "replicas": 2}, "replicas: 2 is not allowed; 1 and 3 are"),
-        ({**ORDER, "replicas": True}, "replicas: True is not allowed"),
-        ({**ORDER, "replicas": 1}, "name: popular-stops runs with 3 replicas only; with 1 run "),
-        ({**ORDER, "slowly": True}, "slowly: there is no such field"),
+        ({**DRILL_REQUEST, "replicas": 2}, "replicas: 2 is not allowed; 1 and 3 are"),
+        ({**DRILL_REQUEST, "replicas": True}, "replicas: True is not allowed"),
+        ({**DRILL_REQUEST, "replicas": 1}, "name: popular-stops runs with 3 replicas only; with 1 run "),
+        ({**DRILL_REQUEST, "slowly": True}, "slowly: there is no such field"),
     ):
         status, body = ask(board, "POST", order)
         assert status == 400

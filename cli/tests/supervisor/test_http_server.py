@@ -1,4 +1,7 @@
-"""Tests of the supervisor's threadless HTTP server over raw sockets: parsing, size and connection limits, and slow clients."""
+"""Tests of the supervisor's threadless HTTP server over raw sockets: parsing, size and connection limits, and slow clients.
+
+The supervisor runs the message board's processes, and calls `serve(seconds)` from its main loop to handle the pending requests.
+"""
 
 import socket
 import threading
@@ -14,6 +17,7 @@ from tinykraft.testing.ports import free_ports
 
 
 def answer(request: Request) -> Response:
+    """The test server's handler. Three paths misbehave, and /N echoes the request with N bytes of filling."""
     if request.path == "/broken":
         raise KeyError("no such thing")
     if request.path == "/half-a-character":

@@ -1,4 +1,12 @@
-"""Tests of a real supervisor over small children (fake_board.py): start order, restarts, and shutdown without leftovers."""
+"""Tests of a real supervisor over small children (fake_board.py): start order, restarts, and shutdown without leftovers.
+
+The supervisor is the process of `board up`, which runs the message board's brokers and services. `Supervised` is the supervisor's
+process. `start("NAME=BEHAVIOUR", ...)` names its children, `until` reads its output up to a line with that text, and `end` waits
+for its exit status. `pids(name)` has a pid for each start of a child, and `left_behind` lists the children that are still alive.
+
+A child is `good`, always `dies` before it listens, dies `once`, `refuses` a setting with exit status 2, or is `stubborn` and
+ignores SIGTERM. The first child starts before the others.
+"""
 
 import os
 import signal
@@ -52,7 +60,7 @@ def test_dead_child_is_reported_and_restarted_with_backoff(supervised: Supervise
     os.kill(supervised.pids("web")[0], signal.SIGKILL)
     supervised.until("web died (killed by SIGKILL); starting it again in 0.5 s; log: ")
     supervised.until("web is ready again")
-    # Soon after, it is given more time.
+    # A second death soon afterwards doubles the delay.
     os.kill(supervised.pids("web")[1], signal.SIGTERM)
     supervised.until("web died (killed by SIGTERM); starting it again in 1 s")
     supervised.until("web is ready again")
@@ -96,15 +104,15 @@ def test_process_that_fails_after_startup_keeps_being_restarted(supervised: Supe
     """The rest of the board keeps running, and the cause, such as a full disk, may go away."""
     supervised.start("store=good", "web=good")
     supervised.until("ready")
-    port_holder = supervised.layout.data / "web.pids"
+    pids_file = supervised.layout.data / "web.pids"
     first = supervised.pids("web")[0]
-    # Its pids file becomes a directory: it cannot even begin.
-    port_holder.rename(port_holder.with_suffix(".old"))
-    port_holder.mkdir()
+    # The child writes its pid to this file at its start, so a directory in its place makes every start fail.
+    pids_file.rename(pids_file.with_suffix(".old"))
+    pids_file.mkdir()
     os.kill(first, signal.SIGKILL)
     supervised.until("web keeps dying at start; retrying; the end of ")
     assert supervised.state().phase == "ready"
-    port_holder.rmdir()
+    pids_file.rmdir()
     supervised.until("web is ready again")
 
 
@@ -116,7 +124,7 @@ def test_child_that_ignores_sigterm_is_killed_and_reported(supervised: Supervise
     supervised.send(signal.SIGTERM)
     assert supervised.end() == 0
     assert [line.split()[0] for line in supervised.output if "was killed" in line] == ["web", "worker"]
-    # They wait side by side, not one after the other; 10 s are promised, the rest is for a slow machine.
+    # The children's grace periods run concurrently. The shutdown should take 10 s; the rest is a margin for a slow machine.
     assert time.monotonic() - began < 20
     assert supervised.left_behind() == []
 

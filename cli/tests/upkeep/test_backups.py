@@ -1,4 +1,10 @@
-"""Tests of what backup and restore reject, and what a failure leaves behind. tests/promises has tests with real databases."""
+"""Tests of what backup and restore reject, and what a failure leaves behind. tests/promises has tests with real databases.
+
+A backup of a board (an installation of the message board) is a ZIP file of its databases, keys and uploads, with a manifest of
+their sizes and checksums. `destination.filling` is the block in which a restore writes the data directory; `restore_marker`
+exists until it has finished. `output.new_file(path, data directory)` yields a function that writes to a draft, which becomes the
+backup at the end of the block.
+"""
 
 import errno
 import hashlib
@@ -49,6 +55,7 @@ def zipped(members: dict[str, bytes], *, listed: dict[str, bytes] | None = None,
 
 
 def refusal(capsys: pytest.CaptureFixture[str], *words: object) -> str:
+    """Run `board WORDS`, check that it fails, and return its error message."""
     assert main(list(map(str, words))) == 1
     return capsys.readouterr().err
 
@@ -165,7 +172,7 @@ def test_backup_rejects_an_incomplete_board_and_an_unusable_file_name(
 
 
 def test_backup_in_a_container_rejects_a_path_outside_any_volume(capsys: pytest.CaptureFixture[str], monkeypatch: Any) -> None:
-    monkeypatch.setenv(MARK, "1")
+    monkeypatch.setenv(MARK, "1")  # This variable tells the commands that they run in a container.
     monkeypatch.setattr(os.path, "ismount", lambda path: path == Path("/"))
     assert "backup - > FILE" in refusal(capsys, "backup", "/app/board.zip", "--data", "/nowhere")
 
@@ -189,12 +196,12 @@ def test_backup_stops_before_it_fills_the_boards_disk(tmp_path: Path, monkeypatc
 
 
 def test_concurrent_backup_with_the_same_name_does_not_replace_the_first(tmp_path: Path) -> None:
-    (tmp_path / f"{output.DRAFT_PREFIX}killed").write_text("half")
+    (tmp_path / f"{output.DRAFT_PREFIX}killed").write_text("half")  # The draft of a killed backup, which is removed.
     with ExitStack() as slow:
         slow.enter_context(output.new_file(tmp_path / "file", tmp_path))(bytes(1 << 20))
         with output.new_file(tmp_path / "file", tmp_path) as quick:
             quick(b"first")
-        assert len(os.listdir(tmp_path)) == 2
+        assert len(os.listdir(tmp_path)) == 2  # The finished backup, and the slow one's draft.
         with pytest.raises(CliError, match="exists already"):
             slow.close()
     assert os.listdir(tmp_path) == ["file"] and (tmp_path / "file").read_text() == "first"

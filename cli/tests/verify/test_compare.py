@@ -1,4 +1,13 @@
-"""Tests of the comparisons of `board verify` against fake services: each planted difference is reported, and nothing else."""
+"""Tests of the comparisons of `board verify` against fake services: each planted difference is reported, and nothing else.
+
+The command compares the "origin" (the services that own articles, likes and comments) with the Kafka log, with the read models of
+the services read-view and popular, and with the ledger. The ledger is the load generator's list of writes: an `Entry` is an
+operation and an article id, and is `certain` if it was acknowledged.
+
+`FakeBoard` starts consistent, with articles 1 to 3; article 3 has likes of users 7 and 8, and comment 90. `articles`, `likes` and
+`comments` are the origin's data. `views` and `view_lists` are read-view's, `source` says whether read-view answers from its own
+"projection", and `decisions` are the staff's moderation actions.
+"""
 
 from collections.abc import Callable
 
@@ -9,7 +18,7 @@ from board_cli.verify import Differences, SourceData, compare_ledger, compare_po
 
 from .fake_services import FakeBoard, article
 
-PROMISES = [
+LEDGER = [
     Entry("create", "1", version=1),
     Entry("like", "3", user_id="7"),
     Entry("like", "3", user_id="9"),
@@ -37,7 +46,7 @@ def differences_of(board: FakeBoard, ledger: list[Entry], change: Callable[[], o
 
 
 def test_consistent_board_has_no_differences() -> None:
-    assert differences_of(FakeBoard(), PROMISES) == []
+    assert differences_of(FakeBoard(), LEDGER) == []
 
 
 def test_article_hidden_by_staff_is_not_a_difference() -> None:
@@ -48,7 +57,7 @@ def test_article_hidden_by_staff_is_not_a_difference() -> None:
         board.view_lists["1"].remove("1")
         del board.views["1"]
 
-    assert differences_of(board, [*PROMISES, Entry("create", "1", version=1)], hide) == []
+    assert differences_of(board, [*LEDGER, Entry("create", "1", version=1)], hide) == []
 
 
 @pytest.mark.parametrize(
@@ -63,7 +72,7 @@ def test_article_hidden_by_staff_is_not_a_difference() -> None:
 )
 def test_write_removed_by_staff_is_not_reported_as_lost(entry: Entry, decision: tuple[str, str, str]) -> None:
     board, (action, kind, subject_id) = FakeBoard(), decision
-    board.decisions = [{"action": action, "kind": kind, "subject_id": "77"}]
+    board.decisions = [{"action": action, "kind": kind, "subject_id": "77"}]  # A decision about something else.
     assert len(differences_of(board, [entry])) == 1
     board.decisions.append({"action": action, "kind": kind, "subject_id": subject_id})
     assert differences_of(board, [entry]) == []
@@ -121,7 +130,7 @@ PLANTED: list[tuple[str, Callable[[FakeBoard], object], str]] = [
 @pytest.mark.parametrize(("change", "expected"), [case[1:] for case in PLANTED], ids=[case[0] for case in PLANTED])
 def test_planted_difference_is_reported(change: Callable[[FakeBoard], object], expected: str) -> None:
     board = FakeBoard()
-    texts = differences_of(board, PROMISES, lambda: change(board))
+    texts = differences_of(board, LEDGER, lambda: change(board))
     assert any(expected in text for text in texts), texts
 
 

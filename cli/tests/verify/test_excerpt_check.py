@@ -1,4 +1,8 @@
-"""Tests of which excerpts of a post `board verify` accepts as matching its text."""
+"""Tests of which excerpts of a post `board verify` accepts as matching its text.
+
+An excerpt is a post's one-line preview in lists. It must have the first letters and digits of the Markdown text, whatever the
+punctuation. "…" stands for omitted text, "¶" for a line break, and curly quotes for a quotation (`>`).
+"""
 
 import pytest
 from board_cli.verify.excerpts import agrees

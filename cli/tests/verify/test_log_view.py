@@ -1,4 +1,9 @@
-"""Tests of `LogView`, the state and the popular lists that `board verify` computes from the event log by itself."""
+"""Tests of `LogView`, the state and the popular lists that `board verify` computes from the event log by itself.
+
+`popular(day, size)` lists (article id, score) for the articles created on that day in Seoul. A like scores 3 points and a view 1,
+until the end of that day. An event's `subject` is its article's id. Its count is a total, so only the highest `version` matters.
+`Transacting` is a transactional producer.
+"""
 
 import json
 from datetime import date
@@ -69,7 +74,7 @@ def test_popular_list_is_sorted_limited_and_without_deleted_articles() -> None:
     values = [created(str(number)) for number in range(1, 13)]
     values += [likes(number // 2, 1, subject=str(number)) for number in range(1, 13)]
     values.append(created("12", 2, "article.deleted"))
-    # Two each have the same points: the newer id first. Number 1 has none.
+    # Pairs of articles have the same score, and the higher id comes first. Article 1 has no likes, and 12 is deleted.
     expected = [("11", 15), ("10", 15), ("9", 12), ("8", 12), ("7", 9), ("6", 9), ("5", 6), ("4", 6), ("3", 3), ("2", 3)]
     assert view_of(*values).popular(DAY, 10) == expected
 
@@ -99,7 +104,7 @@ def test_the_topics_are_read_from_the_beginning_to_their_end() -> None:
         assert producer.flush(30) == 0
         view = read_log(broker.bootstrap_servers)
         assert view.articles.keys() == {str(number) for number in range(300)}
-        # Looking leaves no group behind.
+        # Reading the log leaves no consumer group behind.
         groups = AdminClient({"bootstrap.servers": broker.bootstrap_servers}).list_consumer_groups().result()
         assert groups.valid == []
 

@@ -1,4 +1,11 @@
-"""Tests of how `board verify` compares members' notifications with their causes in the event log, on a small fixed story."""
+"""Tests of how `board verify` compares members' notifications with their causes in the event log, on a small fixed story.
+
+A cause is a post, a comment or a staff decision, and `Causes` collects them from events. `Rows` has the stored notifications by
+recipient. Each cause needs exactly one notification per recipient. The kinds "thread", "post" and "notice" (for followers, and of
+staff notices) are allowed but not required.
+
+The Korean strings are sample texts: 제목 is "title", 옛 제목 "old title", 보세요 "look", and 광고 "advertisement".
+"""
 
 from datetime import UTC, datetime
 from typing import Any
@@ -35,6 +42,7 @@ def row(kind: str, comment_id: str, actor_id: str | None, excerpt: str, action: 
 
 
 def right() -> Rows:
+    """Return the notifications that the story must cause. The @user3 in comment 21 is code, and so is not a mention."""
     return {
         "1": [row("comment", "20", "2", "@user3 보세요")],
         "2": [row("reply", "21", "1", "`@user3`")],
@@ -43,6 +51,7 @@ def right() -> Rows:
 
 
 def compared(rows: Rows) -> str:
+    """Return the differences that `board verify` finds in these notifications, one per line."""
     differences, logged = Differences(), causes()
     compare_notifications(logged, people_in(logged), rows.__getitem__, differences)
     return "\n".join(differences.texts)

@@ -1,4 +1,9 @@
-"""Tests that `board verify` reads every article that the log, the lists or the load's ledger name, from fake services."""
+"""Tests that `board verify` reads every article that the log, the lists or the load's ledger name, from fake services.
+
+`SourceData` is the data of the services that own the articles and comments. `FakeBoard` has articles 1 to 3 on message board 1,
+and article 3 has two likes and a comment; its `log()` is the matching Kafka log. The ledger is the file in which the load
+generator (`board load`) records its writes, so that `board verify` can check that none was lost.
+"""
 
 import pytest
 from board_cli.clients.api import NoResponse
@@ -16,7 +21,7 @@ def test_articles_named_by_log_lists_or_ledger_are_all_read() -> None:
     with Terminal().progress() as progress:
         sources = SourceData.read(board, log, [Entry("create", "5")], progress)
     assert sources.articles == {number: {**board.articles[number], "like_count": 2 * (number == "3")} for number in "1236"}
-    assert sources.deleted == {"5"}
+    assert sources.deleted == {"5"}  # The ledger names article 5, and the service does not have it.
     assert sources.boards == {"1": ["6", "3", "2", "1"], "2": []}
     assert sources.like_counts == {"1": 0, "2": 0, "3": 2, "6": 0}
     assert sources.comment_counts == {"1": 0, "2": 0, "3": 1, "6": 0}
@@ -24,6 +29,6 @@ def test_articles_named_by_log_lists_or_ledger_are_all_read() -> None:
 
 def test_unreachable_service_raises_instead_of_looking_empty() -> None:
     board = FakeBoard()
-    board.silent = True
+    board.silent = True  # No request gets a response.
     with Terminal().progress() as progress, pytest.raises(NoResponse):
         SourceData.read(board, LogView(), [Entry("create", "1")], progress)

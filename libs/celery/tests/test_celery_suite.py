@@ -1,6 +1,9 @@
 """Celery's own integration suite, from the source distribution of the pinned version, with this transport as its broker.
 
 Results go to Valkey, which most of the suite needs. Only the tests that the README names as unsupported may fail.
+
+The fixture `ours` is a tinykraft broker, for which the transport is written. `must` runs a program and fails if it fails, and
+`foreign_environment` is the environment without this project's variables.
 """
 
 import os

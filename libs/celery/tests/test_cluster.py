@@ -1,4 +1,4 @@
-"""Tests which broker the transport asks for metadata after a request has timed out."""
+"""Tests which broker the Celery transport's Kafka client (`Cluster`) asks for metadata after a request has timed out."""
 
 import socket
 
@@ -17,6 +17,7 @@ def test_broker_that_timed_out_is_not_asked_first_for_metadata() -> None:
     with socket.create_server(("127.0.0.1", 0)) as hanging, BrokerThread() as broker:
         host, _, port = broker.bootstrap_servers.partition(":")
         cluster = Cluster(Options((hanging.getsockname(), (host, int(port))), "tests"))
+        # Send a request to the hanging broker, with a deadline of 0.1 s.
         with within(0.1), pytest.raises(Unavailable):
             cluster.link(hanging.getsockname()).ask(MetadataRequest(topics=[]), MetadataResponse)
         hanging.accept()[0].close()
@@ -25,5 +26,5 @@ def test_broker_that_timed_out_is_not_asked_first_for_metadata() -> None:
 
         cluster.close()
         hanging.setblocking(False)
-        with pytest.raises(BlockingIOError):
+        with pytest.raises(BlockingIOError):  # The hanging broker got no second connection.
             hanging.accept()

@@ -1,4 +1,15 @@
-"""Tests the Celery transport against real brokers that drop connections, are killed, lack features, or enforce TLS and ACLs."""
+"""Tests the Celery transport against real brokers that drop connections, are killed, lack features, or enforce TLS and ACLs.
+
+The fixture `project` (conftest.py) is a Celery application with its own namespace (topic prefix) on a real broker; `make_project`
+builds one with URL options. `send("work", name)` sends a task. `wait_for_counts` waits until the queue has exactly these numbers
+of waiting, held (by a consumer), delayed and dead tasks, and by default until it is empty. `consume()` starts a consumer in this
+process: `take` returns its next message unacknowledged, `finish(n)` acknowledges n tasks and returns their names, and
+`drain(seconds)` returns what has arrived. `workers(n)` starts worker processes. Their tasks log "began" and "ended", which
+`wait_for` and `names` read. A task `work(name, seconds, gate)` with a gate runs until `project.open(gate)`.
+
+`ours` is a shared tinykraft broker, whose `faults().disconnect(api, when)` drops connections before or after it handles a
+request. `main` is the command `tinykraft-celery`. `soak_after(1, ...)` runs all parameters but the first only in the soak tier.
+"""
 
 import random
 import time
@@ -26,6 +37,7 @@ pytestmark = pytest.mark.full
 
 @pytest.fixture(params=soak_after(1, ["ours", "apache_kafka"]))
 def start_brokers(request, overrides):
+    """Return a function that starts a cluster of tinykraft or Apache Kafka brokers for this test."""
     kind = Cluster
     if request.param == "apache_kafka":
         kind = ApacheKafka
@@ -92,13 +104,14 @@ def test_member_unknown_to_the_coordinator_configures_its_group_again(ours, make
     consumer = project.consume()
     (subscription,) = consumer.kombu.channel._intake._subscriptions.values()
     project.set_group(share_auto_offset_reset="latest")
-    # The coordinator does not know this member.
+    # Leave the share group behind the member's back, so that the coordinator no longer knows it.
     subscription.member._heartbeat(LEAVE)
     group, broker = subscription.member.topic.name, project.cluster.options.servers[0]
     wait_until(lambda: groups._settings(project.cluster, broker, group)[groups.RESET] == "earliest", "the setting")
 
 
 def test_acls_for_only_the_required_topics_are_enough(start_brokers, make_project, caplog):
+    """The users have no rights for optional features: the topics of bindings and of due tasks, and changes of size limits."""
     exchanges = [f"exchange.{name}" for name in ("celery.pidbox", "reply.celery.pidbox", "celeryev", "amq.default")]
     topics = ",".join(f"shop.{name}" for name in ("queue.celery", "delayed.celery", "dead.celery", *exchanges))
     levels = ",".join(f"shop.queue{level}.celery" for level in (3, 6, 9))
@@ -128,6 +141,7 @@ def test_acls_for_only_the_required_topics_are_enough(start_brokers, make_projec
 
 @pytest.mark.soak
 def test_worker_warns_when_its_share_group_gets_no_partition(make_project, overrides, caplog, monkeypatch):
+    """One broker cannot create the share groups' state topic with three replicas."""
     monkeypatch.setattr("tinykraft_celery.kafka.member.QUICK_FOR_S", 0)
     monkeypatch.setattr("tinykraft_celery.loop.QUIET_S", 0)
     with BrokerProcess(overrides={**overrides, "share.coordinator.state.topic.replication.factor": "3"}) as broker:

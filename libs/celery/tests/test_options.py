@@ -1,4 +1,9 @@
-"""Tests the parsing of the transport's URL and options, the masking of secrets, and the topic names derived from queue names."""
+"""Tests the Celery transport's URL and options, the masking of secrets, and the topic names derived from queue names.
+
+The URL is `tinykraft://[user:password@]brokers/namespace?options`, where the namespace is the prefix of the topics. A client file
+has Kafka client properties. Options of other transports, such as Redis's, are refused if ignoring them would change behaviour,
+and otherwise only warned about.
+"""
 
 import re
 
@@ -116,5 +121,5 @@ def test_every_queue_name_gives_valid_and_distinct_topic_names():
     queues = ["mail", "mail.dead", "a b", "a:b", "a-b", "메일", "편지", "..", "x" * 300, "x" * 301, "\ud800"]
     every = [QueueTopics.of(Options.parse(f"tinykraft://host/{'n' * 64}"), queue) for queue in queues]
     names = [topic.name for topics in every for topic in (*topics.waiting.values(), topics.delayed, topics.dead)]
-    assert len(set(names)) == 7 * len(queues)
+    assert len(set(names)) == 7 * len(queues)  # Five topics of waiting tasks, one of delayed and one of dead tasks.
     assert all(re.fullmatch(r"[A-Za-z0-9._-]{1,249}", name) for name in names)

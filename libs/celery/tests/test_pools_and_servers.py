@@ -1,4 +1,11 @@
-"""Tests the Celery transport under the real gevent, eventlet and uWSGI, which are installed only for these tests."""
+"""Tests the Celery transport under the real gevent, eventlet and uWSGI, which are installed only for these tests.
+
+The fixture `project` (conftest.py) is a Celery application with its own namespace (topic prefix) on a real broker; `make_project`
+builds one with URL options. `send("work", name)` sends a task. `wait_for_counts` waits until the queue has exactly these numbers
+of waiting, held (by a consumer), delayed and dead tasks, and by default until it is empty. The tasks (deployed_app.py) log events
+such as "began" and "ended", which `wait_for` and `names` read. `work(name, seconds, gate)` runs until `project.open(gate)`,
+`flaky` retries once, `fan_out` sends a `work` task for each name, and `block` waits in a C call until its named pipe is opened.
+"""
 
 import json
 import os
@@ -22,7 +29,7 @@ pytestmark = pytest.mark.full
 
 @pytest.fixture
 def bootstrap(ours):
-    """Pools and servers meet only the client library, so Apache Kafka would add nothing."""
+    """Use only our own broker, tinykraft. These tests are about the client, so Apache Kafka would add nothing."""
     return ours.bootstrap_servers
 
 
@@ -102,12 +109,13 @@ def test_under_gevent_the_lock_of_a_task_that_blocks_in_c_is_renewed(project, st
     project.send("block", "blocks", str(fifo))
     start_worker(start, "gevent", "--concurrency=2")
     project.wait_for("began", 1)
-    assert project.consume().drain(8) == []
+    assert project.consume().drain(8) == []  # The task is not redelivered, although its lock lasts only 6 s.
     fifo.open("w").close()
     project.wait_for_counts()
     assert project.names("began") == project.names("ended") == ["blocks"]
 
 
+# Starts four of the transport's background threads (`Loop`), and prints the number of threads that are left at exit.
 EXITS_WITH_BUSY_THREADS = """
 from gevent import monkey; monkey.patch_all()
 import atexit, sys, time
@@ -124,7 +132,7 @@ while 500 not in steps:
 
 
 def test_under_gevent_no_background_thread_is_left_when_the_interpreter_exits(project, start):
-    """One that wakes up during the exit can crash the process."""
+    """A thread that wakes up during the exit can crash the process."""
     assert start("-c", EXITS_WITH_BUSY_THREADS, project.url).wait(120) == 0
     assert (project.directory / "output").read_text() == "1\n"
 
@@ -136,13 +144,17 @@ def connections_to(bootstrap, process):
         with suppress(FileNotFoundError):
             opened.add(os.readlink(descriptor))
     rows = map(str.split, Path("/proc/net/tcp").read_text().splitlines())
+    # Column 2 is the remote address, and 9 the inode.
     return {row[9] for row in rows if row[2].endswith(port) and f"socket:[{row[9]}]" in opened}
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="it reads /proc")
 @pytest.mark.parametrize("hook", soak_after(1, ["before the send", "after the send"]))
 def test_uwsgi_processes_share_no_connection_after_the_master_has_sent_a_task(project, start, bootstrap, hook):
-    """A fork hook that the application sets after its first send replaces the transport's."""
+    """A fork hook that the application sets after its first send replaces the transport's.
+
+    The master sends the task "loading" at import. A request /?N sends two tasks, and responds with its pid and N + 1.
+    """
     project.start_worker("--pool=solo")
     address = f"127.0.0.1:{free_ports(1)[0]}"
     options = ("--master", "--processes=4", "--need-app", f"--http-socket={address}", "--module=deployed_app")

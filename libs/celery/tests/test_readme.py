@@ -1,4 +1,8 @@
-"""Follows the first section of the Celery transport's README in a new virtual environment and a new Django project."""
+"""Follows the first section of the Celery transport's README in a new virtual environment and a new Django project.
+
+The fixture `ours` is a running tinykraft broker. `build` and `install` make a wheel and install it, and `must` runs a program and
+returns its output. The README's example sends a task with a countdown, which prints "Hello, Ada".
+"""
 
 import os
 import re
@@ -21,16 +25,19 @@ def test_a_countdown_runs_once_after_all_workers_were_killed(ours, tmp_path):
     programs = install(tmp_path, "django", *build(tmp_path, "libs/celery")).parent
     must(tmp_path, programs / "django-admin", "startproject", "shop")
     site, log, readme = tmp_path / "shop", tmp_path / "log", README.replace("localhost:9092", ours.bootstrap_servers)
+    # Append each Python block of the README to the file that its first comment names.
     for path, text in re.findall(r"^```python\n# (?:add to )?(shop/\S+)\n(.*?)^```$", readme, re.DOTALL | re.MULTILINE):
         with (site / path).open("a") as file:
             file.write(text)
 
     def command(beginning):
+        """Return the README's command that begins with this text, with its program taken from the new environment."""
         (line,) = (line for line in readme.splitlines() if line.startswith(beginning))
         program, *arguments = shlex.split(line, comments=True)
         return [programs / program, *arguments]
 
     def start_workers(stack):
+        """Start four workers, which are killed with SIGKILL when the stack closes."""
         output = stack.enter_context(log.open("a"))
         ready = log.read_text().count(" ready.")
         for name in ("one", "two", "three", "four"):

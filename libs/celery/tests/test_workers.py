@@ -1,4 +1,16 @@
-"""Tests the transport with real Celery worker processes, which run the tasks of sample_app.py against a real broker."""
+"""Tests the transport with real Celery worker processes, which run the tasks of sample_app.py against a real broker.
+
+The fixture `project` (conftest.py) is a Celery application with its own namespace (topic prefix) on a real broker; `make_project`
+builds one with URL options. `send("work", name)` sends a task. `wait_for_counts` waits until the queue has exactly these numbers
+of waiting, held (by a consumer), delayed and dead tasks, and by default until it is empty. `consume()` starts a consumer in this
+process: `take` returns its next message unacknowledged, `finish(n)` acknowledges n tasks and returns their names, and
+`drain(seconds)` returns what has arrived.
+
+`workers(n)` starts worker processes. Their tasks log "began" and "ended", which `wait_for` and `names` read. A task `work(name,
+seconds, gate)` with a gate runs until `project.open(gate)`. `fan_out` sends a `work` task for each name, and `flaky(name,
+countdown)` retries once. `poison(name, whole_worker)` kills its worker or only its process, until `project.open("cure")`.
+`set_group` configures the queue's Kafka share group, which locks each delivered task.
+"""
 
 import os
 import signal
@@ -67,7 +79,7 @@ def test_task_that_kills_its_worker_is_dead_lettered_and_the_other_tasks_finish(
     def is_over():
         if not workers or workers[-1].poll() is not None:
             workers.append(project.start_worker("--pool=solo", worker_prefetch_multiplier=10))
-        return project.queue.counts() == (0, 0, 0, 0, 1)
+        return project.queue.counts() == (0, 0, 0, 0, 1)  # Waiting, held, delayed, retried, dead.
 
     wait_until(is_over, "the poison to be dead and all else done", 280)
     assert [(task.id, task.task) for task in project.queue.dead()] == [(result.id, "poison")]
@@ -104,6 +116,7 @@ def test_worker_supports_retries_results_control_events_and_warm_shutdown(projec
         receiver._receive(listener.take().decode(), None)
     assert events[0]["uuid"] == result.id
 
+    # A retry that comes due, a retry that stays delayed, an unknown task that is dead-lettered, and a revoked task.
     project.send("flaky", "flaky", 1.5)
     project.send("flaky", "tomorrow", 86400)
     project.send("unknown")
@@ -112,6 +125,7 @@ def test_worker_supports_retries_results_control_events_and_warm_shutdown(projec
     project.wait_for_counts(delayed=1, retried=1, dead=1)
     assert Counter(project.names("began")) == {"flaky": 2, "tomorrow": 1}
 
+    # A warm shutdown finishes the running task, and returns the prefetched one to the queue.
     project.send("work", "running", 0, "gate")
     project.send("work", "prefetched")
     project.wait_for_counts(held=2, delayed=1, retried=1, dead=1)

@@ -1,4 +1,8 @@
-"""Tests that snapshots of a Kafka cluster and their changes survive a JSON round trip, and that older formats are still read."""
+"""Tests that snapshots of a Kafka cluster and their changes survive a JSON round trip, and that older formats are still read.
+
+`plain` encodes each dataclass as a JSON list of its fields, and `cluster_of` and `change_of` decode such lists. An older format
+is a shorter list, which lacks the fields that were added later.
+"""
 
 import json
 
@@ -8,6 +12,7 @@ from tinykraft_cluster.encoding import change_of, cluster_of, plain
 from tinykraft_cluster.values import Broker, Cluster, Group, Member, Partition, Position, Quorum, Transaction, Voter
 
 MEMBER = Member("reader-1", "reader", "/127.0.0.1", (("orders", 0), ("orders", 1)))
+# A snapshot with every kind of value, and with the optional fields filled in. The numbers are arbitrary.
 CLUSTER = Cluster(
     "id",
     {
@@ -30,11 +35,13 @@ def test_snapshot_survives_a_json_round_trip(cluster: Cluster) -> None:
 
 
 def test_older_snapshot_without_transactions_is_read_with_defaults() -> None:
+    # Cluster id, quorum, groups_complete, brokers, partitions, groups. The partition ends before its last stable offset.
     found = cluster_of(["id", None, True, [], [["orders", 0, 1, 5, [1], [1], [], 0, 12, "id"]], []])
     assert (found.transactions, found.transactions_complete, found.partitions["orders", 0].last_stable) == ({}, False, None)
 
 
 def test_older_snapshot_without_group_types_is_read_with_defaults() -> None:
+    # The group ends before its type and epoch, and the snapshot before its share groups.
     found = cluster_of(["id", None, True, [], [], [["readers", "Empty", 1, [], []]], [], True])
     assert (found.groups["readers"].type, found.groups["readers"].epoch, found.share_groups) == ("classic", None, {})
 

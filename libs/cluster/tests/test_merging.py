@@ -1,4 +1,8 @@
-"""Tests how contradictory reports of two Kafka brokers are merged into one snapshot."""
+"""Tests how contradictory reports of two Kafka brokers are merged into one snapshot.
+
+An `Overview` is the cluster's metadata. A `Report` is what one broker knows beyond that: (node id, log start offsets, end
+offsets, names, the groups that it coordinates). `Coordinated` is a group's id, state, members and committed offsets.
+"""
 
 from tinykraft_cluster.merging import OFFSETS_TOPIC, Report, with_groups, with_offsets
 from tinykraft_cluster.queries import NO_NAMES, Coordinated, Overview
@@ -6,7 +10,9 @@ from tinykraft_cluster.values import Partition
 
 
 def test_stale_report_of_a_former_leader_does_not_override_the_current_leader() -> None:
+    """Broker 1 leads the offsets partition, and so coordinates the group. Broker 2 led it before, and still reports offset 40."""
     key = OFFSETS_TOPIC, 0
+    # Leader 1 in epoch 2, with the replicas 1 and 2 and the ISR 1.
     seen = Overview("id", {}, {key: Partition(*key, 1, 2, (1, 2), (1,))})
     reports = [
         Report(node_id, {key: 0}, {key: end}, NO_NAMES, (Coordinated("readers", "Stable", (), {key: end}),))

@@ -20,7 +20,7 @@ class FakeConnection:
     """A connection that returns canned responses, chosen by their type."""
 
     def __init__(self, *responses: Response) -> None:
-        self.cache = IdentityCache()
+        self.cache = IdentityCache()  # The queries expect a connection to have this cache of results.
         self._answers = {type(response): response for response in responses}
 
     async def ask(self, request: Request, response: type[Response], *, version_max: int | None = None) -> Response:
@@ -39,6 +39,8 @@ def test_group_state_comes_from_the_description_if_the_list_is_older() -> None:
 
 
 def test_record_times_omits_a_partition_with_an_error_and_gives_none_for_an_unreadable_record() -> None:
+    """`record_times` fetches the timestamp of the record at each (partition, offset), from which a lag in seconds is computed."""
+
     def read(**response: Any) -> dict[Any, int | None]:
         topic = FetchableTopicResponse(topic="orders", partitions=[PartitionData(partition_index=0, **response)])
         connection: Any = FakeConnection(FetchResponse(responses=[topic]))

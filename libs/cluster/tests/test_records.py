@@ -1,4 +1,9 @@
-"""Tests reading records for display from a real broker, with every codec and oversized batches, and reading topic settings."""
+"""Tests reading records for display from a real broker, with every codec and oversized batches, and reading topic settings.
+
+`before(connection, (topic, partition), offset, count)` returns an `Excerpt` with the last records below the offset, or below the
+log end for None. A batch that is too large to decode appears in it as `Unreadable`. The fixture `kafka_topic` creates a new
+topic.
+"""
 
 import asyncio
 import random
@@ -25,6 +30,7 @@ BY_NAME = 12
 
 
 def run_query(broker: BrokerProcess, query: Query[T]) -> T:
+    """Connect to the broker, and return the result of `query`, an async function of the connection."""
     return asyncio.run(ask_once(address_of(broker.bootstrap_servers), query, TIMEOUT_SECONDS))
 
 

@@ -1,4 +1,9 @@
-"""Takes snapshots of real brokers, and checks consumer lag, the number of requests, and brokers that hang or are unreachable."""
+"""Takes snapshots of real brokers, and checks consumer lag, the number of requests, and brokers that hang or are unreachable.
+
+A snapshot (`Cluster`) has a Kafka cluster's brokers, partitions and groups at one moment, and a group's `positions` are its
+offsets by partition. The fixtures come from tinykraft's pytest plugin: `kafka_broker` is shared by all tests, `kafka_cluster` has
+three brokers, and `kafka_topic` creates a new topic.
+"""
 
 import asyncio
 import gc
@@ -70,7 +75,11 @@ def test_snapshot_shows_the_lag_of_a_group_in_records_and_seconds(
 def test_lag_in_seconds_is_found_for_several_groups_and_large_batches(
     kafka_broker: BrokerProcess, kafka_topic: Callable[..., str]
 ) -> None:
-    """One Fetch response can hold neither two positions of a partition nor several batches of this size."""
+    """The lag in seconds is the age of a group's next record, which has to be fetched.
+
+    One Fetch response can hold neither two offsets of a partition nor several batches above the first size limit,
+    PARTITION_BYTES[0].
+    """
     topic = kafka_topic(partitions=2)
     for partition in range(2):
         produce(kafka_broker, topic, partition, 2 * HOUR_MS, HOUR_MS, value=random.randbytes(2 * PARTITION_BYTES[0]))
@@ -142,7 +151,7 @@ def test_other_brokers_are_shown_while_one_hangs(kafka_cluster: Brokers, leads: 
         taken.append(snapshot_of(kafka_cluster.bootstrap_servers, RESPONSE_TIMEOUT_SECONDS))
         return taken[-1].alive == others
 
-    wait_until(shows_the_others, "the others alone")
+    wait_until(shows_the_others, "a snapshot in which only the other brokers are alive")
     hung = taken[-1]
     assert BrokerStopped(hanging) in changes(before, hung)
     kafka_cluster.resume(hanging)
@@ -184,7 +193,7 @@ def test_failed_bootstrap_queries_leave_no_unretrieved_task_exceptions(monkeypat
     complaints: list[object] = []
 
     async def ask(conversation: Conversation, query: object) -> None:
-        if conversation.address[1] % 2:
+        if conversation.address[1] % 2:  # The brokers with odd ports fail.
             raise NoResponse("its name is not known")
 
     async def watch() -> None:

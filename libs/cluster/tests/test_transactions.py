@@ -1,4 +1,9 @@
-"""Tests how snapshots query open Kafka transactions, mostly with a fake coordinator. `tests/conformance` checks real results."""
+"""Tests how snapshots query open Kafka transactions, mostly with a fake coordinator. `tests/conformance` checks real results.
+
+A snapshot of a cluster merges the metadata (`Overview`) with a `Report` of each broker: (node id, log start offsets, end offsets,
+names, groups, last stable offsets, open transactions). The last is an `Opened`, or UNAVAILABLE while the coordinator is loading.
+`Watch` takes repeated snapshots, and `Transacting` is a transactional producer.
+"""
 
 import asyncio
 import math
@@ -46,6 +51,7 @@ class Coordinator:
 
 
 def open_ids(coordinator: Any) -> tuple[list[str], bool]:
+    """Return the ids of the coordinator's open transactions, and whether that list is complete."""
     found = asyncio.run(open_transactions(coordinator, 1))
     return [transaction.transactional_id for transaction in found.transactions], found.is_complete
 
@@ -67,11 +73,12 @@ def test_transactions_beyond_the_limit_are_not_described(monkeypatch: pytest.Mon
 
 def test_transactions_reported_by_a_former_coordinator_are_ignored() -> None:
     key = TRANSACTIONS_TOPIC, 0
+    # Broker 1 now leads the transaction log's partition. Broker 2 led it before it hung, and still reports transaction "a".
     seen = Overview("id", {}, {key: Partition(*key, 1, 2, (1, 2), (1,))})
     hung = Report(2, {}, {key: 4}, NO_NAMES, (), None, Opened((Transaction("a", "Ongoing", 2, 7, 0, 0, 1000),)))
     loading, loaded = (Report(1, {}, {key: 9}, NO_NAMES, (), {key: 12}, opened) for opened in (UNAVAILABLE, Opened()))
     partitions = with_offsets(seen, loaded, hung)
-    assert partitions[key].last_stable == 9
+    assert partitions[key].last_stable == 9  # The reported 12 is capped at the log end.
     assert with_transactions(partitions, loaded, hung) == {}
     assert [has_all_transactions(partitions, report, hung) for report in (loading, loaded)] == [False, True]
 
@@ -106,7 +113,7 @@ def test_no_transaction_requests_are_sent_while_no_transaction_is_open(monkeypat
                 pass
 
     monkeypatch.setattr(Connection, "ask", counted)
-    monkeypatch.setattr(snapshots, "SELDOM_SECONDS", math.inf)
-    monkeypatch.setattr(snapshots, "SOFT_TIMEOUT_SECONDS", TIMEOUT_SECONDS)
+    monkeypatch.setattr(snapshots, "SELDOM_SECONDS", math.inf)  # No periodic queries.
+    monkeypatch.setattr(snapshots, "SOFT_TIMEOUT_SECONDS", TIMEOUT_SECONDS)  # Wait for every response.
     with BrokerThread({"transaction.state.log.num.partitions": "2"}) as broker:
         asyncio.run(scenario(broker.bootstrap_servers))

@@ -1,4 +1,9 @@
-"""Tests `Watch`, which takes repeated snapshots of real brokers: connection reuse, caching, and brokers that die or hang."""
+"""Tests `Watch`, which takes repeated snapshots of real brokers: connection reuse, caching, and brokers that die or hang.
+
+The fixtures come from tinykraft's pytest plugin: `kafka_broker` is shared by all tests, `kafka_cluster` has three brokers, and
+`kafka_topic` creates a new topic. A watch queries rarely changing values every SELDOM_SECONDS. It waits SOFT_TIMEOUT_SECONDS for
+a slow broker, and may then use that broker's responses of the last RECENT_SECONDS.
+"""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -33,6 +38,8 @@ async def poll_until(watch: Watch, holds: Callable[[Cluster], object]) -> Cluste
 
 
 def watching(bootstrap_servers: str, scenario: Callable[[Watch], Awaitable[None]], answer_seconds: float) -> None:
+    """Run the scenario with a new watch, whose response timeout is `answer_seconds`."""
+
     async def run() -> None:
         async with Watch(bootstrap_servers, answer_seconds) as watch:
             await scenario(watch)
@@ -53,7 +60,7 @@ def test_connections_and_unchanged_values_are_reused_between_snapshots(
     monkeypatch.setattr(Connection, "connection_made", counted)
 
     async def scenario(watch: Watch) -> None:
-        # Earlier tests may have left consumers that still commit.
+        # Poll until two snapshots in a row share one object; consumers left by earlier tests may still be committing.
         seen: list[Cluster] = []
         same = await poll_until(watch, lambda found: (seen and found.partitions is seen[-1].partitions) or seen.append(found))
         producer = Producer({"bootstrap.servers": kafka_broker.bootstrap_servers})
@@ -86,6 +93,8 @@ def test_log_start_offset_is_refreshed_periodically(
 
 
 def test_broker_that_is_known_to_hang_is_not_waited_for(kafka_broker: BrokerProcess, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The first query times out, which marks the broker as hanging. The second never returns, and must not delay the snapshot."""
+
     async def timed_out(*arguments: object) -> None:
         raise NoResponse("silence", hangs=True)
 
@@ -100,6 +109,7 @@ def test_broker_that_is_known_to_hang_is_not_waited_for(kafka_broker: BrokerProc
 
 
 def end_of_metadata(found: Cluster) -> int:
+    """Return the end offset of the metadata log, or 0 if the quorum is unknown."""
     return max((voter.log_end for voter in found.quorum.voters), default=0) if found.quorum is not None else 0
 
 
@@ -124,6 +134,8 @@ def test_hanging_broker_does_not_delay_snapshots(kafka_cluster: Brokers) -> None
 
 @pytest.mark.full
 def test_dead_broker_sets_disturbed_and_is_reported_as_stopped(kafka_cluster: Brokers) -> None:
+    """`disturbed` is an asyncio event that is set when a broker closes its connection."""
+
     async def scenario(watch: Watch) -> None:
         before = await poll_until(watch, lambda found: found.alive == (1, 2, 3))
         kafka_cluster.kill(2)
@@ -140,6 +152,7 @@ def test_dead_broker_sets_disturbed_and_is_reported_as_stopped(kafka_cluster: Br
 
 @pytest.mark.full
 def test_identity_cache_evicts_the_least_recently_used_result() -> None:
+    """`cache.of(function, argument)` is a cached call, keyed by the argument's identity."""
     cache, made = IdentityCache(kept_max=2), []
 
     def double(part: list[int]) -> list[int]:

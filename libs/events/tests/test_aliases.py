@@ -1,4 +1,7 @@
-"""The former package name `events` and its modules still work, also in a program without Django settings."""
+"""The former package name `events` and its modules still work, also in a program without Django settings.
+
+The package is now called `board_events`, and its envelope (the JSON format of an event) has moved to `servicekit.envelope`.
+"""
 
 import subprocess
 import sys

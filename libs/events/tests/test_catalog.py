@@ -1,4 +1,8 @@
-"""The catalog has every event type, and its JSON Schemas are valid and reject malformed data."""
+"""The catalog has every event type, and its JSON Schemas are valid and reject malformed data.
+
+`CATALOG` maps the type of each Kafka event, such as "article.liked", to its schema `versions` and its `subject_field`, the field
+with the id that is the record's key.
+"""
 
 import re
 from typing import Any

@@ -1,4 +1,8 @@
-"""Schema evolution: consumers cope with new optional fields and new event versions. The tests change a copy of the schemas."""
+"""Schema evolution: consumers cope with new optional fields and new event versions. The tests change a copy of the schemas.
+
+The decoded event is an `Envelope`, whose `dataversion` is the version of its schema. An upcaster converts the data of one version
+to the next. KINDS is the registry of event types that `encode` and the consumers use.
+"""
 
 import json
 import shutil
@@ -48,7 +52,7 @@ def renaming(old: str, new: str) -> Callable[[dict[str, Any]], dict[str, Any]]:
     return lambda data: {new if name == old else name: value for name, value in data.items()}
 
 
-FIRST = catalog.schema(article.VIEWED, 1)
+FIRST = catalog.schema(article.VIEWED, 1)  # The second and the third version of the schema each rename a field.
 SECOND = renamed(FIRST, "view_count", "views")
 THIRD = renamed(SECOND, "views", "readers")
 
@@ -56,6 +60,7 @@ THIRD = renamed(SECOND, "views", "readers")
 def consumed(value: bytes) -> Envelope:
     """Decode a Kafka record's value as consumers, rebuilds and replays do."""
     parts = {"key": VIEWED.subject.encode(), "value": value, "headers": None, "timestamp": (1, 1), "topic": ARTICLE_TOPIC}
+    # A Kafka message has a method for each part.
     return open_record(SimpleNamespace(**{name: lambda part=part: part for name, part in parts.items()}), KINDS)
 
 

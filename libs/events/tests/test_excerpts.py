@@ -1,4 +1,8 @@
-"""Shortening Markdown to a one-line excerpt keeps its meaning: quotations stay marked, and cuts fall between words."""
+"""Shortening Markdown to a one-line excerpt keeps its meaning: quotations stay marked, and cuts fall between words.
+
+`excerpt` returns about LENGTH_MAX characters. If it is cut at the full length it lacks the ellipsis, which `with_ellipsis` adds.
+The Korean and Chinese strings are only samples of those scripts: Korean has spaces between words, and Chinese has none.
+"""
 
 import unicodedata
 
@@ -12,8 +16,8 @@ from board_rules.excerpts import LENGTH_MAX, excerpt, first_picture, lines_of, s
         ("> I can drive\n\nI cannot.", "“I can drive” I cannot."),
         ("> I can\n>\n> drive\nI cannot.", "“I can drive” I cannot."),
         ("Yes.\n- > no", "Yes. “- no”"),
-        (">_< sorry\n>>> 신청 <<<", ">_< sorry >>> 신청 <<<"),
-        ("Room 1\n200 people", "Room 1 ¶ 200 people"),
+        (">_< sorry\n>>> 신청 <<<", ">_< sorry >>> 신청 <<<"),  # An emoticon and decoration are not quotations.
+        ("Room 1\n200 people", "Room 1 ¶ 200 people"),  # The pilcrow keeps the two numbers from reading as one.
         ("- [x] tent\n- [ ] rope", "- [x] tent - [ ] rope"),
         ("| a | b |\n|---|---|\n| 1 | |", "| a | b | | 1 | |"),
         ("```sh\n> out.txt\n**x**\n```\nok", "`> out.txt` `**x**` ok"),
@@ -44,6 +48,7 @@ def test_long_quotation_is_shortened_so_that_the_reply_fits(quotation: str) -> N
 )
 @pytest.mark.parametrize("filler", ["a ", "가 "])
 def test_a_cut_is_marked_and_never_inside_a_word_a_number_or_an_address(unit: str, filler: str) -> None:
+    """The filler moves `unit` across the cut. The excerpt must have all of the unit or none of it."""
     for words in range(60, 100):
         stored = excerpt(f"{filler * words}{unit} {filler * 500}")
         found = with_ellipsis(stored)
@@ -73,6 +78,7 @@ def test_a_text_of_thousands_of_lines_has_the_excerpt_of_its_beginning() -> None
 
 
 def test_window_from_the_middle_reopens_and_closes_the_enclosing_marks() -> None:
+    """`window(text, begin, limit)` returns a prefix, up to `limit` characters from `begin` on, and a suffix."""
     assert window("“he said ~~we all go today~~ twice” no", 14, 8) == ("“~~…", "all go", " …~~”")
 
 
@@ -85,6 +91,7 @@ def test_decorative_tildes_are_not_closed_and_a_cut_after_whitespace_gets_an_ell
     "before", ["", "[a link]({})", "`![]({})`", "`` ` ![]({}) ``", "```\n![]({})\n```", "> ![]({})", "\\![]({})", "![]({}x)"]
 )
 def test_first_picture_ignores_links_code_and_quotations(before):
+    """`before` has the address of another picture, in a form that does not display it as the writer's own."""
     other, shown = (f"/pictures/{digit * 24}-8x6.jpg" for digit in "ab")
     assert first_picture(f'{before.format(other)}\n\nlook ![a \\[hill [top]]({shown} "title") ![]({other})') == shown
     assert first_picture(before.format(other)) is None

@@ -1,4 +1,8 @@
-"""The event schemas have the same text fields (such as title and content) that `board_events.fields` declares."""
+"""The event schemas have the same text fields (such as title and content) that `board_events.fields` declares.
+
+`PostTexts` and `CommentTexts` are TypedDicts of the fields that a person writes. The events call a post an article. A post's
+"headings" are its short texts, such as the title, and the service read-view stores them apart from the content.
+"""
 
 import pytest
 from board_events import article, catalog, comment, fields

@@ -1,4 +1,9 @@
-"""The reading policy decides which boards and posts guests, members and staff may read (docs/private.md)."""
+"""The reading policy decides which boards and posts guests, members and staff may read (docs/private.md).
+
+An audience is EVERYBODY (guests), MEMBERS or STAFF. `Policy(site, boards, revision)` has the audience of the whole site and of
+each board (forum section) by id. `Scope(policy, audience, look_up)` is what one audience may read: `board_ids` is None if it may
+read all boards, and `readable` filters post ids, whose audiences it gets from `look_up`.
+"""
 
 from collections.abc import Collection
 from types import SimpleNamespace
@@ -40,6 +45,7 @@ def test_an_unknown_board_is_as_private_as_the_most_private_one() -> None:
 
 def test_posts_are_looked_up_only_if_some_could_be_closed_to_the_reader() -> None:
     asked: list[Collection[int]] = []
+    # The lookup records its calls. BOARDS here stands for the audiences of posts 1 to 3, and post 9 is unknown.
     guest, member, staff = (
         Scope(Policy(boards=BOARDS), audience, lambda ids: asked.append(ids) or BOARDS) for audience in AUDIENCES
     )
@@ -51,7 +57,7 @@ def test_posts_are_looked_up_only_if_some_could_be_closed_to_the_reader() -> Non
 def test_readers_share_a_cache_only_if_they_may_read_the_same_posts() -> None:
     policies = [Policy(EVERYBODY, BOARDS, "a"), Policy(EVERYBODY, BOARDS, "b"), Policy(MEMBERS, BOARDS, "a")]
     keys = [Scope(policy, audience).cache_key for policy in policies for audience in (EVERYBODY, MEMBERS)]
-    assert len({*keys, Scope().cache_key}) == 7
+    assert len({*keys, Scope().cache_key}) == 7  # Six distinct keys, and that of an unrestricted reader.
     assert {Scope(policy, STAFF).cache_key for policy in policies} == {Scope().cache_key}
 
 
@@ -62,5 +68,6 @@ def test_readers_share_a_cache_only_if_they_may_read_the_same_posts() -> None:
 def test_a_misspelt_mode_counts_as_strict(
     monkeypatch: pytest.MonkeyPatch, value: str, is_checking: bool, is_strict: bool
 ) -> None:
+    """READING_CHECKS sets what a service assumes while it cannot fetch the policy. By default it assumes that all is public."""
     monkeypatch.setenv("READING_CHECKS", value)
     assert (mode.is_checking(), mode.is_strict()) == (is_checking, is_strict)

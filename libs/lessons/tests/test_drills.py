@@ -1,4 +1,10 @@
-"""Tests of the drills' texts and shell commands: complete in both languages, short, and without unfilled placeholders."""
+"""Tests of the drills' texts and shell commands: complete in both languages, short, and without unfilled placeholders.
+
+A drill is a multiple-choice question of a Kafka lesson, which an experiment answers. `claim` is the index of the expected answer.
+`why` explains it, `otherwise` explains another result, and `single` a run with one replica. `kafka` has templates of shell
+commands that repeat the experiment; `tools.commands` fills them in for local brokers (`tools.place`) or for Docker Compose. A
+"fact" is a named measurement, which `say` renders as text.
+"""
 
 import re
 import shlex
@@ -25,9 +31,9 @@ def texts(drill: Drill) -> list[Text]:
 
 @pytest.mark.parametrize("drill", DRILLS.values(), ids=DRILLS)
 def test_a_drill_is_complete_in_both_languages(drill: Drill) -> None:
-    for text in texts(drill)[1:]:
+    for text in texts(drill)[1:]:  # The title is left out.
         assert HANGUL.search(text.ko) and not HANGUL.search(text.en)
-    assert drill.question.ko.endswith("까요?") and drill.question.en.endswith("?")
+    assert drill.question.ko.endswith("까요?") and drill.question.en.endswith("?")  # The Korean ending of a question.
     for language in LANGUAGES:
         assert len({answer.of(language) for answer in drill.answers}) == ANSWERS
     assert drill.claim is None or 0 <= drill.claim < ANSWERS
@@ -45,6 +51,7 @@ def test_each_of_the_nineteen_lessons_has_its_own_drill() -> None:
     assert [lesson.number for lesson in LESSONS] == list(range(1, 20))
     assert len({lesson.drill for lesson in LESSONS}) == len(LESSONS)
     assert {lesson.drill for lesson in LESSONS} <= DRILLS.keys()
+    # 다. is the Korean ending of a statement.
     assert all(lesson.sentence.ko.endswith("다.") and lesson.sentence.en.endswith(".") for lesson in LESSONS)
 
 
@@ -65,7 +72,7 @@ def test_restart_command_fits_local_brokers_and_compose() -> None:
 
 
 def test_an_added_broker_is_found_on_its_own_port() -> None:
-    where = tools.place(tools.USUAL, {2: 9093, 3: 9094, 4: 9118})
+    where = tools.place(tools.USUAL, {2: 9093, 3: 9094, 4: 9118})  # The default addresses, and the ports by broker id.
     assert where.kill == "kill -KILL $(lsof -t -i :$((id == 4 ? 9118 : 9091 + id)) -s TCP:LISTEN)"
 
 
@@ -83,6 +90,7 @@ def test_commands_look_up_which_broker_to_kill(name: str) -> None:
 
 
 def test_commands_compare_the_state_before_and_after_their_writes() -> None:
+    """ENDS is the command that prints the end offsets, and SIX writes six records."""
     assert DRILLS["one-comment"].kafka[-3::2] == (ENDS, ENDS)
     assert DRILLS["six-posts"].kafka[-3:] == DRILLS["one-address"].kafka[-3:] == (ENDS, SIX, ENDS)
     _create, first, *_, last = DRILLS["popular-is-killed"].kafka
@@ -102,6 +110,7 @@ def test_every_fact_is_rendered_with_its_value() -> None:
 
 
 def test_offsets_are_rendered_with_their_partitions() -> None:
+    # The Korean means "end offset (partition 0: 12, ...)".
     assert say("end", "12/9/14", "ko") == "끝 오프셋 (파티션 0: 12, 파티션 1: 9, 파티션 2: 14)"
     for name in ("committed", "end", "continued_at", "newcomer_at"):
         assert say(name, "12/–", "en").endswith("(partition 0: 12, partition 1: –)")

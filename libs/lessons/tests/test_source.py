@@ -1,4 +1,8 @@
-"""Tests of reading the source of the function that a lesson shows. A missing function gives an empty string."""
+"""Tests of reading the source of the function that a lesson shows. A missing function gives an empty string.
+
+Each Kafka lesson has a drill (an experiment), whose `code` names a function of this repository as "path:function" or
+"path:Class.method".
+"""
 
 import ast
 import re

@@ -1,4 +1,10 @@
-"""Tests of the purge, which erases deleted content, with mocked stores: when it is needed, its order, and its failures."""
+"""Tests of the purge, which erases deleted content, with mocked stores: when it is needed, its order, and its failures.
+
+To remove deleted texts from Kafka, the purge makes each service finish its deletions, republishes the current state as new
+events, and then "cuts" the topics, which deletes all older records. Finally it has each database and Valkey erase their remains.
+The mocked steps return offsets by (topic, partition). `Record` stores the purge's schedule and history, and its `finding()` is
+the line for `board status` and whether that is a fault.
+"""
 
 import json
 import time
@@ -17,7 +23,7 @@ from board_cli.terminal import Terminal
 from board_cli.upkeep.purging import reading, steps
 from confluent_kafka import Message
 
-RUN = "2026-03-01T04:00:00.000Z"
+RUN = "2026-03-01T04:00:00.000Z"  # The id of a republish.
 
 
 @pytest.mark.parametrize(
@@ -25,7 +31,7 @@ RUN = "2026-03-01T04:00:00.000Z"
     [
         ({"type": "article.created"}, False),
         ({"type": "article.deleted"}, True),
-        ({"type": "article.deleted", "republished": RUN}, False),
+        ({"type": "article.deleted", "republished": RUN}, False),  # It only repeats an earlier deletion.
         ({"type": "log.republish-began", "data": {"run": RUN}}, False),
         ({"type": "log.republish-began", "data": {"run": RUN, "fault": "lost log"}}, True),
         ({"type": "log.incomplete", "data": {"reason": "the log was lost"}}, True),
@@ -65,6 +71,7 @@ def test_blocked_database_fails_the_purge_last_and_stays_in_the_status_during_th
     record, erased, findings, clock = Record(tmp_path), [], [], [1_800_000_000.0]
 
     def follow(layout: Layout, service: Any, arguments: tuple[str, ...], **_: object) -> dict[str, Any]:
+        """Replace the command that erases one service's database. A PostgreSQL replication slot blocks that of `article`."""
         if service.name == "article":
             findings.append(record.finding())
             clock[0] += 2 * RETRY_SECONDS
@@ -81,11 +88,11 @@ def test_blocked_database_fails_the_purge_last_and_stays_in_the_status_during_th
     monkeypatch.setattr(purge, "require_running", lambda data: (Layout(data), State(1, 8000, phase="ready")))
     monkeypatch.setattr(time, "time", lambda: clock[0])
     record.note_start(24 * 3600)
-    for attempt in (1, 2):
+    for attempt in (1, 2):  # A manual purge, and then the periodic job's retry.
         with pytest.raises(CliError, match="held by the slot standby"):
             purge._once(tmp_path, Terminal(), is_job=attempt == 2)
         assert record.due_at() == clock[0] + attempt * RETRY_SECONDS
     assert set(erased) == SERVICES.keys() - {"article"} and steps.valkey.rewrite.called
     assert not record.history().erased_until
-    for text, is_fault in (findings[-1], record.finding()):
+    for text, is_fault in (findings[-1], record.finding()):  # The status during the retry, and after it.
         assert is_fault and "held by the slot standby" in text

@@ -1,4 +1,8 @@
-"""Tests that a successful purge removes the Celery task that an earlier release may have left in the queue `purge`."""
+"""Tests that a successful purge removes the Celery task that an earlier release may have left in the queue `purge`.
+
+The purge erases deleted content. Earlier releases started it through a Celery task on Kafka, and today's does not. The purge runs
+inside the block of `completing_waiting_tasks`, so an empty block stands for a successful purge.
+"""
 
 from contextlib import closing
 
@@ -27,12 +31,13 @@ def test_a_purge_creates_no_queue_and_completes_the_task_of_an_earlier_release(t
                 pass
             assert not queue.exists()
 
+            # Leave a task in the queue, as an earlier release did.
             queue.create()
             options = {"priorities": False, "bindings": False}
             app = Celery(broker=url, broker_transport_options=options, task_default_queue="purge", set_as_current=False)
             with app.connection_for_write() as connection:
                 app.send_task("demo.purge", connection=connection)
-            with pytest.raises(KeyError), task.completing_waiting_tasks(layout):
+            with pytest.raises(KeyError), task.completing_waiting_tasks(layout):  # A failed purge leaves the task.
                 raise KeyError
             assert queue.counts().waiting == 1
             with task.completing_waiting_tasks(layout):

@@ -1,4 +1,9 @@
-"""Tests of rolling and cutting topics for the purge on three real brokers: old bytes leave every replica, and settings return."""
+"""Tests of rolling and cutting topics for the purge on three real brokers: old bytes leave every replica, and settings return.
+
+The purge erases deleted content. A broker deletes only whole, closed segments, so `roll` starts a new segment by appending a
+"log.rolled" record, and `cut` deletes the records before an offset. Both change topic settings for a while. A dead letter is a
+copy of a record that a consumer could not process; its `dlt.*` headers say where the original is.
+"""
 
 import json
 from collections.abc import Iterator
@@ -25,6 +30,7 @@ def brokers() -> Iterator[Brokers]:
 
 
 def having(text: bytes, directories: list[Path]) -> int:
+    """Return how many brokers have the text in a segment file of the topic."""
     return sum(any(text in path.read_bytes() for path in directory.glob(f"{TOPIC}-0/*.log*")) for directory in directories)
 
 
@@ -42,8 +48,9 @@ def test_cut_leaves_only_dead_letters_of_kept_records_on_every_replica(brokers: 
     ranges = cluster.ranges(servers, [TOPIC])
     *_, mark = letters = list(reading.records(servers, ranges))
     assert json.loads(mark.value() or b"")["type"] == "log.rolled"
+    # The original topic is kept from offset 7 on, so only the letter "stays" is copied behind the cut.
     topics.append_again(letter for letter in letters if reading.is_about_kept_record(letter, {("events", 0): 7}))
-    assert files.old_segments(directories, ends)[0] == 3
+    assert files.old_segments(directories, ends)[0] == 3  # One old segment on each broker.
     with topics.cut({PLACE: ranges[PLACE].stop}):
         wait_until(lambda: files.old_segments(directories, ends)[0] == 0, "the segments to go")
 

@@ -1,4 +1,8 @@
-"""Tests of the purge's Valkey step against real servers: deleted text leaves every file, or the error names the server."""
+"""Tests of the purge's Valkey step against real servers: deleted text leaves every file, or the error names the server.
+
+The purge erases deleted content. A deleted key stays in Valkey's snapshot (RDB) and append-only file until `step.rewrite` has
+them rewritten, on the primary and on every replica.
+"""
 
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
@@ -19,6 +23,8 @@ Start = Callable[..., ValkeyServer]
 
 @pytest.fixture
 def start(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Start]:
+    """Return a function that starts a server in a directory of that name. Compression is off, so that files show TEXT."""
+
     def start(name: str, **settings: str) -> ValkeyServer:
         (tmp_path / name).mkdir()
         return servers.enter_context(valkey(tmp_path / name, {"rdbcompression": "no", **settings}))
@@ -44,10 +50,12 @@ def with_replica(start: Start) -> tuple[ValkeyServer, ValkeyServer]:
 
 
 def holders(root: Path) -> set[str]:
+    """Return the names of the servers that have TEXT in a file."""
     return {path.relative_to(root).parts[0] for path in root.rglob("*") if path.is_file() and TEXT.encode() in path.read_bytes()}
 
 
 def purge(url: str, root: Path) -> None:
+    """Run the step with a Valkey directory that does not exist, so that it can use only the servers' commands."""
     step.rewrite(url, root / "on another machine", Terminal())
 
 
@@ -57,7 +65,7 @@ def test_deleted_text_is_removed_from_a_snapshot_of_an_earlier_process(start: St
     send(server, f"SET post {TEXT}", "SAVE")
     server.kill()
     server.start()
-    send(server, "DEL post", "ACL SETUSER default -config")
+    send(server, "DEL post", "ACL SETUSER default -config")  # As on managed servers, CONFIG is forbidden.
     assert holders(tmp_path) == {"primary"}
     purge(server.url, tmp_path)
     assert holders(tmp_path) == set()

@@ -1,7 +1,14 @@
 """Tests the Celery transport through kombu, against a real broker and with consumers in the test's own process.
 
-The fixture `project` (conftest.py) sends tasks, starts consumers, and waits for the queue's counts of waiting, held, delayed and
-dead tasks. A task is "offloaded" when its worker copies it to the delayed topic, so that it does not block the share group.
+The fixture `project` (conftest.py) is a Celery application with its own namespace (topic prefix) on a real broker; `make_project`
+builds one with URL options. `send("work", name)` sends a task. `wait_for_counts` waits until the queue has exactly these numbers
+of waiting, held (by a consumer), delayed and dead tasks, and by default until it is empty. `consume()` starts a consumer in this
+process: `take` returns its next message unacknowledged, `finish(n)` acknowledges n tasks and returns their names, and
+`drain(seconds)` returns what has arrived.
+
+A queue is a topic that a share group (KIP-932) reads; `set_group` configures that group. The group's limit on record locks is a
+window that begins at the oldest unfinished task. So a worker "offloads" a long task: it copies the task to the queue's delayed
+topic, where a lease that the worker renews keeps the copy from being delivered.
 """
 
 import json
@@ -60,7 +67,7 @@ def test_long_task_is_offloaded_only_when_it_would_block_the_queue(project):
         project.send("work", name)
     held = project.consume().take()
     project.wait_for_counts(waiting=250, held=1)
-    assert not any(key.startswith(b"parked:") for key in project.queue._delayed.rows)
+    assert not any(key.startswith(b"parked:") for key in project.queue._delayed.rows)  # The key prefix of offloaded tasks.
     assert project.consume(prefetch=20).finish(250) == list(range(250))
     project.wait_for_counts(held=1)
     held.ack()
@@ -121,12 +128,14 @@ def test_higher_priority_goes_first_even_for_a_consumer_that_started_before_its_
 def test_busy_queue_does_not_starve_a_queue_with_a_non_ascii_name(project):
     for number in range(30):
         project.send("work", number, queue="busy")
-    project.send("work", "rare", queue="메일: 가끔")
+    project.send("work", "rare", queue="메일: 가끔")  # "mail: sometimes"
     consumer = project.consume("busy", "메일: 가끔")
     held = consumer.take()
+    # Wait until the consumer's share sessions of both queues are open and may have records.
     sessions = consumer.kombu.channel._intake._sessions
     wait_until(
-        lambda: [session.may_have_records and session._epoch > 0 for session in sessions()] == [True, True], "both to wait"
+        lambda: [session.may_have_records and session._epoch > 0 for session in sessions()] == [True, True],
+        "both queues to have tasks ready",
     )
     first = held.decode()[0][0]
     held.ack()
@@ -200,7 +209,7 @@ def test_unread_results_are_kept_up_to_a_size_and_then_dropped_with_a_warning(ca
         mailbox.put(b"%600d" % number)
     assert (int(mailbox.take()), caplog.text) == (0, "")
     mailbox.put(bytes(BYTES_MAX - 600 * 15_000))
-    assert int(mailbox.take()) == 5000
+    assert int(mailbox.take()) == 5000  # The large result has pushed out the oldest ones.
     assert "Queue results is full" in caplog.text
 
 
@@ -246,6 +255,7 @@ def test_unparsable_and_rejected_tasks_are_dead_lettered_and_can_be_requeued(pro
 
 
 def test_largest_allowed_task_can_be_delayed_and_dead_lettered_and_a_larger_one_is_rejected(project):
+    # kombu encodes the body in base64, which makes it a third larger.
     with pytest.raises(TaskTooLarge, match="max_task_bytes is 1000000"):
         project.send("work", "x" * 760_000)
     project.send("work", "x" * 745_000, countdown=1.2)

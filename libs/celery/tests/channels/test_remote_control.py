@@ -1,4 +1,15 @@
-"""Tests revocations, events and Celery's command line, with real workers on a real broker."""
+"""Tests revocations, events and Celery's command line, with real workers on a real broker.
+
+The fixture `project` (conftest.py) is a Celery application with its own namespace (topic prefix) on a real broker; `make_project`
+builds one with URL options. `send("work", name)` sends a task. `wait_for_counts` waits until the queue has exactly these numbers
+of waiting, held (by a consumer), delayed and dead tasks, and by default until it is empty. `workers(n)` starts worker processes.
+Their tasks log "began" and "ended", which `wait_for` and `names` read. A task `work(name, seconds, gate)` with a gate runs until
+`project.open(gate)`.
+
+Revocations are broadcast to running workers, and also stored in a topic for later ones; `revocations.stored(cluster, mailbox,
+limit)` reads the newest. The fixture `ours` is a shared tinykraft broker, `overrides` has its settings, and `main` is the command
+`tinykraft-celery`.
+"""
 
 import signal
 import sys
@@ -16,6 +27,7 @@ pytestmark = pytest.mark.full
 
 def test_a_revoked_task_does_not_run_on_a_worker_that_starts_later(project):
     (old,) = project.workers(1, "--pool=solo")
+    # A running worker hears this revocation. The later ones are sent while no worker runs.
     assert project.app.control.revoke("heard", reply=True, limit=1, timeout=120)
     project.kill(old)
     project.app.control.revoke(["missed", "missed too"])

@@ -1,6 +1,10 @@
 """Tests `Locks`, in which a share group member tracks its record locks, their renewals and its unsent acknowledgements.
 
 There is no broker: the tests pass the time in seconds, and report the broker's responses by calling `stored` or `refused`.
+
+A lock lasts 30 s. `acquired` registers a fetched record, and returns whether it has to be run. `settle` queues its
+acknowledgement. `take` and `take_for_fetch` return what to send for a list of partitions, and `is_urgent` says that something
+needs a request of its own now. `refused` returns whether it is known which lock was lost, which needs a request with only one.
 """
 
 from uuid import UUID
@@ -37,7 +41,7 @@ def test_acknowledgements_are_retried_one_by_one_after_a_rejection():
         sent.append([ack.position for ack in acks])
         locks.refused(acks) if acks[0].position == B else locks.stored(acks, 1)
     assert (sent, locks.settled) == ([[A], [B], [C]], {})
-    # The broker gives it out again, but it has run.
+    # The broker redelivers B. Its task has already run, so it is only acknowledged again.
     assert not locks.acquired(B, 2)
     assert [(ack.position, ack.kind) for ack in locks.take_for_fetch([0])] == [(B, AcknowledgeType.ACCEPT)]
 

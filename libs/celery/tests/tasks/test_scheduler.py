@@ -1,6 +1,16 @@
 """Tests delayed tasks: the election of the worker that sends them when they are due, and that they arrive once and not early.
 
 The delayed topic also has "offloaded" tasks: backup copies of running tasks, which are due when their worker's lease expires.
+
+A worker claims the role of sender by writing a record with the key OWNER and the offset up to which it has read (`seen`). It wins
+for LEASE_S if no other claim or release lies in between. `Outgoing(key, value, headers)` is a record to write, and a tombstone if
+it has only a key.
+
+The fixture `project` (conftest.py) is a Celery application with its own namespace (topic prefix) on a real broker; `make_project`
+builds one with URL options. `send("work", name)` sends a task. `wait_for_counts` waits until the queue has exactly these numbers
+of waiting, held (by a consumer), delayed and dead tasks, and by default until it is empty. `consume()` starts a consumer in this
+process: `take` returns its next message unacknowledged, `finish(n)` acknowledges n tasks and returns their names, and
+`drain(seconds)` returns what has arrived.
 """
 
 import time
@@ -28,6 +38,7 @@ def test_first_of_concurrent_claims_wins():
 
 
 def test_outdated_claim_is_ignored():
+    """The first claim has timestamp 0 and is read an hour later, so it has expired (`until`). The second is new."""
     election = Election()
     election.take(Record(0, 0, records.OWNER, b"a"), now=7, wall_time=3600)
     assert election.until == 0
@@ -80,8 +91,9 @@ def test_a_task_that_is_due_goes_to_the_end_when_its_topic_cannot_be_created(mak
 
 
 def test_offloaded_task_is_due_when_the_lease_of_its_worker_expires():
-    lease = records.new_key(records.HELD)
+    lease = records.new_key(records.HELD)  # A record with a HELD key is a worker's lease.
     offloaded, without_lease = records.offload_key(lease), records.new_key(records.OFFLOADED)
+    # An Entry is (offset, due time, retries, held).
     rows = {key: records.Entry(0, due, 0, 0) for key, due in ((offloaded, 10), (without_lease, 20), (lease, 30))}
     assert (records.due_time(rows, offloaded), records.due_time(rows, without_lease)) == (30, 20)
     del rows[lease]
@@ -94,6 +106,7 @@ def test_only_offloaded_tasks_without_a_valid_lease_are_sent(project):
     project.wait_for_counts(delayed=1)
     (task,) = project.queue._delayed.look_up([0])
     alive, dead = records.new_key(records.HELD), records.new_key(records.HELD)
+    # Delete the task, and write three offloaded copies: with a valid lease, with a missing lease, and in the old format.
     written = [
         Outgoing(task.key),
         Outgoing(alive, b"", records.headers(due=int(time.time() + 3600) * 1000)),
@@ -132,4 +145,4 @@ def test_a_task_that_becomes_due_during_a_count_is_counted(project, monkeypatch)
         read(table)
 
     monkeypatch.setattr(project.queue, "_read", move_then_read)
-    assert project.queue.counts() == (1, 0, 0, 0, 0)
+    assert project.queue.counts() == (1, 0, 0, 0, 0)  # Waiting, held, delayed, retried, dead.

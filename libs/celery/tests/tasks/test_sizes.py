@@ -1,4 +1,15 @@
-"""Tests large Celery messages on a real broker, especially when a topic's `max.message.bytes` is too low for them."""
+"""Tests large Celery messages on a real broker, especially when a topic's `max.message.bytes` is too low for them.
+
+The fixture `project` (conftest.py) is a Celery application with its own namespace (topic prefix) on a real broker; `make_project`
+builds one with URL options. `send("work", name)` sends a task. `wait_for_counts` waits until the queue has exactly these numbers
+of waiting, held (by a consumer), delayed and dead tasks, and by default until it is empty. `consume()` starts a consumer in this
+process: `take` returns its next message unacknowledged, `finish(n)` acknowledges n tasks and returns their names, and
+`drain(seconds)` returns what has arrived.
+
+A queue has topics for `waiting` tasks (by priority), `delayed` tasks and `dead` tasks; `topics.always` are those that every queue
+has. A long-running task is "offloaded" to the delayed topic so that it does not block the queue. `main` is the command
+`tinykraft-celery`.
+"""
 
 import pytest
 from celery import Celery, chord
@@ -91,6 +102,7 @@ def test_due_task_that_its_queue_rejects_stays_delayed_and_blocks_no_other(make_
 
 
 def test_results_chains_chords_and_retries_may_be_larger_than_a_task(make_project, bootstrap, tmp_path):
+    """The task `text(n)` returns n characters, `length` returns their number, and `again` does so after one retry."""
     project = make_project(bootstrap, max_worker_bytes=3_000_000)
     (worker,) = project.workers(1, "--pool=solo")
     text, length, again = (project.app.signature(name) for name in ("text", "length", "again"))

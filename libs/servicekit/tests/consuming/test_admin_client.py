@@ -1,4 +1,7 @@
-"""Tests that `RenewedAdminClient` replaces its Kafka client after a timeout or on request, but not after other errors."""
+"""Tests that `RenewedAdminClient` replaces its Kafka client after a timeout or on request, but not after other errors.
+
+`use()` yields the current confluent_kafka AdminClient. The broker is a socket that accepts connections and never responds.
+"""
 
 import socket
 

@@ -1,4 +1,10 @@
-"""Tests the inbox's consumer on a real broker when its topic is recreated, on another cluster, or truncated by retention."""
+"""Tests the inbox's consumer on a real broker when its topic is recreated, on another cluster, or truncated by retention.
+
+The inbox is a consumer that stores each event's id and the next offset (its "position") in the database, so that it handles each
+event once. `consumer.problem()` is what makes its health check fail, or None. From conftest.py: `kafka` wraps a shared broker,
+`name` is a unique name for the test's topic and group, and `running` runs a consumer in a thread during a block. `kafka_at` wraps
+another broker.
+"""
 
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
@@ -39,10 +45,12 @@ class Shop:
         self.create()
 
     def send(self, numbers: range) -> None:
+        """Send an event of the type "placed" for each number, which becomes the event's id."""
         time = datetime(2026, 3, 1, tzinfo=UTC)
         self.kafka.send(self.topic, *(Envelope(str(n), "shop", "placed", 1, time, "7", None, None, "c", {}) for n in numbers))
 
     def expire(self, before: int) -> None:
+        """Delete the records before this offset, as retention would."""
         for future in self.kafka.admin.delete_records([TopicPartition(self.topic, 0, before)]).values():
             future.result(30)
 
@@ -94,10 +102,10 @@ def test_records_that_were_deleted_unread_are_counted(shop: Shop, running, caplo
     with running(consumer := shop.consumer()):
         shop.wait_for(3, 4)
         wait_until(lambda: consumer.problem() is None, "no problem")
-    shop.send(range(5, 9 + left))
+    shop.send(range(5, 9 + left))  # `left` is the number of records that survive the deletion.
     shop.expire(9)
     with running(consumer := shop.consumer()):
-        wait_until(lambda: f"before they were read: 4 of {shop.topic}-0" in (consumer.problem() or ""), "the loss to be told")
+        wait_until(lambda: f"before they were read: 4 of {shop.topic}-0" in (consumer.problem() or ""), "the loss to be reported")
         shop.send(range(9 + left, 12))
         shop.wait_for(3, 4, 9, 10, 11)
     assert caplog.text.count("are lost") == caplog.text.count(f"4 records of {shop.topic}-0 are lost: offsets 5 to 8") == 1

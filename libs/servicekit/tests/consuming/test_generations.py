@@ -1,4 +1,14 @@
-"""Tests the generations (builds) of a projection in Valkey across releases. A "shape" is the version of the document format."""
+"""Tests the generations (builds) of a projection in Valkey across releases. A "shape" is the version of the document format.
+
+A projection is a read model that a consumer builds from Kafka events. A `Generation(shape, number)` is one complete copy of it,
+and a pointer in Valkey names the live one. `adopt` creates a missing pointer, to an earlier release's data if there is any.
+`next_generation().swap()` makes a new copy live and returns the former one. `is_current` says that the live shape needs no
+rebuild.
+
+Documents are stored by kind ("article", "user") and id. `apply` changes one for an event, and advances the partition's stored
+offset (its position) by a `Step(topic, partition, from, to)`. `skip` only advances it, and `merge` only changes a document.
+`name` is a unique key prefix.
+"""
 
 from collections.abc import Callable
 
@@ -30,6 +40,7 @@ def test_projection_of_an_old_release_is_adopted_until_a_newer_one_replaces_it(v
     assert (fresh.live_generation(), fresh.is_current()) == (Generation(2, 1), True)
     store = ProjectionStore(connect(valkey_server.url), name)
     with valkey_server.client() as client:
+        # The keys as a release with shape 1 wrote them, in its fourth generation.
         client.mset({f"{name}:generation": 4, f"{name}:4:last-event-ms": 5, f"{name}:4:document:7": '{"title":"old"}'})
         store.adopt()
         assert (store.live_generation(), store.is_current()) == (Generation(1, 4), False)
@@ -45,7 +56,7 @@ def test_projection_of_an_old_release_is_adopted_until_a_newer_one_replaces_it(v
 def test_release_with_a_newer_shape_reads_the_old_projection_until_it_is_rebuilt(valkey_server, name: str) -> None:
     client = connect(valkey_server.url)
     former, newer = ProjectionStore(client, name, shape=2), ProjectionStore(client, name, shape=3)
-    # It was never rebuilt, and its release wrote no pointer.
+    # The former projection was never rebuilt, and its release wrote no pointer.
     former.begin([P0])
     former.apply(Step(*P0, 0, 1), "article", "7", lambda _: Change({"title": "former"}), 1000)
     newer.adopt()
@@ -60,7 +71,7 @@ def test_release_with_a_newer_shape_reads_the_old_projection_until_it_is_rebuilt
 
 
 def test_older_release_does_not_write_to_a_newer_projection(valkey_server, name: str) -> None:
-    """It would advance the positions while skipping the events that only the newer release handles."""
+    """The older release would advance the positions while skipping the events that only the newer release handles."""
     client = connect(valkey_server.url)
     former, newer = ProjectionStore(client, name, shape=2), ProjectionStore(client, name, shape=3)
     former.adopt()

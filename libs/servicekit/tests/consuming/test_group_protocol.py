@@ -1,4 +1,10 @@
-"""Tests whether a consumer chooses the classic group protocol or that of KIP-848, depending on its settings and the cluster."""
+"""Tests whether a consumer chooses the classic group protocol or that of KIP-848, depending on its settings and the cluster.
+
+From conftest.py: `kafka` wraps a shared broker, `name` is a unique name for the test's topic and group, and `running` runs a
+consumer in a thread during a block. `diary` is a projection (read model) whose `taken` counts the consumed records, and
+`consumer` feeds it from `topic`. `posts` makes sample events. The services' settings have KAFKA_PREFERS_CONSUMER_PROTOCOL, so the
+default here is KIP-848, which Kafka calls "consumer".
+"""
 
 from pathlib import Path
 from typing import Any
@@ -15,7 +21,7 @@ pytestmark = pytest.mark.full
 CLASSIC, CONSUMER = ConsumerGroupType.CLASSIC, ConsumerGroupType.CONSUMER
 
 
-def read_as(kafka: Any, name: str, diary: Any, expected: ConsumerGroupType) -> None:
+def assert_consumes_with(kafka: Any, name: str, diary: Any, expected: ConsumerGroupType) -> None:
     """Assert that the running consumer has joined with this protocol, and that it consumes and commits."""
 
     def has_joined() -> bool:
@@ -35,32 +41,33 @@ def test_group_keeps_its_offsets_when_it_switches_from_the_classic_protocol(
     (tmp_path / "client.properties").write_text("group.protocol=CLASSIC\n")
     settings.BOARD_KAFKA_CONFIG = tmp_path / "client.properties"
     with running(GroupConsumer(kafka.bootstrap_servers, name, [topic], diary)):
-        read_as(kafka, name, diary, CLASSIC)
+        assert_consumes_with(kafka, name, diary, CLASSIC)
     committed, settings.BOARD_KAFKA_CONFIG = kafka.committed(name), ""
     with running(GroupConsumer(kafka.bootstrap_servers, name, [topic], diary)):
         assert kafka.committed(name) == committed
-        read_as(kafka, name, diary, CONSUMER)
+        assert_consumes_with(kafka, name, diary, CONSUMER)
 
 
 def test_project_without_the_setting_uses_the_classic_protocol(kafka, topic, name, diary, running, settings: Any) -> None:
     del settings.KAFKA_PREFERS_CONSUMER_PROTOCOL
     with running(GroupConsumer(kafka.bootstrap_servers, name, [topic], diary)):
-        read_as(kafka, name, diary, CLASSIC)
+        assert_consumes_with(kafka, name, diary, CLASSIC)
 
 
 def test_classic_only_setting_selects_the_classic_protocol(kafka, topic, name, diary, running) -> None:
     with running(GroupConsumer(kafka.bootstrap_servers, name, [topic], diary, {"session.timeout.ms": 45_000})):
-        read_as(kafka, name, diary, CLASSIC)
+        assert_consumes_with(kafka, name, diary, CLASSIC)
 
 
 @pytest.mark.parametrize(("first", "expected"), [(False, CLASSIC), (None, CONSUMER)], ids=["not offered", "no answer"])
 def test_only_a_cluster_that_did_not_respond_is_asked_again_about_kip848(
     kafka, topic, name, diary, consumer, running, monkeypatch: pytest.MonkeyPatch, first: bool | None, expected: ConsumerGroupType
 ) -> None:
+    """`first` is the cluster's first answer to whether it offers KIP-848, or None for no response. Later answers are True."""
     answers = iter([first])
     monkeypatch.setattr(group_protocol, "offers_consumer_groups", lambda *arguments: next(answers, True))
     with running(consumer):
-        read_as(kafka, name, diary, expected)
+        assert_consumes_with(kafka, name, diary, expected)
 
 
 def test_consumer_falls_back_to_classic_after_two_rejections_by_the_brokers(
@@ -70,6 +77,7 @@ def test_consumer_falls_back_to_classic_after_two_rejections_by_the_brokers(
     monkeypatch.setattr(group_protocol, "ASK_AGAIN_SECONDS", 0.0)
 
     def choices() -> list[str]:
+        """Return the protocol of each attempt to join, from the log."""
         return [line.rpartition("=")[2] for line in caplog.messages if line.startswith(f"joining {name} ")]
 
     with BrokerThread({"group.coordinator.rebalance.protocols": "classic"}) as broker:
@@ -77,7 +85,7 @@ def test_consumer_falls_back_to_classic_after_two_rejections_by_the_brokers(
         kafka.create(name)
         with running(GroupConsumer(kafka.bootstrap_servers, name, [name], diary)):
             wait_until(lambda: len(choices()) >= 4, "the second refusal")
-            read_as(kafka, name, diary, CLASSIC)
+            assert_consumes_with(kafka, name, diary, CLASSIC)
     assert choices() == ["consumer", "classic"] * 2
 
 
@@ -85,6 +93,6 @@ def test_missing_topic_is_logged_and_consumed_once_it_exists(
     kafka, name, diary, running, caplog: pytest.LogCaptureFixture
 ) -> None:
     with running(GroupConsumer(kafka.bootstrap_servers, name, [name], diary, {"group.protocol": "consumer"})):
-        wait_until(lambda: f"Subscribed topic not available: {name}" in caplog.text, "the trouble to be told")
+        wait_until(lambda: f"Subscribed topic not available: {name}" in caplog.text, "the missing topic to be logged")
         kafka.create(name)
-        read_as(kafka, name, diary, CONSUMER)
+        assert_consumes_with(kafka, name, diary, CONSUMER)

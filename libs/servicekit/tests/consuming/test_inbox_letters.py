@@ -1,4 +1,10 @@
-"""The inbox on a real broker: a failing event becomes a dead letter, and `manage.py dead_letters` lists and replays it."""
+"""The inbox on a real broker: a failing event becomes a dead letter, and `manage.py dead_letters` lists and replays it.
+
+The inbox is a consumer that calls the functions registered with `@handles`, and records each event (`ConsumedEvent`) and the next
+offset (`ConsumedPosition`) in the same database transaction. A dead letter's id is TOPIC:PARTITION:OFFSET, and it is "open" until
+it is replayed or dropped. From conftest.py: `kafka` wraps a shared broker, `name` is a unique name for the test's topic and
+group, and `running` runs a consumer in a thread during a block.
+"""
 
 import io
 import uuid
@@ -32,10 +38,12 @@ def project(kafka, name, settings, monkeypatch):
 
 
 def joined(name, **data):
+    """Return an event of the type "joined", whose subject and Kafka key are this person's name."""
     return Envelope(str(uuid.uuid4()), "shop", "joined", 1, datetime.now(UTC), name, None, None, "a-test", data)
 
 
 def consume(running, count):
+    """Run the inbox until it has consumed `count` records."""
     with running(make_consumer()):
         wait_until(lambda: ConsumedPosition.objects.filter(next=count).exists(), "all records to be done")
 
@@ -53,6 +61,7 @@ def test_swallowed_integrity_error_becomes_a_dead_letter_and_later_events_are_ha
     @handles("joined", topic=name)
     def add(event):
         with suppress(IntegrityError):
+            # This table only stands in for a table of customers. The second "ada" violates its primary key.
             ConsumedEvent.objects.create(pk=event.subject, source="customers")
 
     kafka.send(name, *map(joined, ["ada", "ada", "bob", "eve"]))
@@ -65,6 +74,7 @@ def test_swallowed_integrity_error_becomes_a_dead_letter_and_later_events_are_ha
 
 @pytest.mark.full
 def test_dead_letters_can_be_dropped_or_replayed_once_even_after_retention(kafka, name, running):
+    # The errors by subject. Bob's name has an escape character, and his error is too large for a record.
     handled, broken = [], {"ada": RetryLater("closed", delay=0), "bob\x1b": ValueError("x" * 2_000_000)}
 
     @handles("joined", topic=name)
@@ -78,12 +88,14 @@ def test_dead_letters_can_be_dropped_or_replayed_once_even_after_retention(kafka
     kafka.send(name, ada, joined("bob\x1b", item="tea"), ada)
     kafka.send_raw(name, b"no event")
     consume(running, 4)
+    # Delete the original records, as retention would.
     for future in kafka.admin.delete_records([TopicPartition(name, 0, 4)]).values():
         future.result(30)
     listed = dead_letters()
     assert "failed 3 times: RetryLater('closed')" in listed[0] and r"key bob\x1b" in listed[1] and "not JSON" in listed[3]
     assert '"item":"tea"' in dead_letters("--show", f"{name}:0:1")[0]
 
+    # An unknown id replays nothing. Replaying all handles Ada's duplicated event once, and the other two letters fail again.
     del broken["ada"]
     with pytest.raises(CommandError, match="no open dead letter has the id 17"):
         dead_letters("--replay", f"{name}:0:0", "17")

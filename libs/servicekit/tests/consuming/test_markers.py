@@ -1,4 +1,10 @@
-"""Tests partitions that end in transaction markers, as in a mirrored log. The markers take up offsets but are never delivered."""
+"""Tests partitions that end in transaction markers, as in a mirrored log. The markers take up offsets but are never delivered.
+
+A consumer, a `rebuild` of its projection, and the plain reader `records` must all reach the log's end nevertheless. From
+conftest.py: `kafka` wraps a shared broker, `name` is a unique name for the test's topic and group, and `running` runs a consumer
+in a thread during a block. `diary` is a projection (read model) that lists the ids of the events it has applied, and `store` is
+its storage in Valkey. `topic` has three partitions. `posts` makes sample events, and `Transacting` is a transactional producer.
+"""
 
 from contextlib import closing
 
@@ -21,6 +27,7 @@ def test_consumer_rebuild_and_reader_all_reach_the_end_behind_transaction_marker
     writer = Transacting(kafka.bootstrap_servers)
     writer.write(topic, encode(kept), key=kept.subject).commit()
     writer.write(topic, encode(aborted), key=aborted.subject).write(topic, b"all that is here", partition=1).abort()
+    # Partition 0 has two records and two markers, and partition 1 only an aborted record and its marker.
     ends = {(topic, 0): 4, (topic, 1): 2, (topic, 2): 0}
 
     with running(GroupConsumer(kafka.bootstrap_servers, name, [topic], diary, {"fetch.wait.max.ms": 10})):

@@ -1,4 +1,9 @@
-"""Tests that a consumer with `needs_all_topics=False` reads the topics that exist, and the others once they are created."""
+"""Tests that a consumer with `needs_all_topics=False` reads the topics that exist, and the others once they are created.
+
+From conftest.py: `kafka` wraps a shared broker, `name` is a unique name for the test's topic and group, and `running` runs a
+consumer in a thread during a block. `diary` is a projection (read model) that lists the events it has applied. A consumer's
+`problem()` makes its health check fail and its `warning()` does not; each is None if there is nothing to report.
+"""
 
 import itertools
 import uuid
@@ -16,6 +21,8 @@ subjects = itertools.count(1)
 
 @pytest.fixture(params=["classic", "consumer"])
 def consumer_of(request, name, diary):
+    """Return a function that makes a consumer, under each group protocol. `creates` lets it auto-create topics."""
+
     def make(kafka, *topics, creates=False):
         diary.types = {"noted"}
         overrides = {"group.protocol": request.param, "allow.auto.create.topics": str(creates).lower()}

@@ -1,4 +1,10 @@
-"""Tests `ProjectionStore.read` on a real Valkey: documents by id or by index page, joined documents, and the reported lag."""
+"""Tests `ProjectionStore.read` on a real Valkey: documents by id or by index page, joined documents, and the reported lag.
+
+The store holds a projection (a read model built from Kafka events): JSON documents by kind and id, and sorted indexes. `apply`
+writes a `Change(document, scores by index)` for an event and advances the offset by a `Step`; `merge` writes one without an
+event. `Ranking(index, limit)` selects a page by descending score and id. In each hit, `other` is the document joined by a
+`Reference(field, kind)`, and `event` is the (topic, partition, offset) of its last event. The Korean strings are sample texts.
+"""
 
 import os
 import signal
@@ -42,7 +48,7 @@ def test_documents_are_joined_with_the_documents_that_they_refer_to(store: Proje
 
 
 def test_documents_by_id_come_in_the_order_asked_for(store: ProjectionStore) -> None:
-    result = store.read("article", ["8", "99", "7"], whole=True)
+    result = store.read("article", ["8", "99", "7"], whole=True)  # `whole` includes the separately stored parts.
     assert [(hit.id, (hit.document or {}).get("text")) for hit in result.found] == [
         ("8", {"content": "글"}),
         ("99", None),
@@ -94,7 +100,7 @@ def test_read_takes_one_round_trip_and_the_script_is_sent_once(store: Projection
 
 def test_lag_is_unknown_until_the_end_of_every_partition_was_reached(store: ProjectionStore) -> None:
     both = [("article-topic", 0), ("article-topic", 1)]
-    store.mark_ends(both[:1])
+    store.mark_ends(both[:1])  # The consumer calls this when it reaches a partition's end.
     result = store.read("article", [])
     assert (result.lag_ms(both), result.has_seen_end(both)) == (None, False)
     store.mark_ends(both[1:])
@@ -129,5 +135,5 @@ def test_behind_sentinel_a_read_reaches_the_primary_and_never_gets_an_earlier_re
             os.kill(primary.pid, signal.SIGSTOP)
             with pytest.raises(DependencyDown):
                 store.read("article", ["2"])
-            os.kill(primary.pid, signal.SIGCONT)
+            os.kill(primary.pid, signal.SIGCONT)  # The late reply to the second read must not answer the third.
             assert [found.id for found in store.read("article", ["3"]).found] == ["3"]

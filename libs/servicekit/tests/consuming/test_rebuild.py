@@ -2,6 +2,12 @@
 
 The fixture `diary` is a projection that lists the ids of applied events. "Marks" are control records with which a service
 brackets a republish of its whole state, or reports that the log is incomplete. A rebuild must reject an incomplete log.
+
+A projection is a read model, and `store` is its storage. Its generations are labelled SHAPE.NUMBER, the format's version and a
+counter, so the first here is "2.1". `rebuild` takes a function that makes a projection for the new generation's store, such as
+`type(diary)`. A diary calls its hook `before` ahead of each event. `posts(n)` makes n events for each of twelve articles. From
+conftest.py: `kafka` wraps a shared broker, `name` is a unique name for the test's topic and group, and `running` runs a consumer
+in a thread during a block.
 """
 
 import threading
@@ -33,7 +39,7 @@ def contents(client, name: str, generation: str) -> dict[str, str]:  # type: ign
 
 @pytest.mark.full
 def test_the_rebuilt_projection_equals_the_live_one(kafka, topic, name, diary, store, running, valkey_server) -> None:
-    """Bad and unknown records are passed over again."""
+    """The rebuild skips the unreadable record, as the live consumer did."""
     events = posts(30)
     kafka.send(topic, *events[:100])
     kafka.send_raw(topic, b"no event")
@@ -75,13 +81,14 @@ def test_generations_left_by_a_killed_rebuild_are_removed(kafka, name, valkey_se
     store.merge("article", "7", lambda _: Change({"events": ["live"]}))
     store.next_generation().merge("article", "7", lambda _: Change({"events": ["half"]}))
     stop = threading.Event()
+    # The worker's component that rebuilds and cleans up.
     renewal = Renewal(kafka.bootstrap_servers, DocumentProjection(2, {}, Change), store)
     thread = threading.Thread(target=renewal.run, args=(stop,))
     thread.start()
     with valkey_server.client() as client:
         wait_until(
             lambda: set(client.scan_iter(f"{name}:*", count=1000)) == {f"{name}:live", f"{name}:2.2:document:article:7"},
-            "the live one alone",
+            "only the live generation to remain",
         )
     stop.set()
     thread.join(30)
@@ -126,7 +133,7 @@ def test_rebuild_that_has_lost_its_lock_does_not_delete_the_next_rebuilds_data(
 
     def filling(built: ProjectionStore):  # type: ignore[no-untyped-def]
         made = type(diary)(built)
-        made.before = lambda envelope: client.set(f"{name}:rebuild", "another")
+        made.before = lambda envelope: client.set(f"{name}:rebuild", "another")  # Another rebuild takes the lock.
         return made
 
     with valkey_server.client() as client:
@@ -189,11 +196,13 @@ def test_failed_rebuild_leaves_the_live_projection_unchanged(kafka, topic, name,
 
 
 def mark(kafka, topic: str, mark_type: str, source: str = "one", *, run: str = "1", minute: int = 0) -> dict:
+    """Write a mark of the service `source` to all three partitions, and return its offsets. `run` identifies the republish."""
     made = marks.make(mark_type, source, datetime(2026, 3, 1, 0, minute, tzinfo=UTC), run=run, reason="it was lost")
     return marks.write(Producer({"bootstrap.servers": kafka.bootstrap_servers}), [(topic, number) for number in range(3)], made)
 
 
 def cut(kafka, offsets: dict) -> None:
+    """Delete the records before these offsets."""
     for future in kafka.admin.delete_records(
         [TopicPartition(*partition, offset) for partition, offset in offsets.items()]
     ).values():
@@ -213,17 +222,17 @@ def test_rebuild_rejects_a_log_whose_first_records_were_deleted(kafka, topic, di
 
 @pytest.mark.full
 def test_truncated_log_is_accepted_once_every_source_has_republished(kafka, topic, diary, store, monkeypatch) -> None:
-    monkeypatch.setitem(SOURCES, topic, ("one", "other"))
+    monkeypatch.setitem(SOURCES, topic, ("one", "other"))  # Two services publish to this topic.
     events = posts(3)
     kafka.send(topic, *events)
     begins = mark(kafka, topic, marks.BEGAN)
     mark(kafka, topic, marks.BEGAN, "other")
     kafka.send(topic, *events)
     mark(kafka, topic, marks.ENDED)
-    # Of a run whose beginning is not there.
+    # This mark ends another republish, whose BEGAN is not in the log, so it does not count.
     mark(kafka, topic, marks.ENDED, "other", run="2")
     cut(kafka, begins)
-    assert safe_cuts(kafka.bootstrap_servers, [topic]) == {}
+    assert safe_cuts(kafka.bootstrap_servers, [topic]) == {}  # The offsets before which no record is needed.
     with pytest.raises(RebuildFailed, match="begins at offset"):
         rebuild(kafka.bootstrap_servers, [topic], store, type(diary))
     mark(kafka, topic, marks.ENDED, "other")
@@ -241,7 +250,7 @@ def test_incomplete_mark_blocks_a_rebuild_until_a_later_republish_has_ended(kafk
         rebuild(kafka.bootstrap_servers, [topic], store, type(diary), is_republished=True)
     mark(kafka, topic, marks.BEGAN, run="2", minute=2)
     mark(kafka, topic, marks.ENDED, run="2", minute=2)
-    # Noticed before that republish, and written late.
+    # This loss was noticed before the second republish, and only its mark was written late.
     mark(kafka, topic, marks.INCOMPLETE, minute=1)
     rebuild(kafka.bootstrap_servers, [topic], store, type(diary))
     assert store.live_generation().number == 2
@@ -251,10 +260,10 @@ def test_incomplete_mark_blocks_a_rebuild_until_a_later_republish_has_ended(kafk
 def test_rebuild_rejects_a_log_that_contradicts_the_live_projections_positions_or_topic_id(kafka, topic, diary, store) -> None:
     """This check is needed because a lost log gets no mark while the publishing service's worker is down."""
     store.begin([(topic, 0)])
-    store.skip(Step(topic, 0, 0, 7))
+    store.skip(Step(topic, 0, 0, 7))  # The projection's offset in partition 0 is now 7, but the log is empty.
     with pytest.raises(RebuildFailed, match="ends at offset 0, and the projection has read it up to 7"):
         rebuild(kafka.bootstrap_servers, [topic], store, type(diary))
-    store.note(topic_watch.NOTE, {topic: "a former id"})
+    store.note(topic_watch.NOTE, {topic: "a former id"})  # The stored topic id differs from the broker's.
     watch = topic_watch.TopicWatch(Topics(kafka.bootstrap_servers, "test"), [(topic, number) for number in range(3)], store)
     for _ in ("before the worker has noticed it", "afterwards"):
         with pytest.raises(RebuildFailed, match="has replaced a former topic"):

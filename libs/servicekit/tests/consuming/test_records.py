@@ -1,4 +1,9 @@
-"""Records are CloudEvents: the SDK reads ours, and we read the SDK's in both modes of the Kafka binding."""
+"""Records are CloudEvents: the SDK reads ours, and we read the SDK's in both modes of the Kafka binding.
+
+`open_record(message, handled types)` decodes a Kafka record into an event. In structured mode the value has the whole event as
+JSON; in binary mode the attributes are in `ce_` headers. KINDS has this project's event types, which have schemas, and
+`History("100").create()` is the event that creates article 100.
+"""
 
 import json
 from collections.abc import Callable
