@@ -1,4 +1,7 @@
-"""Runs the code examples of docs/examples.md as the browser playground does, and compares them with their documented output."""
+"""Runs the code examples of docs/examples.md as the browser playground does, and compares them with their documented output.
+
+`run(code, seed)` runs an example against simulated brokers, and returns what it printed, followed by its error if it failed.
+"""
 
 import re
 from pathlib import Path
@@ -7,6 +10,7 @@ import pytest
 from playground.examples import run
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"
+# A block of code, followed by the block of its output.
 EXAMPLE = re.compile(r"```python\n(.*?)```\n\n```text\n(.*?)```\n", re.DOTALL)
 
 

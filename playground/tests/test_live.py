@@ -1,4 +1,12 @@
-"""Tests the browser playground's simulated cluster: it survives every user action without losing a record, and recovers."""
+"""Tests the browser playground's simulated cluster: it survives every user action without losing a record, and recovers.
+
+`Live` has three brokers, a producer and two consumer groups. `advance(ms, budget_ms)` simulates time, within a budget of real
+time. `do` applies a user's action: "fill" fills a disk, "part" cuts the network between two brokers, "mend" reconnects them, and
+"restore" repairs everything. `update()` returns what the page shows; its "journey" traces the record that the user has sent.
+
+The oracle and its audit are the simulation's checkers, which remember what clients were told and what was committed. `broken`
+describes a guarantee that they found violated, or is None.
+"""
 
 import pytest
 from playground.live import GROUPS, PACE, PARTITIONS, TOPIC, Live
@@ -21,6 +29,7 @@ def live() -> Live:
 
 
 def until_whole(live: Live) -> None:
+    """Repair all faults, and simulate until every broker is ready and every replica is in sync."""
     live.do("restore")
     for _ in range(300):
         if live.is_whole():
@@ -30,6 +39,7 @@ def until_whole(live: Live) -> None:
 
 
 def now(live: Live) -> Values:
+    """Return the current snapshot of the cluster."""
     found = live.update()["now"]
     assert isinstance(found, dict)
     return found
@@ -107,6 +117,7 @@ def short_retention(monkeypatch: pytest.MonkeyPatch) -> Live:
     return live
 
 
+# `off` is the broker that is down, if any. The second case runs only in the soak tier.
 @pytest.mark.parametrize("off", soak_after(1, [3, None]))
 @pytest.mark.full
 def test_memory_of_the_checks_stays_bounded_as_records_expire(short_retention: Live, off: int | None) -> None:

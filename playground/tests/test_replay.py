@@ -1,4 +1,9 @@
-"""Tests the browser playground's replay of a simulation seed, and that each demonstrated ("planted") broker bug is detected."""
+"""Tests the browser playground's replay of a simulation seed, and that each demonstrated ("planted") broker bug is detected.
+
+`replay(kind, seed, bug, on_progress)` runs a random fault scenario of that kind. Its result has the `frames` (snapshots), the
+trace's `lines` and their hash `digest`, and `broken`, the violated invariant or None. A planted bug is patched into the broker on
+purpose, and SHOWN_IN has the kind and the seed of a run that exposes each.
+"""
 
 import subprocess
 import sys
@@ -7,6 +12,7 @@ import pytest
 from playground.replay import SHOWN_IN, UnknownRun, replay
 from simulation.scenario import run
 
+# Prints the violated invariant, the time of the trace's last line in seconds, and the number of snapshots.
 PLANT_AND_RUN = """
 import sys
 from playground.replay import SHOWN_IN, replay
@@ -14,6 +20,7 @@ kind, seed = SHOWN_IN[sys.argv[1]]
 found = replay(kind, seed, sys.argv[1], lambda now_ms: None)
 print(found["broken"], found["lines"][-1].split()[0], len(found["frames"]))
 """
+# The simulated time by which each bug must have been detected.
 LAST_MS = {
     "acknowledged-at-the-log-end-offset": 200,
     "followers-cut-to-their-high-watermark": 5_000,
@@ -39,7 +46,7 @@ def test_planted_bug_violates_an_invariant_early_in_its_run(bug: str) -> None:
     done = subprocess.run([sys.executable, "-c", PLANT_AND_RUN, bug], capture_output=True, text=True, timeout=200, check=True)
     broken, at_s, frames = done.stdout.strip().rsplit(maxsplit=2)
     assert broken != "None"
-    assert "xxx" not in broken, "values are shown without their filler"
+    assert "xxx" not in broken, "the message must not show the x's with which record values are padded"
     assert float(at_s) * 1000 < LAST_MS[bug]
     assert int(frames) > 5
 

@@ -1,4 +1,7 @@
-"""Tests the pure-Python replacements for the libraries `crc32c` and `cramjam` that the browser playground uses."""
+"""Tests the pure-Python replacements for the libraries `crc32c` and `cramjam` that the browser playground uses.
+
+These libraries have native code, which the playground's Python in the browser (Pyodide) does not load.
+"""
 
 import random
 

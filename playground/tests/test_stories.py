@@ -1,4 +1,10 @@
-"""Runs the browser playground's five failure experiments ("stories") on a simulated cluster, and checks their verdicts."""
+"""Runs the browser playground's five failure experiments ("stories") on a simulated cluster, and checks their verdicts.
+
+In a lesson, the user predicts the effect of a fault. The story, a generator that runs on the simulated clock, then injects the
+fault, measures it and repairs it. Its `Verdict` has the key of the correct answer and the measured `figures`. `Live` is the
+simulated cluster: `advance(ms, budget_ms)` simulates time within a budget of real time, `is_whole` says that all replicas are in
+sync, and `broken` describes a violated guarantee, or is None.
+"""
 
 import pytest
 from playground.live import Live
@@ -8,11 +14,11 @@ NO_BUDGET = float("inf")
 STORY_TIMEOUT_MS = 120_000
 # The answer that each story must give with a correct broker.
 ANSWERS = {
-    "leader_dies": "moment",
+    "leader_dies": "moment",  # Writes are interrupted only for a moment.
     "follower_behind": "moment",
-    "no_majority": "waits",
-    "coordinator_dies": "goes_on",
-    "acks": "leader",
+    "no_majority": "waits",  # Writes wait until a majority is back.
+    "coordinator_dies": "goes_on",  # The consumer group continues.
+    "acks": "leader",  # Only acks=0 and acks=1 complete while a follower is paused.
 }
 
 
@@ -46,7 +52,7 @@ def test_story_gives_the_expected_answer_loses_nothing_and_restores_the_cluster(
         verdict = run_story(live, name)
         assert verdict.answer == ANSWERS[name], verdict
         assert verdict.figures.get("lost", 0) == 0
-        assert live.is_whole(), "everything was put back"
+        assert live.is_whole(), "the story must repair all its faults"
 
 
 @pytest.mark.full

@@ -1,4 +1,9 @@
-"""Tests the browser playground's UI texts (`web/texts.json`): both languages match, and no text is missing or unused."""
+"""Tests the browser playground's UI texts (`web/texts.json`): both languages match, and no text is missing or unused.
+
+The page uses a text through the attributes `data-text` and `data-label`, and scripts through `say("key")`. A lesson is a quiz
+about a failure, with three answers. KINDS are the simulation's fault scenarios, BUGS the defects that can be planted in the
+broker on purpose, and SHOWN_IN has a run that exposes each bug.
+"""
 
 import json
 import re
@@ -12,7 +17,7 @@ from simulation.scenario import KINDS
 WEB = Path(__file__).resolve().parents[1] / "web"
 TEXTS: dict[str, dict[str, str]] = json.loads((WEB / "texts.json").read_text("utf-8"))
 SCRIPTS = {path.name: path.read_text("utf-8") for path in WEB.glob("*.js")}
-FIELD = re.compile(r"\{(\w+)\}")
+FIELD = re.compile(r"\{(\w+)\}")  # A placeholder such as {name}.
 
 
 def test_both_languages_have_the_same_keys_and_placeholders() -> None:
@@ -32,6 +37,7 @@ def test_every_text_that_the_page_uses_exists() -> None:
 
 def test_no_text_is_unused() -> None:
     everything = (WEB / "index.html").read_text("utf-8") + "".join(SCRIPTS.values())
+    # Keys with these prefixes are assembled at run time, so a search cannot find them.
     prefixes = ("replica-", "broker-", "journey-", "kind-", "run-", *(f"{name}-" for name in (*SHOWN_IN, *lessons())))
     unused = [name for name in TEXTS["en"] if not name.startswith(prefixes) and f'"{name}"' not in everything]
     assert unused == []
@@ -50,10 +56,10 @@ def test_lesson_has_three_answers_and_all_its_texts(name: str) -> None:
     parts = [
         "title",
         "question",
-        "press",
+        "press",  # the label of the button that starts the experiment
         "why",
         *(f"answer-{answer}" for answer in answers),
-        *(f"so-{answer}" for answer in answers),
+        *(f"so-{answer}" for answer in answers),  # the text for each outcome
     ]
     assert [part for part in parts if f"{name}-{part}" not in TEXTS["en"]] == []
 

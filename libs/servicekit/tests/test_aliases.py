@@ -1,4 +1,8 @@
-"""Tests that a service whose settings and imports use the module paths of an earlier servicekit release still runs."""
+"""Tests that a service whose settings and imports use the module paths of an earlier servicekit release still runs.
+
+SETTINGS and PROGRAM use only former paths, which an import hook maps to today's modules (see `tinykraft_wire.aliases`).
+`sqlite_turns.turn` is the former name of SQLite's write lock. The models must keep their app labels, and so their migrations.
+"""
 
 import subprocess
 import sys

@@ -1,4 +1,7 @@
-"""Tests the middleware for X-Correlation-Id, which keeps a caller's valid id or generates one, and returns and logs it."""
+"""Tests the middleware for X-Correlation-Id, which keeps a caller's valid id or generates one, and returns and logs it.
+
+The requests go to the sample service of this suite, whose `GET /v1/things` returns the correlation id that the view sees.
+"""
 
 import logging
 import uuid

@@ -1,4 +1,8 @@
-"""Tests encoding and decoding events in the CloudEvents format. `BadEvent.field` must name the field that is invalid."""
+"""Tests encoding and decoding events in the CloudEvents format. `BadEvent.field` must name the field that is invalid.
+
+KINDS is the registry of event types, with their schemas and supported versions. The second argument of `decode` has the types
+that the consumer handles. The extension attributes `aggregate` and `aggregateversion` name the changed object and its version.
+"""
 
 import json
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""The public API: what each package lists in `__all__`, loaded on first use."""
+"""Tests servicekit's public API: each package lists its names in `__all__`, and imports them lazily on first use."""
 
 import subprocess
 import sys
@@ -21,6 +21,7 @@ def test_unknown_name_raises_import_error():
 
 @pytest.mark.full
 def test_describing_a_projection_needs_no_settings_and_no_kafka_client():
+    """Importing the classes with which a service declares a read model must not load Celery, Kafka's client or Django models."""
     program = """import sys, servicekit.inbox, servicekit.outbox
 from servicekit.consuming import Change, DocumentProjection
 print(sorted({"celery", "confluent_kafka", "servicekit.outbox.models"} & sys.modules.keys()))"""

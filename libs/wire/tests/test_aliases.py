@@ -1,4 +1,8 @@
-"""Tests `tinykraft_wire.aliases`, which keeps former import paths working, in a subprocess with a small renamed package."""
+"""Tests `tinykraft_wire.aliases`, which keeps former import paths working, in a subprocess with a small renamed package.
+
+The package `shop` was renamed to `store`. The table that `shop/__init__.py` installs maps former names to current ones: a module,
+`module:Name`, `module:Class.attribute`, or `module:function(parameter)`.
+"""
 
 import subprocess
 import sys
@@ -36,6 +40,7 @@ install({
 
 @pytest.fixture
 def python(tmp_path):
+    """Write FILES, and return a function that runs Python among them and returns the last line of its output."""
     for name, text in FILES.items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(text)

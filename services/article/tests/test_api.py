@@ -1,4 +1,11 @@
-"""The article service's REST API through Django's test client: responses, validation, paging, likes and database outages."""
+"""The article service's REST API through Django's test client: responses, validation, paging, likes and database outages.
+
+`client_of(id)` is a test client with that user's token, and a plain `Client()` is a guest. `outbox_events()` returns the events
+that the service has written to its outbox table for Kafka. The fixture `database` runs a test on SQLite and again on PostgreSQL,
+unless the test is parametrized with one of them. `database_at(url)` points Django at another database. An article has a `version`
+for its content, and separate ones for its likes and its moderation. Korean texts are arbitrary samples, except where a comment
+explains them.
+"""
 
 import re
 import sqlite3
@@ -20,9 +27,9 @@ from servicekit.rest.fields import ID_MAX
 
 pytestmark = pytest.mark.usefixtures("database")
 TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z")
-GIVEN = {"board_id": "1", "title": "왜 아웃박스인가", "content": "첫 줄\n둘째 줄 🙂"}
-WRITER = 2**53 + 1
-MISSING = "/v1/articles/123456789"
+GIVEN = {"board_id": "1", "title": "왜 아웃박스인가", "content": "첫 줄\n둘째 줄 🙂"}  # The body of a valid new article.
+WRITER = 2**53 + 1  # A user id that a JavaScript number cannot hold exactly.
+MISSING = "/v1/articles/123456789"  # The path of an article that does not exist.
 
 
 @pytest.fixture
@@ -115,11 +122,11 @@ def test_texts_of_the_maximum_length_are_stored_whole(client: Client) -> None:
         ({"writer_id": "me"}, "writer_id"),
         ({"title": ""}, "title"),
         ({"title": "   "}, "title"),
-        ({"title": "\u3164"}, "title"),
+        ({"title": "\u3164"}, "title"),  # This title and the next have only invisible characters.
         ({"title": "\u200b \u2800"}, "title"),
         ({"title": "가" * 201}, "title"),
         ({"title": "a\x00b"}, "title"),
-        ({"title": "\ud83d"}, "title"),
+        ({"title": "\ud83d"}, "title"),  # A lone surrogate.
         ({"title": ["a"]}, "title"),
         ({"title": 5}, "title"),
         ({"content": "나" * 65_537}, "content"),
@@ -325,6 +332,7 @@ def test_lists_have_excerpts_in_one_line(client: Client) -> None:
 
 
 def test_the_excerpt_of_a_list_has_the_reply_to_a_long_quotation(client: Client) -> None:
+    # A quotation of 1000 times "인용" ("quote"), and the reply "아니요" ("no"). The excerpt shortens the quotation.
     create(client, content="> " + "인용 " * 1000 + "\n\n아니요")
     (found,) = get(client, "/v1/articles?view=short")["items"]
     assert found["excerpt"].startswith("“인용") and found["excerpt"].endswith("인용 …” 아니요")
@@ -511,6 +519,7 @@ def test_postgresql_row_lock_timeout_gets_a_503(client: Client, database: Databa
 
 
 def test_sitemap_cursors_divide_the_articles_into_parts(client: Client) -> None:
+    """Each cursor starts a page of `every` articles, counted from the oldest. The incomplete newest part needs no cursor."""
     ids = [create(client)["id"] for _ in range(5)]
     assert get(client, "/v1/articles/cursors?every=100") == {"items": []}
     cursors = selectors.article_cursors(every=2, limit=9)

@@ -1,4 +1,9 @@
-"""The REST API for boards: the six default ones, and how staff create, change and reorder them."""
+"""The REST API for boards: the six default ones, and how staff create, change and reorder them.
+
+A board is a category of articles, with a Korean and an English name. On a `staff_only` board only staff may post, `listed` says
+whether the site's navigation shows it, and `reading` says who may read it. `client_of(id)` is a test client with that user's
+token.
+"""
 
 from typing import Any
 
@@ -8,7 +13,7 @@ from service_suite import client_of
 
 pytestmark = pytest.mark.usefixtures("database")
 GIVEN = {"slug": "rust", "name_ko": "러스트", "name_en": "Rust"}
-NOTICES = "6"
+NOTICES = "6"  # The id of the notice board.
 
 
 def post(body: dict[str, Any], *, staff: bool = True) -> Any:
@@ -99,6 +104,7 @@ def test_patch_changes_only_the_given_fields() -> None:
 
 
 def test_staff_can_reorder_boards_and_a_new_board_comes_last() -> None:
+    # Positions count from 1, and `order` has the ids of all boards after the move.
     for board_id, position, order in ((NOTICES, 1, "612345"), ("1", 3, "621345"), ("2", 99, "613452"), ("2", 6, "613452")):
         assert patch(board_id, {"position": position}).status_code == 200
         assert "".join(board["id"] for board in boards()) == order

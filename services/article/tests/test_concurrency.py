@@ -1,4 +1,10 @@
-"""Concurrent writes from threads keep counts correct, versions without gaps, and an article's events in version order."""
+"""Concurrent writes from threads keep counts correct, versions without gaps, and an article's events in version order.
+
+`at_once` runs functions in concurrent threads. `outbox_events()` returns the events that the service has written to its outbox
+table for Kafka. An event's subject is its article's id. An article's content and its likes are separate aggregates, each with its
+own version counter. The fixture `database` runs a test on SQLite and again on PostgreSQL, unless the test is parametrized with
+one of them.
+"""
 
 import contextlib
 from collections import defaultdict
@@ -71,6 +77,7 @@ def test_concurrent_likes_edits_and_unlikes_get_consecutive_versions() -> None:
 
     at_once([work(user_id) for user_id in range(1, 7)])
     for found in Article.objects.all():
+        # 6 users times 4 turns; the content starts at version 1.
         assert (found.like_count, found.like_version, found.version) == (0, 24, 25)
         assert found.likes.count() == 0
     for article in articles:

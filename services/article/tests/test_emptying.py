@@ -1,4 +1,8 @@
-"""Emptying an article erases its title and content, but keeps the row so that its comments stay readable."""
+"""Emptying an article erases its title and content, but keeps the row so that its comments stay readable.
+
+`DELETE /v1/articles/ID/text` empties an article. That also unpins it, but leaves it locked. `client_of(id)` is a test client with
+that user's token. `OutboxEvent` has the events that wait to be sent to Kafka. The sample texts mean "title" and "body".
+"""
 
 from typing import Any
 
@@ -17,6 +21,7 @@ def test_only_the_author_can_empty_an_article_and_a_repeat_changes_nothing(datab
     for decision in ("locked", "pinned"):
         assert staff.put(f"{path}/{decision}", {}, JSON).status_code == 200
     OutboxEvent.objects.all().delete()
+    # Another member and staff are refused. The author's second request succeeds, but adds no version and no event.
     assert [client.delete(f"{path}/text").status_code for client in (client_of(7), staff, author, author)] == [403, 403, 204, 204]
     assert Article.objects.values_list("title", "content", "version", "locked", "pinned").get() == (
         "[deleted]",

@@ -1,4 +1,8 @@
-"""The events that are built from model instances match their JSON Schemas and have the instances' values."""
+"""The events that are built from model instances match their JSON Schemas and have the instances' values.
+
+An event's `aggregate` names the part of the article that has changed (content or likes), with that part's version.
+`events.updated` makes an `article.hidden` event for a hidden article.
+"""
 
 from copy import copy
 from datetime import UTC, datetime
@@ -22,7 +26,7 @@ ARTICLE = Article(
     like_version=9,
 )
 HIDDEN = copy(ARTICLE)
-HIDDEN.hidden_reason = "광고"
+HIDDEN.hidden_reason = "광고"  # "advertising"
 ALL = [
     events.created(ARTICLE),
     events.updated(ARTICLE),

@@ -1,4 +1,9 @@
-"""Every field that `board_events.fields` declares for a post is stored, served, published, imported and erased."""
+"""Every field that `board_events.fields` declares for a post is stored, served, published, imported and erased.
+
+These tests fail at each step that is missing when a field is added (docs/add-a-field.md). A post is an `Article`. `Post` and
+`PostSummary` declare its fields in full and in lists. POST_TEXTS are the text fields that an author writes, and POST_HEADINGS are
+the short ones among them, such as the title. `client_of(id)` is a test client with that user's token.
+"""
 
 from typing import Any
 
@@ -25,6 +30,7 @@ def texts_in(found: dict[str, Any]) -> dict[str, Any]:
 
 
 def last_event() -> dict[str, Any]:
+    """Return the data of the newest event in the outbox, the table of events for Kafka."""
     return decode(bytes(OutboxEvent.objects.latest("id").value)).data
 
 
@@ -67,6 +73,7 @@ def test_every_text_is_written_edited_and_erased(database: Any) -> None:
 
 @pytest.mark.full
 def test_every_text_is_imported_and_compared_by_a_republish(database: Any) -> None:
+    """A republish compares the database with Kafka's log by the digests of "facts", so each text must affect the digest."""
     articles_import([{"id": "9", "board_id": "1", "writer_id": "5", "created_at": "2026-01-02T03:04:05Z", **TEXTS}])
     restated = events.updated(Article.objects.get()).data
     assert texts_in(last_event()) == texts_in(restated) == TEXTS

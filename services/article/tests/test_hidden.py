@@ -1,4 +1,9 @@
-"""After staff hide an article, only they and its author can read it, and its events do not have its content."""
+"""After staff hide an article, only they and its author can read it, and its events do not have its content.
+
+`client_of(id)` is a test client with that user's token, and a plain `Client()` is a guest. `outbox_events()` returns the events
+that the service has written to its outbox table for Kafka. The route `states` gives other services the current state of articles,
+and `access` tells them who may read one.
+"""
 
 from typing import Any
 
@@ -10,7 +15,7 @@ from servicekit.envelope import Envelope
 
 pytestmark = pytest.mark.usefixtures("database")
 AUTHOR, READER, STAFF = 7, 8, 9
-REASON = {"reason": "광고"}
+REASON = {"reason": "광고"}  # "advertising"
 
 
 @pytest.fixture
@@ -72,6 +77,7 @@ def test_events_have_no_content_while_the_article_is_hidden(staff: Client, artic
         ("article.hidden", 3),
         ("article.updated", 4),
     ]
+    # The edit of the hidden article is published as a second `article.hidden`, and only the restoration has the new content.
     assert [event.data.get("content") for event in article_events()] == ["secret", None, None, "changed"]
     assert Client().get(f"/v1/articles/{article_id}").json()["content"] == "changed"
 

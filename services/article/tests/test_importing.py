@@ -1,4 +1,8 @@
-"""The import command keeps the original ids and times in both rows and events, and imports all records or none."""
+"""The import command keeps the original ids and times in both rows and events, and imports all records or none.
+
+`manage.py import_articles` reads one JSON record from each line of its standard input. `OutboxEvent` has the events that wait to
+be sent to Kafka.
+"""
 
 import io
 import json
@@ -43,6 +47,7 @@ def test_imported_rows_and_events_have_the_original_times(monkeypatch: pytest.Mo
 
 
 @pytest.mark.usefixtures("database")
+# The second record has a duplicate id, an empty title, or an unknown board.
 @pytest.mark.parametrize("wrong", [{"id": "5000"}, {"id": "5001", "title": ""}, {"id": "5001", "board_id": "999"}])
 def test_one_invalid_record_aborts_the_whole_import(monkeypatch: pytest.MonkeyPatch, wrong: dict[str, Any]) -> None:
     with pytest.raises(CommandError, match="nothing was imported: "):

@@ -1,4 +1,12 @@
-"""Staff hide, lock, pin, move and delete articles. Each decision adds one row to the public moderation log, and one event."""
+"""Staff hide, lock, pin, move and delete articles. Each decision adds one row to the public moderation log, and one event.
+
+A post is an article. `client_of(id)` is a test client with that user's token, and a plain `Client()` is a guest.
+`outbox_events()` returns the events that the service has written to its outbox table for Kafka. `at_once` runs functions in
+concurrent threads. "왜냐하면" ("because") is the sample reason.
+
+Every decision publishes `article.decided`. Locks and pins also publish `article.moderated`, which has its own version counter.
+Hiding, restoring, moving and deleting raise the version of the article itself (the aggregate "article").
+"""
 
 import contextlib
 from functools import partial
@@ -29,10 +37,12 @@ def staff() -> Client:
 
 
 def make(board_id: int = 1, by: Caller = AUTHOR) -> str:
+    """Create an article, and return its id."""
     return str(services.article_create(board_id=board_id, title="t", content="c", by=by).id)
 
 
 def put(client: Client, article_id: str, what: str, **body: Any) -> Any:
+    """Send a decision. `what` is "hidden", "locked", "pinned", or "board" for a move."""
     return client.put(f"/v1/articles/{article_id}/{what}", {"reason": "왜냐하면", **body}, JSON)
 
 
@@ -41,6 +51,7 @@ def edit(client: Client, article_id: str, **more: Any) -> Any:
 
 
 def listed(board_id: int, part: str = "items") -> list[str]:
+    """Return the ids on a board's first page as a guest sees it. `part` is "items" or "pinned"."""
     return [item["id"] for item in Client().get(f"/v1/articles?board_id={board_id}").json()[part]]
 
 
@@ -64,7 +75,7 @@ def test_each_decision_is_one_row_and_one_event_however_often_it_is_sent(staff: 
     assert published == [{"decision_id": row.pop("id"), **row} for row in rows]
     # A consumer that skips the moderation events sees no gap in the article's versions.
     own = [(event.type, event.aggregateversion) for event in outbox_events() if event.aggregate == "article"]
-    kinds = ["created", "hidden", "updated", "updated", "deleted"]
+    kinds = ["created", "hidden", "updated", "updated", "deleted"]  # The restoration and the move are updates.
     assert own == [(f"article.{kind}", version) for version, kind in enumerate(kinds, start=1)]
     flags = [(event.data["locked"], event.data["pinned"]) for event in outbox_events() if event.type == "article.moderated"]
     assert flags == [(True, False), (False, False), (False, True), (False, False)]
@@ -134,6 +145,7 @@ def test_pin_limit_of_a_board_holds_under_concurrent_requests(staff: Client) -> 
 
     at_once([partial(pin, make()) for _ in range(PINNED_MAX + 3)])
     assert len(listed(1, "pinned")) == len(decisions()) == PINNED_MAX
+    # A hidden article still counts towards the limit, and the error names it. Moving a pinned article here is refused too.
     other = make(2)
     put(staff, other, "pinned"), put(staff, hidden := listed(1, "pinned")[0], "hidden")
     for refusal in (put(staff, make(), "pinned"), put(staff, other, "board", board_id="1")):
@@ -143,7 +155,7 @@ def test_pin_limit_of_a_board_holds_under_concurrent_requests(staff: Client) -> 
 
 
 def test_concurrent_hide_edit_move_and_delete_keep_the_events_consistent() -> None:
-    """In whatever order: no version is missing, no event after the hiding has the text, and the deletion is the last."""
+    """In any order of the steps, no version is missing, no event after the hiding has the text, and the deletion is last."""
 
     def attempt(step: Any, article_id: int, **given: Any) -> None:
         with contextlib.suppress(NotFound):

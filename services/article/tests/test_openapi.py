@@ -1,4 +1,9 @@
-"""The generated OpenAPI document is valid, has no warnings, and describes every route as it is served."""
+"""The generated OpenAPI document is valid, has no warnings, and describes every route as it is served.
+
+`openapi_suite` has what all services share: the fixture `document`, and two tests, which `__all__` keeps imported so that pytest
+runs them here. `served` returns the (path, method) pairs of the URL patterns, and `statuses` the documented statuses of each
+pair.
+"""
 
 from typing import Any
 
@@ -78,6 +83,7 @@ def test_document_marks_the_operations_that_need_a_token(document: Any) -> None:
     for path, operations in document["paths"].items():
         for method, operation in operations.items():
             open_to_all = method == "get" and "/likes/" not in path and "/writers/" not in path
+            # In OpenAPI, `{}` makes the token optional.
             assert operation["security"] == ([{scheme: []}, {}] if open_to_all else [{scheme: []}])
 
 

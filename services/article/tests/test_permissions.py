@@ -1,4 +1,7 @@
-"""Permissions of the REST API: reading is open, writing needs a token, and members cannot change each other's articles."""
+"""Permissions of the REST API: reading is open, writing needs a token, and members cannot change each other's articles.
+
+`client_of(id)` is a test client with that user's token, and a plain `Client()` is a guest.
+"""
 
 from typing import Any
 
@@ -9,11 +12,12 @@ from service_suite import client_of
 
 pytestmark = pytest.mark.usefixtures("database")
 AUTHOR, OTHER = 7, 8
-CHANGE = {"title": "changed", "version": 99}
+CHANGE = {"title": "changed", "version": 99}  # The version is wrong, so a missing permission check would give a 409.
 
 
 @pytest.fixture
 def path() -> str:
+    """Create an article by AUTHOR, and return its path."""
     body = {"board_id": "1", "title": "t", "content": "c"}
     made = client_of(AUTHOR).post("/v1/articles", body, content_type="application/json").json()
     return f"/v1/articles/{made['id']}"

@@ -1,4 +1,9 @@
-"""Rate limits on posting, with a fake clock: whom they apply to, when they end, and which requests count."""
+"""Rate limits on posting, with a fake clock: whom they apply to, when they end, and which requests count.
+
+A limit such as `posts=2/1h` allows two posts (articles) in an hour. `new-posts` applies during an account's first day, and is by
+default 6 in ten minutes and 15 in a day. A user id contains its creation time, so `next_id()` is a new account, and 7 an old one.
+`client_of(id)` has a token without limits, like an operator's. `at_once` runs functions in concurrent threads.
+"""
 
 import time
 from datetime import timedelta
@@ -40,6 +45,7 @@ def post(client: Client, board_id: str = "1", **headers: str) -> Any:
 
 
 def accepted(client: Client, tries: int) -> int:
+    """Try to post this many times, and return how many posts were accepted."""
     return [post(client).status_code for _ in range(tries)].count(201)
 
 
@@ -53,7 +59,7 @@ def test_new_account_gets_a_429_beyond_its_short_and_daily_limits(clock: Clock) 
     clock.now += 500
     assert accepted(spammer, 7) == 6
     clock.now += HOUR
-    assert accepted(spammer, 4) == 3
+    assert accepted(spammer, 4) == 3  # These complete the 15 of the day.
     assert accepted(member(next_id()), 1) == 1
 
 
@@ -76,7 +82,7 @@ def test_repeated_and_rejected_requests_do_not_count_and_deleting_frees_no_quota
     assert [post(sora, board).status_code for board in ("999", "x")] == [409, 400]
     first = post(sora, **key).json()
     assert post(sora, **key).json() == first and accepted(sora, 2) == 1
-    assert post(sora, **key).json() == first, "also at the limit"
+    assert post(sora, **key).json() == first, "a repeated request must succeed even at the limit"
     assert sora.delete(f"/v1/articles/{first['id']}").status_code == 204
     assert post(sora).status_code == post(sora, **key).status_code == 429
 

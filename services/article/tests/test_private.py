@@ -1,4 +1,10 @@
-"""The REST API when a board, or the whole site, is readable only by members or by staff."""
+"""The REST API when a board, or the whole site, is readable only by members or by staff.
+
+A board is a category of articles (posts), and its field `reading` says who may read it. `client_of(id)` is a test client with
+that user's token, and a plain `Client()` is a guest. `/v1/reading` has the policy for the whole site. Other services cache the
+policy, and learn through Valkey that its `revision` has changed. With READING_CHECKS=strict they refuse reads while they do not
+know the policy. No Valkey runs in these tests.
+"""
 
 from typing import Any
 
@@ -14,7 +20,7 @@ JSON = "application/json"
 
 @pytest.fixture
 def staff(database: Any) -> Client:
-    """Board 2 is for members, and board 3 for staff."""
+    """Restrict board 2 to members and board 3 to staff, and return a staff client."""
     client = client_of(9, staff=True)
     for board_id, reading in ((2, "members"), (3, "staff")):
         assert client.patch(f"/v1/boards/{board_id}", {"reading": reading}, JSON).json()["reading"] == reading
@@ -26,15 +32,18 @@ def write(client: Client, board_id: int) -> Any:
 
 
 def items(client: Client, path: str, name: str = "id") -> list[Any]:
+    """Return one field of each item in a list response."""
     return [item[name] for item in client.get(f"/v1/{path}").json()["items"]]
 
 
 def test_every_list_has_only_what_its_reader_may_read(staff: Client) -> None:
     posts = {write(staff, board_id).json()["id"]: board_id for board_id in (1, 4, 2, 1, 3, 3)}
+    # The events of articles on private boards say who may read them.
     events = [decode(bytes(row.value)).data.get("reading") for row in OutboxEvent.objects.order_by("id")]
     assert events == [None, None, "members", None, "staff", "staff"]
-    for post_id in posts:
+    for post_id in posts:  # Pinning fills the pinned lists and the moderation log (`decisions`).
         staff.put(f"/v1/articles/{post_id}/pinned", {}, JSON)
+    # `closed` has the boards that the reader may not read.
     for client, closed in ((Client(), {2, 3}), (client_of(7), {3}), (staff, set())):
         expected = [post_id for post_id in reversed(posts) if posts[post_id] not in closed]
         for path in ("", "/states", "/slice", "/slice?by_likes=true", "/slice?writer_id=9"):
@@ -62,9 +71,10 @@ def test_an_author_can_only_export_and_delete_what_was_moved_out_of_reach(staff:
     refused = [author.get(path + part) for part in ("", "/likes", "/likes/me")]
     refused += [author.put(f"{path}/likes/me"), author.patch(path, {"title": "t", "version": 9}, JSON), client_of(8).delete(path)]
     assert {response.status_code for response in refused} == {404}
+    # A private board looks like one that does not exist.
     assert write(author, 3).status_code == write(author, 33).status_code == 409
     assert items(author, f"articles/access?ids={article_id}", "readable") == [False]
-    assert items(author, "writers/7/articles") == [article_id]
+    assert items(author, "writers/7/articles") == [article_id]  # The export of the author's own articles.
     assert author.delete(path).status_code == 204
     assert items(Client(), f"reading/articles?ids={article_id},5", "reading") == ["staff"]
 
@@ -85,6 +95,7 @@ def test_making_anything_private_is_refused_if_other_services_could_miss_it(
 
 
 def test_further_board_can_be_made_private_while_valkey_is_down(staff: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The other services already know that some boards are private, so they need no announcement through Valkey."""
     monkeypatch.setenv("READING_CHECKS", "strict")
     assert staff.patch("/v1/boards/1", {"reading": "staff"}, JSON).json()["reading"] == "staff"
 

@@ -1,4 +1,11 @@
-"""Events get from the outbox table to Kafka in order. The tests use a real broker and relay, and some use real processes."""
+"""Events get from the outbox table to Kafka in order. The tests use a real broker and relay, and some use real processes.
+
+The outbox is a table of events that are written in the transaction that causes them, and the relay is the loop that sends its
+rows to Kafka. It runs in the `worker` process, or here in a thread. `read_topic` returns all records (`Taken`), `by_key` groups
+their events by article id, and `without_repetition` removes duplicate deliveries. `ServiceProcess` runs a `manage.py` command as
+a server process during a `with` block, and its `ready()` requests /readyz. The code calls `crash_points.reach` just before a
+commit, which the tests patch to fail or hold a transaction.
+"""
 
 import threading
 import time
@@ -25,7 +32,7 @@ from waiting import wait_until
 
 WRITER = Caller(9, "writer")
 MANAGE = Path(__file__).resolve().parents[1] / "manage.py"
-POST = {"board_id": "1", "title": "제목", "content": "본문"}
+POST = {"board_id": "1", "title": "제목", "content": "본문"}  # "title" and "body"
 WRITERS = 4
 
 
@@ -60,6 +67,7 @@ def create(title: str = "t") -> Article:
 
 
 def versions(taken: list[Taken]) -> dict[str, list[int]]:
+    """Return the versions of each article's events, in the order of the log."""
     return {key: [event.aggregateversion for event in without_repetition(events)] for key, events in by_key(taken).items()}
 
 
@@ -143,7 +151,7 @@ def test_posts_are_accepted_while_the_broker_is_down_and_published_later(
         assert web.ready().status_code == 200
         wait_until(lambda: worker.ready().status_code == 503, "the worker to say that it cannot send")
         assert "relay" in worker.ready().json()["problems"]
-        assert unsent() == 35
+        assert unsent() == 35  # 15 new articles and 20 edits.
         broker.start()
         wait_until(lambda: unsent() == 0, "all events to be sent")
         wait_until(lambda: worker.ready().status_code == 200, "the worker to be well")

@@ -1,4 +1,13 @@
-"""Tests skipping records with the header `redundant-from`, which repeat earlier events so that the older log can be deleted."""
+"""Tests skipping records with the header `redundant-from`, which repeat earlier events so that the older log can be deleted.
+
+A purge of deleted data republishes the current state, and then deletes the older log. A republished record that changes nothing
+gets the header, with the log start offset of that time. While the log still starts there, the consumer has read the original and
+may skip the copy. After the log is truncated, the copy may be the only record of that state, and must be applied.
+
+From conftest.py: `diary` is a projection (read model) in Valkey that lists the ids of the applied events for each article
+(`diary.events(id)`). Its hook `before` runs before each event, and `taken` counts the consumed records. `running` runs consumers
+in threads. `topic` has three partitions, and `name` names both the topic and the consumer group. `posts` builds sample events.
+"""
 
 import pytest
 from confluent_kafka import Producer, TopicPartition
@@ -10,6 +19,7 @@ from waiting import wait_until
 
 
 @pytest.mark.full
+# `cut` is the offset below which the log is deleted, and `expected` has the offsets of the records that are applied.
 @pytest.mark.parametrize(("skips", "cut", "expected"), [(True, 0, [0, 3]), (True, 1, [1, 2, 3, 4]), (False, 0, [0, 1, 2, 3, 4])])
 def test_redundant_records_are_skipped_only_if_enabled_and_the_log_is_not_truncated(
     kafka, topic, name, diary, running, settings, skips, cut, expected
@@ -19,6 +29,7 @@ def test_redundant_records_are_skipped_only_if_enabled_and_the_log_is_not_trunca
     diary.before = lambda event: applied.append(event.id)
     producer = Producer({"bootstrap.servers": kafka.bootstrap_servers, "enable.idempotence": True})
     for offset, event in enumerate(events):
+        # The records 1, 2 and 4 are marked as redundant while the log starts at offset 0.
         producer.produce(topic, encode(event), event.subject, 0, headers=[(HEADER, "0")] if offset in (1, 2, 4) else [])
     assert producer.flush(30) == 0
     for future in kafka.admin.delete_records([TopicPartition(topic, 0, cut)]).values():

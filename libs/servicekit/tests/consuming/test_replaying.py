@@ -1,4 +1,14 @@
-"""Tests replaying one record after it has become a dead letter, on a real broker. The group's offsets must not change."""
+"""Tests replaying one record after it has become a dead letter, on a real broker. The group's offsets must not change.
+
+A dead letter is a copy of a record that the consumer could not process, in a separate topic. `replay(servers, projection, topic,
+partition, offset)` reads the original record and applies it once more.
+
+From conftest.py: `diary` is a projection (read model) in Valkey that lists the ids of the applied events for each article
+(`diary.events(id)`). Its hook `before` runs before each event, and `taken` counts the consumed records. `running` runs consumers
+in threads. `topic` has three partitions, and `name` names both the topic and the consumer group. `consumer` fills `diary` from
+`topic`. `kafka` wraps a real broker: `ends` returns a topic's end offsets, `committed` a group's offsets, and `members` its
+assignments. `History(id)` builds the events of one article.
+"""
 
 import pytest
 from event_histories import History
@@ -20,6 +30,7 @@ def broken(envelope: Envelope) -> None:
 
 
 def letters(kafka, name: str) -> int:
+    """Return the number of dead letters of the test's topic and group."""
     return sum(kafka.ends(dead_letter_topic(name, name)).values())
 
 

@@ -1,4 +1,13 @@
-"""Tests the consumer's retries of a failed event: the delays, and that waiting blocks neither other partitions nor a shutdown."""
+"""Tests the consumer's retries of a failed event: the delays, and that waiting blocks neither other partitions nor a shutdown.
+
+`Retries.schedule` counts a failure, and returns the seconds until the next attempt, or None if the event must go to the dead
+letter topic (`TOPIC.GROUP.dlt`). A handler raises `RetryLater` to postpone its event, for at most `later_seconds` in total.
+
+From conftest.py: `diary` is a projection (read model) in Valkey that lists the ids of the applied events for each article
+(`diary.events(id)`). Its hook `before` runs before each event, and `taken` counts the consumed records. `running` runs consumers
+in threads. `topic` has three partitions, and `name` names both the topic and the consumer group. `History(id)` builds the events
+of one article. A consumer's `problem()` says why it is not ready, and its `warning()` lists the events that wait for a retry.
+"""
 
 import threading
 from datetime import timedelta
@@ -11,12 +20,13 @@ from servicekit.consuming.runner import GroupConsumer
 from servicekit.envelope import encode
 from waiting import wait_until
 
-PLACE = ("orders", 0)
+PLACE = ("orders", 0)  # The topic and the partition.
 RECORD = Message(topic="orders", partition=0, offset=5)
 AN_HOUR = RetryPolicy((3600,))
 
 
 def delays(policy, errors):
+    """Fail one event with each of these errors in turn, and return the delay after each failure."""
     retries = Retries(policy)
     return [retries.schedule(PLACE, RECORD, "event", error) for error in errors]
 
@@ -30,6 +40,7 @@ def test_failures_follow_the_delays_and_each_event_has_its_own_count():
 
 def test_retry_later_uses_up_no_attempt_and_has_its_own_time_limit():
     policy = RetryPolicy((7,), later_seconds=200)
+    # The delay doubles up to 60 s. The ninth is cut to 17 s, which is what is left of the 200 s.
     assert delays(policy, [RetryLater()] * 10) == [1, 2, 4, 8, 16, 32, 60, 60, 17, None]
     asked = [RetryLater(delay=timedelta(seconds=50)), ValueError(), RetryLater(delay=float("inf")), RetryLater(delay=1)]
     assert delays(policy, asked) == [50, 7, 150, None]
@@ -73,7 +84,7 @@ def test_a_retried_event_keeps_its_place_in_the_order(kafka, topic, name, diary,
 
 @pytest.mark.full
 def test_waiting_event_blocks_only_its_partition_and_makes_the_consumer_not_ready(kafka, topic, name, diary, running, settings):
-    """It waits for an hour, so the end of `running` also shows that a shutdown does not wait for it."""
+    """The event waits for an hour, so leaving the `running` block also shows that a shutdown does not wait for the retry."""
     settings.CONSUMER_STALL_SECONDS = 2
     stuck, other = History("100"), History("200")
     first, second, elsewhere = stuck.create(), stuck.update(), other.create()
@@ -103,13 +114,14 @@ def test_partition_revoked_during_a_retry_is_consumed_when_it_is_assigned_again(
     def member():
         return GroupConsumer(kafka.bootstrap_servers, name, [topic], diary, {"heartbeat.interval.ms": 100}, retries=AN_HOUR)
 
-    diary.before = lambda envelope: is_fixed.is_set() or 1 / 0
+    diary.before = lambda envelope: is_fixed.is_set() or 1 / 0  # Every event fails until `is_fixed` is set.
     send([history.create() for history in histories])
     with running(consumer := member()):
         wait_until(lambda: (consumer.warning() or "").count("waits") == 3, "three waiting events")
         is_fixed.set()
+        # A second member takes over one partition, applies its event at once, and leaves again.
         with running(member()):
             wait_until(lambda: diary.taken(topic) == 1, "the other member's effect")
         send([history.update() for history in histories])
         wait_until(lambda: diary.taken(topic) == 2, "the next event of the partition that came back")
-        assert consumer.warning().count("waits") == 2
+        assert consumer.warning().count("waits") == 2  # The two partitions that never moved still wait.

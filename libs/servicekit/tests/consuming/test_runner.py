@@ -1,7 +1,14 @@
 """Tests `GroupConsumer` on a real broker and a real Valkey: each event is applied once, and bad records become dead letters.
 
-The fixture `diary` is a projection that lists the ids of applied events and stores the consumer's positions with them. Its hook
-`before` runs before each event. `running` runs consumers in threads (see conftest.py).
+From conftest.py: `diary` is a projection (read model) in Valkey that lists the ids of the applied events for each article
+(`diary.events(id)`). Its hook `before` runs before each event, and `taken` counts the consumed records. `running` runs consumers
+in threads. `topic` has three partitions, and `name` names both the topic and the consumer group. `consumer` fills `diary` from
+`topic`. `kafka` wraps a real broker: `ends` returns a topic's end offsets, `committed` a group's offsets, and `members` its
+assignments.
+
+`History(id)` builds the events of one article, and `posts(n)` builds n events for each of twelve articles. A position is the
+offset of the next record to apply, which the projection stores together with its data. An event's effect is its entry in `diary`.
+Dead letters go to the topic `TOPIC.GROUP.dlt`. A consumer's `problem()` says why it is not ready, or is None.
 """
 
 import json
@@ -36,6 +43,7 @@ def test_consumer_starts_at_the_earliest_record_and_commits_after_applying(kafka
 def test_end_of_every_partition_is_recorded_even_if_it_is_empty(kafka, topic, diary, consumer, running) -> None:
     kafka.send(topic, posts()[0])
     with running(consumer):
+        # A read of no documents returns only the projection's status, which says whether it has reached each partition's end.
         wait_until(lambda: diary.store.read("article", []).has_seen_end([(topic, number) for number in range(3)]), "the ends")
     assert sum(position or 0 for position in diary.store.positions(list(kafka.ends(topic))).values()) == 1
 
@@ -46,11 +54,11 @@ def test_event_is_applied_under_its_correlation_id(kafka, topic, diary, consumer
     kafka.send(topic, posts()[0])
     with running(consumer):
         wait_until(lambda: seen, "an effect")
-    assert seen == ["a-test"]
+    assert seen == ["a-test"]  # The correlation id of all sample events.
 
 
 def test_stored_position_wins_over_the_committed_offset(kafka, topic, name, diary, consumer, running) -> None:
-    """Committed offsets ahead of an empty projection, as after a lost disk of Valkey: nothing is left out."""
+    """No event is skipped when the committed offsets are ahead of an empty projection, as after Valkey has lost its disk."""
     events = posts(2)
     kafka.send(topic, *events)
     kafka.commit(name, kafka.ends(topic))
@@ -111,7 +119,7 @@ def test_rebalance_neither_repeats_nor_skips_events(kafka, topic, name, diary, c
             wait_until(lambda: sorted(len(held) for held in kafka.members(name).values()) == [1, 2], "both have partitions")
             kafka.send(topic, *events[half:])
             wait_until(lambda: diary.has_all(events), "all effects once")
-        # The one that left did not let the group wait for its session to time out.
+        # The second consumer has left the group explicitly, so the group need not wait for its session to time out.
         assert len(kafka.members(name)) <= 1
         more = posts(2)
         kafka.send(topic, *more)
@@ -187,6 +195,7 @@ def test_stopped_consumer_commits_its_progress_and_leaves_the_group(kafka, topic
 
 
 def bad_bodies() -> Iterator[tuple[str, bytes | None]]:
+    """Yield a description and a record value for each way in which a record can be invalid."""
     good = json.loads(encode(History("100").create()))
     yield "no JSON", b"{"
     yield "nothing", None
@@ -261,13 +270,13 @@ def test_newer_data_version_stops_the_consumer_until_a_newer_release_takes_over(
         wait_until(lambda: kafka.members(name) == {}, "it has left the group")
         assert diary.events("100") == [first.id]
         assert sum(kafka.committed(name).values()) == 1
-        monkeypatch.setattr(records, "parse_object", _of_a_newer_release)
+        monkeypatch.setattr(records, "parse_object", _parse_as_a_newer_release)
         with running(GroupConsumer(kafka.bootstrap_servers, name, [topic], diary)):
             wait_until(lambda: diary.events("100") == [first.id, newer.id, last.id], "all effects")
     assert sum(kafka.ends(f"{topic}.{name}.dlt").values()) == 0
 
 
-def _of_a_newer_release(value: bytes) -> dict[str, object]:
+def _parse_as_a_newer_release(value: bytes) -> dict[str, object]:
     """Parse a record as a newer release would, which also accepts version 2."""
     return parse_object(value.replace(b'"dataversion": 2', b'"dataversion": 1'))
 

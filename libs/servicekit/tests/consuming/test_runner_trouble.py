@@ -1,6 +1,17 @@
 """Tests `GroupConsumer` when its Valkey store is down, full, flushed or restored, and when its broker dies or loses its log.
 
-The fixture `diary` is a projection that lists the ids of applied events and stores the consumer's positions with them.
+From conftest.py: `diary` is a projection (read model) in Valkey that lists the ids of the applied events for each article
+(`diary.events(id)`). Its hook `before` runs before each event, and `taken` counts the consumed records. `running` runs consumers
+in threads. `topic` has three partitions, and `name` names both the topic and the consumer group. `diary_in(own_valkey)` is such a
+projection on a server that the test may kill. `kafka` wraps a real broker: `ends` returns a topic's end offsets, `committed` a
+group's offsets, and `members` its assignments. `History(id)` builds the events of one article, and `posts(n)` builds n events for
+each of twelve articles.
+
+An event's effect is its entry in `diary`. `Step(topic, partition, expected, next)` is a compare-and-set of a position, the stored
+offset of the next record to apply. The consumer also stores when it last reached the end of each partition (a mark).
+`store.read("article", [])` reads no documents, only these marks: `ends_ms`, `has_seen_end` and `lag_ms`. A consumer's `problem()`
+says why it is not ready, `_next` has the positions of its assigned partitions, and `_uncommitted` has the partitions whose
+offsets it must still commit to Kafka.
 """
 
 import threading
@@ -25,7 +36,10 @@ pytestmark = pytest.mark.full
 def test_consumer_pauses_and_stays_in_its_group_while_valkey_is_down(
     kafka, topic, name, own_valkey: ValkeyServer, diary_in, running
 ) -> None:
-    """Longer than max.poll.interval.ms and the session time-out: it polls while it is paused, and is not thrown out."""
+    """The outage outlasts max.poll.interval.ms and the session timeout.
+
+    The paused consumer keeps polling, so it stays a member.
+    """
     diary = diary_in(own_valkey)
     limits = {"max.poll.interval.ms": CLASSIC_SESSION_TIMEOUT_MS, "session.timeout.ms": CLASSIC_SESSION_TIMEOUT_MS}
     consumer = GroupConsumer(kafka.bootstrap_servers, name, [topic], diary, limits)
@@ -142,12 +156,13 @@ def test_flushed_projection_is_rebuilt_automatically(
 def test_projection_restored_to_an_older_state_catches_up(
     kafka, topic, diary, store, consumer, running, valkey_server: ValkeyServer, name
 ) -> None:
-    """As a Valkey that lost its last second: documents and positions go back together."""
+    """This imitates a Valkey that has lost its last second of writes: documents and positions go back together."""
     history = History("100")
     first, second = history.create(), history.update()
     with running(consumer), valkey_server.client() as client:
         kafka.send(topic, first)
         wait_until(lambda: diary.events("100") == [first.id], "the first effect")
+        # `2.1` is the key prefix of the live generation, the current copy of the projection.
         backup = {key: client.get(key) for key in client.scan_iter(f"{name}:2.1:*") if client.type(key) == "string"}
         kafka.send(topic, second)
         wait_until(lambda: diary.events("100") == [first.id, second.id], "the second effect")
@@ -161,7 +176,7 @@ def test_consumer_continues_in_a_newly_swapped_in_generation(kafka, topic, diary
     kafka.send(topic, first)
     with running(consumer):
         wait_until(lambda: diary.events("100") == [first.id], "the first effect")
-        # Built by somebody who has read nothing yet.
+        # Make an empty copy of the projection (a generation) the live one, as a rebuild that has read nothing would.
         store.next_generation().swap()
         assert diary.events("100") == []
         wait_until(lambda: diary.events("100") == [first.id], "the effect in the new one")
@@ -171,7 +186,7 @@ def test_consumer_continues_in_a_newly_swapped_in_generation(kafka, topic, diary
 
 
 def test_unexpected_offset_is_accepted_only_when_it_is_fetched_a_second_time(consumer, topic, diary, store) -> None:
-    """The record may have been fetched before a seek, and applying it would skip others. The second time the gap is real."""
+    """A record beyond the position may be left over from before a seek. If it arrives again, the log really has a gap."""
     store.begin([(topic, 0)])
     consumer._next = {(topic, 0): 0}
     event = History("100").create()
@@ -205,11 +220,11 @@ def test_failed_commit_is_repeated_when_the_broker_is_back(kafka_at, name, diary
 
 
 def test_the_lag_grows_only_while_the_log_cannot_be_read(kafka_at, name, diary, store, running) -> None:
-    """On a quiet night the last event is old and the projection is up to date: its age cannot tell that from a dead broker."""
+    """The lag is the age of the marks, since the age of the last event cannot tell a quiet topic from a dead broker."""
 
     def lag_ms() -> int:
         found = store.read("article", []).lag_ms([(name, number) for number in range(3)])
-        return 10**9 if found is None else found
+        return 10**9 if found is None else found  # None means that the ends were never reached.
 
     with BrokerProcess() as process:
         kafka = kafka_at(process.bootstrap_servers)
@@ -228,7 +243,7 @@ def test_the_lag_grows_only_while_the_log_cannot_be_read(kafka_at, name, diary, 
 
 
 def test_a_log_that_ends_before_the_position_is_read_from_its_beginning(kafka, topic, diary, store, consumer, running) -> None:
-    """A broker that came back with another disk: standing still for ever would be worse than reading again."""
+    """This happens when a broker comes back with another disk. Reading again is better than waiting for ever."""
     partitions = [(topic, number) for number in range(3)]
     store.begin(partitions)
     for number in range(3):

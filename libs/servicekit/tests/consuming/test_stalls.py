@@ -1,4 +1,13 @@
-"""Tests the detection of a stalled consumer, which has lag but makes no progress, and is then reported as not ready."""
+"""Tests the detection of a stalled consumer, which has lag but makes no progress, and is then reported as not ready.
+
+`StallWatch(limit_seconds, clock)` hears from its consumer through `trying` (a record is about to be handled), `advanced` (a
+record is done) and `observe` (the next offset of each assigned partition). `problem()` describes the stall, or is None.
+
+From conftest.py: `diary` is a projection (read model) in Valkey that lists the ids of the applied events for each article
+(`diary.events(id)`). Its hook `before` runs before each event, and `taken` counts the consumed records. `running` runs consumers
+in threads. `topic` has three partitions, and `name` names both the topic and the consumer group. `posts` builds sample events,
+and NOBODY is an address at which nothing listens.
+"""
 
 import threading
 
@@ -14,6 +23,8 @@ FIRST, SECOND = ("orders", 0), ("orders", 1)
 
 
 class Clock:
+    """A fake clock. A loop such as `for clock.now in ...` sets its time."""
+
     now = 0.0
 
     def __call__(self):
@@ -39,7 +50,7 @@ def test_one_unfinished_record_is_a_stall_although_others_advance(afterwards):
     for clock.now in (0, 15, 30):
         watch.trying(FIRST, 7)
         watch.advanced(SECOND)
-        watch.observe({}, has_lag=False)  # It joins its group again.
+        watch.observe({}, has_lag=False)  # The consumer has no partitions while it joins its group again.
         watch.observe({FIRST: 7}, has_lag=True)
     assert "no progress for 30 s in orders-0 at offset 7" in watch.problem()
     clock.now = 51
@@ -55,11 +66,12 @@ def test_stuck_consumer_is_not_ready_until_it_continues(kafka, topic, name, diar
 
     def before(envelope):
         if not is_fixed.wait(60 if trouble == "hangs" else 0):
-            raise PositionMoved("again")
+            raise PositionMoved("again")  # The consumer then seeks back and reads the record again, endlessly.
 
     diary.before = before
     kafka.send(topic, *events)
     with running(consumer := GroupConsumer(kafka.bootstrap_servers, name, [topic], diary)):
+        # The message reads "no progress for N s in TOPIC-PARTITION".
         wait_until(lambda: f"s in {topic}-" in (consumer.problem() or ""), "the stall")
         is_fixed.set()
         wait_until(lambda: diary.has_all(events) and consumer.problem() is None, "all effects, and no problem")

@@ -2,6 +2,14 @@
 
 A `Step` moves a partition's position from one offset to the next. `merge` changes a document without an event. A generation is
 one build of the projection; a rebuild fills a new one and swaps it in.
+
+A projection is a read model: one JSON document for each object, and sorted indexes of their ids. A position is the offset of the
+next record to apply. `apply(step, kind, id, decide, event_ms)` passes the stored document to `decide`, which returns a `Change`:
+the new document, and its `places`, a score for each index (None removes it from that index). `Ranking(index, limit)` asks for a
+page of an index.
+
+From conftest.py: `store` has the unique key prefix `name` on the shared `valkey_server`, and `own_valkey` is a server that a test
+may kill. In keys, `2.1` stands for the first generation, `Generation(2, 1)`: format version 2, build number 1.
 """
 
 import json
@@ -22,6 +30,7 @@ P0 = (TOPIC, 0)
 
 
 def listed(store: ProjectionStore, ranking: Ranking) -> list[str]:
+    """Return the ids on a page of an index."""
     return [found.id for found in store.read(ARTICLE, ranking).found]
 
 
@@ -30,10 +39,12 @@ def step(offset: int, partition: int = 0) -> Step:
 
 
 def put(value: object, places: dict[str, float | None] | None = None) -> Callable[[Document | None], Change]:
+    """Return a `decide` function that replaces the document."""
     return lambda document: Change({"value": value}, places or {})
 
 
 def count(document: Document | None) -> Change:
+    """A `decide` function that increments the document's counter, which shows how often it was applied."""
     return Change({"count": (document or {"count": 0})["count"] + 1})
 
 
@@ -55,7 +66,7 @@ def test_apply_changes_the_document_and_the_position_together(store: ProjectionS
 
 @pytest.mark.parametrize("expected", [0, 2])
 def test_step_from_an_unexpected_position_is_rejected(store: ProjectionStore, expected: int) -> None:
-    """Neither a record that was taken before nor one behind a gap."""
+    """The position is 1, so both a record that was already applied (0) and a record after a gap (2) are rejected."""
     store.begin([P0])
     store.apply(step(0), ARTICLE, "7", count, 1000)
     for act in (lambda: store.apply(step(expected), ARTICLE, "7", count, 1000), lambda: store.skip(step(expected))):
@@ -112,6 +123,7 @@ def test_record_applied_by_two_consumers_at_once_takes_effect_once(store: Projec
 
 
 def test_replay_does_not_conflict_with_concurrent_position_changes(store: ProjectionStore) -> None:
+    """A step with `is_repeated` replays a dead letter. It ignores the position, so a change of that causes no retry."""
     store.begin([P0])
     tried = []
 
@@ -193,7 +205,7 @@ def test_the_age_is_that_of_the_last_applied_event(store: ProjectionStore) -> No
     age = store.read(ARTICLE, []).age_ms()
     assert age is not None
     assert 90_000 <= age < 90_000 + 60_000
-    # A record without effect leaves it; one from a clock ahead of ours has no negative age.
+    # A skipped record leaves the age unchanged. An event from a clock that is ahead of ours has the age 0.
     store.skip(step(1))
     assert (store.read(ARTICLE, []).age_ms() or 0) >= 90_000
     store.apply(step(2), ARTICLE, "7", count, now + 90_000)
@@ -281,7 +293,7 @@ def test_misplaced_finds_a_document_with_a_wrong_index_score(store: ProjectionSt
     right, wrong = Change({"value": "a"}, {"day": 3, "hidden": None}), Change({"value": "a"}, {"day": 4})
     assert store.misplaced(ARTICLE, {"7": right}) == set()
     assert store.misplaced(ARTICLE, {"7": wrong}) == {"7"}
-    # One that has changed since it was read says nothing.
+    # A document that differs from the expected one has changed since it was read, and is not reported.
     assert store.misplaced(ARTICLE, {"7": Change({"value": "b"}, {"day": 4})}) == set()
     assert store.misplaced(ARTICLE, {}) == set()
 
@@ -295,7 +307,10 @@ def test_metadata_survives_a_change_of_generation(store: ProjectionStore) -> Non
 
 
 def test_update_is_published_for_each_event_of_the_live_generation(valkey_server: ValkeyServer, name: str) -> None:
-    """Once for each event, whether or not it changed anything, and not while a generation is built."""
+    """Each event publishes what `tell` makes of its document, even an unchanged one, unless `tell` returns None.
+
+    A merge publishes nothing, and neither does a generation that is still being built.
+    """
     store = ProjectionStore(connect(valkey_server.url), name, tell=lambda document: document if "value" in document else None)
     with valkey_server.client() as client, client.pubsub() as subscription:
         subscription.subscribe(f"{name}:news")

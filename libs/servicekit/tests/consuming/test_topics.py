@@ -1,4 +1,8 @@
-"""Tests that long-lived admin clients report offsets and consumer lag correctly after brokers were killed and restarted."""
+"""Tests that long-lived admin clients report offsets and consumer lag correctly after brokers were killed and restarted.
+
+`Topics.offsets` returns a partition's offsets as a range. Calling a `ConsumerLag`, which is given (group, topics) pairs, yields
+one metric sample for each partition, as for a Prometheus scrape. `Cluster(n, settings)` runs n real brokers.
+"""
 
 from contextlib import suppress
 
@@ -15,6 +19,7 @@ from waiting import wait_until
 def test_offsets_are_unknown_while_their_leader_is_down_and_known_again_after_an_election(settings) -> None:
     with Cluster(3, {"offsets.topic.num.partitions": "1"}) as cluster:
         servers = settings.KAFKA_BOOTSTRAP_SERVERS = cluster.bootstrap_servers
+        # It will hold the only replica of the partition.
         victim = next(node for node in cluster.broker_ids if node != cluster.controller_id())
         options = {"bootstrap.servers": servers, "log_level": 0}
         admin, producer = AdminClient(options), Producer(options | {"enable.idempotence": True})
@@ -51,6 +56,7 @@ def test_the_first_scrape_after_a_restart_of_all_brokers_has_the_lag(settings, m
         consumer.commit(offsets=[TopicPartition("orders", 0, 1)], asynchronous=False)
         consumer.close()
         monkeypatch.setattr("servicekit.consuming.metrics.TIMEOUT_SECONDS", 30)
+        # `scraped` connects before the restart. `control` is first used after it, and shows when the broker is ready again.
         scraped, control = ConsumerLag([("billing", subscription)]), ConsumerLag([("billing", subscription)])
 
         def is_known(lag: ConsumerLag) -> bool:
@@ -63,4 +69,5 @@ def test_the_first_scrape_after_a_restart_of_all_brokers_has_the_lag(settings, m
         cluster.start(1)
         wait_until(lambda: is_known(control), "the lag as new clients read it")
         assert is_known(scraped)
+        # Reading the lag has not auto-created the missing topic.
         assert "absent" not in {topic.name for topic in cluster.metadata().topics}

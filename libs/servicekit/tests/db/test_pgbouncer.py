@@ -1,4 +1,9 @@
-"""A service behind a real PgBouncer: session pooling keeps the timeouts, and the other modes are refused."""
+"""Tests a service behind a real PgBouncer: session pooling keeps the service's SQL timeouts, and other modes are refused.
+
+A service sets POSTGRES_TIMEOUTS on each session, so a pooler that shares sessions would pass them on to other clients.
+`pgbouncer(url, **settings)` starts a pooler and yields its URL, `database_at(url)` points Django's default database there,
+`use_pools` turns on the service's own connection pool, and `rows` runs a query.
+"""
 
 import io
 from contextlib import ExitStack
@@ -18,7 +23,7 @@ from servicekit.runtime.environment import POSTGRES_TIMEOUTS
 from servicekit.upkeep import snapshots
 
 pytestmark = pytest.mark.parametrize("database", ["postgresql"], indirect=True)
-IGNORING = {"ignore_startup_parameters": "options"}
+IGNORING = {"ignore_startup_parameters": "options"}  # PgBouncer then ignores the startup parameter, instead of refusing it.
 
 
 def timeouts() -> dict[str, str]:
@@ -37,6 +42,7 @@ def test_session_pooling_keeps_the_timeouts_and_the_options_of_the_url(
     database: Database, configuration: dict[str, str], has_pool: bool
 ) -> None:
     with pgbouncer(database.url, **configuration) as url:
+        # The options are `-c search_path=public,\ other --lock-timeout=7s`.
         with database_at(f"{url}?options=-c%20search_path%3Dpublic,%5C%20other%20--lock-timeout%3D7s"):
             if has_pool:
                 use_pools()
@@ -60,10 +66,11 @@ def test_migrations_backups_and_purges_work_and_leave_the_timeouts_intact(databa
     OutboxEvent.objects.create(topic="t", key="k", value=b"text", sent_at=timezone.now())
     with pgbouncer(database.url) as url, database_at(url):
         call_command("migrate", verbosity=0)
-        with snapshots.writers_held():
+        with snapshots.writers_held():  # This is what a backup does.
             snapshots.begin()
         assert [event.key for event in OutboxEvent.objects.iterator()] == ["k"]
         connection.close()
+        # The purge erases deleted data, including sent outbox rows.
         call_command("purge", "after", "--began", timezone.now().isoformat(), stdout=io.StringIO())
         assert not OutboxEvent.objects.exists() and timeouts() == POSTGRES_TIMEOUTS
 

@@ -1,4 +1,7 @@
-"""Tests the connection pool on a real PostgreSQL. A thread holds a connection only during a transaction or for a cursor."""
+"""Tests the connection pool on a real PostgreSQL. A thread holds a connection only during a transaction or for a cursor.
+
+`use_pools` turns the pool on for Django's connections, and `rows` runs a query. `RelayLease` serves only as some table to query.
+"""
 
 import threading
 from collections.abc import Iterator
@@ -27,6 +30,7 @@ def pool(database: Database, settings: Any) -> Iterator[Any]:
 
 
 def session() -> int:
+    """Return the id of the PostgreSQL session that this thread's query gets."""
     return rows("SELECT pg_backend_pid()")[0][0]
 
 
@@ -34,6 +38,7 @@ def test_threads_that_never_close_share_one_connection() -> None:
     together = threading.Barrier(8, timeout=60)
 
     def work(_: int) -> int:
+        """Use the database in several ways. All threads can pass each barrier only if none keeps the pool's single connection."""
         list(RelayLease.objects.iterator())
         together.wait()
         with transaction.atomic():

@@ -1,4 +1,7 @@
-"""Tests the file lock on which the writers of an SQLite database queue."""
+"""Tests the file lock on which the writers of an SQLite database queue.
+
+`write_lock` takes an `flock` on the file `DATABASE-turn`, so that writers wait in the kernel instead of polling SQLite.
+"""
 
 import fcntl
 import threading
@@ -63,6 +66,7 @@ def test_wait_times_out_and_later_writers_fail_at_once(queue: Path, monkeypatch:
     monkeypatch.setattr(sqlite_lock, "WAIT_SECONDS", 0.2)
 
     def waiters() -> int:
+        """Count the helper threads that are blocked in `flock` on behalf of a writer."""
         return sum(thread.name == "sqlite write lock" for thread in threading.enumerate())
 
     with queue.open("a") as suspended:
@@ -71,8 +75,10 @@ def test_wait_times_out_and_later_writers_fail_at_once(queue: Path, monkeypatch:
         for _ in range(100):
             with pytest.raises(OperationalError, match=r"locked: other writers have held .*-turn for 0.2 s"), write_lock():
                 pass
+        # Only the first of the 100 writers has waited for the timeout, and they share one helper thread.
         assert 0.2 <= time.monotonic() - began < 100 * 0.2 / 2
         assert waiters() == 1
+    # The helper thread gets the lock after its writer has given up, and must release it.
     wait_until(lambda: waiters() == 0, "the lock that came too late to be given up")
     assert not is_taken(queue)
     with write_lock():

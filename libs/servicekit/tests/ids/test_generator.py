@@ -1,4 +1,9 @@
-"""Tests the snowflake id generator: ids increase and are unique, and none is issued while uniqueness is uncertain."""
+"""Tests the snowflake id generator: ids increase and are unique, and none is issued while uniqueness is uncertain.
+
+An id consists of a time in milliseconds, a 10-bit worker number and a 12-bit sequence number. Each process leases its worker
+number from the database. `Generator(clock, take, renew)` gets the functions that acquire and renew that lease. `at_once` runs
+functions in concurrent threads.
+"""
 
 import os
 import subprocess
@@ -31,7 +36,7 @@ class Leases:
     """A fake of the worker number leases, whose results and failures the test controls."""
 
     def __init__(self) -> None:
-        self.free: Iterator[int | None] = count(5)
+        self.free: Iterator[int | None] = count(5)  # The first lease gets the worker number 5, and the next one 6.
         self.renews = True
         self.down: DatabaseError | None = None
         self.renewed_at: list[int] = []
@@ -72,7 +77,7 @@ def generator(clock: Clock, numbers: Leases) -> Generator:
 
 
 def parts(made: int) -> tuple[int, int, int]:
-    """(milliseconds, worker number, sequence)."""
+    """Split an id into its Unix time in milliseconds, its worker number and its sequence number."""
     assert made_at(made).timestamp() * 1000 == (made >> 22) + EPOCH_MS
     return (made >> 22) + EPOCH_MS, made >> 12 & 1023, made & SEQUENCE_MAX
 
@@ -95,6 +100,7 @@ def test_generator_raises_until_a_clock_that_went_back_has_caught_up(generator: 
 
 
 def test_generator_waits_for_the_next_millisecond_when_the_sequence_is_exhausted(numbers: Leases) -> None:
+    # The clock stands still for all ids of one millisecond, and for three more readings.
     times = iter([*[START_MS] * (SEQUENCE_MAX + 1), START_MS, START_MS, START_MS, START_MS + 1])
     generator = Generator(lambda: next(times), numbers.take, numbers.renew)
     made = [generator.next_id() for _ in range(SEQUENCE_MAX + 2)]

@@ -1,6 +1,12 @@
 """Tests the inbox with handlers that use common Django patterns: caught database errors, async code, routers and replicas.
 
 Each handler must either take effect exactly once, or fail with an exception so that the consumer can retry it.
+
+The inbox is a Kafka consumer that commits a handler's writes, the event's id (`ConsumedEvent`) and its position (the next offset)
+in one transaction. `handles(type, topic=...)` registers a handler; a topic that starts with `^` is a regular expression.
+`Step(topic, partition, expected, next)` is a compare-and-set of a position, the stored offset of the next record to apply. The
+tests imitate a shop whose handlers add a customer for each event of the type `joined`. The fixture `database` runs a test on
+SQLite and again on PostgreSQL, unless the test is parametrized with one of them.
 """
 
 import asyncio
@@ -36,6 +42,7 @@ Customer = ClosedLetter
 
 
 def joined(name):
+    """Return a new event whose subject is this name, and whose correlation id is "a-test"."""
     return Envelope(str(uuid.uuid4()), "shop", "joined", 1, datetime.now(UTC), name, None, None, "a-test", {})
 
 
@@ -256,6 +263,7 @@ def test_a_handler_gets_only_its_topic_and_each_event_once(shop):
     ("named", "topic"), [("people", "made-up"), ("^people|staff$", "old-staff"), (r"^people\.[a-z[:digit:]]+", "people.7")]
 )
 def test_an_event_is_not_dropped_because_its_topic_matches_no_name(shop, named, topic):
+    """librdkafka may deliver a topic that matches no registered name or pattern in Python. Its events are still handled."""
     shop.on(add, named)
     shop.deliver(joined("ada"), topic)
     assert customers() == ["ada"]
@@ -272,7 +280,7 @@ def test_a_handler_that_is_registered_twice_is_called_once(shop):
 
 @on_sqlite
 def test_an_event_that_was_recorded_without_its_topic_is_not_handled_again(shop):
-    """As by an earlier release, which called the handlers of all topics."""
+    """An earlier release called the handlers of all topics, and recorded the event's id without a topic."""
     shop.on(add, "people")
     shop.on(lambda event: add(joined("test")), "test-people")
     event = joined("ada")
@@ -323,6 +331,8 @@ def test_a_database_without_autocommit_is_refused(shop, monkeypatch):
 
 
 class Router:
+    """A database router that sends all reads to one alias, and all writes to one alias."""
+
     def __init__(self, read, write):
         self.db_for_read, self.db_for_write = lambda model, **hints: read, lambda model, **hints: write
 
@@ -338,6 +348,7 @@ def test_the_inbox_never_reads_from_a_replica(shop, second_database, settings):
     shop.deliver(event)
     shop.inbox.apply_all([], [event, joined("bob")])
     assert (customers(), store.positions([("people", 0)])) == (["ada", "bob"], {("people", 0): 2})
+    # Pruning old event ids must not use the replica either. Make it due; `mark_ends` then runs it.
     ConsumedEvent.objects.update(consumed_at=timezone.now() - KEEP - timedelta(days=1))
     store._pruning._pruned_at -= pruning.PRUNE_SECONDS
     store.mark_ends([])

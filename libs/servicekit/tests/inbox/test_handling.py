@@ -1,4 +1,11 @@
-"""Tests the inbox, which commits a handler's writes, the event's id and the consumer's position in one transaction."""
+"""Tests the inbox, which commits a handler's writes, the event's id and the consumer's position in one transaction.
+
+The inbox is a Kafka consumer that gives each event its effect exactly once. `Step(topic, partition, expected, next)` is a
+compare-and-set of a position, the stored offset of the next record to apply. `apply` raises `PositionMoved` if `expected` is not
+the stored position, and `DependencyDown` in an outage, which makes the consumer pause without counting a failure of the event.
+`at_once` runs functions in concurrent threads. The fixture `database` runs a test on SQLite and again on PostgreSQL, unless the
+test is parametrized with one of them.
+"""
 
 import itertools
 from collections.abc import Callable
@@ -20,7 +27,7 @@ from servicekit.outbox.publishing import NewEvent, publish
 from servicekit.outbox.tasks import enqueue
 
 pytestmark = pytest.mark.usefixtures("database")
-PLACE = ("orders", 0)
+PLACE = ("orders", 0)  # The topic and the partition.
 _numbers = itertools.count(1)
 
 
@@ -46,12 +53,14 @@ def pack(event: Envelope) -> None:
 
 
 def inbox_of(*handlers: Callable[[Envelope], None]) -> Inbox:
+    """Return an inbox with these handlers for `order.placed`, at position 0."""
     inbox = Inbox({"order.placed": handlers})
     assert inbox.store.begin([PLACE]) == {PLACE: 0}
     return inbox
 
 
 def effects() -> int:
+    """Return how many runs of `pack` were committed."""
     return OutboxEvent.objects.count()
 
 
@@ -91,7 +100,7 @@ def test_a_record_that_is_read_again_has_no_effect() -> None:
 
 
 def test_only_one_of_several_workers_applies_the_same_record() -> None:
-    """As when one slept for so long that its partitions were given to the other."""
+    """This happens when a worker stalls for so long that its partitions are given to another worker."""
     inbox, event = inbox_of(pack), placed()
     moved: list[str] = []
 
@@ -129,6 +138,8 @@ def test_wrong_column_name_is_not_treated_as_an_outage() -> None:
 
 
 def running(*statements: str) -> Callable[[Envelope], None]:
+    """Return a handler that executes these SQL statements."""
+
     def handler(event: Envelope) -> None:
         with connection.cursor() as cursor:
             for statement in statements:
@@ -178,7 +189,10 @@ def test_outage_is_recognized_by_its_error_code(statements: list[str]) -> None:
 
 
 def test_an_id_is_unique_only_within_its_source() -> None:
-    """Other producers count from 1, or have ids of any length. A row of an earlier release has no source."""
+    """Other producers may count ids from 1, or use ids of any length.
+
+    An id that an earlier release recorded has no source, and so matches any.
+    """
     ConsumedEvent.objects.create(event_id="old")
     names = [("shop", "1"), ("stock", "1"), ("shop", "x" * 5000), ("shop", "old")]
     inbox = inbox_of(pack)

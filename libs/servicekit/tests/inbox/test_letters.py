@@ -1,4 +1,9 @@
-"""`manage.py dead_letters` on a mock of Kafka. `consuming/test_inbox_letters.py` runs it against a broker."""
+"""Tests `manage.py dead_letters` on a fake Kafka. `consuming/test_inbox_letters.py` runs it against a broker.
+
+A dead letter is a copy of an event whose handler kept failing, in the topic `TOPIC.GROUP.dlt`. Its `dlt.*` headers name the
+original record, and its id is that record's `topic:partition:offset`. It is open until it is replayed or dropped, which adds a
+`ClosedLetter` row. `placed()` builds an event of the type `order.placed`.
+"""
 
 import io
 from dataclasses import replace
@@ -22,6 +27,7 @@ HEADERS = {"dlt.partition": b"2", "dlt.offset": b"17", "dlt.time": b"noon", "dlt
 
 
 def letter(offset: int, headers: dict[str, bytes | None] = HEADERS, **changes: Any) -> Mock:
+    """Return a mock Kafka message at this offset of the dead letter topic."""
     fields = {"topic": TOPIC, "partition": 0, "offset": offset, "timestamp": (1, 5), "key": b"7\xff\n", "value": encode(EVENT)}
     fields |= {"headers": list(headers.items()), "error": None} | changes
     return Mock(**{f"{name}.return_value": value for name, value in fields.items()})
@@ -31,6 +37,8 @@ class Kafka:
     """A fake Kafka with dead letters at the offsets 3 and 4. Each poll takes five seconds, and returns the next of `polled`."""
 
     def __init__(self) -> None:
+        # None is a poll that times out. The second letter has no value, as for an oversized event, and does not name its
+        # original.
         self.polled = [letter(3), None, letter(4, {"dlt.value": b"", "other": None}, key=None, value=None)]
         self.now, self.handled, self.assign, self.close = 0, [], Mock(), Mock()
 
@@ -45,6 +53,7 @@ class Kafka:
         return self.unread.pop(0)
 
     def command(self, *arguments: str) -> list[str]:
+        """Run the command from the start of `polled`, and return the lines of its output."""
         self.unread, self.output = list(self.polled), io.StringIO()
         call_command("dead_letters", *arguments, stdout=self.output)
         return self.output.getvalue().splitlines()
@@ -58,13 +67,13 @@ def kafka(monkeypatch: pytest.MonkeyPatch, database: Any) -> Kafka:
     monkeypatch.setattr(letters, "time", SimpleNamespace(monotonic=lambda: made.now))
     monkeypatch.setattr(handling, "_handlers", {})
     monkeypatch.setattr(handling, "_topics", set())
-    handles("order.placed", topic="^ord")(made.handled.append)
+    handles("order.placed", topic="^ord")(made.handled.append)  # `^ord` is a pattern of topics.
     ConsumedPosition.objects.create(topic="orders", partition=2, next=20)
     return made
 
 
 def test_letters_are_listed_shown_and_dropped(kafka: Kafka) -> None:
-    foreign = "orders:0:4: unknown time, key : no reason is given"
+    foreign = "orders:0:4: unknown time, key : no reason is given"  # Without headers, a letter is named by its own offset.
     assert kafka.command() == ["orders:2:17: noon, key 7\\xff\\n: it failed\ufffd", foreign, "open dead letters: 2"]
     ((assigned,),) = kafka.assign.call_args.args
     assert (assigned.topic, assigned.partition, assigned.offset) == (TOPIC, 0, 3)
@@ -75,7 +84,7 @@ def test_letters_are_listed_shown_and_dropped(kafka: Kafka) -> None:
     assert kafka.command("--drop", "orders:2:17") == ["orders:2:17: dropped"]
     assert kafka.command() == [foreign, "open dead letters: 1"]
     kafka.polled[0] = letter(3, timestamp=(1, 6))
-    assert kafka.command()[-1] == "open dead letters: 2", "the topic was created anew"
+    assert kafka.command()[-1] == "open dead letters: 2", "a letter with another timestamp is from a recreated topic, and is open"
 
 
 def test_a_replay_reads_a_large_event_from_its_topic_and_leaves_the_position(

@@ -1,4 +1,9 @@
-"""Tests which database errors the inbox treats as a temporary outage, by the error codes of SQLite and PostgreSQL."""
+"""Tests which database errors the inbox treats as a temporary outage, by the error codes of SQLite and PostgreSQL.
+
+The inbox is a Kafka consumer that calls handlers in a database transaction. In an outage it waits and tries again without a
+limit, whereas any other error counts as a failure of the event. `of_handler` says that the error was raised inside a handler. In
+the tests, `passing` lists the errors that are temporary.
+"""
 
 import sqlite3
 from unittest.mock import Mock
@@ -10,6 +15,7 @@ from servicekit.inbox.outages import is_outage
 
 
 def caused_by(kind: type[Exception], **code: str) -> Error:
+    """Return a Django error whose cause is a driver's error with this attribute for its code."""
     error = OperationalError()
     error.__cause__ = kind()
     vars(error.__cause__).update(code)
@@ -22,10 +28,12 @@ def test_locked_full_or_unreadable_sqlite_is_an_outage() -> None:
     assert [name for name, error in errors.items() if is_outage(error, of_handler=True)] == passing
 
 
-@pytest.mark.parametrize("attribute", ["sqlstate", "pgcode"])
+@pytest.mark.parametrize("attribute", ["sqlstate", "pgcode"])  # The attribute of psycopg 3, and that of psycopg2.
 @pytest.mark.parametrize("of_handler", [False, True])
 def test_a_statement_timeout_of_postgresql_is_the_events_fault_only_in_a_handler(attribute: str, of_handler: bool) -> None:
+    # SQLSTATE classes: 08 connection, 25 read-only, 40 rollback, 53 resources, 55 lock, 57 shutdown, 58 I/O.
     passing = ["08006", "25006", "40001", "40003", "40P01", "53000", "53100", "53200", "53300", "55P03", "57P01", "58030"]
+    # 57014 is a statement timeout. The other three are exceeded limits and a violated constraint, which waiting does not cure.
     errors = {code: caused_by(Exception, **{attribute: code}) for code in [*passing, "57014", "53400", "54000", "40002"]}
     found = [code for code, error in errors.items() if is_outage(error, of_handler=of_handler)]
     assert found == (passing if of_handler else [*passing, "57014"])

@@ -1,4 +1,9 @@
-"""Tests the tables in which the inbox stores its Kafka positions and the ids of handled events."""
+"""Tests the tables in which the inbox stores its Kafka positions and the ids of handled events.
+
+The inbox is a Kafka consumer that stores its progress in the database. `Step(topic, partition, expected, next)` is a
+compare-and-set of a position, the stored offset of the next record to apply. `begin` stores 0 for new partitions, and `skip` only
+moves the position.
+"""
 
 from datetime import timedelta
 
@@ -28,6 +33,6 @@ def test_event_ids_are_pruned_after_a_month() -> None:
     for event_id, age in (("old", KEEP + timedelta(hours=1)), ("young", KEEP - timedelta(hours=1))):
         ConsumedEvent.objects.create(event_id=event_id)
         ConsumedEvent.objects.filter(event_id=event_id).update(consumed_at=timezone.now() - age)
-    stored._pruning._pruned_at -= pruning.PRUNE_SECONDS
-    stored.mark_ends([])
+    stored._pruning._pruned_at -= pruning.PRUNE_SECONDS  # Make the periodic pruning due.
+    stored.mark_ends([])  # The consumer calls this regularly, and this store then prunes.
     assert [row.event_id for row in ConsumedEvent.objects.all()] == ["young"]

@@ -1,4 +1,7 @@
-"""Tests the error of `manage.py rebuild` without a projection. `consuming/test_rebuild.py` tests the rebuild itself."""
+"""Tests the error of `manage.py rebuild` without a projection. `consuming/test_rebuild.py` tests the rebuild itself.
+
+A projection is a read model that a service builds from events. The suite runs on `sample_service`, which has none.
+"""
 
 import pytest
 from django.core.management import CommandError, call_command

@@ -17,10 +17,11 @@ pytestmark = [pytest.mark.usefixtures("database"), pytest.mark.parametrize("data
 def test_command_waits_until_another_process_has_migrated(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    recorder, migration = MigrationRecorder(connection), ("servicekit_erasing", "0001_vacuum")
+    recorder, migration = MigrationRecorder(connection), ("servicekit_erasing", "0001_vacuum")  # Any migration would do.
     recorder.record_unapplied(*migration)
     with pytest.raises(CommandError, match="gave up after 0 s of waiting for the migration servicekit_erasing"):
         call_command("wait_for_setup", timeout=0)
+    # The migration is applied while the command sleeps.
     clock = SimpleNamespace(monotonic=lambda: 0, sleep=lambda seconds: recorder.record_applied(*migration))
     monkeypatch.setattr(wait_for_setup, "time", clock)
     call_command("wait_for_setup")

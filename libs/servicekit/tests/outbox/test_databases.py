@@ -1,4 +1,16 @@
-"""Tests the outbox with several databases: an event commits with the rows of its database, and no replica is read."""
+"""Tests the outbox with several databases: an event commits with the rows of its database, and no replica is read.
+
+The outbox is a table of events that are written in the transaction that causes them, and the relay is the loop that sends its
+rows to Kafka. Each database has its own outbox and relay. `publish` adds an event, `tasks.enqueue` a Celery task, and `claim` an
+idempotency key; `unit_of_work` opens a transaction. With the setting REPUBLISH, the relay also records its Kafka offsets in the
+position table. `Decision` serves as any model that a router sends elsewhere.
+
+`FakeBroker` keeps the accepted records in the list `log`, `values(key)` returns those of one key as text, and its hook `refuse`
+returns the error for a record, or None to accept it. `Relay._run_once` runs one iteration of the relay's loop, and returns the
+number of rows that it has handled. `problem()` says why the relay is not ready, and `warning()` reports trouble that leaves it
+ready. From other test files: `drain` runs ten iterations, `running` runs a relay in a thread, and `outbox` returns the output of
+`manage.py outbox`.
+"""
 
 import sqlite3
 import threading
@@ -47,11 +59,15 @@ class ReplicaRouter:
 
 
 class AppRouter:
+    """Routes one model to the database `other`."""
+
     def db_for_write(self, model: Any, **hints: Any) -> str | None:
         return "other" if model is Decision else None
 
 
 class TenantRouter:
+    """Routes by the state of the current request, as a multi-tenant project does."""
+
     def db_for_write(self, model: Any, **hints: Any) -> str | None:
         return getattr(request_state, "tenant", None)
 
@@ -86,6 +102,7 @@ def placed(subject: str) -> NewEvent:
 
 
 def keys(alias: str) -> list[str]:
+    """Return the keys of the outbox rows in this database. An event's key is its subject, and a task's key is its id."""
     return list(OutboxEvent.objects.using(alias).order_by("id").values_list("key", flat=True))
 
 
@@ -96,7 +113,7 @@ def test_no_query_goes_to_a_replica(copy: Copy, settings: Any) -> None:
     settings.DATABASE_ROUTERS, settings.REPUBLISH = [ReplicaRouter()], "has a position table"
     broker = FakeBroker()
     relay = Relay(broker.make_producer)
-    relay._pruning._pruned_at -= pruning.PRUNE_SECONDS
+    relay._pruning._pruned_at -= pruning.PRUNE_SECONDS  # Make the periodic pruning due, so that its queries run too.
     with transaction.atomic():
         publish(placed("b"))
     drain(relay)
@@ -115,6 +132,7 @@ def test_each_database_commits_and_sends_its_own_events(
         settings.DATABASE_ROUTERS = [AppRouter()]
     else:
         settings.OUTBOX_DATABASES = ["default", "other"]
+    # Without `using`, the event goes to the database that has the open transaction.
     with unit_of_work("other"):
         publish(placed("found"))
     with transaction.atomic():
@@ -127,6 +145,7 @@ def test_each_database_commits_and_sends_its_own_events(
             task_id = tasks.enqueue("kept", using="other")
     assert (keys("default"), keys("other")) == (["of default"], ["found", str(task_id)])
 
+    # Only the relay of `other` runs, so the event of `default` stays unsent.
     broker, sent = FakeBroker(), []
     monkeypatch.setattr(jobs, "send", lambda name, *_: sent.append(name))
     monkeypatch.setattr(relays, "Relay", lambda using: Relay(broker.make_producer, using))
@@ -176,7 +195,7 @@ def test_several_open_transactions_without_the_main_one_need_a_name(copy: Copy, 
 
 
 def test_a_database_that_only_a_request_routes_to_is_refused(copy: Copy, settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The relay has no request, and would never look there."""
+    """The relay runs outside any request, so it would never find the events in that database."""
     copy("other")
     settings.DATABASE_ROUTERS = [TenantRouter()]
     monkeypatch.setattr(request_state, "tenant", "other", raising=False)

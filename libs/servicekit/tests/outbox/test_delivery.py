@@ -1,4 +1,10 @@
-"""Tests `Delivery`, which produces one batch of outbox rows. The tests call the delivery callbacks of a mock producer."""
+"""Tests `Delivery`, which produces one batch of outbox rows. The tests call the delivery callbacks of a mock producer.
+
+The outbox is a table of events that wait to be sent to Kafka. `Delivery(producer, rows, headers, partition)` takes optional
+functions that give a row's extra headers and its partition. `advance()` produces the rows that may go now, and returns whether a
+delivery report has arrived. Afterwards `acknowledged` has the ids of the stored rows, `placed` their partitions and offsets, and
+`refused` the rows that an immediate retry would not help, with their errors.
+"""
 
 from typing import Any
 from unittest.mock import Mock
@@ -18,6 +24,7 @@ def rows_of(*row_keys: str) -> list[OutboxEvent]:
 
 
 def take(producer: Mock) -> list[dict[str, Any]]:
+    """Return the arguments of the records that were produced since the last call."""
     produced = [call.kwargs for call in producer.produce.call_args_list]
     producer.reset_mock()
     return produced
@@ -38,6 +45,7 @@ def test_record_gets_its_headers_and_partition_and_its_offset_is_recorded_if_kno
 
 
 def test_the_rows_of_a_refused_batch_are_sent_again_one_at_a_time() -> None:
+    """Kafka rejects a whole batch for one bad record, so only sending each row alone shows which row is at fault."""
     producer, rows = Mock(), rows_of("a", "b")
     delivery = Delivery(producer, rows)
     delivery.advance()
@@ -53,7 +61,7 @@ def test_the_rows_of_a_refused_batch_are_sent_again_one_at_a_time() -> None:
 @pytest.mark.parametrize(
     ("error", "reason"),
     [
-        (HistoryMissing(), "BOARD_RECOVER_PARTITIONS=1"),
+        (HistoryMissing(), "BOARD_RECOVER_PARTITIONS=1"),  # The topic's earlier partition counts are unknown.
         (KafkaException(TOO_LARGE), "raise the topic's max.message.bytes"),
         *(
             (KafkaException(KafkaError(getattr(KafkaError, name))), reason)
@@ -71,6 +79,7 @@ def test_the_rows_of_a_refused_batch_are_sent_again_one_at_a_time() -> None:
                 "_INVALID_ARG": "name is not valid",
             }.items()
         ),
+        # The message of any other exception is put on one line, and cut to 50 characters.
         (ValueError("a\n" + "x" * 48), f"sending it raises ValueError: a {'x' * 48}; see"),
         (ValueError("x" * 51), f"sending it raises ValueError: {'x' * 49}…; see"),
     ],
@@ -84,6 +93,7 @@ def test_row_that_the_producer_rejects_is_marked_refused_with_a_remedy(error: Ex
 
 
 def test_long_subjects_are_hashed_and_share_their_order_with_unhashed_rows() -> None:
+    """An event's subject is stored in the column `key`, hashed if it does not fit. Earlier releases left long ones unhashed."""
     fitting, long = "x" * 64, "x" * 65
     assert [keys.for_column(subject) == subject for subject in (fitting, long, "a\0", "(hash)")] == [True, False, False, False]
     rows = rows_of(fitting, long, keys.for_column(long))

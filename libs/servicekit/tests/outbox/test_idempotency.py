@@ -1,4 +1,9 @@
-"""Tests the header `Idempotency-Key`: a repeated request creates no second object, even if both run at the same time."""
+"""Tests the header `Idempotency-Key`: a repeated request creates no second object, even if both run at the same time.
+
+`claim` reserves a key for the object `new_id` and returns None, or returns the object that an earlier request with this key has
+created. `given` is the request's data, and `find` loads an object by its id. `unit_of_work` opens a transaction, and `at_once`
+runs functions in concurrent threads.
+"""
 
 import threading
 from datetime import timedelta
@@ -99,6 +104,7 @@ def test_keys_are_forgotten_after_a_day() -> None:
     create(2, key="today")
     with transaction.atomic():
         IdempotencyKey.objects.filter(key="k").update(created_at=timezone.now() - relay.KEEP - timedelta(minutes=1))
+    # The relay, which sends the outbox's events to Kafka, also prunes old keys. Make that due, and run it.
     found = relay.Relay(FakeBroker().make_producer)
     found._pruning._pruned_at -= pruning.PRUNE_SECONDS
     found._pruning.prune_if_due()

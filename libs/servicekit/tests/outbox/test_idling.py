@@ -1,4 +1,8 @@
-"""Tests that idle background threads, which poll rarely, are woken through Valkey's pub/sub and survive a restart of Valkey."""
+"""Tests that idle background threads, which poll rarely, are woken through Valkey's pub/sub and survive a restart of Valkey.
+
+Two threads are tested: the one that follows the list of revoked tokens, and the outbox relay, which sends stored events to Kafka.
+`valkey` starts a real server, `running` runs a relay in a thread, and `FakeBroker.log` lists the records that were sent.
+"""
 
 import subprocess
 import sys
@@ -16,6 +20,8 @@ from waiting import wait_until
 
 from .test_relay import running
 
+# A program that prints the user ids 7 and 8, each as soon as it learns that the user's tokens are revoked. It polls only every
+# 1000 s, so it must learn that through its subscription.
 FOLLOWER = """
 import sys, time
 from django.conf import settings
@@ -38,7 +44,7 @@ def test_token_revocations_are_received_after_a_valkey_restart(tmp_path: Path, s
             try:
                 assert follower.stdout is not None
                 wait_until(lambda: client.pubsub_numsub(revocations.KEY)[0][1] == 1, "the subscription")
-                revocations.announce({7: 1})
+                revocations.announce({7: 1})  # Revoke the tokens of user 7 below generation 1.
                 assert follower.stdout.readline() == "7\n"
                 server.kill()
                 server.start()
@@ -65,6 +71,7 @@ def test_idle_relay_wakes_for_a_new_event_a_valkey_outage_and_shutdown(
     broker, waits, wait = FakeBroker(), [0.0], waking.WakeupListener.wait
 
     def noted(listener: waking.WakeupListener, seconds: float) -> None:
+        """Wait as usual. Meanwhile the last item of `waits` is the wait's timeout, and afterwards it is 0."""
         waits.append(seconds)
         wait(listener, seconds)
         waits.append(0.0)
@@ -89,4 +96,4 @@ def test_idle_relay_wakes_for_a_new_event_a_valkey_outage_and_shutdown(
             server.start()
             monkeypatch.setattr(waking, "_waker", waking._Waker())
             wait_until(lambda: waits[-1] == 1000.0, "a long wait")
-    assert waits[-1] == 0.0
+    assert waits[-1] == 0.0  # The shutdown has ended the long wait.

@@ -1,4 +1,9 @@
-"""Tests the database lease that lets only one outbox relay send at a time, on a fake clock."""
+"""Tests the database lease that lets only one outbox relay send at a time, on a fake clock.
+
+A relay sends a service's stored events to Kafka. `lease.hold(holder)` acquires or renews the lease, and returns whether the
+holder has it. `is_held` asks the database whether anybody has it. `is_held_here` asks about this process, from the renewal times
+cached in `_renewed_ms`. `at_once` runs functions in concurrent threads.
+"""
 
 import uuid
 
@@ -94,6 +99,7 @@ def test_only_one_of_several_concurrent_relays_gets_the_lease() -> None:
 def test_a_lease_lasts_eight_seconds_and_is_renewed_after_two(clock: Clock, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(lease, "_renewed_ms", {})
     holder, began = uuid.uuid4(), clock.ms
+    # In the last step the clock goes back, which also causes a renewal. The lease then runs from 1000 to 9000 ms.
     for passed_ms, expires_ms in ((0, 8000), (1999, 8000), (2000, 10_000), (1000, 9000)):
         clock.ms = began + passed_ms
         assert (lease.hold(holder), RelayLease.objects.get().expires_ms) == (True, began + expires_ms)
@@ -114,6 +120,7 @@ def test_release_clears_the_cached_lease(monkeypatch: pytest.MonkeyPatch) -> Non
 
 @pytest.mark.parametrize(("back_ms", "is_free"), [(30_000, False), (3_600_000, True)])
 def test_a_dead_holders_lease_does_not_outlast_a_clock_that_is_set_back(clock: Clock, back_ms: int, is_free: bool) -> None:
+    """A lease that ends implausibly far in the future counts as free. A small step back of the clock does not free it."""
     assert lease.hold(uuid.uuid4())
     clock.ms -= back_ms
     assert lease.is_held() != is_free

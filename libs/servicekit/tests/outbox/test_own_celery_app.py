@@ -1,4 +1,11 @@
-"""Tests the outbox's `enqueue` in an ordinary Django project with its own Celery app, on Celery's in-memory broker."""
+"""Tests the outbox's `enqueue` in an ordinary Django project with its own Celery app, on Celery's in-memory broker.
+
+`enqueue` stores a Celery task in the outbox table in the caller's transaction, and the relay later hands the row to Celery. The
+same table holds Kafka events; the rows of tasks have the topic QUEUE. `Relay._run_once` runs one iteration of the relay's loop,
+and returns the number of rows that it has handled. `problem()` says why the relay is not ready, and `warning()` reports trouble
+that leaves it ready. From test_refusals.py: `write("a1")` adds an event with the key "a" and the value "a1", `unsent()` lists the
+values of the unsent rows, and `outbox()` returns the output of `manage.py outbox`.
+"""
 
 import json
 import pickle
@@ -49,6 +56,7 @@ def weigh(items): ...
 
 @pytest.fixture(autouse=True)
 def no_app(settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    """Start each test without any Celery app. The setting JOBS would select servicekit's own app."""
     del settings.JOBS
     monkeypatch.setattr(_state, "default_app", None)
     monkeypatch.setattr(_state._tls, "current_app", None)
@@ -78,12 +86,14 @@ def shop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Any]:
 
 
 def received(shop: Any, queue: str) -> list[Any]:
+    """Remove and return the messages in one of Celery's queues."""
     with shop.app.connection_for_read() as connection, connection.SimpleQueue(queue, no_ack=True) as messages:
         messages.consumer.accept = None
         return [messages.get_nowait() for _ in range(messages.qsize())]
 
 
 def send_all() -> Relay:
+    """Run the relay once, and wait up to 60 s for its tasks to be sent."""
     relay = Relay(FakeBroker().make_producer)
     relay.drain_once(60)
     relay._sender.close()
@@ -96,7 +106,7 @@ def test_tasks_keep_their_arguments_routes_serializers_and_options(shop: Any) ->
         ids = [enqueue(shop.mail, order, total=Decimal("9.90")), enqueue("own_shop.tasks.mail", 2)]
         enqueue(shop.weigh, {1, 2})
         enqueue(shop.mail.s(3, using="post").set(queue="urgent", countdown=60), total=4)
-        enqueue("of.another.project", "한" * 5000)
+        enqueue("of.another.project", "한" * 5000)  # A large argument that is not ASCII.
     after = datetime.now(UTC)
     assert received(shop, "mails") == []
     send_all()

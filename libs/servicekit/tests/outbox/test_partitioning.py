@@ -2,6 +2,10 @@
 
 Keys are snowflake ids, which contain their creation time. A history topic lists "periods": the partition count that applies to
 ids created from a given time on.
+
+A record `{"raising_to": n}` in the history announces that partitions are about to be added. `History(has_beginning, periods,
+announced)` is the parsed topic. The fixture `cluster` replaces the hash so that a key's "partition" is the partition count that
+applies to it, and the assertions compare these counts. The topic `posts` starts with 3 partitions.
 """
 
 import json
@@ -18,15 +22,20 @@ from servicekit.outbox.partition_history import HISTORY_TOPIC, History, Period, 
 from servicekit.outbox.partitioning import HistoryMissing, Partitioner, read_history
 
 START_MS = int(EPOCH.timestamp() * 1000)
-SIX_FROM_1000 = {"from_ms": START_MS + 1000, "partitions": 6}
+SIX_FROM_1000 = {"from_ms": START_MS + 1000, "partitions": 6}  # Six partitions for the ids from 1000 ms on.
 
 
 def key_at(milliseconds: int) -> bytes:
+    """Return an id that was created this many milliseconds after the ids' epoch."""
     return b"%d" % (milliseconds << WORKER_BITS + SEQUENCE_BITS)
 
 
 class Cluster:
-    """The partitions of each topic, the history from `first_offset` on, and the error that ends a read of it."""
+    """A fake cluster, which also acts as the producer that the partitioner asks for metadata.
+
+    `counts` has each topic's partition count, and `history` the records from `first_offset` on. `end` is the error code that ends
+    a read of the history, or None for a timeout. `listings` counts the metadata requests.
+    """
 
     def __init__(self) -> None:
         self.counts = {"posts": 3}
@@ -67,8 +76,9 @@ def cluster(monkeypatch: pytest.MonkeyPatch, settings: Any) -> Cluster:
 
 
 def test_key_that_is_not_a_snowflake_id_uses_the_oldest_partition_count() -> None:
-    day_ahead = 10_000 + 24 * 3600 * 1000
+    day_ahead = 10_000 + 24 * 3600 * 1000  # The fake clock is at 10 s. An id from a day later is implausible.
     history = [Period(0, 4), Period(1, 5), Period(START_MS + 1000, 6)]
+    # An implausible id, a word and a number of 20 digits count as created at time 0, so 4 partitions apply to them.
     keys = [key_at(999), key_at(day_ahead - 1), key_at(day_ahead), b"name", key_at(1000).zfill(19), key_at(1000).zfill(20)]
     assert [partition_of(key, history, 3) for key in keys] == [5, 6, 4, 4, 6, 4]
 
@@ -105,6 +115,7 @@ def test_the_history_is_cached_for_twenty_seconds_unless_the_clock_is_set_back(c
     assert cluster.partitioner.choose("other", b"7") is None
 
 
+# The history is missing, has lost its first record, or announces fewer than the topic's 6 partitions.
 @pytest.mark.parametrize(("history", "first_offset"), [([], 0), ([SIX_FROM_1000], 1), ([{"raising_to": 5}], 0)])
 def test_partitions_that_the_history_does_not_explain_hold_events_back(cluster: Cluster, history: Any, first_offset: int) -> None:
     cluster.counts["posts"], cluster.history, cluster.first_offset = 6, history, first_offset
@@ -119,14 +130,16 @@ def test_partitions_that_the_history_does_not_explain_hold_events_back(cluster: 
 def test_cached_history_stays_in_use_after_its_topic_is_lost_until_the_topics_are_recreated(cluster: Cluster) -> None:
     for counts, history, expected in (
         ({"posts": 6}, [SIX_FROM_1000], 6),
-        ({"posts": 6}, [], 6),
-        ({}, [], 6),
-        ({"posts": 3}, [], 3),
+        ({"posts": 6}, [], 6),  # The history topic is lost.
+        ({}, [], 6),  # All topics are lost.
+        ({"posts": 3}, [], 3),  # The topics were recreated.
     ):
         cluster.counts, cluster.history, cluster.now = counts, history, cluster.now + 20
         assert cluster.spread() == [3, expected]
 
 
+# A count of 0 is a missing topic. 2**31 - 2 is a partition that no topic has, so that the send fails. None leaves the choice to
+# Kafka's client.
 @pytest.mark.parametrize(("count", "creates", "expected"), [(0, False, 2**31 - 2), (0, True, None), (2, False, None)])
 def test_a_missing_or_small_topic_is_looked_up_for_every_batch(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch, count: int, creates: bool, expected: int | None
@@ -139,6 +152,7 @@ def test_a_missing_or_small_topic_is_looked_up_for_every_batch(
 
 
 def test_other_projects_need_no_history(cluster: Cluster, settings: Any) -> None:
+    """Without the setting OUTBOX_NEEDS_PARTITION_HISTORY, partitions that the history does not explain are no error."""
     del settings.OUTBOX_NEEDS_PARTITION_HISTORY
     cluster.partitioner, cluster.counts["posts"] = Partitioner(), 6
     assert cluster.spread() == [3, 3]

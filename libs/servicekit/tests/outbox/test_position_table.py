@@ -1,4 +1,14 @@
-"""Tests the table in which the outbox relay stores its offsets in Kafka, to detect a lost log, and the faults recorded there."""
+"""Tests the table in which the outbox relay stores its offsets in Kafka, to detect a lost log, and the faults recorded there.
+
+The relay sends a database table of events (the outbox) to Kafka. `Sending` stands for one of its batches: it reads the stored
+positions when it is created, and `record` stores the new ones. A partition's position has `sent` (the offset after the last sent
+record), `digest` (that record's hash), `examined` (how far the log was compared with the database) and `covered` (the offset
+after which the whole state was republished).
+
+`standing()` reads the single status row. It has the `fault` (how log and database disagree), its `evidence`, the highest sent row
+id, and a `revision`. The revision is an optimistic lock: `notice` (record a fault), `move` (update a position) and `clear`
+(remove the fault) do nothing if the row that they are given is outdated.
+"""
 
 from typing import Any
 
@@ -14,11 +24,12 @@ FIRST, SECOND = ("posts", 0), ("posts", 1)
 
 
 def record(sending: Sending, *offsets: int, partition: int = 0) -> None:
-    """Each row has its offset as its id and as its value."""
+    """Record a batch that Kafka has stored at these offsets. Each row has its offset as its id and as its value."""
     sending.record(offsets, [(OutboxEvent(topic="posts", value=b"%d" % offset), partition, offset) for offset in offsets])
 
 
 def stored(*names: str, partition: table.Partition = FIRST) -> list[Any]:
+    """Return these columns of a partition's position."""
     return [getattr(table.positions()[partition], name) for name in names]
 
 
@@ -56,6 +67,7 @@ def test_an_offset_that_is_used_again_shows_that_the_log_has_lost_records() -> N
 
 def test_only_a_worse_fault_replaces_the_recorded_one_and_stale_updates_are_ignored() -> None:
     outdated = standing()
+    # From mild to severe, the faults are CUT_LOG, OLDER_LOG, OLDER_DATABASE and LOST_LOG. So "b" is the one that stays.
     for fault, evidence in (
         (Fault.CUT_LOG, "a"),
         (Fault.OLDER_DATABASE, "b"),
@@ -70,6 +82,7 @@ def test_only_a_worse_fault_replaces_the_recorded_one_and_stale_updates_are_igno
     assert (table.describe(standing()), table.positions()) == (expected, {})
     for _ in range(2):
         table.clear(standing())
+    # Two faults and one `clear` have raised the revision.
     assert (standing().fault, standing().evidence, standing().noticed_at, standing().revision) == ("", "", None, 3)
 
 
@@ -82,6 +95,7 @@ def test_repair_resets_the_positions_to_the_partitions_of_the_current_log(sent_i
     table.cover({FIRST: 6})
     table.cover({FIRST: 5})
     assert stored("covered") == [6]
+    # The repaired log has one partition, with a new topic id, and the repair begins at offset 2.
     present = table.start_over({FIRST: "new id"}, {FIRST: 2})
     assert (list(table.positions()), stored("topic_id", "sent", "digest", "examined", "covered")) == (
         [FIRST],

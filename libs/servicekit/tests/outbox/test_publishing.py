@@ -1,4 +1,11 @@
-"""Tests `publish`, which validates an event and writes it into the outbox table in the caller's transaction."""
+"""Tests `publish`, which validates an event and writes it into the outbox table in the caller's transaction.
+
+The outbox is a table of events that are written in the transaction that causes them, and the relay is the loop that sends its
+rows to Kafka. `NewEvent(type, subject, data)` describes an event. Its subject is the id of what it is about, and becomes the
+record's key. Its aggregate is a part of that object with its own version, such as an article's likes. `correlated(id)` sets the
+request's correlation id. `FakeBroker.values(key)` returns the values that were sent with a key. The fixture `database` runs a
+test on SQLite and again on PostgreSQL, unless the test is parametrized with one of them.
+"""
 
 import json
 import uuid
@@ -24,6 +31,7 @@ TIME = datetime(2026, 3, 1, 9, 0, 0, 123_000, tzinfo=UTC)
 
 
 def liked(count: int = 1, **change: Any) -> NewEvent:
+    """Return an `article.liked` event, a type that has a schema and a topic. `change` overrides fields of its data."""
     data = {"article_id": "7", "user_id": "9", "like_count": count, "like_version": 3} | change
     return NewEvent(article.LIKED, 7, data, source=article.SOURCE, aggregate=(article.LIKES, 3))
 
@@ -86,7 +94,7 @@ def test_event_that_violates_its_schema_rolls_the_transaction_back() -> None:
     def change() -> None:
         with transaction.atomic():
             publish(liked(), time=TIME)
-            publish(liked(user_id=9), time=TIME)
+            publish(liked(user_id=9), time=TIME)  # The schema wants the id as a string.
 
     with pytest.raises(BadEvent, match=r"data\.user_id"):
         change()
@@ -94,6 +102,7 @@ def test_event_that_violates_its_schema_rolls_the_transaction_back() -> None:
 
 
 def test_cache_invalidation_key_is_set_after_the_commit_if_enabled(monkeypatch: pytest.MonkeyPatch, settings: Any) -> None:
+    """`changes.note` sets a short-lived Valkey key, which tells caches that the subject has just changed."""
     noted: list[str] = []
     monkeypatch.setattr(publishing.changes, "note", noted.append)
     for settings.OUTBOX_NOTES_CHANGES in (False, True):
@@ -145,6 +154,7 @@ def test_type_without_a_schema_takes_any_json_and_needs_a_topic() -> None:
         publish(NewEvent("order.placed", order, data))
 
 
+# The column `key` holds 64 characters. A subject that is longer, has a NUL or begins like a hash is stored there as a hash.
 @pytest.mark.parametrize("subject", ["x" * 64, "x" * 65, "차" * 5000, "a\0b", "(hash)7"], ids=len)
 def test_a_subject_of_any_length_is_the_key_of_its_record(subject: str) -> None:
     broker = FakeBroker()

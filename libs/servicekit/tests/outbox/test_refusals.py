@@ -1,4 +1,13 @@
-"""Tests outbox events that Kafka rejects: each blocks only later ones of its topic and key, and is listed and retried."""
+"""Tests outbox events that Kafka rejects: each blocks only later ones of its topic and key, and is listed and retried.
+
+The outbox is a table of events that are written in the transaction that causes them, and the relay is the loop that sends its
+rows to Kafka. A rejected row is marked as refused, and stays in the table. `Relay._run_once` runs one iteration of the relay's
+loop, and returns the number of rows that it has handled. `problem()` says why the relay is not ready, and `warning()` reports
+trouble that leaves it ready. `FakeBroker` keeps the accepted records in the list `log`, `values(key)` returns those of one key as
+text, and its hook `refuse` returns the error for a record, or None to accept it. `module` is the relay's module, whose constants
+the tests patch. Rows with the topic `tasks.QUEUE` are Celery tasks. The fixture `database` runs a test on SQLite and again on
+PostgreSQL, unless the test is parametrized with one of them.
+"""
 
 import io
 import re
@@ -40,17 +49,20 @@ def unsent() -> list[str]:
 
 
 def drain(relay: Relay) -> None:
+    """Run enough iterations of the relay to send all rows that can be sent."""
     for _ in range(10):
         relay._run_once(threading.Event())
 
 
 def outbox(*arguments: str) -> str:
+    """Run `manage.py outbox`, which lists, retries or drops refused rows, and return its output."""
     output = io.StringIO()
     call_command("outbox", *arguments, stdout=output, stderr=io.StringIO())
     return output.getvalue()
 
 
 def refusing(code: int, *values: bytes) -> FakeBroker:
+    """Return a broker that rejects the records with these values, with this error code."""
     return FakeBroker(refuse=lambda sent: KafkaError(code) if sent.value in values else None)
 
 
@@ -112,6 +124,7 @@ def test_a_forbidden_topic_is_named_and_starves_no_other(monkeypatch: pytest.Mon
 def test_oversized_event_or_invalid_topic_is_rejected_in_its_transaction(settings: Any) -> None:
     def place(size: int, topic: str = "orders") -> None:
         with transaction.atomic():
+            # This character takes three bytes in UTF-8.
             publish(NewEvent("order.placed", 7, {"item": "차" * (size // 3)}, topic=topic))
 
     with pytest.raises(BadEvent, match=r"data: the event has 1,100,\d+ bytes.*message\.max\.bytes"):
@@ -128,7 +141,7 @@ def test_oversized_event_or_invalid_topic_is_rejected_in_its_transaction(setting
 
 @pytest.fixture
 def admin(settings: Any) -> Iterator[AdminClient]:
-    """Of a broker that would create any topic that a client asks for."""
+    """An admin client of a real broker that auto-creates topics on request. The relay is configured not to request that."""
     with BrokerThread() as broker:
         settings.KAFKA_BOOTSTRAP_SERVERS, settings.OUTBOX_CREATES_TOPICS = broker.bootstrap_servers, False
         yield AdminClient({"bootstrap.servers": broker.bootstrap_servers})
@@ -152,6 +165,7 @@ def drain_until(relay: Relay, left: list[str]) -> None:
 @on_sqlite
 def test_only_the_oversized_events_of_a_rejected_batch_wait_on_a_real_broker(admin: AdminClient, settings: Any) -> None:
     admin.create_topics([NewTopic("orders", 1, config={"max.message.bytes": "2000"})])["orders"].result(30)
+    # b1 exceeds the producer's limit, and a2 the topic's. c1 and d1 fit alone, but not in one batch.
     for value, size in (("a1", 0), ("b1", 1_100_000), ("a2", 3000), ("a3", 0), ("b2", 0), ("c1", 1500), ("d1", 1500), ("c2", 0)):
         write(value, size=size)
     relay = Relay()
@@ -197,7 +211,7 @@ def test_a_deleted_topic_is_named_and_not_created_and_its_events_wait(
         (tasks.QUEUE, "t", b"not JSON \xff"),
         (tasks.QUEUE, "t", b"[]"),
         (tasks.QUEUE, "t", b'{"task": "without arguments"}'),
-        ("orders", "(hash)0", b"not JSON"),
+        ("orders", "(hash)0", b"not JSON"),  # With a hashed key, the relay must parse the value to find the real key.
     ],
 )
 def test_a_damaged_row_stops_no_other_and_is_shown_and_dropped(

@@ -1,4 +1,15 @@
-"""Tests the outbox relay on a fake broker: it sends every committed event in order per key, and then marks it as sent."""
+"""Tests the outbox relay on a fake broker: it sends every committed event in order per key, and then marks it as sent.
+
+The outbox is a table of events that are written in the transaction that causes them, and the relay is the loop that sends its
+rows to Kafka. Only the relay that holds a lease in the database sends; `hold` acquires or renews that lease. `drain_once` sends
+one batch and returns its size, `_run_once` also handles errors, and `problem()` says why the relay is not ready. `module` is the
+relay's module, whose constants the tests patch. Sent rows are pruned after `KEEP`; a test makes that due by moving `_pruned_at`
+back.
+
+`FakeBroker` keeps the accepted records in the list `log`, `values(key)` returns those of one key as text, and its hook `refuse`
+returns the error for a record, or None to accept it. While it is `silent`, it sends no delivery reports. The fixture `database`
+runs a test on SQLite and again on PostgreSQL, unless the test is parametrized with one of them.
+"""
 
 import logging
 import threading
@@ -242,7 +253,7 @@ def test_a_standby_has_no_problem_once_its_database_answers_again(monkeypatch: p
 def test_relay_that_loses_the_lease_abandons_its_batch(relay: Relay, broker: FakeBroker, monkeypatch: pytest.MonkeyPatch) -> None:
     broker.silent = True
     write("a", "a1")
-    monkeypatch.setattr(module, "hold", lambda holder: broker.log == [])
+    monkeypatch.setattr(module, "hold", lambda holder: broker.log == [])  # The lease is lost as soon as a record was produced.
     started = time.monotonic()
     with pytest.raises(DeliveryFailed, match="the lease was lost to another relay"):
         relay.drain_once()
@@ -304,7 +315,7 @@ def test_pruning_runs_at_most_once_per_interval(relay: Relay) -> None:
 
 @pytest.mark.parametrize("database", ["postgresql"], indirect=True)
 def test_transactions_that_commit_in_reverse_id_order_are_both_sent(relay: Relay, broker: FakeBroker) -> None:
-    """A has the lower id and commits last: the relay meets B's event first, and A's all the same.
+    """Transaction A has the lower id and commits last. The relay sends B's event first, and must still find A's.
 
     SQLite has one writer at a time, whose ids are in the order of the commits.
     """
@@ -340,7 +351,7 @@ def test_order_per_key_holds_with_concurrent_writers_and_intermittent_failures(
     monkeypatch.setattr(module, "POLL_SECONDS", 0.01)
     monkeypatch.setattr(module, "BATCH_ROWS", 10)
     seen = iter(range(10**9))
-    broker.refuse = lambda sent: TIMED_OUT if next(seen) % 11 == 5 else None
+    broker.refuse = lambda sent: TIMED_OUT if next(seen) % 11 == 5 else None  # Every eleventh record fails.
     keys = ("a", "b", "c", "d")
 
     def write_all(key: str) -> None:
@@ -383,6 +394,7 @@ def test_an_idle_relay_keeps_its_connection_and_replaces_a_lost_one(
         connection_created.connect(count)
         assert [relay._run_once(threading.Event()) for _ in range(4)] == [1, 0, 0, 0]
         assert len(opened) == 1
+        # Break the connection behind Django's back. One iteration fails, and the next one reconnects.
         connections["default"].connection.close()
         relay._run_once(threading.Event())
         assert relay.problem() is not None

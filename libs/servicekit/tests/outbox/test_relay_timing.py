@@ -1,4 +1,14 @@
-"""Tests the poll intervals, timeouts and backoff of the outbox relay and its helpers, on a fake clock."""
+"""Tests the poll intervals, timeouts and backoff of the outbox relay and its helpers, on a fake clock.
+
+The outbox is a table of events that are written in the transaction that causes them, and the relay is the loop that sends its
+rows to Kafka. Between polls the relay waits for a wake-up through Valkey's pub/sub; `is_reliable` says whether it can count on
+that. `Relay._run_once` runs one iteration of the relay's loop, and returns the number of rows that it has handled. `problem()`
+says why the relay is not ready, and `warning()` reports trouble that leaves it ready. A refused row is one that Kafka has
+rejected, and is retried later. Rows with the topic `tasks.QUEUE` are Celery tasks, which a separate thread sends.
+
+The clock starts at 100 s, and the relay is told to stop at `stops_at`. `FakeBroker.refuse` returns the error for a record, or
+None. `write(value, topic)` adds an outbox row, and `unsent()` lists the values of the unsent rows.
+"""
 
 import threading
 from types import SimpleNamespace
@@ -71,6 +81,7 @@ def test_the_producer_is_idempotent_and_partitions_as_javas_does(monkeypatch: py
     assert (config["client.id"], config["reconnect.backoff.max.ms"]) == ("sample_service-relay", 1000)
 
 
+# After 10 s without work, the poll interval grows from 0.5 s to 2 s.
 @pytest.mark.parametrize(("is_reliable", "waits"), [(True, [0.5] * 21 + [2, 2]), (False, [0.5] * 28)])
 def test_an_idle_relay_polls_less_often_only_if_it_would_be_woken(clock: Clock, is_reliable: bool, waits: list[float]) -> None:
     clock.stops_at, clock.is_reliable = 114, is_reliable
@@ -90,12 +101,14 @@ def test_the_backoff_grows_to_two_seconds_and_ends_with_a_success(clock: Clock) 
     assert clock.waits == [0.1, 0.5, 1, 2, 2, 0.1]
 
 
+# The columns are clock times: of the stop request, of the last delivery report (0 for none), and at which the wait ends.
 @pytest.mark.parametrize(("stops_at", "last_report_at", "ends_at"), [(1000, 0, 131), (1000, 120, 151), (105, 0, 107)])
 def test_a_batch_waits_30_seconds_for_its_next_report_and_one_after_a_stop(
     clock: Clock, stops_at: int, last_report_at: int, ends_at: int
 ) -> None:
     relay, errors = Relay(), []
     relay._stop, clock.stops_at = clock, stops_at
+    # The mock batch never completes. Each `advance` takes a second, and returns whether a delivery report has arrived.
     relay._wait_for(Mock(errors=errors, is_done=lambda: False, advance=lambda: clock.wait(1) or clock.now == last_report_at))
     assert (clock.now, errors) == (ends_at, ["no acknowledgement within the time-out"])
 
@@ -116,6 +129,7 @@ def test_a_topic_counts_as_refusing_after_twenty_seconds_of_nothing_but_failures
     broker.refuse = lambda sent: None
     relay.drain_once()
     write("a2")
+    # The success has reset the timer, which starts again at the first of these failures.
     assert [refusals_after(seconds) for seconds in (30, 20, 0.5)] == [0, 0, 1]
 
 
@@ -128,9 +142,10 @@ def test_a_topic_is_tried_again_after_five_seconds_and_an_event_after_a_minute(
     refusals.mark({rows[0]: "_UNKNOWN_TOPIC", rows[1]: "INVALID_RECORD"})
     marked = list(refusals.refused().order_by("id"))
     assert [(row.retry_at - now).total_seconds() for row in marked] == [5, 60]
-    refusals.mark({marked[0]: "_UNKNOWN_TOPIC"})
+    refusals.mark({marked[0]: "_UNKNOWN_TOPIC"})  # Only the first refusal of a row is logged.
     assert len(caplog.messages) == 2
     assert caplog.messages[0].startswith("1 refused by orders: the topic does not exist")
+    # The metrics count the same rows.
     age = (now - rows[0].created_at).total_seconds()
     assert [tuple(sample)[:3] for sample in metrics.samples()] == [
         (f"board_outbox_{name}", {"database": "default"}, value)
@@ -155,6 +170,7 @@ def test_a_task_that_is_sent_during_the_shutdown_is_marked_and_the_next_one_wait
     relay = Relay(FakeBroker().make_producer)
     assert (relay.drain_once(0), has_begun.wait(60)) == (2, True)
     close = relay._sender.close
+    # The first task ends only after the shutdown has begun.
     monkeypatch.setattr(relay._sender, "close", lambda: (close(), may_end.set()))
     relay._finish_tasks()
     assert unsent() == ["b"]
@@ -169,6 +185,7 @@ def test_new_tasks_go_first_and_a_batch_with_a_failure_stops_after_two_seconds(
         delivery.refused = {rows[0]: "failed"} if rows[0].id == failing else {}
 
     monkeypatch.setattr(tasks, "send", send)
+    # The rows 2 and 3 are new. The rows 0 and 1 are retries, which go in the order of `retry_at`.
     rows = [OutboxEvent(id=number, retry_at=retry_at) for number, retry_at in enumerate([9, 8, None, None])]
     for failing, expected in ((None, [2, 3, 1, 0]), (2, [2, 3, 1])):  # noqa: B007 - `send` reads it
         tried: list[int] = []
@@ -198,7 +215,12 @@ def test_a_relay_of_another_database_is_named_in_reports_and_its_crash_stops_the
 
 
 def test_circuit_breakers_skip_valkey_for_two_seconds_after_an_error(clock: Clock, valkey: Mock) -> None:
+    """`_Waker` publishes wake-ups, and `Changes` sets and checks the keys that tell caches of a recent change.
+
+    `is_quiet` is true only if Valkey responds and has no such key.
+    """
     waker, notes = waking._Waker(), changes.Changes()
+    # The commands of `notes` get an error, then "no such key", then "the key exists", and then a successful SET.
     valkey.publish.side_effect, valkey.execute_command.side_effect = [RedisError, 1], [RedisError, 0, 1, True]
     for seconds, is_quiet, calls in ((0, False, 1), (1.5, False, 1), (0.5, True, 2)):
         clock.now += seconds

@@ -1,4 +1,7 @@
-"""`GET /v1/outbox`: what waits, and the times of a key's events for those who may read it."""
+"""Tests `GET /v1/outbox`, which reports the events that wait to be sent to Kafka, and with `?key=` the times of one key's events.
+
+`write(key)` adds an unsent event to the outbox table. The view's option `may_read` decides whose events a caller may see.
+"""
 
 import json
 from typing import Any
@@ -14,7 +17,7 @@ pytestmark = [pytest.mark.usefixtures("database"), pytest.mark.parametrize("data
 
 
 def report(query: str = "", **options: Any) -> dict[str, Any]:
-    """The body, after a check that it has null only where the OpenAPI document allows it."""
+    """Return the response's body, after checking that it has null only where the serializers, and so OpenAPI, allow it."""
     response = OutboxView.as_view(permission_classes=(), **options)(RequestFactory().get(f"/v1/outbox?{query}"))
     body = json.loads(response.render().content)
     for serializer, found in [(OutboxOutput(), body), *((EventOutput(), event) for event in body["events"])]:

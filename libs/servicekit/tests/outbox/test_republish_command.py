@@ -1,4 +1,10 @@
-"""`manage.py republish`: its modes, its output and its errors. The services' own tests run real republications."""
+"""`manage.py republish`: its modes, its output and its errors. The services' own tests run real republications.
+
+The command publishes the database's current state to Kafka again. By default that is a repair after log and database have
+diverged (a fault), so Celery tasks may have been lost too, and the apps' `after_lost_tasks` hooks run. `--routine` only makes
+older records dispensable, `--accept-loss` goes on without a lost database, `--consumed` names a file of the offsets that
+consumers have applied, and `--check` only compares log and database.
+"""
 
 import json
 from datetime import UTC, datetime
@@ -16,12 +22,14 @@ from servicekit.outbox.management.commands import republish as command
 from servicekit.upkeep.republishing.bulk import Consumed
 from servicekit.upkeep.republishing.run import RepublishFailed, Result
 
+# The service, the start time, the first offset in each partition, and the repaired fault. `raised` counts corrected rows.
 RESULT = Result("shop", datetime(2026, 1, 2, tzinfo=UTC), {("t", 1): 5, ("t", 0): 4}, "behind", events=3, raised=2, deleted=1)
-renew = Mock()
+renew = Mock()  # The `after_lost_tasks` hook, which would enqueue tasks again.
 
 
 @pytest.fixture(autouse=True)
 def republish(monkeypatch: pytest.MonkeyPatch) -> Mock:
+    """Replace the real work by a mock that reports the progress 1 of 3 and returns RESULT, and register the hook `renew`."""
     made = Mock(side_effect=lambda progress, **options: progress(1, 3) or RESULT)
     monkeypatch.setattr(command, "republish", made)
     *_, app = apps.get_app_configs()
@@ -86,9 +94,11 @@ def test_modes_exclude_each_other() -> None:
 def test_check_publishes_nothing_and_reports_the_fault(republish: Mock, monkeypatch: pytest.MonkeyPatch) -> None:
     with pytest.raises(CommandError, match=r"^sample_service has no setting REPUBLISH$"):
         run("--check")
+    # Fake the comparison: `examiner` would read the log, and `table.standing` returns the fault that it found, at first none.
     monkeypatch.setattr(command, "configured_publisher", lambda: "the publisher")
     monkeypatch.setattr(command, "Examiner", {"the publisher": (examiner := Mock())}.get)
     monkeypatch.setattr(command, "position_table", table := SimpleNamespace(standing=lambda: "", describe=str))
+    # Kafka refuses one whole topic and one single event. Only the topic is reported.
     groups = [SimpleNamespace(error=error) for error in (min(refusals.OF_TOPIC), min(refusals.OF_EVENT))]
     monkeypatch.setattr(refusals, "summary", lambda: groups)
     assert run("--check") == ["the log and the database agree"]

@@ -1,4 +1,9 @@
-"""Tests Celery tasks in the outbox: a task is sent only after a commit, and tasks and events do not block each other."""
+"""Tests Celery tasks in the outbox: a task is sent only after a commit, and tasks and events do not block each other.
+
+`tasks.enqueue` stores a task as a row of the outbox table, beside the Kafka events. The relay sends the rows: `drain_once`
+handles one batch and returns its size, and `problem()` says why the relay is not ready. Tasks go to Celery through `jobs.send`,
+and events to a `FakeBroker`, whose `log` and `values(key)` show what it has received.
+"""
 
 from typing import Any
 
@@ -18,6 +23,7 @@ pytestmark = pytest.mark.usefixtures("database")
 
 @pytest.fixture
 def sent(monkeypatch: pytest.MonkeyPatch) -> list[tuple[Any, ...]]:
+    """Collect the name, the arguments and the id of each task that is handed to Celery."""
     found: list[tuple[Any, ...]] = []
     monkeypatch.setattr(jobs, "send", lambda *message: found.append(message))
     return found
@@ -55,7 +61,7 @@ def test_a_task_that_no_broker_takes_waits_and_holds_back_no_event(
         patch.setattr(jobs, "send", fail)
         assert relay.drain_once() == 3
     assert broker.values("a") == ["event"] and "2 refused by (task queue)" in str(relay.problem())
-    OutboxEvent.objects.filter(retry_at__isnull=False).update(retry_at=now())
+    OutboxEvent.objects.filter(retry_at__isnull=False).update(retry_at=now())  # Make the retries due.
     assert relay.drain_once() == 2
     assert [name for name, *_ in sent] == ["first", "second"] and relay.problem() is None
 
@@ -82,6 +88,7 @@ def test_tasks_are_sent_while_an_event_waits_for_its_broker(sent: list[tuple[Any
     acknowledge, waiting = producer.poll, OutboxEvent.objects.filter(topic=tasks.QUEUE, sent_at__isnull=True)
 
     def acknowledge_after_the_tasks(timeout: float) -> int:
+        """Withhold the event's acknowledgement until two tasks have been enqueued and sent, one after the other."""
         if waiting.exists():
             return 0
         if not names:

@@ -1,4 +1,9 @@
-"""Tests waking the outbox relay through a real Valkey's pub/sub, and that a missing or hanging Valkey delays no writer."""
+"""Tests waking the outbox relay through a real Valkey's pub/sub, and that a missing or hanging Valkey delays no writer.
+
+The outbox is a table of events that are written in the transaction that causes them, and the relay is the loop that sends its
+rows to Kafka. A writer calls `wake_relay` after its commit, which ends the relay's `WakeupListener.wait`. The first `wait` also
+subscribes. Without the fixture `server`, VALKEY_URL names an address at which nothing listens.
+"""
 
 import os
 import signal
@@ -19,7 +24,7 @@ from servicekit.outbox.relay import Relay
 from servicekit.outbox.waking import WakeupListener, wake_relay
 from waiting import wait_until
 
-LONG = 60.0
+LONG = 60.0  # A timeout in seconds that only a missed wake-up would reach.
 
 
 @pytest.fixture(autouse=True)

@@ -1,4 +1,8 @@
-"""Tests the serializer fields for ids and texts, and that they accept what their patterns in the OpenAPI document allow."""
+"""Tests the serializer fields for ids and texts, and that they accept what their patterns in the OpenAPI document allow.
+
+Ids are 64-bit numbers that JSON carries as strings, because JavaScript's numbers are exact only up to 2**53. `IdField` is the
+serializer field, `IdInputField` its variant for request bodies, and `IdConverter` the URL path converter.
+"""
 
 import re
 from typing import Any
@@ -15,6 +19,7 @@ from servicekit.rest.fields import ID_MAX, IdConverter, IdField, IdInputField, I
 
 def described(field: Field[Any, Any, Any, Any]) -> re.Pattern[str]:
     """Return the field's pattern from the OpenAPI document."""
+    # Unlike JSON Schema's `$`, Python's also matches before a final newline.
     return re.compile(get_override(field, "field")["pattern"].removesuffix("$") + r"\Z")
 
 
@@ -71,6 +76,7 @@ def test_text_that_matches_the_openapi_pattern_is_accepted(text: str) -> None:
     assert TextField(trim_whitespace=False).run_validation(text)
 
 
+# Hangul filler, zero-width space with a blank Braille pattern, variation selector, soft hyphen, and NUL.
 @pytest.mark.parametrize("text", ["", " \n", "\u3164", "\u200b\u2800", "\ufe0f", "\u00ad", "a\x00"])
 def test_invisible_text_or_a_null_character_is_rejected(text: str) -> None:
     assert not described(TextField()).search(text)

@@ -1,4 +1,9 @@
-"""Tests authentication by signed tokens (JWT) against the sample service, including the error for each kind of bad token."""
+"""Tests authentication by signed tokens (JWT) against the sample service, including the error for each kind of bad token.
+
+`token(id)` and `client_of(id)` give a valid token and a test client for a user, signed with `private_key()`. `GET /v1/me` returns
+the authenticated `Caller`. `is_limited` marks a token to which rate limits apply, and `generation` is a counter of the account
+that grows when its tokens are revoked.
+"""
 
 import base64
 import json
@@ -22,7 +27,7 @@ from servicekit.rest.fields import ID_MAX
 from servicekit.rest.identity import Caller, WriterInput, public_key, reader_of, sign, verify
 from servicekit.rest.problems import FieldForbidden
 
-KIM = Caller(ID_MAX, "김철수", is_staff=True)
+KIM = Caller(ID_MAX, "김철수", is_staff=True)  # A Korean name, to test text that is not ASCII.
 HOUR = timedelta(hours=1)
 
 
@@ -42,6 +47,7 @@ def refused(authorization: str | None) -> str:
 
 
 def claims(**change: Any) -> dict[str, Any]:
+    """Return valid claims with these changes. None removes a claim."""
     now = int(time.time())
     found = {"iss": "board", "sub": "7", "name": "kim", "staff": False, "iat": now, "exp": now + 60} | change
     return {name: value for name, value in found.items() if value is not None}
@@ -76,7 +82,7 @@ def test_a_token_that_was_accepted_still_expires(monkeypatch: pytest.MonkeyPatch
 
 
 def test_clock_skew_is_tolerated() -> None:
-    """By half a minute when this one is ahead; when it is behind, by any time."""
+    """A token is accepted for half a minute after its expiry, and however far its issue time lies in the future."""
     now = int(time.time())
     for times in ({"exp": now - 20}, {"iat": now + 3600, "exp": now + 3660}):
         assert me(f"Bearer {jwt.encode(claims(**times), private_key(), 'EdDSA')}").status_code == 200
@@ -104,7 +110,7 @@ def test_missing_or_wrong_claim_makes_the_token_invalid(change: dict[str, Any]) 
 
 
 def test_forged_tokens_are_rejected() -> None:
-    """Another key; no signature at all; the public key as the secret of an HMAC; a changed claim."""
+    """The forgeries use another key, no signature, the public key as an HMAC secret, a changed claim, and plain garbage."""
     public = private_key().public_key().public_bytes(Encoding.Raw, PublicFormat.Raw)
     header, _, signature = token(7).split(".")
     changed = base64.urlsafe_b64encode(json.dumps(claims(staff=True)).encode()).decode().rstrip("=")
@@ -169,12 +175,15 @@ def test_a_token_keeps_every_property_of_its_caller_and_an_older_one_has_default
     ],
 )
 def test_401_response_names_the_cause(change: dict | None, code: str, detail: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    # The user id, the generation and the issue time.
     monkeypatch.setattr(revocations.known, "is_revoked", lambda *token: token == (7, 2, 1234))
     problem = me("Bearer" if change is None else f"Bearer {jwt.encode(claims(**change), private_key(), 'EdDSA')}").json()
     assert (problem["code"], problem["title"]) == (code, detail)
 
 
 def test_a_body_may_name_only_the_caller_as_its_writer_even_for_staff() -> None:
+    """`WriterInput` accepts an optional `writer_id` in a request body, checks it against the token, and drops it."""
+
     def read(**body: object) -> dict[str, Any]:
         return WriterInput.read(SimpleNamespace(user=KIM, data=body))
 

@@ -1,4 +1,8 @@
-"""Tests that OpenAPI documents declare problem+json errors for every operation, and that real errors match that schema."""
+"""Tests that OpenAPI documents declare problem+json errors for every operation, and that real errors match that schema.
+
+`add_problems` is a postprocessing hook of drf-spectacular, and ignores its arguments after the schema. The requests go to
+`sample_service`, the minimal Django project on which servicekit is tested.
+"""
 
 from django.test import Client
 from servicekit.rest.openapi import add_problems

@@ -1,4 +1,8 @@
-"""Tests cursor pagination: the next cursor, and the validation of the parameters `page_size` and `cursor`."""
+"""Tests cursor pagination: the next cursor, and the validation of the parameters `page_size` and `cursor`.
+
+`page(items, size, cursor_of)` gets up to one item more than the page size, and returns the page and the next cursor. ID is the
+regular expression of an id.
+"""
 
 import re
 from typing import Any
@@ -33,6 +37,7 @@ class ThingsQuery(PageQuery):
 
 
 def asked(**values: str) -> Any:
+    """Return the validated parameters of a request with this query string."""
     return query_of(Request(RequestFactory().get("/", values)), ThingsQuery)
 
 

@@ -21,6 +21,7 @@ def client() -> Client:
 
 
 def problem(answer: HttpResponse, status: int) -> dict[str, Any]:
+    """Assert that the response is a well-formed problem document with this status, and return its body."""
     assert answer.status_code == status, answer.content
     assert answer["Content-Type"] == "application/problem+json"
     found: dict[str, Any] = answer.json()
@@ -94,6 +95,7 @@ def test_each_invalid_field_has_an_error_code(client: Client) -> None:
         (b"[" * 200_000, "body"),
         (b'{"id": "7", "name": "a", "name": "b"}', "name"),
         (b'{"id": "7", "name": "\\ud800"}', "name"),
+        # The duplicate name is a lone surrogate, which the response can show only as "?".
         (b'{"id": "7", "\\ud800": "a", "\\ud800": "b"}', "?"),
     ],
 )
@@ -196,7 +198,7 @@ def test_unavailable_dependency_gets_503_with_retry_after(client: Client, failur
 def test_failed_post_is_invited_to_retry_only_with_an_idempotency_key(
     client: Client, key: str | None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The connection may have broken while it was committed."""
+    """The connection may have broken during the commit, so a retry without the key could create a duplicate."""
 
     def fail(self: object, data: object) -> object:
         raise OperationalError("server closed the connection unexpectedly")

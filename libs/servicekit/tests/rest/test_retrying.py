@@ -1,4 +1,7 @@
-"""Tests retrying a request to another service when the connection is refused or closed, as when a replica stops."""
+"""Tests retrying a request to another service when the connection is refused or closed, as when a replica stops.
+
+`Neighbours` is the HTTP client with which services call each other.
+"""
 
 import socket
 from concurrent.futures import ThreadPoolExecutor
@@ -14,7 +17,7 @@ def test_a_read_is_sent_again_on_a_new_connection() -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor(1) as client:
         listener.settimeout(30)
         answer = client.submit(Neighbours(1, 30).get, f"http://127.0.0.1:{listener.getsockname()[1]}/")
-        for response in (b"", b"HTTP/1.0 200 OK\r\n\r\n{}"):
+        for response in (b"", b"HTTP/1.0 200 OK\r\n\r\n{}"):  # The first connection is closed without a response.
             with listener.accept()[0] as connection:
                 connection.recv(65536)
                 connection.sendall(response)

@@ -1,4 +1,10 @@
-"""The list of revoked tokens as one process knows it, while Valkey changes, fails or goes back in time."""
+"""The list of revoked tokens as one process knows it, while Valkey changes, fails or goes back in time.
+
+A token carries its account's generation, a number that grows whenever the account's tokens are revoked. The list in Valkey maps
+user ids to their lowest valid generation: `{"7": 2}`. `is_revoked(user_id, generation, issued_at)` checks a token, and
+`is_in_doubt` says that the last read found no usable list. `announce` writes the list, and `follow` starts a thread that keeps
+reading it. The fake clock stands at 1000 s.
+"""
 
 from types import SimpleNamespace
 from unittest.mock import MagicMock, Mock, call
@@ -26,6 +32,7 @@ def clock(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
 
 
 def read(known: Revocations, valkey: MagicMock, *values: object) -> Revocations:
+    """Refresh the list once for each value, which Valkey returns or raises, and return `known`."""
     valkey.get.side_effect = values
     for _ in values:
         known.refresh()
@@ -58,6 +65,7 @@ def test_each_outage_is_logged_once(valkey: MagicMock, caplog: pytest.LogCapture
 def test_an_older_list_frees_only_tokens_that_were_signed_after_it(
     valkey: MagicMock, clock: SimpleNamespace, older: bytes
 ) -> None:
+    """After Valkey was restored from a backup, the process remembers the lost revocation for a week, a token's longest life."""
     known = read(Revocations(), valkey, b'{"7": 3}', older, b"{}")
     assert [known.is_revoked(7, *token) for token in ((2, 1000), (2, 1001), (3, 1000))] == [True, False, False]
     for seconds, is_remembered in ((WEEK_SECONDS - 1, True), (WEEK_SECONDS, False)):
@@ -70,6 +78,7 @@ def test_a_list_is_written_only_when_it_has_changed(valkey: MagicMock) -> None:
     valkey.get.side_effect = [None, value]
     for _ in range(2):
         revocations.announce({8: 1, 7: 2})
+    # The arguments of the Lua script that stores and publishes the list.
     assert [made.args[1:] for made in valkey.eval.call_args_list] == [(1, KEY, value)]
 
 
@@ -80,13 +89,15 @@ def test_list_is_read_after_each_message_timeout_and_lost_subscription(
     monkeypatch.setattr(revocations.threading, "Thread", thread := Mock())
     changes = valkey.pubsub().__enter__()
     valkey.pubsub().__exit__.return_value = False
+    # A message, a timeout, a lost subscription, and then an exception that ends the thread's endless loop.
     changes.get_message.side_effect = ["subscribed", None, RedisError(), SystemExit()]
     valkey.get.side_effect = [b'{"7": 1}', b"{}", RedisError(), b'{"7": 5}']
     known = Revocations()
     known.follow()
     assert (known.is_revoked(7, 0), thread.call_args.kwargs["daemon"], thread.return_value.start.call_count) == (True, True, 1)
     with pytest.raises(SystemExit):
-        thread.call_args.kwargs["target"]()
+        thread.call_args.kwargs["target"]()  # Run the thread's loop here.
+    # The wait is 3 s instead of 6 s after a failed read of the list.
     assert [made.kwargs["timeout"] for made in changes.get_message.call_args_list] == [6, 6, 3, 6]
     assert (changes.subscribe.call_args_list, check.call_args_list) == ([call(KEY)] * 2, [call(changes)])
     assert (known.is_revoked(7, 4), clock.sleep.call_args_list) == (True, [call(3)])

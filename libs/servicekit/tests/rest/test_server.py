@@ -1,4 +1,9 @@
-"""A service's HTTP server when it stops, and when it is overloaded."""
+"""Tests that a service's HTTP server shuts down gracefully, and sheds load when requests wait too long in its queue.
+
+`ServiceProcess` runs a `manage.py` command as a server process during a `with` block, and its `ready()` requests /readyz.
+`assert_drains` sends SIGTERM, and checks that the server still answers on a keep-alive connection, asks the client to close it,
+and exits.
+"""
 
 from pathlib import Path
 
@@ -17,6 +22,7 @@ def test_open_connections_are_served_after_sigterm(tmp_path: Path) -> None:
 
 
 def test_a_request_that_has_waited_too_long_gets_503(tmp_path: Path) -> None:
+    # With a limit of -1 s in this manage.py, every request has waited too long.
     (manage := tmp_path / "manage.py").write_text(
         f"import sys\nsys.path.insert(0, {str(MANAGE.parents[1])!r})\n"
         "from servicekit.rest import server\nfrom servicekit.runtime.command_line import main\n"

@@ -1,4 +1,8 @@
-"""The key with which services read from each other: rotated by deleting it, and kept through an outage of Valkey."""
+"""The key with which services read from each other: rotated by deleting it, and kept through an outage of Valkey.
+
+The key is a shared secret in Valkey, which the first process that needs it creates. Each process caches it for two seconds, and
+reads it again at once when a request has another key. `headers()` is for the caller, and `is_valid` for the called service.
+"""
 
 from collections.abc import Iterator
 from types import SimpleNamespace
@@ -11,7 +15,7 @@ from servicekit.runtime import circuit_breaker
 
 
 class Valkey:
-    """Holds one key as the script of `service_key` does, and the time."""
+    """A fake Valkey that runs the get-or-create script on one key, and counts the calls. `now` is the fake clock's time."""
 
     def __init__(self) -> None:
         self.key: str | None = None
@@ -40,6 +44,7 @@ def valkey(monkeypatch: pytest.MonkeyPatch) -> Iterator[Valkey]:
 def test_the_first_process_creates_a_long_key_and_only_that_is_valid(valkey: Valkey) -> None:
     assert service_key.headers() == {"X-Service-Key": valkey.key}
     assert len(valkey.key) >= 32
+    # The last one is not ASCII.
     assert [service_key.is_valid(sent) for sent in (valkey.key, valkey.key[:-1], "", "열쇠")] == [True, False, False, False]
 
 
@@ -63,4 +68,5 @@ def test_outage_keeps_the_last_key_and_opens_the_circuit_breaker_for_two_seconds
 
 def test_a_process_that_has_never_reached_valkey_accepts_nothing(valkey: Valkey) -> None:
     valkey.is_down = True
+    # AS_SERVICE is a placeholder that the HTTP client replaces by the key.
     assert not any(map(service_key.is_valid, ("", "None", service_key.AS_SERVICE)))

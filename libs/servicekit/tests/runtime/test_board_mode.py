@@ -1,4 +1,8 @@
-"""Tests how the environment variables decide whether a new message board starts in club mode or in learner mode."""
+"""Tests how the environment variables decide whether a new message board starts in club mode or in learner mode.
+
+Club mode serves a real community and hides Kafka; learner mode teaches Kafka. Without BOARD_MODE, a site with a public URL is a
+club, unless BOARD_CONSOLE shows the Kafka console to everybody. An empty result means that the mode is not decided yet.
+"""
 
 import pytest
 from servicekit.runtime import board_mode

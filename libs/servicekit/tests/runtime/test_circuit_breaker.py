@@ -1,4 +1,8 @@
-"""Tests when the circuit breaker opens, lets calls through again and closes, on a fake clock."""
+"""Tests when the circuit breaker opens, lets calls through again and closes, on a fake clock.
+
+The arguments of `CircuitBreaker` are the number of consecutive failures that open it, and the seconds for which it stays open.
+While it is open, callers skip their calls. In the half-open state, `is_open()` itself grants the one trial call.
+"""
 
 from types import SimpleNamespace
 

@@ -1,4 +1,9 @@
-"""Tests crash points, the named places where a test can have a process killed, and that their registry matches the source."""
+"""Tests crash points, the named places where a test can have a process killed, and that their registry matches the source.
+
+The code calls `crash_points.reach(name)` at each point, and POINTS is the registry of names. The environment variable CRASH_AT
+arms a point by its name, or by `@FILE` for a file that holds the name. The process creates the file CRASH_MARK before it dies,
+and does not die again while that file exists.
+"""
 
 import os
 import re

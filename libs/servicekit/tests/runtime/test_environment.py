@@ -156,10 +156,10 @@ def test_value_that_is_not_a_url_is_not_printed(refused: Callable[..., str], val
 
 @pytest.mark.parametrize("password", ["12/34", "12?34", "12#34"])
 def test_a_password_that_ends_the_address_too_early_is_refused(refused: Callable[..., str], password: str) -> None:
-    """Its beginning would be the port, and the rest would be named in every message of the client."""
+    """An unescaped /, ? or # ends the host part. The password's start would become the port, and its rest would be logged."""
     shown = refused(lambda: environment.url("VALKEY_URL", ("redis",)), "VALKEY_URL", f"redis://board:{password}@host:6379/0")
     assert "'redis://…@host:6379/0'" in shown
-    assert "%2F %3F %23" in shown
+    assert "%2F %3F %23" in shown  # The message says how to escape these characters.
 
 
 def test_sqlite_takes_the_write_lock_at_once_and_waits_for_it(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -201,6 +201,7 @@ def test_postgresql_sessions_have_timeouts_except_in_migrations(database: Databa
 
 @pytest.mark.parametrize("database", ["postgresql"], indirect=True)
 def test_the_migrations_of_another_project_keep_its_statement_timeout(database: Database, settings: Any) -> None:
+    """A Django project that uses servicekit without the setting keeps its statement timeout during `migrate`."""
     del settings.MIGRATIONS_LIFT_STATEMENT_TIMEOUT
     connection.close()
     with connection.cursor() as cursor:
@@ -222,7 +223,7 @@ def test_the_query_of_a_database_reaches_libpq(monkeypatch: pytest.MonkeyPatch) 
 @pytest.mark.parametrize(
     ("value", "allowed"),
     [
-        ("postgresql://db/articles?ssl_mode=require", "ssl_mode is none"),
+        ("postgresql://db/articles?ssl_mode=require", "ssl_mode is none"),  # That is, it is not a parameter of libpq.
         ("postgresql://db/articles?sslmode=strict", "verify-full"),
         ("sqlite:////db?mode=ro", "without a query"),
     ],
@@ -236,7 +237,7 @@ def valkey_url() -> str:
 
 
 def test_valkey_gets_tls_and_the_password_of_its_file(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    (file := tmp_path / "password").write_bytes(b"\xef\xbb\xbfs3/cret@\r\n")
+    (file := tmp_path / "password").write_bytes(b"\xef\xbb\xbfs3/cret@\r\n")  # With a byte order mark and CRLF, as on Windows.
     monkeypatch.setenv("VALKEY_PASSWORD_FILE", str(file))
     monkeypatch.setenv("VALKEY_URL", f"rediss://valkey:6380/1?ssl_ca_certs={file}")
     made = ConnectionPool.from_url(valkey_url()).make_connection()
@@ -248,7 +249,7 @@ def test_valkey_gets_tls_and_the_password_of_its_file(monkeypatch: pytest.Monkey
     ("value", "allowed"),
     [
         ("redis://:s3cret@valkey?ssl_cert_reqs=required", "begins with rediss://"),
-        ("rediss://:s3cret@valkey?ssl_ca_certs=/gone.crt", "/gone.crt is none"),
+        ("rediss://:s3cret@valkey?ssl_ca_certs=/gone.crt", "/gone.crt is none"),  # That is, no such file exists.
         ("rediss://:s3cret@valkey?cacert=ca.crt", "cacert"),
     ],
 )

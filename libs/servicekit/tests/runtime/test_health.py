@@ -1,4 +1,9 @@
-"""Tests the health checks /livez and /readyz, both on a worker's own health server and through Django."""
+"""Tests the health checks /livez and /readyz, both on a worker's own health server and through Django.
+
+A worker is a service's background process, which has no Django server and so runs a `HealthServer`. `Problems` maps the name of
+each failing part to a description. `database_at(url)` points Django's default database elsewhere, and `valkey` starts a real
+server; without it, VALKEY_URL names an address at which nothing listens.
+"""
 
 import threading
 from collections.abc import Iterator

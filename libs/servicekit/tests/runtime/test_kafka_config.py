@@ -1,4 +1,8 @@
-"""Tests the client properties file BOARD_KAFKA_CONFIG on a secured broker: logins, missing ACLs and unsafe settings."""
+"""Tests the client properties file BOARD_KAFKA_CONFIG on a secured broker: logins, missing ACLs and unsafe settings.
+
+`BrokerThread` runs a real broker in this process, with the given users and their ACLs. `KafkaAccess` is the readiness check that
+logs in and looks for missing ACLs. Share groups (KIP-932) are Kafka's queues, which carry the Celery tasks.
+"""
 
 from collections.abc import Iterator
 from contextlib import closing
@@ -20,6 +24,7 @@ from tinykraft_wire.client.security import for_librdkafka, read_properties
 from waiting import wait_until
 
 RIGHTS = ["create, write, read topic orders", "describe topic parcels", "read group shop", "describe group board-reader"]
+# Only the user with the documented ACLs may also configure the share group, which setting up the task queue needs.
 QUEUE_USERS = {
     "broad": ["create, write, read topic board.*", "read group board.*"],
     "documented": ["create, write, read topic board.*", "read, describe-configs, alter-configs group board.*"],
@@ -33,12 +38,14 @@ def broker() -> Iterator[BrokerThread]:
 
 
 def configure(settings: Any, broker: BrokerThread, path: Path, more: dict[str, str], user: str = "shop") -> None:
+    """Write a properties file with this user's login and the settings `more`, and make the service use it."""
     login = for_librdkafka(read_properties(broker.client(user).properties_file))
     path.write_text(render_properties({"bootstrap.servers": broker.bootstrap_servers, **login, **more}))
     settings.BOARD_KAFKA_CONFIG, settings.KAFKA_BOOTSTRAP_SERVERS, settings.OUTBOX_CREATES_TOPICS = path, "", True
 
 
 def problem(*subscriptions: tuple[str, list[str]]) -> str | None:
+    """Run the access check for these (group, topics) pairs, and return its problem, or None."""
     access = access_to(subscriptions)
     assert isinstance(access, KafkaAccess) and access.problem() == "it has not logged in yet"
     access.check()

@@ -1,4 +1,8 @@
-"""Tests `Linger`, which pauses a loop briefly so that events form batches. A round is given as (time, number of events)."""
+"""Tests `Linger`, which pauses a loop briefly so that events form batches. A round is given as (time, number of events).
+
+`pause_seconds` gets the number of events that a round has handled. It asks for a pause after more than two events, or after three
+rounds in quick succession, but never after a full batch, which indicates a backlog.
+"""
 
 import pytest
 from servicekit.runtime.linger import ROUND_SECONDS, Linger
@@ -16,5 +20,6 @@ BATCH = 200
     ],
 )
 def test_loop_pauses_only_for_a_steady_stream_of_events(rounds, pauses) -> None:
+    # The fake clock is read only in rounds with events.
     linger = Linger(BATCH, iter([at for at, count in rounds if count]).__next__)
     assert [linger.pause_seconds(count) for _, count in rounds] == pauses

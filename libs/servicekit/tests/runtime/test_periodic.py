@@ -1,4 +1,8 @@
-"""Periodic work: when it pauses, which errors it survives, and when it closes its database connections."""
+"""Tests `Periodic`, a worker's loop for recurring work: its pauses, the errors that it survives, and its database connections.
+
+`run_once` returns True if more work is waiting. In the expected steps, a number is a pause in seconds, "run" is a call of
+`run_once`, and "close" is the closing of the database connections. `Scripted(outcomes, 5)` has an interval of 5 s.
+"""
 
 import threading
 
@@ -25,6 +29,8 @@ class Scripted(periodic.Periodic):
 
 @pytest.fixture
 def steps_of(monkeypatch):
+    """Return a function that runs a component without real pauses until its outcomes are used up, and returns its steps."""
+
     def run(component):
         class Stop(threading.Event):
             def wait(self, timeout=None):

@@ -1,4 +1,10 @@
-"""Tests a service's `web`, `worker` and `jobs` commands as real processes: startup, startup errors and shutdown."""
+"""Tests a service's `web`, `worker` and `jobs` commands as real processes: startup, startup errors and shutdown.
+
+`web` serves HTTP, `jobs` runs Celery tasks, and `worker` runs background components in threads, such as the relay, which sends
+the events of the outbox table to Kafka. `sample_service` is the minimal Django project on which servicekit is tested.
+`ServiceProcess` runs a `manage.py` command as a server process during a `with` block, and its `ready()` requests /readyz. Nothing
+listens at the default addresses of Kafka and Valkey.
+"""
 
 import json
 import logging
@@ -24,6 +30,7 @@ from waiting import wait_until
 
 pytestmark = pytest.mark.full
 MANAGE = Path(__file__).parents[1] / "sample_service/manage.py"
+# Each command's options for its port and its host.
 OPTIONS = {"web": ("--port", "--host"), "worker": ("--health-port", "--health-host"), "jobs": ("--health-port", "--health-host")}
 on_sqlite = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 both_kinds = pytest.mark.parametrize("kind", ["web", "worker"])
@@ -54,7 +61,7 @@ def test_process_starts_becomes_ready_and_stops(kind: str, database: Database, t
 
 @both_kinds
 def test_neither_log_nor_health_shows_a_password(kind: str, tmp_path: Path) -> None:
-    """Of a database and a Valkey that do not answer."""
+    """The passwords are those of a database and a Valkey that do not answer."""
     secret = "s3%2F%3A%40%23%3Fcret"
     addresses = {
         "DATABASE_URL": f"postgresql://board:{secret}@127.0.0.1:1/board",
@@ -81,6 +88,7 @@ def test_a_request_that_has_begun_is_finished(database: Database, tmp_path: Path
     mark = tmp_path / "mark"
     process = ServiceProcess(MANAGE, "web", tmp_path / "log").start()
     with ThreadPoolExecutor() as pool:
+        # This view creates the file `mark`, and responds once the file is deleted.
         answer = pool.submit(requests.get, f"{process.url}/v1/slow", params={"mark": str(mark)}, timeout=60)
         wait_until(mark.exists, "the request to begin")
         assert process.process is not None
@@ -92,7 +100,7 @@ def test_a_request_that_has_begun_is_finished(database: Database, tmp_path: Path
 
 
 def accepts(port: int) -> bool:
-    """Whether a new request is answered; the one on its way must not be what answers."""
+    """Return whether the server still answers a new request."""
     try:
         return requests.get(f"http://127.0.0.1:{port}/livez", timeout=0.3).ok
     except (requests.ConnectionError, requests.Timeout):
@@ -174,7 +182,7 @@ def test_too_large_a_body_is_refused_before_it_is_read(database: Database, tmp_p
         assert requests.get(f"{process.url}/livez", timeout=30).ok
 
 
-# The worker by itself.
+# Tests of `Worker` in this process, with fake components. `run(host, health_port)` returns the exit status.
 
 
 class FakeComponent:
@@ -204,7 +212,7 @@ class FakeComponent:
 
 @pytest.fixture(autouse=True)
 def signals() -> Iterator[None]:
-    """A worker that runs in this process takes the signals over."""
+    """Restore the signal handlers after each test, because a worker that runs in this process replaces them."""
     before = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGINT)}
     yield
     for number, handler in before.items():

@@ -1,4 +1,8 @@
-"""Tests the defaults and the validation of the Django settings that the outbox and the inbox read."""
+"""Tests the defaults and the validation of the Django settings that the outbox and the inbox read.
+
+The outbox sends a service's stored events to Kafka with a loop called the relay, and the inbox consumes events into its database.
+The suite's settings are in the package `sample_service`. NOBODY is an address at which nothing listens.
+"""
 
 import threading
 import time
@@ -83,7 +87,7 @@ def test_kafka_options_reach_every_kafka_client(settings: Any) -> None:
 
 def test_without_valkey_url_the_relay_only_sleeps(settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     del settings.VALKEY_URL
-    monkeypatch.delattr(waking, "client_for")
+    monkeypatch.delattr(waking, "client_for")  # Any attempt to create a Valkey client would now fail.
     waking.wake_relay()
     waited: list[float] = []
     monkeypatch.setattr(time, "sleep", waited.append)

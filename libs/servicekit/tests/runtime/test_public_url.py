@@ -11,6 +11,7 @@ from servicekit.runtime import public_url
         (" HTTPS://Board.Example.ORG/\r\n", "https://board.example.org", "board.example.org"),
         ("https://board.example.org.:443", "https://board.example.org", "board.example.org"),
         ("https://board.example.org:8443/", "https://board.example.org:8443", "board.example.org"),
+        # A Korean domain name becomes Punycode.
         ("https://예시.한국", "https://xn--vv4b11d.xn--3e0b707e", "xn--vv4b11d.xn--3e0b707e"),
         ("https://XN--VV4B11D.xn--3e0b707e", "https://xn--vv4b11d.xn--3e0b707e", "xn--vv4b11d.xn--3e0b707e"),
         ("https://Straße.example", "https://xn--strae-oqa.example", "xn--strae-oqa.example"),

@@ -1,4 +1,8 @@
-"""Tests Valkey clients behind Sentinel: parsing the URL, and a failover of real servers."""
+"""Tests Valkey clients behind Sentinel: parsing the URL, and a failover of real servers.
+
+The URL has the form `redis+sentinel://:PASSWORD@SENTINEL,SENTINEL/PRIMARY_NAME/DATABASE`. `environment.valkey_url` takes the name
+of the URL's variable, a default, and the name of the variable for a password file. `client_for` takes a URL and a timeout.
+"""
 
 import asyncio
 import signal
@@ -50,6 +54,8 @@ def start(tmp_path: Path) -> Iterator[Callable[..., Any]]:
 
 
 def eventually(ask: Callable[[], object], what: str) -> None:
+    """Wait until `ask` returns a true value, and ignore Valkey's errors meanwhile."""
+
     def attempt() -> object:
         try:
             return ask()
@@ -61,6 +67,7 @@ def eventually(ask: Callable[[], object], what: str) -> None:
 
 @pytest.mark.full
 def test_clients_and_subscribers_leave_a_primary_that_hangs(start: Callable[..., Any]) -> None:
+    # The ports of the primary, its replica, the sentinel, and a second sentinel that never starts.
     first, second, watching, dead = free_ports(4)
     config = "requirepass secret\nmasterauth secret\nrepl-diskless-sync-delay 0\n"
     primary = start(first, config)
@@ -72,7 +79,7 @@ def test_clients_and_subscribers_leave_a_primary_that_hangs(start: Callable[...,
         eventually(lambda: replica.get("kept"), "the replica")
     start(watching, f"requirepass own\nsentinel monitor b 127.0.0.1 {first} 1\nsentinel auth-pass b secret", "--sentinel")
     url = f"redis+sentinel://:secret@127.0.0.1:{dead},127.0.0.1:{watching}/b/2?sentinel_password=own"
-    patient = f"{url}&socket_timeout=30&socket_connect_timeout=30"
+    patient = f"{url}&socket_timeout=30&socket_connect_timeout=30"  # For the clients that must not time out.
     both = [f"redis://:secret@127.0.0.1:{port}/2?" for port in (first, second)]
     eventually(lambda: server_urls(url) == both, "the commands to find both servers, and the services' database")
 
@@ -84,6 +91,7 @@ def test_clients_and_subscribers_leave_a_primary_that_hangs(start: Callable[...,
         asyncio.Runner() as loop,
     ):
         eventually(client.ping, "the primary")
+        # Subscribe with both clients. `check_subscription` raises once its server is no longer the primary.
         async_client = valkey_async.client_for(patient, 30)
         async_subscription = async_client.pubsub()
         subscription.subscribe("news")
@@ -95,6 +103,7 @@ def test_clients_and_subscribers_leave_a_primary_that_hangs(start: Callable[...,
         for check in checks:
             check()
 
+        # Freeze the primary, so that its connections stay open without answering, and fail over.
         primary.send_signal(signal.SIGSTOP)
         eventually(lambda: sentinel.execute_command("SENTINEL", "FAILOVER", "b"), "the failover to begin")
         eventually(lambda: client.set("new", "yes"), "a write to the new primary")

@@ -1,4 +1,4 @@
-"""The check of an external Valkey, against real servers with wrong settings."""
+"""Tests `manage.py check_valkey`, which checks that an operator's own Valkey suits the services, against real servers."""
 
 from collections.abc import Iterator
 from io import StringIO
@@ -62,7 +62,7 @@ def test_a_replica_and_a_server_that_is_down_are_refused(external: ValkeyServer)
     external.kill()
     with pytest.raises(CommandError, match="cannot be reached"):
         check()
-    assert valkey_requirements.wrong_settings(external.url) == [], "a service starts while Valkey is down"
+    assert valkey_requirements.wrong_settings(external.url) == [], "a service must be able to start while Valkey is down"
 
 
 def test_a_service_does_not_start_on_a_cluster(tmp_path: Path, settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,4 +1,9 @@
-"""Periodic jobs: Celery's worker and beat in one process, on a cluster of real brokers that die."""
+"""Tests `manage.py jobs`, which runs Celery's worker and beat in one process, on a cluster of real brokers that get killed.
+
+Celery's queue is a Kafka topic. It is read through a share group (KIP-932), or through a consumer group if the cluster has no
+share groups. `ServiceProcess` runs a `manage.py` command as a server process during a `with` block, and its `ready()` requests
+/readyz. NOBODY is an address at which nothing listens.
+"""
 
 import json
 import signal
@@ -47,7 +52,7 @@ def valkey_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ValkeySe
 
 
 class Jobs(ServiceProcess):
-    """The sample service's jobs: one that runs every second and notes it."""
+    """The `jobs` process of the sample service, whose only job appends a line to a file every second."""
 
     def __init__(self, cluster: Cluster, valkey_server: ValkeyServer, directory: Path, **environment: str) -> None:
         self._notes = directory / "notes"
@@ -68,13 +73,13 @@ def jobs(cluster: Cluster, valkey_server: ValkeyServer, tmp_path: Path) -> Jobs:
 
 
 def test_jobs_keep_running_while_each_broker_is_killed_in_turn(cluster: Cluster, valkey_server: ValkeyServer, jobs: Jobs) -> None:
-    """Each in turn: the first address that the worker knows, the leader of the queue, the coordinator of its group."""
+    """Killing each broker covers the worker's first bootstrap address, the queue's leader and the group's coordinator."""
     with jobs:
         wait_until(lambda: jobs.ready().ok, "the worker ready")
         jobs.wait_for_another()
         for broker_id in cluster.ids:
             cluster.kill(broker_id)
-            # What was sent before it died may still be on its way: the second one was sent afterwards.
+            # The first run may have been sent before the broker died. The second run was certainly sent afterwards.
             jobs.wait_for_another()
             jobs.wait_for_another()
             cluster.start(broker_id)
@@ -88,8 +93,9 @@ def test_jobs_keep_running_while_each_broker_is_killed_in_turn(cluster: Cluster,
 def test_without_share_groups_jobs_run_and_malformed_records_are_skipped(
     without_share_groups: Cluster, valkey_server: ValkeyServer, tmp_path: Path
 ) -> None:
-    """Before its start and while it runs; some fail in kombu, and others only in Celery."""
+    """Malformed records arrive before the worker starts and while it runs. Some fail in kombu, and others only in Celery."""
     cluster, jobs = without_share_groups, Jobs(without_share_groups, valkey_server, tmp_path)
+    # A kombu message with the body `[]`.
     job = {"body": "W10=", "content-type": "application/json", "properties": {"delivery_tag": "1", "body_encoding": "base64"}}
     task = {"task": "sample_service.tasks.note", "id": "1"}
     shapes = [
@@ -109,6 +115,7 @@ def test_without_share_groups_jobs_run_and_malformed_records_are_skipped(
     with jobs:
         jobs.wait_for_another()
         stray()
+        # The deeply nested record causes one RecursionError in each round, so two show that the second round is being read.
         wait_until(lambda: jobs.log_text().count("not a job and is skipped: RecursionError") == 2, "the second ones to be read")
         jobs.wait_for_another()
         assert jobs.ready().ok and "tasks run without share groups" in jobs.log_text()
@@ -128,7 +135,10 @@ def test_worker_starts_while_the_first_bootstrap_broker_is_down(cluster: Cluster
 def test_signal_ends_the_worker_in_the_middle_of_a_long_job(
     cluster: Cluster, valkey_server: ValkeyServer, tmp_path: Path, number: signal.Signals
 ) -> None:
-    """In the middle of a job of ten minutes. Within five seconds, which a busy machine may stretch."""
+    """SAMPLE_SLOW makes the job take ten minutes.
+
+    The worker must end within five seconds; the test allows ten on a busy machine.
+    """
     assert servicekit_jobs.STOP_TIMEOUT_SECONDS < 5
     jobs = Jobs(cluster, valkey_server, tmp_path, SAMPLE_SLOW="1").start()
     assert jobs.process is not None

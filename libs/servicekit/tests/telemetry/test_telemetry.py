@@ -1,4 +1,8 @@
-"""Metrics and spans inside one process. tests/e2e/test_observability.py follows them through a board."""
+"""Tests metrics and trace spans inside one process. tests/e2e/test_observability.py follows them across all services.
+
+`tracing.tracer` and `metrics.recorder` are None while they are off. `process.observed(role)` turns them on from the environment.
+A `Registry` takes named sources, functions that yield samples at each scrape. `events` makes the spans of consumed events.
+"""
 
 import os
 import socket
@@ -41,11 +45,12 @@ def spans(monkeypatch: pytest.MonkeyPatch) -> InMemorySpanExporter:
 
 
 def published() -> Envelope:
+    """Return a new event as a consumer would get it, with the trace context of the current span."""
     return decode(outbox_row(NewEvent("order.placed", 1, {}, "orders"), now()).value, {"order.placed"})
 
 
 def test_each_event_of_a_batch_stays_in_its_own_trace(spans: InMemorySpanExporter) -> None:
-    envelopes = [published()]
+    envelopes = [published()]  # This event is outside any trace, and gets no span.
     for _ in range(2):
         with tracing.span("request", "SERVER", {}):
             envelopes.append(published())
@@ -120,6 +125,7 @@ def test_a_taken_port_and_an_unsupported_protocol_stop_no_process(monkeypatch: p
 
 
 def test_a_missing_extra_is_named(monkeypatch: pytest.MonkeyPatch, caplog: Any) -> None:
+    """Without the optional OpenTelemetry packages, the log says what to install."""
     monkeypatch.setenv("OTEL_TRACES_EXPORTER", "console")
     monkeypatch.setitem(sys.modules, tracer.__name__, None)
     with process.observed("worker"):

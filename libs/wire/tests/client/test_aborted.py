@@ -17,6 +17,8 @@ def batch_of(word: str, offset: int) -> bytes:
 
 
 @pytest.mark.parametrize(
+    # `log` has one batch for each word, from offset 10 on. `starts` has the response's aborted transactions as (producer id,
+    # first offset), and `expected` the offsets of the batches to skip.
     ("log", "starts", "expected"),
     [
         pytest.param("t1 t1 A1 t1 C1", [(1, 10)], [10, 11], id="the next transaction is committed"),

@@ -25,6 +25,7 @@ value.serializer=org.apache.kafka.common.serialization.StringSerializer
 
 
 def read(directory: Path, text: str) -> ClientFile:
+    """Save the text as a Windows editor would, read it, and let librdkafka validate the settings."""
     (directory / "client.properties").write_bytes(text.replace("\n", "\r\n").encode("utf-8-sig"))
     file = ClientFile.read(directory / "client.properties")
     file.try_out(Producer, Consumer)
@@ -32,12 +33,13 @@ def read(directory: Path, text: str) -> ClientFile:
 
 
 def test_java_properties_are_translated_and_split_between_producer_and_consumer(tmp_path: Path) -> None:
-    authority = CertificateAuthority(tmp_path)
+    authority = CertificateAuthority(tmp_path)  # This writes the file ca.crt.
     file = read(tmp_path, JAVA)
     assert file.bootstrap_servers == "one.example.org:9092,two.example.org:9092"
     assert file.for_producer()["ssl.ca.pem"].strip() == authority.path.read_text().strip()
     assert (file.for_consumer()["sasl.password"], file.for_consumer()["message.max.bytes"]) == ("s3cret", "2000000")
     assert file.for_producer().keys() ^ file.for_consumer().keys() == {"linger.ms", "session.timeout.ms"}
+    # The settings that are not about security.
     assert file.tuning().keys() == {"client.dns.lookup", "session.timeout.ms", "message.max.bytes", "linger.ms"}
     assert file.security.protocol == "SASL_SSL" and "s3cret" not in repr(file)
 

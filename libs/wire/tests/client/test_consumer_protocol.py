@@ -51,10 +51,11 @@ def test_we_read_what_kafka_python_writes(version: int) -> None:
 
 
 def test_fields_of_a_later_version_are_ignored() -> None:
-    later = b"\0\x09" + encode_subscription(["a"])[2:] + b"what version 9 adds"
+    later = b"\0\x09" + encode_subscription(["a"])[2:] + b"what version 9 adds"  # The first two bytes are the version.
     assert decode_subscription(later).topics == ["a"]
 
 
+# A truncated version, a negative version, a huge array length, and a truncated body.
 @pytest.mark.parametrize("data", [b"\0", b"\xff\xff\0\0\0\0", b"\0\0\x7f\xff\xff\xff", encode_assignment(PARTITIONS)[:-3]])
 def test_invalid_assignment_raises_malformed_message(data: bytes) -> None:
     with pytest.raises(MalformedMessage):

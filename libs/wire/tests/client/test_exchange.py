@@ -1,6 +1,10 @@
 """Tests `Exchange`, the state machine of a Kafka client connection, by feeding it a broker's bytes without a socket.
 
 Each request must get exactly one outcome, a response or an error, whatever the broker sends.
+
+`broker_side` plays the broker: `read_requests` parses frames into `Received(header, request)`, `answer` builds the frame of a
+response, and `refusal_of_version(request, newest)` rejects an ApiVersions request as too new. `versions()` builds an ApiVersions
+response with all APIs; `Heartbeat=(0, 2)` overrides one range, and (0, -1) omits that API. Times are in milliseconds.
 """
 
 import random
@@ -26,7 +30,7 @@ from tinykraft_wire.protocol.messages.heartbeat import HeartbeatRequest, Heartbe
 from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataResponse
 from tinykraft_wire.protocol.messages.produce import ProduceRequest, ProduceResponse
 
-FAR_MS = 1_000_000
+FAR_MS = 1_000_000  # A deadline that no test reaches.
 
 
 class Driver:
@@ -37,6 +41,7 @@ class Driver:
         self.outcomes: list[tuple[str, Outcome]] = []
 
     def ask(self, name: str, deadline_ms: int = FAR_MS) -> None:
+        """Submit a Heartbeat request with this name as its group id."""
         request = HeartbeatRequest(group_id=name, generation_id=1, member_id="m")
         self.exchange.submit(request, deadline_ms, self.noting(name))
 
@@ -44,6 +49,7 @@ class Driver:
         return lambda outcome: self.outcomes.append((name, outcome))
 
     def sent(self) -> list[Received]:
+        """Return the requests that the client has written since the last call."""
         return read_requests(joined(self.exchange.take_output()))
 
     def shake_hands(self, **ranges: tuple[int, int]) -> None:
@@ -54,6 +60,7 @@ class Driver:
 
     @property
     def names(self) -> list[str]:
+        """The names of the requests that have an outcome, in the order of their completion."""
         return [name for name, _ in self.outcomes]
 
 

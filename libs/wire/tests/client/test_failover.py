@@ -1,4 +1,8 @@
-"""Tests the timeouts that `with_failover` adds to librdkafka's settings. tests/hosts checks their effect on a hanging broker."""
+"""Tests the timeouts that `with_failover` adds to librdkafka's settings. tests/hosts checks their effect on a hanging broker.
+
+`with_failover` shortens the timeouts, so that a client soon leaves a broker that hangs. The socket timeout is 5 s more than the
+time for which a fetch may wait, and at most librdkafka's limit of 300 s.
+"""
 
 import pytest
 from tinykraft_wire.client.failover import with_failover

@@ -31,6 +31,10 @@ def test_frames_are_read_from_chunks_of_random_sizes(seed: int) -> None:
 
 @pytest.mark.parametrize("size", [1, 5, 300])
 def test_bytes_can_be_received_directly_into_the_frame_buffer(size: int) -> None:
+    """`room` is the unfilled rest of the current frame, or None between frames.
+
+    `filled` reports bytes that were written there.
+    """
     reader = FrameReader()
     found, data = [], STREAM
     while data:
@@ -70,7 +74,7 @@ def test_http_response_is_rejected_as_a_bad_frame() -> None:
         list(FrameReader().feed(b"HTTP/1.1 400 Bad Request\r\n\r\n"))
 
 
-@pytest.mark.parametrize(("reuse_buffer", "buffers"), [(False, 4), (True, 3)])
+@pytest.mark.parametrize(("reuse_buffer", "buffers"), [(False, 4), (True, 3)])  # The last frame fits into the third one's buffer.
 def test_reuse_buffer_reuses_a_buffer_that_is_large_enough(reuse_buffer: bool, buffers: int) -> None:
     found = [(bytes(frame), frame.obj) for frame in FrameReader(reuse_buffer=reuse_buffer).feed(STREAM)]
     assert [body for body, _ in found] == BODIES

@@ -12,10 +12,10 @@ from tinykraft_wire.client.jaas import JaasError, LoginModule, java_system_prope
         "a.Module required username=alice password = s3cret",
         'a.Module required \\\r\n\tusername="alice" \\ \n password="s3cret";\n',
         'a.Module required // who\n username="alice" /* and\n how; */ password="s3cret";',
-        "a.Module\u00a0required username=\u201calice\u201d password=\u2018s3cret\u2019;",
+        "a.Module\u00a0required username=\u201calice\u201d password=\u2018s3cret\u2019;",  # A no-break space and curly quotes.
         '\'a.Module required username="alice" password="s3cret";\'',
         '"a.Module required username=\\"alice\\" password=\\"s3cret\\";"',
-        'a.Module required username="alice"password="s\\063cret";',
+        'a.Module required username="alice"password="s\\063cret";',  # An octal escape for "3".
     ],
 )
 def test_variants_of_quoting_spacing_and_comments_parse_to_the_same_entry(text: str) -> None:

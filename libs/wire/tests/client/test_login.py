@@ -1,4 +1,8 @@
-"""Tests the client's side of a SASL/SCRAM login, with the example of RFC 7677 and with a malicious broker's messages."""
+"""Tests the client's side of a SASL/SCRAM login, with the example of RFC 7677 and with a malicious broker's messages.
+
+`tokens()` is a generator: it yields the client's next message, is sent the broker's reply, and ends when the login has succeeded.
+In SCRAM messages, r is the nonce, s the salt, i the iteration count, p the client's proof and v the server's signature.
+"""
 
 import pytest
 from tinykraft_wire.client.exchange import LoginFailed
@@ -10,6 +14,7 @@ CHALLENGE = BOTH_NONCES + b",s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096"
 
 
 def begun() -> Tokens:
+    """Start a login, and return it after the client's first message."""
     tokens = ScramLogin("SCRAM-SHA-256", "user", "pencil", lambda: NONCE).tokens()
     assert next(tokens) == b"n,,n=user,r=rOprNGfwEbeRWgbNEkqO"
     return tokens

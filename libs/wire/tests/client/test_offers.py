@@ -1,4 +1,8 @@
-"""Tests the check of whether a Kafka cluster supports the consumer groups of KIP-848."""
+"""Tests the check of whether a Kafka cluster supports the consumer groups of KIP-848.
+
+`has_consumer_groups` judges an ApiVersions response. `offers_consumer_groups(servers, security, timeout_s)` asks the bootstrap
+servers, and returns None if none of them answers. `BrokerThread` runs a real broker in this process.
+"""
 
 import socket
 

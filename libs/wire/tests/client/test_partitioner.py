@@ -7,7 +7,7 @@ from kafka.partitioner.default import murmur2 as other_murmur2
 from tinykraft_wire.client.partitioner import murmur2, partition_for_key
 
 # From UtilsTest.testMurmur2 in Apache Kafka, as signed numbers.
-KAFKAS = {
+KAFKA_TEST_VECTORS = {
     b"21": -973932308,
     b"foobar": -790332482,
     b"a-little-bit-long-string": -985981536,
@@ -17,7 +17,7 @@ KAFKAS = {
 }
 
 
-@pytest.mark.parametrize(("key", "expected"), KAFKAS.items())
+@pytest.mark.parametrize(("key", "expected"), KAFKA_TEST_VECTORS.items())
 def test_murmur2_matches_the_test_vectors_of_kafka(key: bytes, expected: int) -> None:
     assert murmur2(key) == expected & 0xFFFFFFFF
 

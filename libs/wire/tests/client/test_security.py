@@ -1,4 +1,8 @@
-"""Tests how a Kafka client's TLS and SASL properties are validated, and translated between Java's and librdkafka's names."""
+"""Tests how a Kafka client's TLS and SASL properties are validated, and translated between Java's and librdkafka's names.
+
+`ClientSecurity` is the parsed form that this package's own client uses, and `for_librdkafka` returns the same settings for
+confluent-kafka. `IdentityProvider` is a fake OAuth server. "민지" is a user name that is not ASCII.
+"""
 
 from pathlib import Path
 
@@ -87,7 +91,7 @@ def test_access_token_is_cached_and_a_wrong_client_secret_fails_the_login(tmp_pa
         security.refresh()
         security.refresh()
         assert (provider.requests, security.needs_refresh) == (["POST"], False)
-        assert next(security.login.tokens()).endswith(b"\x01a=b\x01\x01")
+        assert next(security.login.tokens()).endswith(b"\x01a=b\x01\x01")  # OAUTHBEARER separates its extensions by the byte 1.
         with pytest.raises(LoginFailed, match="check the client id"):
             ClientSecurity.of(for_librdkafka(properties) | {"sasl.oauthbearer.client.secret": "wrong"}).refresh()
 

@@ -2,6 +2,9 @@
 
 For each message with generated values: kio reads what we wrote and finds the same value in every field; what kio writes of
 it is byte for byte what we wrote; and we read that back as the message we began with.
+
+From `sample_messages`: `generate` fills a message with values of one of the STYLES (random, lowest, highest or default values),
+and `body_bytes` encodes it.
 """
 
 import dataclasses
@@ -41,6 +44,7 @@ MILLISECOND = datetime.timedelta(milliseconds=1)
 
 
 def kio_class(cls: type[Message], version: int) -> Any:
+    """Return kio's class for this message and version. Its module is named after the message in snake case."""
     kind = "request" if issubclass(cls, Request) else "response" if issubclass(cls, Response) else "data"
     stem = re.sub(r"(?<=[a-z])(Request|Response)$", "", cls.__name__)
     schema = re.sub(r"([a-z0-9])([A-Z])", r"\1_\2", stem.replace("KRaft", "KRaft_").replace("_V", "V")).lower()
@@ -65,6 +69,7 @@ def plain(name: str) -> str:
 
 
 def assert_same(ours: Struct, from_kio: Any, version: int) -> None:
+    """Assert that our struct and kio's have the same fields in this version, with equal values."""
     present = [field for field in ours.FIELDS if version in field.versions and field.name != PRIVATE.get(type(ours).__name__)]
     names = [field.name for field in dataclasses.fields(from_kio)]
     assert [field.name.removesuffix("_ms") for field in present] == [plain(name) for name in names]

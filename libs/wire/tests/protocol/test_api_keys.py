@@ -1,4 +1,7 @@
-"""Compares the key, versions and listeners of every declared API with a table taken from Apache Kafka 4.3's definitions."""
+"""Compares the key, versions and listeners of every declared API with a table taken from Apache Kafka 4.3's definitions.
+
+A flexible version (KIP-482) has compact lengths and tagged fields; None means that the API has no such version.
+"""
 
 import pytest
 from sample_messages import message_classes

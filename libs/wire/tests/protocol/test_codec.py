@@ -1,4 +1,10 @@
-"""Tests the Kafka message codec with damaged bytes, hostile lengths, fields that a version lacks, and unknown tagged fields."""
+"""Tests the Kafka message codec with damaged bytes, hostile lengths, fields that a version lacks, and unknown tagged fields.
+
+From `sample_messages`: `generate` fills a message with random ("plain") or extreme values, `body_bytes` encodes it, `mutate`
+damages bytes, and `structs_within` yields a message and its nested structs. In a flexible version (KIP-482), lengths are varints
+of the length plus one, 0 means null, and each struct ends with its optional tagged fields: their count, then each one's tag, size
+and value.
+"""
 
 import random
 import tracemalloc
@@ -132,7 +138,8 @@ def test_null_is_refused_where_it_is_not_allowed() -> None:
 
 def test_element_limit_counts_all_nested_arrays_together() -> None:
     """Twenty thousand topics of twenty partitions each are more objects than any request needs."""
-    topic = b"\x00\x00" + (20).to_bytes(4, "big") + bytes(20 * 8)
+    topic = b"\x00\x00" + (20).to_bytes(4, "big") + bytes(20 * 8)  # An empty name and 20 partitions of 8 bytes.
+    # No transactional id, acks=1, a timeout of 100 ms, and the topics.
     body = b"\xff\xff\x00\x01\x00\x00\x00\x64" + (20_000).to_bytes(4, "big") + topic * 20_000
     with pytest.raises(MalformedMessage, match=f"more than {ELEMENTS_MAX} array elements"):
         decode(ProduceRequest, 3, body)
@@ -152,7 +159,7 @@ def test_a_string_longer_than_kafka_reads_is_refused() -> None:
     long = ApiVersionsRequest(client_software_name="x" * 32768, client_software_version="1")
     with pytest.raises(UnsupportedField, match=r"ApiVersionsRequest\.client_software_name"):
         encode(long, 3)
-    data = b"\x81\x80\x02" + b"x" * 32768 + b"\x021\x00"
+    data = b"\x81\x80\x02" + b"x" * 32768 + b"\x021\x00"  # The varint is 32769, the length plus one.
     with pytest.raises(MalformedMessage, match=r"ApiVersionsRequest\.client_software_name: .*32768"):
         decode(ApiVersionsRequest, 3, data)
 
@@ -182,7 +189,7 @@ def test_null_cannot_be_encoded_in_a_version_where_the_field_is_not_nullable() -
 def test_unknown_tagged_fields_are_skipped() -> None:
     plain = body_bytes(ApiVersionsRequest(client_software_name="n", client_software_version="1"), 3)
     assert plain[-1:] == b"\0"
-    extended = plain[:-1] + b"\x02" + b"\x05\x03abc" + b"\xe9\x07\x00"
+    extended = plain[:-1] + b"\x02" + b"\x05\x03abc" + b"\xe9\x07\x00"  # Tag 5 with three bytes, and the empty tag 1001.
     assert decode(ApiVersionsRequest, 3, extended) == decode(ApiVersionsRequest, 3, plain)
 
 
@@ -206,7 +213,7 @@ def test_bad_tagged_fields_are_malformed(tail: bytes) -> None:
 def test_known_tagged_field_with_a_wrong_size_is_malformed() -> None:
     data = body_bytes(FetchRequest(replica_state=ReplicaState(replica_id=3, replica_epoch=4)), 15)
     state = (3).to_bytes(4, "big") + (4).to_bytes(8, "big") + b"\0"
-    assert data.endswith(b"\x01\x01\x0d" + state)
+    assert data.endswith(b"\x01\x01\x0d" + state)  # One tagged field, with tag 1 and 13 bytes.
     for size in (0x0C, 0x0E):
         with pytest.raises(MalformedMessage):
             decode(FetchRequest, 15, data[: -len(state) - 1] + bytes([size]) + state + b"\0")

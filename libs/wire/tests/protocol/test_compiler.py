@@ -1,4 +1,11 @@
-"""Tests the helpers of the generated Kafka message codecs: varints, size limits, and errors that name the failing field."""
+"""Tests the helpers of the generated Kafka message codecs: varints, size limits, and errors that name the failing field.
+
+A declaration such as `int32("1+")` gives the message versions that have the field. `Record` is the base class of a whole message,
+and `Struct` that of a nested part. In a flexible version (KIP-482), lengths are varints of the length plus one, 0 means null, and
+each struct ends with its optional tagged fields: their count, then each one's tag, size and value. `take_elements(count,
+element_size, bytes_left, field_name)` checks an array's length before it is read, and subtracts it from the message's budget,
+`elements_left[0]`. kio is an independent Kafka codec.
+"""
 
 import pytest
 from hypothesis import given
@@ -96,9 +103,9 @@ def test_elements_that_cannot_fit_are_refused(count: int, size: int, left: int) 
         ("string", 1, True, 1),
         (Part, 0, False, 6),
         (Part, 1, True, 6),  # int32, an empty string, no tagged field
-        (Whole, 0, False, 1 + 4 + 6),
-        (Whole, 1, True, 1 + 1 + 6 + 1 + 1),
-        (Whole, 2, True, 1 + 1 + 6 + 1 + 8 + 1 + 1 + 1),
+        (Whole, 0, False, 1 + 4 + 6),  # first, parts, part
+        (Whole, 1, True, 1 + 1 + 6 + 1 + 1),  # first, parts, part, maybe, tagged fields
+        (Whole, 2, True, 1 + 1 + 6 + 1 + 8 + 1 + 1 + 1),  # the same, with later, ids and data
     ],
 )
 def test_size_min_gives_the_smallest_encoded_size_of_a_type(kind: object, version: int, flexible: bool, size: int) -> None:

@@ -1,4 +1,9 @@
-"""Tests the generated Kafka message decoders against handwritten bytes, with a message that has every type of field."""
+"""Tests the generated Kafka message decoders against handwritten bytes, with a message that has every type of field.
+
+A declaration such as `int32("1+")` gives the message versions that have the field. `Record` is the base class of a whole message,
+and `Struct` that of a nested part. In a flexible version (KIP-482), lengths are varints of the length plus one, 0 means null, and
+each struct ends with its optional tagged fields: their count, then each one's tag, size and value.
+"""
 
 import uuid
 
@@ -52,26 +57,27 @@ class Everything(Record, key=1, versions="0-1", flexible="1+"):
     extra: Inner | None = struct(Inner, "1+", nullable="1+", default=None, tag=3)
 
 
+# The fields of fixed size, from `flag` to `uuid`. OLD is the whole message in version 0, and NEW in the flexible version 1.
 FIXED = bytes.fromhex("01 ff fffe ffff fffffffd fffffffc fffffffffffffffb 3ff8000000000000") + ONE.bytes
 OLD = (
     FIXED
-    + b"\x00\x02hi"
-    + b"\x00\x00\x00\x01!"
-    + b"\x00\x00\x00\x02\x00\x01\xff\xff"
-    + b"\x00\x00\x00\x02\x00\x00\x00\x01x"
-    + (b"\x00\x00\x00\x01" + ONE.bytes)
-    + b"\x00\x00\x00\x01\x00\x01n"
+    + b"\x00\x02hi"  # text
+    + b"\x00\x00\x00\x01!"  # data
+    + b"\x00\x00\x00\x02\x00\x01\xff\xff"  # numbers
+    + b"\x00\x00\x00\x02\x00\x00\x00\x01x"  # texts
+    + (b"\x00\x00\x00\x01" + ONE.bytes)  # uuids
+    + b"\x00\x00\x00\x01\x00\x01n"  # inners
 )
 NEW = (
     FIXED
-    + b"\x03hi"
-    + b"\x02!"
-    + b"\x03\x00\x01\xff\xff"
-    + b"\x03\x01\x02x"
-    + (b"\x02" + ONE.bytes)
-    + b"\x01\x02i\x00"
-    + b"\x02\x02n\x00"
-    + b"\x02\x00\x05\x05note\x03\x04\x01\x02e\x00"
+    + b"\x03hi"  # text
+    + b"\x02!"  # data
+    + b"\x03\x00\x01\xff\xff"  # numbers
+    + b"\x03\x01\x02x"  # texts
+    + (b"\x02" + ONE.bytes)  # uuids
+    + b"\x01\x02i\x00"  # inner, after a byte that says that it is not null
+    + b"\x02\x02n\x00"  # inners
+    + b"\x02\x00\x05\x05note\x03\x04\x01\x02e\x00"  # two tagged fields: note (tag 0) and extra (tag 3)
 )
 VALUES = {
     "flag": True,
@@ -110,9 +116,10 @@ def test_decoded_message_does_not_reference_the_input_buffer() -> None:
 
 
 def test_nulls_are_read() -> None:
-    old = FIXED + b"\xff\xff" + b"\xff" * 4 + b"\xff" * 4 + bytes(12)
+    old = FIXED + b"\xff\xff" + b"\xff" * 4 + b"\xff" * 4 + bytes(12)  # Three nulls, and three empty arrays.
     read = decode(Everything, 0, old)
     assert (read.text, read.data, read.numbers, read.texts, read.inner) == (None, None, None, [], None)
+    # Three nulls, two empty arrays, a null `inner`, empty `inners`, and a null `note` as the only tagged field.
     new = FIXED + b"\x00\x00\x00" + b"\x01\x01" + b"\xff" + b"\x01" + b"\x01\x00\x01\x00"
     read = decode(Everything, 1, new)
     assert (read.text, read.data, read.numbers, read.inner, read.note) == (None, None, None, None, None)
@@ -130,6 +137,7 @@ def test_reading_starts_at_the_offset() -> None:
 
 
 def test_a_tagged_field_cannot_reach_beyond_its_size() -> None:
+    # Replace the tagged fields by a single one whose declared size is wrong: 3 and 7 instead of 5, and then 3 instead of 4.
     head = NEW[: NEW.index(b"\x02\x00\x05\x05note")]
     with pytest.raises(MalformedMessage, match=r"Everything\.note"):
         decode(Everything, 1, head + b"\x01\x00\x03\x05note")

@@ -1,4 +1,10 @@
-"""Tests the generated Kafka message encoders: zero-copy record batches, tagged fields, and lengths at the varint boundaries."""
+"""Tests the generated Kafka message encoders: zero-copy record batches, tagged fields, and lengths at the varint boundaries.
+
+A declaration such as `int32("1+")` gives the message versions that have the field. `Record` is the base class of a whole message,
+and `Struct` that of a nested part. In a flexible version (KIP-482), lengths are varints of the length plus one, 0 means null, and
+each struct ends with its optional tagged fields: their count, then each one's tag, size and value. `encode` returns a list of
+buffers.
+"""
 
 import pytest
 from tinykraft_wire.protocol.codec import UnsupportedField, decode, encode
@@ -30,12 +36,12 @@ def test_record_batches_become_separate_buffers_without_a_copy() -> None:
     message = Carrier(slices=[Slice(index=1, batches=first, after=2), Slice(index=3, batches=[first, second])], last=9)
     parts = encode(message, 0)
     assert [bytes(part) for part in parts] == [
-        b"\x00\x00\x00\x02" + b"\x00\x00\x00\x01" + b"\x00\x00\x00\x0a",
+        b"\x00\x00\x00\x02" + b"\x00\x00\x00\x01" + b"\x00\x00\x00\x0a",  # two slices; index 1; 10 bytes of batches
         first,
-        b"\x00\x00\x00\x02" + b"\x00\x00\x00\x03" + b"\x00\x00\x00\x1e",
+        b"\x00\x00\x00\x02" + b"\x00\x00\x00\x03" + b"\x00\x00\x00\x1e",  # after 2; index 3; 30 bytes of batches
         first,
         bytes(second),
-        b"\x00\x00\x00\x00" + b"\x00\x00\x00\x09",
+        b"\x00\x00\x00\x00" + b"\x00\x00\x00\x09",  # after 0; last 9
     ]
     assert parts[1] is first
     assert parts[4] is second
@@ -49,6 +55,7 @@ def test_null_records_and_empty_records_stay_distinct() -> None:
 
 
 def test_tagged_fields_are_written_in_order_and_only_if_they_differ_from_the_default() -> None:
+    # No slices, the four bytes of `last`, and then the tagged fields: none, or `data` (tag 0) and `note` (tag 1).
     assert joined(Carrier(), 1) == b"\x01" + bytes(4) + b"\x00"
     assert joined(Carrier(note="none", data=b""), 1) == b"\x01" + bytes(4) + b"\x00"
     assert joined(Carrier(note="", data=b"d"), 1) == b"\x01" + bytes(4) + b"\x02" + b"\x00\x02\x02d" + b"\x01\x01\x01"

@@ -2,7 +2,7 @@
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
-# A few that clients act upon, so that a shift of the whole list would be seen even without the comparison with kio.
+# A few codes that clients act upon. They reveal a shift of the whole list even when test_against_kio.py is not run.
 WELL_KNOWN_CODES = {
     -1: "UNKNOWN_SERVER_ERROR",
     0: "NONE",

@@ -1,4 +1,9 @@
-"""Tests Kafka's request and response headers against kio, an independent implementation, and with damaged bytes."""
+"""Tests Kafka's request and response headers against kio, an independent implementation, and with damaged bytes.
+
+A `RequestHeader` has the API key, the API version, the correlation id and the client id. In a flexible version (KIP-482) it ends
+with tagged fields: their count, then each one's tag, size and value. The second argument of `decode_request_header` is the API's
+first flexible version, or None if it has none.
+"""
 
 import io
 import random
@@ -69,7 +74,7 @@ def test_tagged_fields_are_read_only_from_the_first_flexible_version_on() -> Non
 
 def test_unknown_tagged_fields_are_skipped() -> None:
     data = bytes(encode_request_header(RequestHeader(18, 3, 1, "x"), flexible=True))
-    extended = data[:-1] + b"\x02\x00\x03abc\x07\x00"
+    extended = data[:-1] + b"\x02\x00\x03abc\x07\x00"  # Tag 0 with three bytes, and the empty tag 7.
     assert decode_request_header(extended, 3)[1] == len(extended)
 
 
@@ -82,6 +87,7 @@ def test_a_header_that_ends_early_is_malformed(header: RequestHeader) -> None:
 
 
 @pytest.mark.parametrize(
+    # The first eight bytes are the API key 18, the version and the correlation id. The client id's length follows.
     ("data", "message"),
     [
         (b"\0\x12\0\0\0\0\0\1\xff\xfe", "RequestHeader.client_id: its length -2 is negative"),

@@ -1,4 +1,8 @@
-"""Tests reading, verifying and patching the header of a Kafka record batch, against kafka-python and with damaged bytes."""
+"""Tests reading, verifying and patching the header of a Kafka record batch, against kafka-python and with damaged bytes.
+
+A batch begins with its base offset (bytes 0-7) and its length (8-11), which together are LOG_OVERHEAD. The leader epoch (12-15),
+the magic byte (16) and the checksum (17-20) follow. The checksum covers everything after it.
+"""
 
 import random
 
@@ -29,6 +33,7 @@ from tinykraft_wire.record.batch import (
 from tinykraft_wire.record.builder import build_batch
 from tinykraft_wire.record.records import Record, iter_records
 
+# Offset, timestamp, key, value and headers.
 RECORDS = [Record(0, 1000 + number, b"k%d" % number, b"v" * number, [("h", b"x")]) for number in range(5)]
 BATCH = build_batch(
     RECORDS, producer_id=77, producer_epoch=3, base_sequence=9, leader_epoch=4, base_offset=100, transactional=True
@@ -134,6 +139,7 @@ def test_iteration_yields_every_complete_batch_and_skips_a_partial_one() -> None
 
 
 def test_whole_batches_end_finds_the_last_complete_batch_below_the_upper_offset() -> None:
+    """The result has the byte positions at which that batch ends and starts, or (0, 0) if there is no such batch."""
     batches = [build_batch([(None, b"x")] * 2, base_offset=offset) for offset in (0, 2, 4)]
     log, size = b"".join(batches), len(batches[0])
     assert whole_batches_end(b"") == (0, 0)

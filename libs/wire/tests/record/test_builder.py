@@ -19,7 +19,8 @@ from tinykraft_wire.record.builder import (
 from tinykraft_wire.record.compression import CODEC_NAMES, NONE
 from tinykraft_wire.record.records import Record, iter_records
 
-CODECS = range(5)
+CODECS = range(5)  # none, gzip, snappy, lz4 and zstd
+# Offset, timestamp, key, value and headers. One header's name is not ASCII.
 RECORDS = [
     Record(0, 1_700_000_000_000, b"key", b"value"),
     Record(1, 1_700_000_000_005, None, b""),
@@ -35,6 +36,10 @@ def build_with(builder: Any) -> bytes:
 
 
 def builders(codec: int, producer: tuple[int, int, int]) -> list[bytes]:
+    """Return RECORDS as built by kafka-python and by aiokafka.
+
+    `producer` has the producer id, its epoch and the base sequence.
+    """
     producer_id, epoch, sequence = producer
     common = {"magic": 2, "compression_type": codec, "is_transactional": 0, "batch_size": 1 << 20}
     return [
@@ -79,7 +84,7 @@ def test_every_codec_shrinks_a_repetitive_batch(codec: int) -> None:
 def test_header_has_the_given_offsets_timestamps_and_producer_fields() -> None:
     batch = build_batch(
         [(b"a", b"1"), (b"b", b"2")],
-        1234,
+        1234,  # the timestamp
         base_offset=7,
         leader_epoch=3,
         producer_id=9,

@@ -81,7 +81,7 @@ def test_lz4_has_independent_blocks() -> None:
 
 def test_snappy_has_the_frame_of_snappy_java() -> None:
     packed = compress(SNAPPY, RANDOM)
-    assert packed.startswith(b"\x82SNAPPY\x00\x00\x00\x00\x01\x00\x00\x00\x01")
+    assert packed.startswith(b"\x82SNAPPY\x00\x00\x00\x00\x01\x00\x00\x00\x01")  # The magic bytes and two version numbers.
     position, blocks = 16, []
     while position < len(packed):
         size = int.from_bytes(packed[position : position + 4], "big")

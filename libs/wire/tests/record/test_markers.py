@@ -1,4 +1,8 @@
-"""Tests building and reading Kafka's transaction markers, the control batches that commit or abort a transaction."""
+"""Tests building and reading Kafka's transaction markers, the control batches that commit or abort a transaction.
+
+A marker's key is a version and a type (0 aborts, 1 commits), of two bytes each. Its value is a 2-byte version and the 4-byte
+coordinator epoch. `build_marker` takes the producer id and its epoch first.
+"""
 
 import pytest
 from tinykraft_wire.record.batch import crc_is_right, read_header
@@ -17,12 +21,13 @@ def test_a_marker_has_kafkas_layout(key: bytes, *, committed: bool) -> None:
     header = read_header(batch)
     assert (len(batch), header.attributes, header.producer_id, header.producer_epoch, header.base_sequence) == (
         78,
-        0x30,
+        0x30,  # the flags for a transactional batch and a control batch
         7,
         3,
         -1,
     )
     assert crc_is_right(batch, header)
+    # Offset, timestamp, key and value.
     assert [record[:4] for record in iter_records(batch)] == [(40, 1000, key, b"\0\0\0\0\1\2")]
     assert read(batch) == Marker(committed, 258)
 

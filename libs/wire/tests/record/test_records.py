@@ -1,4 +1,9 @@
-"""Tests decoding the records inside a Kafka batch. Malformed ones must raise InvalidRecord, even with a valid checksum."""
+"""Tests decoding the records inside a Kafka batch. Malformed ones must raise InvalidRecord, even with a valid checksum.
+
+After its length and attributes, a record has: timestamp delta, offset delta, key length, key, value length, value, header count,
+and for each header the length and bytes of its key and of its value. A length of -1 means null. `payload` takes them in this
+order.
+"""
 
 import contextlib
 import random
@@ -56,12 +61,13 @@ def payload(*numbers_and_bytes: int | bytes) -> bytes:
 
 
 def batch_of(body: bytes, count: int = 1, base_timestamp: int = 0) -> bytes:
+    """Wrap raw records in a batch whose header declares `count` records."""
     header = read_header(build_batch([(None, b"x")], base_timestamp))
     changed = header._replace(batch_length=HEADER_SIZE - 12 + len(body), records_count=count)
     return pack_header(changed) + body
 
 
-GOOD = payload(0, 0, -1, 1, b"v", 0)
+GOOD = payload(0, 0, -1, 1, b"v", 0)  # No key, the value "v", and no headers.
 
 
 @pytest.mark.parametrize(
@@ -114,7 +120,7 @@ def test_damaged_batch_decodes_or_raises_a_kafka_error(codec: int) -> None:
             damaged[rng.randrange(HEADER_SIZE - 4, len(damaged))] = rng.randrange(256)
         with contextlib.suppress(InvalidRecord, CompressionError):
             for record in iter_records(damaged):
-                struct.pack(">qq", record.offset, record.timestamp)
+                struct.pack(">qq", record.offset, record.timestamp)  # This raises if a number does not fit into 64 bits.
 
 
 @pytest.mark.parametrize("codec", range(5), ids=CODEC_NAMES)

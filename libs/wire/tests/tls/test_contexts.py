@@ -1,4 +1,9 @@
-"""Tests TLS contexts built from Kafka's `ssl.*` settings, with in-memory handshakes: trust, versions, suites and errors."""
+"""Tests TLS contexts built from Kafka's `ssl.*` settings, with in-memory handshakes: trust, versions, suites and errors.
+
+From conftest.py: `authority` is a fresh certificate authority, and `own` is a broker certificate that it has issued. A
+certificate's `settings` are the `ssl.*` properties that name its key store and trust store. `pem_of` loads these stores.
+IDENTIFICATION is `ssl.endpoint.identification.algorithm`; an empty value turns the check of the host name off.
+"""
 
 import ssl
 from pathlib import Path
@@ -41,7 +46,9 @@ def test_a_trusted_certificate_need_not_be_a_root(own: Certificate) -> None:
 
 
 @pytest.mark.parametrize(
-    ("mode", "without", "stranger"), [("none", True, True), ("requested", True, False), ("required", False, False)]
+    # Whether the server accepts a client without a certificate, and a client with one from an untrusted authority.
+    ("mode", "without", "stranger"),
+    [("none", True, True), ("requested", True, False), ("required", False, False)],
 )
 def test_client_auth_mode_decides_whether_missing_or_untrusted_certificates_are_accepted(
     own: Certificate, tmp_path: Path, mode: str, without: bool, stranger: bool

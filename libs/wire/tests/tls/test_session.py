@@ -1,4 +1,9 @@
-"""Tests `TlsSession`, a TLS connection without I/O, with a client and a server in memory and data in chunks of various sizes."""
+"""Tests `TlsSession`, a TLS connection without I/O, with a client and a server in memory and data in chunks of various sizes.
+
+The fixture `own` is a broker certificate, whose `settings` name its key store and trust store. RECORD_BYTES is the largest
+plaintext of a TLS record, and `encrypt` yields its output in pieces of about PIECE_BYTES. `decrypt` writes into a buffer and
+returns the count, `has_input` says that it still holds unread bytes, and `end()` returns the close_notify alert.
+"""
 
 import random
 import ssl
@@ -14,6 +19,7 @@ SIZES = (1, 5, 100, RECORD_BYTES, RECORD_BYTES + 22, PIECE_BYTES - 1, PIECE_BYTE
 
 @pytest.fixture(params=["TLSv1.2", "TLSv1.3"])
 def pair(own: Certificate, request: pytest.FixtureRequest) -> tuple[TlsSession, TlsSession]:
+    """A client and a server that have completed their handshake."""
     settings = own.settings | {"ssl.enabled.protocols": request.param}
     client, server = TlsSession(client_context(settings), "::1"), TlsSession(server_context(settings, pem_of(settings)))
     for sender, receiver in [(client, server), (server, client)] * 3:
@@ -33,7 +39,7 @@ def test_data_in_random_chunks_arrives_intact_and_is_followed_by_the_close(
     stream, arrived = memoryview(b"".join(pieces) + client.end()), bytearray()
     while not server.ended:
         count = 0 if server.has_input else rng.choice(SIZES)
-        assert stream or server.has_input, "the end is not noticed"
+        assert stream or server.has_input, "the server has read everything without noticing the close"
         target = memoryview(bytearray(rng.choice(SIZES)))
         arrived += target[: server.decrypt(stream[:count], target)]
         stream = stream[count:]

@@ -1,4 +1,10 @@
-"""Tests reading Kafka's key stores and trust stores in PEM and PKCS12, and the error messages for unusable ones."""
+"""Tests reading Kafka's key stores and trust stores in PEM and PKCS12, and the error messages for unusable ones.
+
+From conftest.py: `authority` is a fresh certificate authority, and `own` is a broker certificate that it has issued. A
+certificate's `settings` are the `ssl.*` properties that name its key store and trust store. `own.path` is the key store, and
+`pem_of` loads the stores. KEY_STORE and TRUST_STORE are the settings that name files; KEY, CHAIN and TRUSTED are those that hold
+PEM text directly.
+"""
 
 import base64
 import sys
@@ -24,6 +30,7 @@ def use(settings: dict[str, str]) -> None:
 
 
 def refusal(settings: dict[str, str]) -> str:
+    """Assert that the settings are rejected without showing the password, and return the error message."""
     with pytest.raises(TlsConfigError) as raised:
         use(settings)
     assert "s3cret" not in str(raised.value)
@@ -31,6 +38,7 @@ def refusal(settings: dict[str, str]) -> str:
 
 
 def as_pkcs12(own: Certificate) -> dict[str, str]:
+    """Rewrite the certificate's key store and trust store as PKCS12, and return the settings for them."""
     key = serialization.load_pem_private_key(own.key_path.read_bytes(), None)
     certificate, issuer = (
         x509.load_pem_x509_certificate(path.read_bytes()) for path in (own.certificate_path, own.authority_path)
@@ -94,6 +102,7 @@ def test_pkcs12_is_detected_by_content_and_needs_its_password_and_cryptography(
 @pytest.mark.parametrize(
     ("content", "message"),
     [
+        # The magic bytes of a JKS file.
         (b"\xfe\xed\xfe\xed\0\0\0\2", "keytool -importkeystore -srckeystore '{path}' -srcstoretype JKS -destkeystore"),
         (b"", "is empty"),
         (b"hello", "is neither PEM nor PKCS12"),

@@ -1,4 +1,8 @@
-"""Tests reading a certificate's subject, formatted as Java's `X500Principal.getName` does, and its alternative names."""
+"""Tests reading a certificate's subject, formatted as Java's `X500Principal.getName` does, and its alternative names.
+
+From conftest.py: `authority` is a fresh certificate authority, whose `issue` takes a name and host names, and `own` is a
+certificate that it has issued.
+"""
 
 import ssl
 
@@ -12,6 +16,7 @@ def der(certificate: Certificate) -> bytes:
 
 
 @pytest.mark.parametrize(
+    # An empty `written` means that the subject is written as it was given.
     ("subject", "written"),
     [
         ("CN=alice,OU=shop,O=Example,L=Seoul,ST=Seoul,C=KR", ""),
@@ -20,6 +25,7 @@ def der(certificate: Certificate) -> bytes:
         ("CN=a+OU=b", ""),
         (r"CN=alice\,OU=admins", r"CN=alice\,OU\=admins"),
         (r"CN=\ a#b\\\"\ ", r"CN=\ a\#b\\\"\ "),
+        # Java writes attributes without a keyword as hex DER.
         ("1.2.840.113549.1.9.1=a@b.c,2.5.4.5=7,CN=a", "1.2.840.113549.1.9.1=#16056140622e63,2.5.4.5=#130137,CN=a"),
     ],
 )

@@ -1,4 +1,11 @@
-"""Tests that `manage.py purge` erases deleted data, by searching the files of SQLite and PostgreSQL for a secret text."""
+"""Tests that `manage.py purge` erases deleted data, by searching the files of SQLite and PostgreSQL for a secret text.
+
+A purge runs in two steps, before and after Kafka's log is truncated. `before` waits until the outbox (the table of events for
+Kafka) has sent its rows. `after` deletes the sent rows, blanks the request hashes (`digest`) of idempotency keys, and scrubs the
+database's files; on PostgreSQL that rewrites tables with VACUUM FULL. `claim` stores an idempotency key, and returns None for a
+new key, or else the id of the earlier request's object. The fixture `database` runs a test on SQLite and again on PostgreSQL,
+unless the test is parametrized with one of them.
+"""
 
 import io
 import json
@@ -24,6 +31,7 @@ SECRET = b"call me at 010-5555-0123"
 
 
 def purge(step: str) -> str:
+    """Run one step, and return its description of what it could not erase."""
     output = io.StringIO()
     call_command("purge", step, "--began", timezone.now().isoformat(), stdout=output)
     return "".join(f"{line}\n" for line in json.loads(output.getvalue().splitlines()[-1])["remains"])
@@ -48,13 +56,14 @@ def files_with(secret: bytes) -> set[str]:
 
 
 def sent(value: bytes) -> None:
+    """Add an outbox row that was already sent."""
     OutboxEvent.objects.create(topic="t", key="k", value=value, sent_at=timezone.now())
 
 
 def test_purge_erases_sent_events_from_all_files(database: Database) -> None:
     sent(SECRET)
     sent(SECRET)
-    sql("ANALYZE")
+    sql("ANALYZE")  # PostgreSQL copies common values into its statistics.
     assert files_with(SECRET) == ({"database.sqlite3"} if database.vendor == "sqlite" else {"outbox_event", "pg_statistic"})
     remains = purge("after")
     assert not files_with(SECRET)
@@ -142,6 +151,7 @@ def test_a_rewrite_gives_way_to_a_waiting_request_and_is_tried_again(database: D
     monkeypatch.setattr(postgresql, "PAUSE_SECONDS", 0)
 
     def request() -> None:
+        """Query the table while the rewrite holds its lock."""
         with closing(connection):
             wait_until(
                 lambda: sql("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep' AND datname = current_database()"),
@@ -150,6 +160,7 @@ def test_a_rewrite_gives_way_to_a_waiting_request_and_is_tried_again(database: D
             OutboxEvent.objects.count()
 
     postgresql._query("CREATE TEMPORARY SEQUENCE tries")
+    # This stands in for a rewrite. It locks the table, and sleeps for 60 s at the first attempt and for 0 s at the second.
     slow_at_first = "DO $$ BEGIN LOCK outbox_event; PERFORM pg_sleep(60 * (2 - nextval('tries'))); END $$"
     with ThreadPoolExecutor(1) as pool:
         waiting = pool.submit(request)

@@ -1,4 +1,9 @@
-"""A purge fails and names what keeps deleted rows in PostgreSQL. It runs as the database's owner, who is no superuser."""
+"""Tests that a purge fails, and names the cause, while something keeps deleted rows in PostgreSQL's files.
+
+`postgresql.scrub()` erases deleted rows with VACUUM FULL, and raises NotErased if a holder prevents that: an old transaction, a
+lock, a standby or a replication slot. It runs as the database's owner, who is no superuser. `peer` starts real PostgreSQL
+servers, whose superuser is `board`. The fixture `server` puts SECRET into the table `note`.
+"""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -32,6 +37,7 @@ class Server:
             postgresql.scrub()
 
     def expect_erasure(self) -> None:
+        """Purge, and assert that the secret is in the files of neither the table nor the planner's statistics."""
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(postgresql, "READERS_SECONDS", 60)
             postgresql.scrub()

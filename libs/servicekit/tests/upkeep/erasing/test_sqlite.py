@@ -1,4 +1,8 @@
-"""Tests `scrub`, which zeroes the remains of deleted rows in an SQLite file without changing the database's contents."""
+"""Tests `scrub`, which zeroes the remains of deleted rows in an SQLite file without changing the database's contents.
+
+Each text repeats its own number as `<00042>`, so `in_files` can tell which texts still have bytes on disk. Even with
+secure_delete, SQLite leaves copies of moved rows in the unused parts of its pages.
+"""
 
 import random
 import re
@@ -43,6 +47,7 @@ def gone(path: Path) -> set[int]:
         database.executescript("PRAGMA journal_mode=WAL; PRAGMA secure_delete=ON")
         database.execute("CREATE TABLE post (id bigint PRIMARY KEY, views integer DEFAULT 2, text text)")
         for number in range(ROWS):
+            # Every 500th text needs overflow pages.
             text = f"<{number:05}>" * (chance.randint(10, 300) // 7 if number % 500 else 3000)
             database.execute("INSERT INTO post (id, text) VALUES (?, ?)", (number, text))
         numbers = chance.sample(range(ROWS), ROWS * 4 // 5)
@@ -56,7 +61,7 @@ def gone(path: Path) -> set[int]:
 
 @pytest.fixture
 def reader(path: Path, gone: set[int]) -> Iterator["subprocess.Popen[str]"]:
-    """Another process, in a transaction that is older than the last commit until its input ends."""
+    """Another process that keeps an outdated read snapshot open until its standard input is closed."""
     code = "import sqlite3, sys; first, second = (sqlite3.connect(sys.argv[1], isolation_level=None) for _ in range(2)); "
     code += "first.execute('BEGIN'); first.execute('SELECT 1 FROM post').fetchone(); second.execute('PRAGMA user_version = 7'); "
     with started(code + "print('ready', flush=True); sys.stdin.read()", path) as process:
@@ -64,6 +69,7 @@ def reader(path: Path, gone: set[int]) -> Iterator["subprocess.Popen[str]"]:
 
 
 def started(code: str, path: Path) -> "subprocess.Popen[str]":
+    """Start a Python program on the database, and wait until it prints "ready"."""
     process = subprocess.Popen([sys.executable, "-c", code, str(path)], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
     assert process.stdout is not None and process.stdout.readline() == "ready\n"
     return process
@@ -88,7 +94,7 @@ def test_scrub_erases_leftover_texts_while_another_process_writes(
     assert in_files(path) & gone
     with started(WRITER, path) as writer:
         sqlite.scrub(path)
-        assert int(writer.communicate("")[0]) > 2
+        assert int(writer.communicate("")[0]) > 2  # `views` starts at 2, so the writer has made progress.
     assert in_files(path) == set(range(ROWS)) - gone
     assert texts(path) == before
 

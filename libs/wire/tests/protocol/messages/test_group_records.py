@@ -1,6 +1,9 @@
 """Tests that records of `__consumer_offsets` captured from Apache Kafka 4.3.1 decode correctly and encode to the same bytes.
 
 A key begins with its number, a value with its version, both of two bytes.
+
+`body_bytes(message, version)` encodes a message, and `decode(cls, version, data, start)` decodes one. `API_KEY` is a key's
+number.
 """
 
 from uuid import UUID
@@ -17,6 +20,7 @@ from tinykraft_wire.protocol.messages.group_records import (
 )
 
 MEMBER = "cid-527d6b3a-f52d-41b4-aa3f-f7eb61a04a33"
+# The value of a stable group with the one member MEMBER, which has the partitions 0 to 2 of the topic "alpha".
 STABLE = (
     "00030008636f6e73756d657200000001000572616e676500286369642d35323764366233612d663532642d343162342d616133662d663765623631"
     "613034613333000001a20bc473fb0000000100286369642d35323764366233612d663532642d343162342d616133662d663765623631613034613333"

@@ -1,6 +1,9 @@
 """Tests that metadata records captured from Apache Kafka 4.3.1 decode correctly and encode to the same bytes.
 
 Each hex string is a value in `__cluster_metadata`: the frame version 1, the record's type, its version, and the record.
+
+`body_bytes(message, version)` encodes a message, and `decode(cls, version, data, start)` decodes one. A record class's `API_KEY`
+is its type number.
 """
 
 from typing import Any
@@ -128,7 +131,7 @@ CLASSES: dict[int, type[Message]] = {
 
 
 def read(text: str) -> tuple[Any, int, bytes]:
-    """The record, its version, and the bytes of the record alone."""
+    """Decode a hex string, and return the record, its version, and the bytes of the record without the three leading numbers."""
     data = bytes.fromhex(text)
     frame_version, position = read_uvarint(data, 0)
     key, position = read_uvarint(data, position)

@@ -1,4 +1,7 @@
-"""Tests the KRaft control records against bytes that Apache Kafka 4.3.1 wrote to its metadata log and bootstrap snapshot."""
+"""Tests the KRaft control records against bytes that Apache Kafka 4.3.1 wrote to its metadata log and bootstrap snapshot.
+
+`body_bytes(message, version)` encodes a message, and `decode(cls, version, data, start)` decodes one.
+"""
 
 from sample_messages import body_bytes
 from tinykraft_wire.protocol.codec import decode
@@ -15,6 +18,7 @@ def test_leader_change_record_matches_kafkas_bytes() -> None:
 
 
 def test_snapshot_header_and_footer_match_kafkas_bytes() -> None:
+    # A header is a 2-byte version, an 8-byte timestamp and an empty list of tagged fields. A footer has no timestamp.
     assert decode(SnapshotHeaderRecord, 0, bytes(11)) == SnapshotHeaderRecord()
     assert body_bytes(SnapshotHeaderRecord(last_contained_log_timestamp=1), 0) == bytes(9) + b"\x01\x00"
     assert decode(SnapshotFooterRecord, 0, bytes(3)) == SnapshotFooterRecord()

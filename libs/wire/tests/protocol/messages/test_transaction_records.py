@@ -1,4 +1,8 @@
-"""Tests the key and value of `__transaction_state` against bytes that are derived from Kafka's message definitions."""
+"""Tests the key and value of `__transaction_state` against bytes that are derived from Kafka's message definitions.
+
+The partitions stand between HEAD and TIMES. Version 1 is flexible (KIP-482): it has varint lengths, and ends with the number of
+tagged fields, followed by each one's tag, size and value.
+"""
 
 import pytest
 from tinykraft_wire.protocol.codec import decode, encode
