@@ -1,4 +1,9 @@
-"""Tests of `Shard`, the in-memory state of one partition of `__consumer_offsets`: replaying its log, and writing to it."""
+"""Tests of `Shard`, the in-memory state of one partition of `__consumer_offsets`: replaying its log, and writing to it.
+
+`MemoryLog` is an in-memory stand-in for the partition: `hold` delays commits until `release()`, and `refuse` fails the next
+append with that error. `shard.journal.write(records, done)` appends records, and calls `done` with an error code. A simple group
+is one that only commits offsets, and has no members.
+"""
 
 import logging
 
@@ -16,11 +21,13 @@ from .offsets_log import loaded_coordinator
 
 
 def offset(group: str, number: int | None, topic: str = "t", partition: int = 0) -> tuple[bytes, bytes | None]:
+    """Return the key and value of an offset commit record, or of its tombstone if `number` is None."""
     value = None if number is None else OffsetCommitValue(offset=number, commit_timestamp=1)
     return offset_record(group, topic, partition, value)
 
 
 def generation(group: str, number: int, *members: str) -> tuple[bytes, bytes | None]:
+    """Return the key and value of a group's metadata record for the generation `number`."""
     value = GroupMetadataValue(
         protocol_type="consumer",
         generation=number,
@@ -32,6 +39,7 @@ def generation(group: str, number: int, *members: str) -> tuple[bytes, bytes | N
 
 
 def loaded(*records: tuple[bytes, bytes | None]) -> Shard:
+    """Return a shard that has replayed these records."""
     log = MemoryLog()
     log.add(records)
     return shard_on(log)
@@ -68,6 +76,7 @@ def test_load_decodes_only_the_last_record_of_each_key(monkeypatch: pytest.Monke
 def test_records_before_and_within_a_transaction_keep_their_order(committed: bool, expected: list[int], is_legacy: bool) -> None:
     log = MemoryLog()
     first = [offset("g", 1, partition=index) for index in range(3)]
+    # A key begins with its version; the legacy version 0 names the same offset as the current one.
     log.add([(b"\0\0" + key[2:] if is_legacy else key, value) for key, value in first])
     log.add([offset("g", 2, partition=index) for index in range(3)], producer=Producer(7, 0))
     log.add([offset("g", 3, partition=1), offset("g", None, partition=2)])
@@ -99,6 +108,7 @@ def test_unreadable_records_are_skipped_with_a_warning(caplog: pytest.LogCapture
     key, value = generation("g", 1, "a")
     assert value is not None
     with caplog.at_level(logging.WARNING, "tinykraft.coordinator"):
+        # A truncated value, a key of another version, and a valid record.
         shard = loaded((key, value[:10]), (b"\0\5later", b"x"), offset("h", 3))
     assert list(shard.groups) == ["h"]
     assert "skipped record 0 of __consumer_offsets-0" in caplog.text
@@ -123,7 +133,7 @@ def test_a_read_sees_none_of_several_changes_that_are_not_committed() -> None:
     log.hold = True
     for records in [offset("g", 4)], [offset("g", 5), offset("g", None, partition=1)], [offset("g", 6, partition=2)]:
         shard.journal.write(records)
-    log.release(ErrorCode.REQUEST_TIMED_OUT)
+    log.release(ErrorCode.REQUEST_TIMED_OUT)  # The writers time out, but their records stay in the log, uncommitted.
     assert {key: value.offset for key, value in shard.committed_offsets("g").items()} == {("t", 0): 1, ("t", 1): 2}
     log.release()
     assert {key: value.offset for key, value in shard.committed_offsets("g").items()} == {("t", 0): 5, ("t", 2): 6}
@@ -134,7 +144,7 @@ def test_failed_write_changes_nothing(code: ErrorCode) -> None:
     shard = shard_on(MemoryLog(refuse=code))
     codes: list[ErrorCode] = []
     shard.journal.write([offset("g", 5)], codes.append)
-    assert codes == [APPEND_ERRORS.get(code, code)]
+    assert codes == [APPEND_ERRORS.get(code, code)]  # APPEND_ERRORS maps the log's errors to those that a coordinator returns.
     assert shard.offsets == {}
 
 

@@ -1,4 +1,11 @@
-"""Tests of the index of aborted transactions (`.txnindex`): its format, lookups, and correctness after crashes and compaction."""
+"""Tests of the index of aborted transactions (`.txnindex`): its format, lookups, and correctness after crashes and compaction.
+
+`Node` is the leader of one partition on a simulated disk. `node.write(7)` appends a record in a transaction of producer 7 (-1
+means no producer and no transaction), and `node.end(7, ...)` appends that producer's commit or abort marker. `stop()` is a clean
+stop, `die()` a kill (`die("torn")` a power cut), `open()` a restart, and `clean()` runs log compaction. `values(log)` returns
+what a read_committed consumer gets. Setting `capacity_bytes` to `used_bytes` makes a simulated disk full, and None lifts the
+limit.
+"""
 
 import logging
 import uuid
@@ -25,7 +32,8 @@ def filled(count: int = 12, config: Config | None = None) -> Node:
     return node
 
 
-def even(count: int = 12) -> list[bytes]:
+def committed_values(count: int = 12) -> list[bytes]:
+    """Return the values that `filled` commits: the even numbers."""
     return [b"%d" % number for number in range(0, count, 2)]
 
 
@@ -36,6 +44,7 @@ def indexes(node: Node) -> dict[str, bytes]:
 def test_index_entry_has_kafkas_format() -> None:
     node = filled(2)
     node.stop()
+    # An entry has 34 bytes: version 0, then producer id, first offset, marker offset and last stable offset.
     numbers = b"".join(number.to_bytes(8, "big") for number in (7, 2, 3, 4))
     assert list(indexes(node).values()) == [b"\0\0" + numbers]
 
@@ -60,6 +69,7 @@ def test_lookup_returns_only_transactions_that_overlap_the_range() -> None:
     count = 2 * WINDOW_ENTRIES + 100
     log = filled(count, Config(segment_bytes=1 << 20)).log
     for start, end in ((0, 2), (3, 4), (4, 7), (1000, 1021), (0, 2 * count), (2 * count - 9, 2 * count)):
+        # The aborted records are at offsets 2, 6, 10 and so on, each followed by its marker.
         expected = [first for first in range(2, 2 * count, 4) if start <= first + 1 and first < end]
         assert [aborted.first_offset for aborted in log.aborted_among(range(start, end))] == expected
 
@@ -72,7 +82,7 @@ def test_aborted_records_are_hidden_when_the_marker_is_in_a_later_segment() -> N
         node.end(7, committed=number % 2 == 0)
     node.end(8, committed=False)
     assert len(node.log.segments) > 2
-    assert values(node.log) == even()
+    assert values(node.log) == committed_values()
 
 
 def test_the_index_is_durable_when_the_recovery_point_has_passed_it() -> None:
@@ -110,9 +120,10 @@ def test_damaged_or_missing_index_is_rebuilt(harm: str, stop: str) -> None:
             node.storage.drop_caches()
             node.storage.fail_reads(path)
         else:
+            # "torn" loses part of the last entry, "short" all of it, and "flipped" has a wrong byte.
             node.storage.write_atomically(path, {"torn": data[:-3], "short": data[:-34], "flipped": b"\0\0\1" + data[3:]}[harm])
     node.open()
-    assert values(node.log) == even()
+    assert values(node.log) == committed_values()
     node.stop()
     assert indexes(node) == before
 
@@ -129,10 +140,11 @@ def test_an_index_that_cannot_be_read_fails_the_read() -> None:
 
 @pytest.mark.parametrize("producers_expired", [False, True])
 def test_a_directory_of_an_earlier_release_is_indexed_once(producers_expired: bool, caplog: pytest.LogCaptureFixture) -> None:
-    """When its producers have expired, only the cluster knows that there were transactions."""
+    """If the producers have expired from the snapshots, only `cluster_has_transactions` shows that indexing is needed."""
     caplog.set_level(logging.INFO)
     node = filled()
     node.stop()
+    # An earlier release wrote no indexes, no file with their checksums, and no flag file that says they are complete.
     gone = [*node.files(".txnindex"), *node.files(ABORTED_CHECKPOINT), f"{ROOT}/{TRANSACTIONS_INDEXED}"]
     for path in gone:
         node.storage.remove(path)
@@ -143,7 +155,7 @@ def test_a_directory_of_an_earlier_release_is_indexed_once(producers_expired: bo
             node.storage.write_atomically(path, empty.storage.read(empty.files(".snapshot")[0]))
     for _ in range(2):
         node.open(cluster_has_transactions=producers_expired)
-        assert values(node.log) == even()
+        assert values(node.log) == committed_values()
         node.stop()
     assert caplog.text.count("indexing the aborted transactions") == 1
 
@@ -155,11 +167,12 @@ def test_ordinary_start_does_not_rebuild_the_index(caplog: pytest.LogCaptureFixt
         node.clean()
         stop()
         node.open(cluster_has_transactions=True)
-    assert values(node.log) == even()
+    assert values(node.log) == committed_values()
     assert "indexing" not in caplog.text
 
 
 def compacted_node() -> Node:
+    """Return a compacted node on which an aborted record had the same key as the committed value 0."""
     node = filled(config=Config(segment_bytes=600, cleanup_policy="compact", min_cleanable_dirty_ratio=0))
     node.write(7, b"aborted", key=b"0")
     node.end(7, committed=False)
@@ -170,12 +183,14 @@ def compacted_node() -> Node:
 
 def test_compaction_removes_aborted_records_and_they_replace_nothing() -> None:
     node = compacted_node()
-    assert values(node.log) == [*even(), b"last"]
+    assert values(node.log) == [*committed_values(), b"last"]
+    # Six committed records and "last".
     assert sum(header.records_count for header, _ in batches(node.log) if not header.is_control) == 7
-    # The producer's last batch stays without its record, and with it its entry.
+    # Compaction keeps a producer's last batch (offset 24) as an empty one, so its index entry stays too.
     assert [aborted.first_offset for aborted in node.log.aborted_among(range(99))] == [24]
 
 
+# `expected` is how many of the 13 markers remain.
 @pytest.mark.parametrize(("is_under_replicated", "expected"), [(False, 7), (True, 13)])
 def test_markers_are_removed_after_their_records_unless_under_replicated(is_under_replicated: bool, expected: int) -> None:
     node = compacted_node()
@@ -188,7 +203,7 @@ def test_markers_are_removed_after_their_records_unless_under_replicated(is_unde
         node.storage.remove(path)
     node.die()
     node.open()
-    assert values(node.log) == [*even(), b"last"]
+    assert values(node.log) == [*committed_values(), b"last"]
 
 
 def test_compaction_stops_at_an_open_transaction() -> None:
@@ -232,7 +247,7 @@ def test_log_opens_on_a_full_disk_even_if_its_index_must_be_rebuilt(lost: str, s
     node.logs = node.start()
     node.storage.capacity_bytes = node.storage.used_bytes
     node.log = node.logs.get_or_create(*KEY, uuid.UUID(int=5), node.config)
-    assert values(node.log) == even()
+    assert values(node.log) == committed_values()
     node.storage.capacity_bytes = None
     if stop == "clean":
         node.stop()
@@ -241,4 +256,4 @@ def test_log_opens_on_a_full_disk_even_if_its_index_must_be_rebuilt(lost: str, s
     else:
         node.die("torn")
     node.open()
-    assert values(node.log) == even()
+    assert values(node.log) == committed_values()

@@ -1,6 +1,11 @@
 """Tests of `CachedReads`, which keeps disk reads off the event loop.
 
 Data in the page cache is returned at once. Other data is read by a worker thread, and the operation then runs again.
+
+`reads.run(operation, done)` passes the operation's result to `done`; `reads.waited` tells whether a worker was needed. `Disk` is
+a simulated disk with one partition directory: `open()` returns its `PartitionLog`, and `settle()` runs the simulated clock until
+background work such as fsyncs has finished. `append(log, n)` appends one batch of n records as a leader. `log.slice` takes an
+offset, a byte limit and an end offset. `drop_caches()` empties the simulated page cache.
 """
 
 import errno
@@ -35,12 +40,12 @@ def test_uncached_data_is_read_by_a_worker_first() -> None:
     disk.storage.drop_caches()
     reads, found = CachedReads(disk.files), []
     reads.run(lambda: log.slice(25, 300, 40), found.append)
-    assert found == [], "it has to wait, and the node does not"
+    assert found == [], "the operation must wait for the worker, without blocking the caller"
     disk.settle()
     assert len(found) == 1
     assert reads.waited
-    assert disk.storage.occurred["read from the disk"]
-    assert disk.files.cached_reads is None
+    assert disk.storage.occurred["read from the disk"]  # The simulated disk counts its events by name.
+    assert disk.files.cached_reads is None  # It is only set while an operation runs.
 
 
 def test_failed_worker_read_raises_a_storage_error_in_the_operation() -> None:
@@ -69,7 +74,7 @@ def test_data_read_by_a_worker_is_reused_even_if_it_is_not_cached(monkeypatch: p
     log = disk.open()
     for _ in range(20):
         append(log, 2)
-    monkeypatch.setattr(SimulatedFile, "pread_cached", lambda *_: b"")
+    monkeypatch.setattr(SimulatedFile, "pread_cached", lambda *_: b"")  # Every read misses the page cache.
     found: list[object] = []
     CachedReads(disk.files).run(lambda: log.slice(25, 300, 40), found.append)
     disk.settle()

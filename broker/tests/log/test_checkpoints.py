@@ -1,4 +1,9 @@
-"""Tests of checkpoint files: Kafka's text format, damaged files that count as absent, and replacing them in the background."""
+"""Tests of checkpoint files: Kafka's text format, damaged files that count as absent, and replacing them in the background.
+
+A checkpoint has a version line (0), a count line, and then one `topic partition offset` line per entry. `Disk` is a simulated
+disk; its `settle()` lets pending fsyncs finish, and a crash in the mode "torn" is a power cut. Setting `capacity_bytes` to
+`used_bytes` makes a simulated disk full, and None lifts the limit.
+"""
 
 import errno
 import random
@@ -12,6 +17,7 @@ PATH = f"{DIRECTORY}/checkpoint"
 
 
 def writer(disk: Disk) -> tuple[CheckpointWriter, list[tuple[str, int | None]]]:
+    """Return a writer, and the list in which it reports failures as (path, errno)."""
     failures: list[tuple[str, int | None]] = []
     return CheckpointWriter(disk.storage, lambda path, error: failures.append((path, error.errno))), failures
 
@@ -103,10 +109,10 @@ def test_pending_writes_are_coalesced_on_a_slow_disk() -> None:
     for number in range(100):
         checkpoints.write_soon(PATH, b"%d" % number)
     disk.clock.run_until(2000)
-    assert disk.storage.read(PATH) == b"0"
+    assert disk.storage.read(PATH) == b"0"  # The first write has finished; of the 99 that waited, only the last follows.
     disk.clock.run_until(4000)
     assert disk.storage.read(PATH) == b"99"
-    assert not disk.clock.step()
+    assert not disk.clock.step()  # Nothing else is scheduled.
 
 
 def test_full_disk_keeps_the_old_checkpoint() -> None:

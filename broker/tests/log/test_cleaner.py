@@ -1,4 +1,9 @@
-"""Tests of `LogCleaner`, which compacts logs, on a simulated disk: what readers find afterwards, also after a crash."""
+"""Tests of `LogCleaner`, which compacts logs, on a simulated disk: what readers find afterwards, also after a crash.
+
+The dirty part of a log is what has not been compacted yet, from `first_dirty_offset` on. `cleaner.clean` takes a function that
+returns a partition's high watermark, and works in the background as the simulated clock advances. A `FileSlice` is a byte range
+of a segment that is being sent to a consumer. `records(log)` reads all records back.
+"""
 
 import contextlib
 import errno
@@ -28,7 +33,7 @@ from .disk import Config, records
 
 KEY = ("t", 0)
 DAY_MS = 86_400_000
-Change = tuple[bytes, bytes | None]
+Change = tuple[bytes, bytes | None]  # A key and its value; None is a tombstone.
 
 
 class Node:
@@ -49,6 +54,7 @@ class Node:
         self.logs.claim()
         self.logs.open()
         self.log = self.logs.get_or_create(*KEY, uuid.UUID(int=5), self.config)
+        # The set names topics that the cleaner skips.
         self.cleaner = LogCleaner(self.logs, Slices(self.clock), {"left-out"}, lambda key: self.is_under_replicated)
 
     def write(self, changes: Sequence[Change], **settings: Any) -> None:
@@ -67,6 +73,7 @@ class Node:
         self.clock.run_until(self.clock.now_ms + 2000)
 
     def crash(self, seed: int) -> None:
+        """Cut the power for an odd seed, which loses unsynced data at random; only kill the process for an even one."""
         self.storage.crash(random.Random(seed), "torn" if seed % 2 else "process")
 
 
@@ -83,6 +90,7 @@ def state(log: PartitionLog) -> dict[bytes, bytes]:
 
 
 def changes(count: int, keys: int, seed: int = 1) -> list[Change]:
+    """Return `count` random writes to `keys` different keys, about a tenth of them tombstones."""
     rng = random.Random(seed)
     return [(b"k%d" % rng.randrange(keys), b"v%d" % number if rng.random() < 0.9 else None) for number in range(count)]
 
@@ -150,7 +158,7 @@ def test_crash_at_any_step_of_compaction_loses_nothing(seed: int) -> None:
     node.logs.flush_soon()
     node.settle()
     known, end = state(node.log), node.log.log_end_offset
-    node.storage.die_after(seed, random.Random(seed))
+    node.storage.die_after(seed, random.Random(seed))  # The node dies after `seed` more disk operations.
     node.cleaner.clean(lambda key: end)
     with contextlib.suppress(NodeDied):
         node.settle()
@@ -222,7 +230,7 @@ def part_of(node: Node, high_watermark: int | None = None) -> DirtyPart | None:
 def test_dirty_part_is_durable_committed_and_above_the_minimum_ratio() -> None:
     node = Node()
     node.write(changes(100, 3))
-    assert part_of(node) is None, "nothing is durable"
+    assert part_of(node) is None, "nothing has been fsynced yet"
     node.logs.flush_soon()
     node.settle()
     part = part_of(node)
@@ -231,9 +239,9 @@ def test_dirty_part_is_durable_committed_and_above_the_minimum_ratio() -> None:
     second, third = (segment.base_offset for segment in node.log.segments[1:3])
     committed = part_of(node, third - 1)
     assert committed is not None
-    assert committed.end_offset == second, "what is not committed may be cut off"
+    assert committed.end_offset == second, "uncommitted records may still be truncated, so they are not compacted"
     node.log.first_dirty_offset = node.log.segments[-3].base_offset
-    assert part_of(node) is None, "too little is new"
+    assert part_of(node) is None, "the dirty part is below min.cleanable.dirty.ratio"
     node.config.min_cleanable_dirty_ratio = 0.01
     assert part_of(node) is not None
 
@@ -270,7 +278,7 @@ def test_a_damaged_log_is_left_alone_for_a_while(caplog: pytest.LogCaptureFixtur
     node.write(changes(100, 3))
     names = {name for name in node.storage.list_directory("/data/t-0") if name.endswith(".log")}
     file = node.storage.open(f"/data/t-0/{0:020d}.log")
-    file.inode.content[100] ^= 1
+    file.inode.content[100] ^= 1  # Flip a bit in the first segment.
     for _ in range(2):
         node.clean()
     assert [record.getMessage() for record in caplog.records if "cannot be compacted: record batch is corrupt" in record.message]
@@ -366,6 +374,7 @@ def test_leader_epochs_keep_their_start_offsets_after_compaction_and_a_crash() -
 
 
 def with_old_values() -> Node:
+    """Return a node with ten values of the same key."""
     node = Node()
     node.write([(b"k", b"%d" % number * 40) for number in range(10)])
     return node
@@ -394,8 +403,9 @@ def test_a_round_that_finds_the_disk_full_keeps_the_records_and_removes_its_file
 def test_log_is_reopened_with_its_newest_values_after_a_failed_segment_swap() -> None:
     node, torn = with_old_values(), []
     node.logs.on_torn = torn.append
+    # Replacing the old segments by the compacted one fails halfway; `on_torn` reports such a log.
     node.log.remove_later = Mock(side_effect=OSError(errno.EMFILE, "Too many open files"))
     node.clean()
     assert (torn, node.failures) == ([KEY], [])
-    node.logs.close_torn(KEY, 10)
+    node.logs.close_torn(KEY, 10)  # 10 is the high watermark.
     assert state(node.logs.get_or_create(*KEY, uuid.UUID(int=5), node.config)) == {b"k": b"9" * 40}

@@ -1,6 +1,10 @@
 """Tests of compacting single batches, without a disk: which records, tombstones and transaction markers remain.
 
 A delete horizon is the time, stored in a batch's header, after which its tombstones or its marker may be removed.
+
+`NewestOffsets` is the offset map: the newest offset of each key in the dirty (not yet compacted) part. An empty one stands for a
+later round, in which the batches are in the clean part. The second argument of `build_batch` is the timestamp, and `finish` runs
+a stepwise generator to its result.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -17,6 +21,7 @@ NOW_MS, RETENTION_MS = 1_000_000, 5_000
 
 
 def newest_of(batches: Iterable[bytes], start_offset: int = 0, *, aborted: range = range(0), **settings: int) -> NewestOffsets:
+    """Build the offset map of these batches. Those whose base offset is in `aborted` belong to an aborted transaction."""
     newest = NewestOffsets(start_offset, **settings)
     for batch in batches:
         for _ in newest.add(read_header(batch), batch, is_aborted=read_header(batch).base_offset in aborted):
@@ -27,11 +32,16 @@ def newest_of(batches: Iterable[bytes], start_offset: int = 0, *, aborted: range
 def compacted(
     batches: list[bytes], newest: NewestOffsets | None = None, now_ms: int = NOW_MS, last_offsets: Mapping[int, int] | None = None
 ) -> list[Buffer | None]:
+    """Return what remains of each batch, or None if it is removed.
+
+    `last_offsets` maps each active producer's id to its last offset, or to `NO_OFFSET` if only its marker is known.
+    """
     compaction = Compaction(newest or newest_of(batches), last_offsets or {}, now_ms=now_ms, delete_retention_ms=RETENTION_MS)
     return [finish(compaction.compact(read_header(batch), batch)) for batch in batches]
 
 
-def found(batches: Iterable[Buffer | None]) -> Iterator[Record]:
+def records_in(batches: Iterable[Buffer | None]) -> Iterator[Record]:
+    """Yield the records of the remaining batches, after checking their checksums."""
     for batch in batches:
         if batch is not None:
             check_crc(batch, read_header(batch))
@@ -52,8 +62,11 @@ def test_remaining_records_keep_their_offsets_times_and_sequence_numbers() -> No
     remains, untouched = compacted([first, second])
     assert remains is not None
     assert untouched == second
-    assert [(record.offset, record.timestamp, record.value) for record in found([remains])] == [(8, 11, b"v1"), (9, 12, b"v2")]
-    assert next(found([remains])).headers == [("h", b"x")]
+    assert [(record.offset, record.timestamp, record.value) for record in records_in([remains])] == [
+        (8, 11, b"v1"),
+        (9, 12, b"v2"),
+    ]
+    assert next(records_in([remains])).headers == [("h", b"x")]
     before, after = read_header(first), read_header(remains)
     changed = {name for name, value in before._asdict().items() if getattr(after, name) != value}
     assert changed <= {"batch_length", "crc", "base_timestamp", "max_timestamp", "records_count"}
@@ -64,8 +77,8 @@ def test_tombstone_gets_a_delete_horizon_and_is_removed_after_it() -> None:
     batches = [build_batch([(b"a", b"1"), (b"b", b"2")], 5), build_batch([(b"a", None)], 6, base_offset=2)]
     first, second = compacted(batches)
     assert second is not None
-    assert [record.value for record in found([first])] == [b"2"]
-    assert [(record.offset, record.timestamp, record.value) for record in found([second])] == [(2, 6, None)]
+    assert [record.value for record in records_in([first])] == [b"2"]
+    assert [(record.offset, record.timestamp, record.value) for record in records_in([second])] == [(2, 6, None)]
     assert read_header(second).delete_horizon_ms == NOW_MS + RETENTION_MS
     kept = [bytes(first or b""), bytes(second)]
     next_round = NewestOffsets(start_offset=3)
@@ -80,18 +93,18 @@ def test_a_tombstone_with_the_horizon_of_another_replica_gets_a_new_one() -> Non
     assert copied is not None
     first, second = compacted([value, bytes(copied)], now_ms=later)
     assert first is None and second is not None
-    assert [(record.offset, record.timestamp, record.value) for record in found([second])] == [(1, 6, None)]
+    assert [(record.offset, record.timestamp, record.value) for record in records_in([second])] == [(1, 6, None)]
     assert read_header(second).delete_horizon_ms == later + RETENTION_MS
 
 
 def test_log_append_time_is_kept_when_a_delete_horizon_is_set() -> None:
     batch = build_batch([(b"a", None)], 6, timestamp_type=TimestampType.LOG_APPEND_TIME)
     (marked,) = compacted([batch])
-    assert [record.timestamp for record in found([marked])] == [6]
+    assert [record.timestamp for record in records_in([marked])] == [6]
 
 
 def test_records_without_a_key_are_removed() -> None:
-    assert [record.value for record in found(compacted([build_batch([(None, b"1"), (b"a", b"2")])]))] == [b"2"]
+    assert [record.value for record in records_in(compacted([build_batch([(None, b"1"), (b"a", b"2")])]))] == [b"2"]
 
 
 def test_the_last_batch_of_a_producer_stays_without_records() -> None:
@@ -105,14 +118,14 @@ def test_the_last_batch_of_a_producer_stays_without_records() -> None:
     assert (first, third) == (None, batches[2])
     assert second is not None
     header = read_header(second)
-    assert list(found([second])) == []
+    assert list(records_in([second])) == []
     assert (header.base_offset, header.last_offset, header.last_sequence, header.producer_epoch) == (1, 2, 2, 1)
-    assert compacted([bytes(second)], newest_of(batches)) == [None], "it goes when its producer is forgotten"
+    assert compacted([bytes(second)], newest_of(batches)) == [None], "the empty batch is removed once its producer has expired"
 
 
 def test_long_keys_with_a_common_prefix_are_distinguished() -> None:
     batches = [build_batch([(b"x" * 100 + b"%d" % number, b"v") for number in range(3)], base_offset=offset) for offset in (0, 3)]
-    assert [record.offset for record in found(compacted(batches))] == [3, 4, 5]
+    assert [record.offset for record in records_in(compacted(batches))] == [3, 4, 5]
 
 
 def test_keys_beyond_the_map_capacity_are_compacted_in_later_rounds() -> None:
@@ -120,12 +133,12 @@ def test_keys_beyond_the_map_capacity_are_compacted_in_later_rounds() -> None:
     batches = [build_batch([(key, b"v") for key in keys], base_offset=offset) for offset in (0, len(keys))]
     newest = newest_of(batches, keys_max=RECORDS_PER_STEP)
     assert (newest.is_full, newest.end_offset) == (True, RECORDS_PER_STEP)
-    assert len(list(found(compacted(batches, newest)))) == 2 * len(keys)
+    assert len(list(records_in(compacted(batches, newest)))) == 2 * len(keys)
     for _ in range(5):
         newest = newest_of(batches, newest.end_offset, keys_max=RECORDS_PER_STEP)
         batches = [bytes(batch) for batch in compacted(batches, newest) if batch is not None]
     assert newest.end_offset == 2 * len(keys)
-    assert [record.offset for record in found(batches)] == list(range(len(keys), 2 * len(keys)))
+    assert [record.offset for record in records_in(batches)] == list(range(len(keys), 2 * len(keys)))
 
 
 def marker(kind: ControlType, offset: int) -> bytes:
@@ -153,15 +166,16 @@ def test_marker_is_removed_a_retention_period_after_its_transactions_records() -
     (marked,) = compacted([marker(ControlType.COMMIT, 1)], newest)
     assert marked is not None
     assert read_header(marked).delete_horizon_ms == NOW_MS + RETENTION_MS
+    # After the horizon the marker is removed, or left as an empty batch if its producer is still active.
     newest, later = NewestOffsets(start_offset=3), NOW_MS + RETENTION_MS
     assert compacted([bytes(marked)], newest, later) == [None]
     (empty,) = compacted([bytes(marked)], newest, later, {5: NO_OFFSET})
     assert empty is not None
     assert (read_header(empty).records_count, read_header(empty).producer_id) == (0, 5)
-    # A follower that still has the record of the transaction copies the marker.
+    # A follower that copies the marker while it still has the transaction's record clears the horizon.
     _, copied = compacted([transactional(b"1", 0), bytes(marked)], now_ms=later)
     assert copied is not None and read_header(copied).delete_horizon_ms is None
-    # Nor does it go in the clean part while a batch of its transaction is left.
+    # In the clean part too, the marker stays while a batch of its transaction is left.
     _, needed = compacted([transactional(b"1", 0), bytes(marked)], newest, later)
     assert needed is not None and read_header(needed).records_count == 1
 

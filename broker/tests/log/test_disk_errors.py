@@ -1,4 +1,11 @@
-"""Tests of rare disk errors: the logs stay intact, and each error fails only the operation, partition or directory affected."""
+"""Tests of rare disk errors: the logs stay intact, and each error fails only the operation, partition or directory affected.
+
+`Node` is a simulated disk: `start()` opens a `LogManager` on it, `settle()` lets background work finish, and `failures` collects
+the errors that are fatal for the whole log directory. `create(logs)` opens or creates the log of partition `t-0`. `append(log,
+n)` appends one batch of n records as a leader. Setting `capacity_bytes` to `used_bytes` makes a simulated disk full, and None
+lifts the limit. A log is "torn" if an operation on it was left half done, so that it must be reopened. The disk reserve is a file
+that is shrunk on a full disk to make room; its last `ESSENTIAL_BYTES` are kept for metadata.
+"""
 
 import errno
 from unittest.mock import Mock
@@ -55,7 +62,7 @@ def test_files_that_cannot_be_removed_are_left_to_the_next_start(node: Node, cap
     append(create(logs))
     create(logs, "u")
     node.storage.remove_soon = lambda paths, done: done(BROKEN)
-    create(logs).truncate_fully(5)
+    create(logs).truncate_fully(5)  # Delete all records, and restart the log at offset 5.
     logs.delete("u", 0, delay_ms=0)
     node.settle()
     assert caplog.messages == [
@@ -100,6 +107,7 @@ def test_a_half_done_truncation_reopens_a_partition_unless_the_node_must_stop(
         log.truncate_fully(5)
     assert (refusal.value.code, refusal.value.message) == (ErrorCode.KAFKA_STORAGE_ERROR, f"{log.directory}: {error.strerror}")
     failures = [(failure.errno, failure.path) for failure in node.failures]
+    # A fatal error fails the directory; any other only reports the partition as torn.
     assert (failures, torn) == (([(error.errno, f"{topic}-0")], []) if is_fatal else ([], [("t", 0)]))
 
 
@@ -163,7 +171,7 @@ def test_checkpoints_do_not_use_the_disk_reserve_kept_for_metadata(node: Node, r
     create(logs)
     node.storage.open(f"{ROOT}/{RESERVE_FILE}").truncate(reserve_bytes)
     node.storage.capacity_bytes = node.storage.used_bytes
-    logs.reserve.refused(NO_SPACE)
+    logs.reserve.refused(NO_SPACE)  # Tell the reserve that a write has failed for lack of space.
     logs.write_recovery_points()
     node.settle()
     assert (RECOVERY_POINTS in node.names(), node.failures) == (is_written, [])
@@ -174,6 +182,7 @@ def test_preloaded_but_unopened_logs_do_not_prevent_a_clean_stop(node: Node) -> 
     append(create(logs))
     logs.close(clean=True)
     logs = node.start()
+    # Startup loads the log in advance, but then never asks for it. `ONE` is its topic id.
     list(logs.preload([(("t", 0), ONE, Config())], cluster_has_transactions=False))
     with logs.first_opening(cluster_has_transactions=False):
         pass

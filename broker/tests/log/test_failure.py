@@ -1,4 +1,7 @@
-"""Tests of `LogDirFailure`: its message names the file, and only certain I/O errors fail the whole log directory."""
+"""Tests of `LogDirFailure`: its message names the file, and only certain I/O errors fail the whole log directory.
+
+`is_of_directory(error)` tells whether an error fails the whole directory, rather than only one operation.
+"""
 
 import errno
 
@@ -29,6 +32,7 @@ def test_lack_of_space_or_descriptors_does_not_fail_the_directory(number: int) -
 
 @pytest.mark.parametrize("number", [errno.EIO, errno.ENOSPC, errno.EDQUOT, errno.EFBIG])
 def test_failed_fsync_always_fails_the_directory(number: int) -> None:
+    """After a failed fsync the kernel may have dropped the dirty pages, so even a lack of space means lost data."""
     assert is_of_directory(FsyncError(number, "lost"))
 
 

@@ -34,6 +34,7 @@ def test_offset_is_parsed_only_from_a_valid_segment_name(name: str, offset: int 
 
 
 def test_time_index_name_does_not_match_other_index_suffixes() -> None:
+    # The second suffix is `.timeindex`.
     assert [offset_in_name("00000000000000000007.timeindex", suffix) for suffix in INDEX_SUFFIXES] == [None, 7, None]
 
 
@@ -53,7 +54,7 @@ def test_topic_and_partition_are_parsed_from_a_directory_name(name: str, partiti
 
 
 def test_name_of_a_deleted_directory_is_cut_to_the_file_system_limit() -> None:
-    """Source: `logDirNameWithSuffixCappedLength`."""
+    """A directory is renamed before its deletion, as in Apache Kafka's `logDirNameWithSuffixCappedLength`."""
     unique = "0" * 32
     assert set_aside_name("t", 3, unique, DELETE_DIRECTORY) == f"t-3.{unique}-delete"
     longest = set_aside_name("x" * 249, 1000, unique, DELETE_DIRECTORY)

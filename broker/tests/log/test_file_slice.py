@@ -1,6 +1,10 @@
 """Tests of `FileSlice`, a byte range of a segment that is sent to a client without copying.
 
 Reading a slice returns the bytes that the file had when the slice was made, or raises `StaleSlice`.
+
+`Disk().open()` returns a `PartitionLog` on a simulated disk. `append(log, n)` appends one batch of n records as a leader.
+`log.slice` takes an offset, a byte limit and an end offset; where a read has failed before, it returns checked `bytes` instead of
+a slice.
 """
 
 from collections.abc import Callable
@@ -73,7 +77,7 @@ def test_slice_of_a_dropped_segment_is_readable_until_the_file_is_deleted(drop: 
     disk.clock.run_until(2000)
     with pytest.raises(StaleSlice):
         found.read()
-    assert SEGMENT + ".deleted" not in disk.storage.files(), "nothing has made the file again"
+    assert SEGMENT + ".deleted" not in disk.storage.files(), "reading the stale slice must not recreate the file"
 
 
 def test_range_with_a_read_error_is_read_batch_by_batch() -> None:
@@ -83,11 +87,11 @@ def test_range_with_a_read_error_is_read_batch_by_batch() -> None:
     for _ in range(10):
         append(log)
     size = log.size_bytes // 10
-    disk.storage.fail_reads(SEGMENT, 5 * size - 10, 5 * size - 9)
+    disk.storage.fail_reads(SEGMENT, 5 * size - 10, 5 * size - 9)  # One bad byte in the batch at offset 4.
     found = sliced(log)
     with pytest.raises(ReadError):
         found.read()
-    found.sent(3 * size)
+    found.sent(3 * size)  # The sender gets three batches out, and then reports the error.
     found.failed(ReadError())
     assert len(sliced(log)) == 3 * size
     assert len(log.slice(3, 10**6, 10) or b"") == size

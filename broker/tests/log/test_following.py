@@ -1,4 +1,8 @@
-"""Tests of a follower's operations on a log: appending the leader's batches, truncating, and advancing the start offset."""
+"""Tests of a follower's operations on a log: appending the leader's batches, truncating, and advancing the start offset.
+
+`epochs.entries` lists (leader epoch, start offset) pairs. `persisted_end_offset` is the offset up to which the log is fsynced.
+`contiguous=True` forbids gaps between offsets, which compaction leaves.
+"""
 
 from dataclasses import dataclass
 
@@ -18,7 +22,7 @@ DIRECTORY = "/data/t-0"
 
 @dataclass
 class Settings:
-    """Small segments."""
+    """The log's settings, with small segments so that they roll after a few batches."""
 
     segment_bytes: int = 400
     segment_ms: int = 2**62
@@ -73,9 +77,11 @@ class Node:
         return self.log
 
     def files(self, suffix: str) -> list[int]:
+        """Return the base offsets of the files with this suffix."""
         return [int(name.split(".")[0]) for name in self.storage.list_directory(DIRECTORY) if name.endswith(suffix)]
 
     def offsets(self) -> list[int]:
+        """Read the whole log, and return the offset of every record."""
         found: list[int] = []
         offset = self.log.log_start_offset
         while buffers := self.log.read(offset, 1 << 20, self.log.log_end_offset):
@@ -86,6 +92,7 @@ class Node:
 
 
 def batch(base: int, count: int = 1, epoch: int = 1, *, size: int = 40, producer: int = -1, sequence: int = -1) -> bytes:
+    """Return a leader's batch of `count` records from the offset `base` on, in this leader epoch."""
     return build_batch(
         [(None, b"x" * size)] * count,
         1000 + base,
@@ -98,6 +105,7 @@ def batch(base: int, count: int = 1, epoch: int = 1, *, size: int = 40, producer
 
 
 def many(first: int, count: int, epoch: int = 1) -> bytes:
+    """Return `count` consecutive batches of one record each, from the offset `first` on."""
     return b"".join(batch(offset, epoch=epoch) for offset in range(first, first + count))
 
 
@@ -246,7 +254,7 @@ def test_fsync_started_before_a_truncation_does_not_cover_later_records() -> Non
 def test_full_truncation_restarts_the_log_at_an_offset() -> None:
     node = Node()
     node.log.append_as_follower(many(0, 12))
-    node.log.truncate_fully(100, 4)
+    node.log.truncate_fully(100, 4)  # Restart at offset 100, in leader epoch 4.
     assert (node.log.log_start_offset, node.log.log_end_offset) == (100, 100)
     assert node.log.epochs.entries == [(4, 100)]
     assert node.files(".log") == [100]
@@ -274,10 +282,10 @@ def test_leader_epochs_are_rebuilt_from_the_batches_after_a_crash() -> None:
     node = Node()
     node.log.append_as_follower(many(0, 6, epoch=1) + many(6, 6, epoch=2))
     path = f"{DIRECTORY}/leader-epoch-checkpoint"
-    # Written for a log that was truncated and grew again, none of which reached the disk.
+    # This checkpoint (version, count, "epoch offset" lines) names an epoch 7 whose batches never reached the disk.
     node.storage.write_atomically(path, b"0\n2\n1 0\n7 6\n")
     assert node.open().epochs.entries == [(1, 0), (2, 6)]
-    # Torn.
+    # This checkpoint is incomplete: it announces two entries and has one.
     node.storage.write_atomically(path, b"0\n2\n1 0\n")
     assert node.open(recovery_point=12).epochs.entries == [(1, 0), (2, 6)]
     node.storage.remove(path)

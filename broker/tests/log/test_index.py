@@ -1,4 +1,9 @@
-"""Tests of a segment's offset index and time index: file format, lookups, truncation, and detecting damaged files."""
+"""Tests of a segment's offset index and time index: file format, lookups, truncation, and detecting damaged files.
+
+The segment's base offset is 100. The files store offsets relative to it, which `entry(n)` returns; all other methods use absolute
+offsets. New entries are pending in memory until `flush()`. `Disk` is a simulated disk, and `disk.files` its cache of open files.
+`is_sound` is a quick plausibility check of an index file.
+"""
 
 import struct
 
@@ -50,7 +55,7 @@ def test_time_index_accepts_only_increasing_timestamps() -> None:
 
 def test_an_empty_index_points_at_the_beginning() -> None:
     disk = Disk()
-    assert offset_index(disk.files).entry_before(1000) == (-1, 0)
+    assert offset_index(disk.files).entry_before(1000) == (-1, 0)  # The result is (offset, byte position); -1 means no entry.
     assert offset_index(disk.files).last_entry == (-1, 0)
     assert time_index(disk.files).last_entry == (-1, 100)
     assert time_index(disk.files).lookup(5) == 100
@@ -142,7 +147,7 @@ def test_entries_are_loaded_when_the_index_is_reopened() -> None:
     ids=["empty", "fits", "no whole entry", "beyond the log", "a tail of zeros", "below the base"],
 )
 def test_is_sound_detects_a_damaged_offset_index(data: bytes, log_size: int, sound: bool) -> None:
-    disk = Disk()
+    disk = Disk()  # Each entry of `data` is (relative offset, byte position).
     disk.storage.open(PATH).append([data])
     assert offset_index(disk.files, exists=True).is_sound(log_size) is sound
 

@@ -1,4 +1,8 @@
-"""Tests of `LeaderEpochs`, the start offset of each leader epoch in a log: lookups, truncation and the checkpoint format."""
+"""Tests of `LeaderEpochs`, the start offset of each leader epoch in a log: lookups, truncation and the checkpoint format.
+
+An entry is (epoch, start offset), and -1 means unknown. `assign` returns whether it added an entry, and `dirty` whether the
+checkpoint file must be rewritten.
+"""
 
 import pytest
 from hypothesis import given
@@ -12,7 +16,7 @@ def test_each_epoch_is_assigned_a_start_offset_once() -> None:
     assert epochs.assign(0, 0)
     assert not epochs.assign(0, 5), "an epoch begins once"
     assert epochs.assign(3, 10)
-    assert not epochs.assign(-1, 20), "no epoch is no entry"
+    assert not epochs.assign(-1, 20), "the unknown epoch -1 gets no entry"
     assert (epochs.entries, epochs.latest) == ([(0, 0), (3, 10)], 3)
 
 
@@ -29,7 +33,10 @@ def test_assigning_an_epoch_drops_conflicting_later_entries() -> None:
 
 
 def test_end_offset_of_an_epoch_is_the_start_of_the_next() -> None:
-    """The largest known epoch that is not newer, and where the next one begins. Source: `endOffsetFor`."""
+    """`end_offset(epoch, log_end)` returns the largest known epoch that is not newer, and where the next one begins.
+
+    This follows Apache Kafka's `endOffsetFor`.
+    """
     epochs = LeaderEpochs([(2, 5), (4, 10), (7, 20)])
     found = {epoch: epochs.end_offset(epoch, 30) for epoch in (-1, 0, 2, 3, 4, 6, 7, 8)}
     assert found == {
@@ -70,7 +77,7 @@ def test_cutting_the_start_keeps_the_epoch_that_covers_it() -> None:
 
 def test_checkpoint_has_kafkas_text_format() -> None:
     epochs = LeaderEpochs([(0, 0), (3, 17)])
-    assert epochs.render() == b"0\n2\n0 0\n3 17\n"
+    assert epochs.render() == b"0\n2\n0 0\n3 17\n"  # Version, count, and one "epoch offset" line per entry.
     parsed = LeaderEpochs.parse(["0 0", "3 17"])
     assert parsed is not None and parsed.entries == epochs.entries
     empty = LeaderEpochs.parse([])

@@ -2,6 +2,12 @@
 
 A stray is a partition directory that the cluster does not know; it is renamed ("set aside"), not deleted. `node.crash(seed)`
 simulates a power cut, and `node.crash()` a killed process.
+
+`Node` is a simulated disk: `start()` opens a `LogManager` on it, `settle()` lets background work finish, and `failures` collects
+the errors that are fatal for the whole log directory. `create(logs)` opens or creates the log of partition `t-0`. `ONE` and `TWO`
+are topic ids, of which `ONE` is the default. `append(log, n)` appends one batch of n records as a leader. `node.partitions()`
+lists the partition directories. A checkpoint file has a version line, a count line, and `topic partition offset` lines. Setting
+`capacity_bytes` to `used_bytes` makes a simulated disk full, and None lifts the limit.
 """
 
 import errno
@@ -76,6 +82,7 @@ def test_clean_stop_makes_every_file_durable() -> None:
     logs = node.start()
     append(create(logs), producer_id=5, producer_epoch=0, base_sequence=0)
     logs.close(clean=True)
+    # `surviving` is what a power cut is certain to leave.
     files, surviving = node.storage.files(), node.storage.files(surviving=True)
     assert {f"{ROOT}/t-0/partition.metadata", f"{ROOT}/t-0/00000000000000000001.snapshot"} < files.keys()
     assert {path for path in files if files[path] != surviving.get(path)} <= {f"{ROOT}/.lock"}
@@ -168,6 +175,7 @@ def test_flushed_records_survive_a_power_cut() -> None:
 
 
 def tear_topic_id(node: Node, content: bytes | None) -> None:
+    """Replace the file with the topic id of `t-0` by damaged content, or remove it for None."""
     path = f"{ROOT}/t-0/partition.metadata"
     if content is None:
         node.storage.remove(path)
@@ -188,7 +196,7 @@ def test_partition_with_records_and_a_torn_topic_id_is_set_aside(content: bytes 
     logs.close(clean=False)
     tear_topic_id(node, content)
     assert records(create(node.start(), topic_id=TWO)) == []
-    assert node.partitions() == ["t-0", f"t-0.{0:032x}-stray"]
+    assert node.partitions() == ["t-0", f"t-0.{0:032x}-stray"]  # An unknown topic id is written as zeros.
 
 
 @TORN_IDS
@@ -227,7 +235,7 @@ def test_deleting_renames_at_once_and_removes_later() -> None:
     node = Node()
     logs = node.start()
     append(create(logs))
-    logs.delete("t", 0, 60_000)
+    logs.delete("t", 0, 60_000)  # Topic, partition, and the delay in ms before the files are removed.
     assert node.partitions() == [f"t-0.{ONE.hex}-delete"]
     node.settle(59_000)
     assert node.partitions() != []
@@ -252,7 +260,7 @@ def test_pending_deletion_is_completed_by_the_next_start() -> None:
     node.crash()
     node.start()
     assert node.partitions() == []
-    node.settle(100_000)
+    node.settle(100_000)  # The old process's delayed removal must not raise.
 
 
 def test_recreated_topic_is_empty() -> None:
@@ -280,7 +288,7 @@ def test_recreated_topic_does_not_inherit_checkpoints() -> None:
     node.settle(0)
     assert node.storage.read(f"{ROOT}/{RECOVERY_POINTS}") == b"0\n1\nt 0 0\n"
     node.crash()
-    assert node.start().high_watermarks == {}, "nothing of the new one was committed"
+    assert node.start().high_watermarks == {}, "the new topic must not inherit the old high watermark"
 
 
 def test_checkpoints_of_a_directory_that_is_not_there_are_forgotten() -> None:
@@ -299,7 +307,7 @@ def test_checkpoints_of_a_directory_that_is_not_there_are_forgotten() -> None:
 
 
 def test_checkpoints_keep_entries_of_partitions_that_are_not_open() -> None:
-    """A node that waits for its quorum has opened the metadata alone."""
+    """A node that waits for its quorum has opened only the metadata log."""
     node = Node()
     logs = node.start()
     for topic in ("t", METADATA_TOPIC):
@@ -409,7 +417,7 @@ def test_retention_leaves_the_metadata_log_alone() -> None:
     for log in made:
         log.configure(Config(retention_ms=1))
         append(log, timestamp=5)
-    logs.apply_retention(lambda key: 1)
+    logs.apply_retention(lambda key: 1)  # The function returns each partition's high watermark.
     assert [log.log_start_offset for log in made] == [1, 0]
 
 
@@ -499,7 +507,7 @@ def test_topics_may_differ_only_in_case() -> None:
 
 
 def test_on_a_case_insensitive_disk_a_colliding_topic_does_not_touch_the_other(monkeypatch: pytest.MonkeyPatch) -> None:
-    split = simulated._split
+    split = simulated._split  # Lower-casing all paths makes the simulated disk case-insensitive.
     monkeypatch.setattr(simulated, "_split", lambda path: split(path.lower()))
     node = Node()
     logs = node.start()

@@ -1,4 +1,10 @@
-"""Tests of flushing all logs of a directory when file descriptors are scarce or the disk is slow."""
+"""Tests of flushing all logs of a directory when file descriptors are scarce or the disk is slow.
+
+`Node` is a simulated disk: `start()` opens a `LogManager` on it, `settle()` lets background work finish, and `failures` collects
+the errors that are fatal for the whole log directory. `create(logs)` opens or creates the log of partition `t-0`. `append(log)`
+appends one record. A log's `recovery_point` is the offset below which it is known to be on disk, so 1 means that the record was
+flushed.
+"""
 
 import contextlib
 
@@ -17,8 +23,9 @@ DESCRIPTORS_OF_FLUSHES = 5 * FLUSHES_AT_ONCE + 1
 def test_a_thousand_logs_that_have_grown_need_few_descriptors_to_be_flushed() -> None:
     """Both opened and duplicated descriptors count against the process's limit."""
     node = Node()
-    node.storage.open_files_max = 16
+    node.storage.open_files_max = 16  # The size of the cache of open log files.
     logs = node.start()
+    # The simulated process limit; `descriptors` is the number in use.
     node.storage.descriptors_max = node.storage.descriptors + 16 + DESCRIPTORS_OF_FLUSHES
     made = [create(logs, "many", number) for number in range(1000)]
     for log in made:
@@ -34,7 +41,7 @@ def test_lack_of_descriptors_does_not_fail_the_directory() -> None:
     logs = node.start()
     log = create(logs)
     append(log)
-    node.storage.on_exhausted = lambda: False
+    node.storage.on_exhausted = lambda: False  # No cached file is closed to free a descriptor.
     node.storage.descriptors_max = node.storage.descriptors
     for action in (logs.flush_soon, logs.write_recovery_points, lambda: log.roll(0)):
         with contextlib.suppress(OSError):
@@ -53,7 +60,7 @@ def test_metadata_flush_does_not_wait_for_other_partitions() -> None:
     metadata, partition = create(logs, METADATA_TOPIC), create(logs)
     append(metadata)
     append(partition)
-    node.storage.delay_fsyncs(10_000)
+    node.storage.delay_fsyncs(10_000)  # This delays the fsync queue of partitions; the metadata log has its own.
     logs.flush_soon()
     node.settle(1000)
     assert (metadata.recovery_point, partition.recovery_point) == (1, 0)

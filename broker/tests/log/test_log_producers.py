@@ -1,6 +1,10 @@
 """Tests that long work on a log (rebuilding producer state, snapshots, expiry, retention) is done in small steps.
 
 The steps are spread over iterations (turns) of the event loop, and no caller may see a half-finished state.
+
+`Node` is one broker's replica manager (id `NODE`) on a simulated disk. `node.agree(record)` commits a metadata record,
+`node.clock.step()` runs one callback, and `node.turn()` runs all that are due now, including further steps. Slices are the same
+steps. A truncation rebuilds the producer state by replaying batches from a checkpoint, an earlier copy of that state.
 """
 
 import errno
@@ -27,6 +31,7 @@ BATCHES, PRODUCERS = 200, 10
 
 @pytest.fixture(autouse=True)
 def small_steps(monkeypatch):
+    """Shrink the steps, so that a small log needs many of them."""
     monkeypatch.setattr(producer_recovery, "BATCHES_PER_STEP", 2)
     monkeypatch.setattr(producer_state, "PRODUCERS_PER_STEP", 2)
     monkeypatch.setattr(producer_snapshot, "PRODUCERS_PER_STEP", 2)
@@ -47,11 +52,12 @@ def replayed(monkeypatch):
 
 
 def produced(producer_id, sequence, timestamp=WALL_START_MS, **options):
+    """Return a batch of one record from this idempotent producer."""
     return build_batch([(b"k", b"v")], timestamp, producer_id=producer_id, producer_epoch=0, base_sequence=sequence, **options)
 
 
 def filled(batches=BATCHES, producers=PRODUCERS):
-    """A node whose partition has no leader, and batches of some producers in turn."""
+    """Return a node and its leaderless partition, which holds batches of `producers` producers in round-robin order."""
     node = Node()
     node.create(replicas=[NODE, 2], isr=[NODE], leader=-1)
     partition = node.replicas.find("t", 0)
@@ -62,10 +68,11 @@ def filled(batches=BATCHES, producers=PRODUCERS):
 
 
 def elect(node):
+    """Make the node the leader of its partition."""
     node.agree(PartitionChangeRecord(partition_id=0, topic_id=topic_id(1), leader=NODE))
 
 
-def facts(state):
+def comparable(state):
     """Return the producer state in a form that can be compared."""
     entries = {
         producer_id: (entry.epoch, list(entry.batches), entry.coordinator_epoch, entry.txn_first_offset)
@@ -83,7 +90,7 @@ def test_a_truncation_replays_a_bounded_number_of_batches_in_each_turn(replayed)
         assert node.clock.step()
         counts.append(len(replayed))
     assert max(after - before for before, after in pairwise(counts)) <= 2 * STEPS_PER_TURN
-    assert facts(partition.log.producers) == facts(filled(BATCHES - 3)[1].log.producers)
+    assert comparable(partition.log.producers) == comparable(filled(BATCHES - 3)[1].log.producers)
 
 
 def test_a_truncation_replays_only_from_the_last_checkpoint_before_it(monkeypatch, replayed):
@@ -93,7 +100,7 @@ def test_a_truncation_replays_only_from_the_last_checkpoint_before_it(monkeypatc
     partition.truncate_to(170)
     node.turn()
     assert replayed == list(range(150, 170))
-    assert facts(partition.log.producers) == facts(filled(170)[1].log.producers)
+    assert comparable(partition.log.producers) == comparable(filled(170)[1].log.producers)
 
 
 def test_cutting_off_batches_without_a_producer_replays_nothing(replayed):
@@ -108,12 +115,13 @@ def test_a_leader_refuses_clients_until_its_producers_are_rebuilt():
     node, partition = filled()
     partition.truncate_to(BATCHES - 1)
     elect(node)
+    # Retries of the last two batches: the truncation has kept the first, and removed the second.
     kept, cut = (produced(number, BATCHES // PRODUCERS - 1) for number in (PRODUCERS - 2, PRODUCERS - 1))
     with pytest.raises(KafkaError) as refusal:
         node.replicas.append(partition, cut, 1)
     assert refusal.value.code is ErrorCode.NOT_LEADER_OR_FOLLOWER
     assert (partition.last_stable_offset, partition.log.is_rebuilding_producers) == (0, True)
-    assert partition.leading(for_follower=True) is partition.leader
+    assert partition.leading(for_follower=True) is partition.leader  # Followers are served during the rebuild.
     node.turn()
     assert [node.replicas.append(partition, batch, 1).duplicate for batch in (kept, cut)] == [True, False]
     assert partition.last_stable_offset == BATCHES
@@ -123,7 +131,7 @@ def test_reading_producers_during_a_rebuild_completes_it_first():
     _, partition = filled()
     partition.truncate_to(BATCHES - 3)
     assert partition.log.is_rebuilding_producers
-    assert facts(partition.log.producers) == facts(filled(BATCHES - 3)[1].log.producers)
+    assert comparable(partition.log.producers) == comparable(filled(BATCHES - 3)[1].log.producers)
 
 
 def test_append_during_a_rebuild_is_not_replayed_a_second_time():
@@ -150,7 +158,7 @@ def test_a_clean_stop_does_not_wait_for_the_rebuild_and_leaves_no_wrong_snapshot
     assert replayed == []
     node.start()
     assert node.logs.clean
-    assert facts(node.replicas.find("t", 0).log.producers) == facts(filled(BATCHES - 3)[1].log.producers)
+    assert comparable(node.replicas.find("t", 0).log.producers) == comparable(filled(BATCHES - 3)[1].log.producers)
 
 
 def test_a_read_error_during_the_rebuild_takes_the_partition_offline(monkeypatch):
@@ -173,11 +181,11 @@ def test_producer_state_after_random_truncations_equals_the_state_at_that_offset
     log = partition.log
 
     def now():
-        entries, open_transactions = facts(log.producers)
+        entries, open_transactions = comparable(log.producers)
         # A snapshot on disk has only the last batch of each producer.
         return {key: (epoch, last[-1:], *rest) for key, (epoch, last, *rest) in entries.items()}, dict(open_transactions)
 
-    history = [now()]
+    history = [now()]  # `history[n]` is the expected state at the log end offset n.
     for _ in range(25):
         for _ in range(rng.randrange(30)):
             producer_id = rng.randrange(6)

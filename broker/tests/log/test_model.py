@@ -2,6 +2,10 @@
 
 After a kill the log must be unchanged. After a power cut it must be a prefix that includes everything fsynced. Reads, timestamp
 lookups, leader epochs and producer state must agree with the list at every step.
+
+`Disk` is a simulated disk with one partition directory: `open()` returns its `PartitionLog`, and `settle()` runs the simulated
+clock until background work such as fsyncs has finished. `disk.crash()` kills the process; `disk.crash(seed, "torn")` is a power
+cut, which loses a random part of what was not fsynced. `finish` runs a stepwise search to its result.
 """
 
 from dataclasses import dataclass, field
@@ -19,6 +23,7 @@ from .disk import Config, Disk, append, headers, records
 
 PRODUCER = 9
 Step = tuple[Any, ...]
+# A step is the name of a `Model.do_…` method and its arguments. "append" is listed twice to make it more frequent.
 STEPS = st.one_of(
     st.tuples(st.just("append"), st.integers(1, 4), st.integers(0, 3000)),
     st.tuples(st.just("append"), st.integers(1, 4), st.integers(0, 3000)),
@@ -66,6 +71,7 @@ class Model:
         self.records += [(self.end + number, WALL_START_MS + timestamp + number, self.epoch) for number in range(count)]
 
     def do_produce(self, count: int) -> None:
+        """Append the next batch of the idempotent producer."""
         sequence = self.produced[-1][0] + self.produced[-1][2] if self.produced else 0
         info = self._produce(sequence, count)
         assert (info.first_offset, info.duplicate) == (self.end, False)
@@ -97,7 +103,8 @@ class Model:
         assert self.log.persisted_end_offset == self.log.recovery_point == self.end
 
     def do_retain(self, age: int) -> None:
-        # What was never fsynced and is dropped could come back torn; so does Kafka's.
+        """Apply retention at a time when the timestamps below `WALL_START_MS + age` have expired."""
+        # Flush first: a deleted segment that was never fsynced could reappear damaged after a power cut, as in Kafka.
         self.do_flush()
         self.log.apply_retention(WALL_START_MS + 1000 + age, self.end)
         assert self.log.log_start_offset >= self.start
@@ -130,7 +137,7 @@ class Model:
         self.disk.crash(seed, "torn")
         self.log = self.disk.open(self.config, recovery_point=point)
         assert persisted <= self.log.log_end_offset <= self.end
-        # A removal whose name never reached the disk comes back.
+        # A deleted segment reappears if its directory was not fsynced, so the start offset may move back.
         self.start = self.log.log_start_offset
         del self.records[self.log.log_end_offset :]
         self.produced = [sent for sent in self.produced if sent[1] < self.end]
@@ -149,19 +156,19 @@ class Model:
     def check(self) -> None:
         log = self.log
         assert (log.log_start_offset, log.log_end_offset) == (self.start, self.end)
-        there = self.records[self.start :]
-        assert [(record.offset, record.timestamp) for record in records(log)] == [record[:2] for record in there]
+        retained = self.records[self.start :]
+        assert [(record.offset, record.timestamp) for record in records(log)] == [record[:2] for record in retained]
         for header in headers(log):
             assert header.partition_leader_epoch == self.records[header.base_offset][2] == log.epochs.epoch_at(header.base_offset)
         for offset in range(self.start, self.end, 3):
             assert next(headers(log, offset, 200)).last_offset >= offset
-        for wanted in range(WALL_START_MS - 1, WALL_START_MS + 3010, 331):
-            expected = next((record for record in there if record[1] >= wanted), None)
+        for wanted in range(WALL_START_MS - 1, WALL_START_MS + 3010, 331):  # Sample the whole range of timestamps.
+            expected = next((record for record in retained if record[1] >= wanted), None)
             found = finish(log.offset_for_timestamp(wanted, self.end))
             assert (found and (found.offset, found.timestamp, found.leader_epoch)) == (
                 expected and (expected[0], expected[1], expected[2])
             )
-        newest = max((record[1] for record in there), default=-1)
+        newest = max((record[1] for record in retained), default=-1)
         latest = finish(log.max_timestamp_offset(log.log_end_offset))
         assert (latest.timestamp if latest else -1) == newest
         assert self.disk.failures == []

@@ -1,4 +1,9 @@
-"""Tests of `OpenFiles`, a bounded cache of file descriptors that reopens files on demand, and of `FlushQueue`."""
+"""Tests of `OpenFiles`, a bounded cache of file descriptors that reopens files on demand, and of `FlushQueue`.
+
+A `LogFile` opens itself through the cache when it is used, and `len(files)` is the number of open descriptors. `Disk` is a
+simulated disk. `FlushQueue` limits concurrent fsyncs: `ask(begin)` calls `begin` when a slot is free, and `end()` releases a
+slot.
+"""
 
 import errno
 import os
@@ -13,6 +18,7 @@ from .disk import DIRECTORY, Disk
 
 
 def make(limit: int, count: int) -> tuple[Disk, OpenFiles, list[LogFile]]:
+    """Return a disk, a cache of at most `limit` descriptors, and `count` new files that use it."""
     disk = Disk()
     files = OpenFiles(disk.storage, limit)
     return disk, files, [LogFile(files, f"{DIRECTORY}/{number}", exists=False) for number in range(count)]
@@ -22,7 +28,7 @@ def test_thousand_files_work_with_sixteen_descriptors() -> None:
     _, files, made = make(16, 1000)
     for round_ in range(2):
         for number, file in enumerate(made):
-            assert file.append([b"%d" % (number % 10)]) == round_
+            assert file.append([b"%d" % (number % 10)]) == round_  # `append` returns the position at which it wrote.
             assert len(files) <= 16
     assert all(file.size == 2 for file in made)
     assert all(file.pread(2, 0) == b"%d" % (number % 10) * 2 for number, file in enumerate(made))
@@ -94,7 +100,7 @@ def test_remains_of_a_failed_append_are_truncated_after_reopening(tmp_path: Path
     file = LogFile(OpenFiles(RealStorage(lambda call: None)), str(path), exists=False)
     file.append([b"before"])
     fail_to_append(file, path)
-    assert (file.pread(100, 0), file.pread(5, 8), file.size) == (b"before", b"", 6), "nobody reads it"
+    assert (file.pread(100, 0), file.pread(5, 8), file.size) == (b"before", b"", 6), "the remains must not be readable"
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(os, "ftruncate", refuse)
         with pytest.raises(OSError, match="Input/output"):
@@ -126,42 +132,42 @@ def test_a_file_that_is_kept_is_not_closed_for_others() -> None:
     _, files, made = make(5, 3)
     for file in made:
         file.get()
-    files.kept = made[0]
+    files.kept = made[0]  # `kept` pins a file against eviction.
     assert [files.close_one() for _ in range(3)] == [True, True, False]
     assert (len(files), made[0].get().size) == (1, 0)
 
 
 def test_concurrent_flushes_are_limited_and_the_rest_wait_in_order() -> None:
-    turns, begun = FlushQueue(), []
+    queue, begun = FlushQueue(), []
     for number in range(10):
-        turns.ask(lambda number=number: begun.append(number))  # type: ignore[misc]
+        queue.ask(lambda number=number: begun.append(number))  # type: ignore[misc]
     assert begun == list(range(FLUSHES_AT_ONCE))
     for _ in range(3):
-        turns.end()
+        queue.end()
     assert begun == list(range(FLUSHES_AT_ONCE + 3))
 
 
 def test_flushes_that_finish_synchronously_do_not_recurse() -> None:
-    turns, begun = FlushQueue(), []
+    queue, begun = FlushQueue(), []
 
     def begin() -> None:
         begun.append(1)
-        turns.end()
+        queue.end()
 
     for _ in range(FLUSHES_AT_ONCE):
-        turns.ask(lambda: None)
+        queue.ask(lambda: None)
     for _ in range(100_000):
-        turns.ask(begin)
-    turns.end()
+        queue.ask(begin)
+    queue.end()
     assert len(begun) == 100_000
 
 
 def test_flush_without_a_descriptor_waits_for_another_flush_to_end() -> None:
-    turns, begun = FlushQueue(), []
-    turns.ask(lambda: begun.append("a"))
-    assert not turns.wait_for_others(lambda: None), "nobody will give one back"
-    turns.ask(lambda: begun.append("b"))
-    assert turns.wait_for_others(lambda: begun.append("b again"))
+    queue, begun = FlushQueue(), []
+    queue.ask(lambda: begun.append("a"))
+    assert not queue.wait_for_others(lambda: None), "no other flush runs that could free a descriptor"
+    queue.ask(lambda: begun.append("b"))
+    assert queue.wait_for_others(lambda: begun.append("b again"))
     assert begun == ["a", "b"]
-    turns.end()
+    queue.end()
     assert begun == ["a", "b", "b again"]

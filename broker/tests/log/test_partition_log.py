@@ -1,4 +1,11 @@
-"""Tests of `PartitionLog` on a simulated disk: appending, duplicates, rolling segments, reading, timestamps and retention."""
+"""Tests of `PartitionLog` on a simulated disk: appending, duplicates, rolling segments, reading, timestamps and retention.
+
+`Disk` is a simulated disk with one partition directory: `open()` returns its `PartitionLog`, and `settle()` runs the simulated
+clock until background work such as fsyncs has finished. `batch(n)` builds a batch of n records whose timestamps grow by `step`,
+and `append(log, n)` appends one as a leader. `records(log)` and `headers(log)` read the log back. `log.read` takes an offset, a
+byte limit and an exclusive upper offset. A timestamp search runs in steps; `finish` completes it, and returns (timestamp, offset,
+leader epoch).
+"""
 
 from collections.abc import Callable
 from itertools import pairwise
@@ -18,16 +25,18 @@ from tinykraft_wire.record.records import iter_records
 
 from .disk import Config, Disk, append, batch, headers, records
 
-Later = list[tuple[int, Callable[[], None]]]
+Later = list[tuple[int, Callable[[], None]]]  # Scheduled file removals, as (delay in ms, callback).
 
 
 def code(call: Callable[[], object]) -> ErrorCode:
+    """Return the code of the KafkaError that `call` must raise."""
     with pytest.raises(KafkaError) as caught:
         call()
     return caught.value.code
 
 
 def several_segments(disk: Disk, batches: int = 30, **settings: Any) -> PartitionLog:
+    """Return a log of batches with two records each (60 records by default), 100 ms apart."""
     log = disk.open(Config(**settings))
     for number in range(batches):
         append(log, 2, timestamp=WALL_START_MS + number * 100)
@@ -49,7 +58,7 @@ def test_offsets_are_given_in_order() -> None:
 def test_records_are_read_back_unchanged() -> None:
     log = Disk().open()
     made = batch(3, value=b"\0\xffvalue", timestamp=123)
-    log.append_as_leader(made, 4, WALL_START_MS)
+    log.append_as_leader(made, 4, WALL_START_MS)  # The leader epoch and the current time follow the batch.
     expected = [record._replace(offset=number) for number, record in enumerate(iter_records(made))]
     assert records(log) == expected
     (buffer,) = log.read(0, 10_000, 3)
@@ -62,7 +71,7 @@ def test_duplicate_batch_gets_its_original_offsets() -> None:
     append(log, 2, producer_id=1, producer_epoch=0, base_sequence=3)
     again = append(log, 3, producer_id=1, producer_epoch=0, base_sequence=0)
     assert (again.first_offset, again.last_offset, again.duplicate) == (first.first_offset, first.last_offset, True)
-    assert again.log_append_time_ms == 79, "Kafka answers a duplicate with its timestamp"
+    assert again.log_append_time_ms == 79, "as in Kafka, a duplicate gets the original batch's max timestamp"
     assert log.log_end_offset == 5
     assert code(lambda: append(log, producer_id=1, producer_epoch=0, base_sequence=9)) is ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
     assert log.log_end_offset == 5
@@ -291,7 +300,7 @@ def test_epoch_checkpoint_is_written_with_the_first_records_or_the_next_flush() 
     log.assign_epoch(0, 0)
     assert LEADER_EPOCHS not in disk.names()
     append(log, epoch=1)
-    assert disk.read(LEADER_EPOCHS) == b"0\n1\n1 0\n"
+    assert disk.read(LEADER_EPOCHS) == b"0\n1\n1 0\n"  # Version, count, and one "epoch offset" line per entry.
     log.assign_epoch(5, 1)
     assert disk.read(LEADER_EPOCHS) == b"0\n1\n1 0\n"
     log.flush_soon(lambda error: None)
@@ -312,7 +321,7 @@ def test_epochs_that_were_not_written_are_read_from_the_batches(flushed: int, mo
     for epoch in (1, 4, 6):
         log.assign_epoch(epoch, log.log_end_offset)
         append(log, 2, epoch=epoch)
-        if epoch <= (0, 1, 4, 6)[flushed]:
+        if epoch <= (0, 1, 4, 6)[flushed]:  # Only the first `flushed` epochs are fsynced.
             log.flush_soon(lambda error: None)
             disk.settle()
     durable, point = log.persisted_end_offset, log.durability.recovery_point
@@ -327,6 +336,7 @@ def test_epochs_that_were_not_written_are_read_from_the_batches(flushed: int, mo
 
 
 def retained(disk: Disk, log: PartitionLog, now_ms: int, high_watermark: int | None = None) -> tuple[int, Later]:
+    """Apply retention; return the number of deleted segments, and the file removals that it has scheduled."""
     later: Later = []
     upper = log.log_end_offset if high_watermark is None else high_watermark
     log.call_later = lambda delay_ms, call: later.append((delay_ms, call))
@@ -338,7 +348,7 @@ def test_segments_older_than_retention_ms_are_deleted() -> None:
     log = several_segments(disk, retention_ms=1000)
     second = log.segments[1]
     now = log.segments[0].max_timestamp + 1000
-    assert retained(disk, log, now)[0] == 0, "exactly the retention is not over it"
+    assert retained(disk, log, now)[0] == 0, "a segment exactly retention.ms old is kept"
     dropped, later = retained(disk, log, now + 1)
     assert dropped == 1
     assert (log.log_start_offset, log.segments[0]) == (second.base_offset, second)
@@ -348,7 +358,7 @@ def test_segments_older_than_retention_ms_are_deleted() -> None:
     ((delay, remove),) = later
     assert delay == 60_000
     remove()
-    assert sum(name.endswith(".deleted") for name in disk.names()) == 3, "not on the loop: the files may be large"
+    assert sum(name.endswith(".deleted") for name in disk.names()) == 3, "a worker removes the files, which may be large"
     disk.settle()
     assert not any(name.endswith(".deleted") for name in disk.names())
 
@@ -380,7 +390,7 @@ def test_segments_beyond_retention_bytes_are_deleted() -> None:
     assert retained(disk, log, WALL_START_MS)[0] == before - 2
     assert log.size_bytes == keep
     log.configure(Config(retention_bytes=keep - 1))
-    assert retained(disk, log, WALL_START_MS)[0] == 0, "a segment goes only when what is left is still enough"
+    assert retained(disk, log, WALL_START_MS)[0] == 0, "at least retention.bytes must remain"
 
 
 def test_retention_keeps_segments_above_the_high_watermark() -> None:
@@ -455,5 +465,5 @@ def test_a_reader_that_continues_where_it_stopped_needs_no_lookup_in_the_index(m
     for _ in range(3):
         append(log)
     log.read(0, 1, log.log_end_offset)
-    monkeypatch.delattr(type(log.active), "position_of")
+    monkeypatch.delattr(type(log.active), "position_of")  # An index lookup would now raise.
     assert [header.base_offset for header in headers(log, 1, max_bytes=1)] == [1, 2]

@@ -1,4 +1,14 @@
-"""Tests of a `PartitionLog`'s durability on a simulated disk: batching of fsyncs, failed writes and fsyncs, and full disks."""
+"""Tests of a `PartitionLog`'s durability on a simulated disk: batching of fsyncs, failed writes and fsyncs, and full disks.
+
+`Disk` is a simulated disk with one partition directory: `open()` returns its `PartitionLog`, and `settle()` runs the simulated
+clock until background work such as fsyncs has finished. `append(log, n)` appends one batch of n records as a leader.
+`disk.crash()` kills the process; `disk.crash(seed, "torn")` is a power cut, which loses a random part of what was not fsynced.
+`disk.failures` collects the errors that are fatal for the log directory. `persisted_end_offset` is how far records are fsynced;
+`recovery_point` also requires the indexes and leader epochs to be on disk.
+
+From test_partition_log.py: `several_segments` returns a log of 60 records, `code` the error code that a call raises, and
+`retained` applies retention and returns the number of deleted segments and the scheduled file removals.
+"""
 
 import errno
 
@@ -17,6 +27,7 @@ from .test_partition_log import code, retained, several_segments
 
 
 def flushed(log: PartitionLog) -> list[OSError | None]:
+    """Request a flush, and return the list that will receive its outcome: None for success, or the error."""
     responses: list[OSError | None] = []
     log.flush_soon(responses.append)
     return responses
@@ -116,12 +127,14 @@ def test_a_roll_on_a_full_disk_happens_whole_or_not_at_all(left: int) -> None:
     disk = Disk()
     log = disk.open(Config(segment_bytes=500))
     sequence = 0
+    # Fill the log until the next batch needs a new segment.
     while len(log.segments) < 3:
         append(log, producer_id=1, producer_epoch=0, base_sequence=sequence)
         sequence += 1
     while log.active.size + batch_size() <= 500:
         append(log, producer_id=1, producer_epoch=0, base_sequence=sequence)
         sequence += 1
+    # With only `left` bytes free, the append may succeed or fail.
     fill_disk(disk, left)
     end = log.log_end_offset
     refusals: list[ErrorCode] = []
@@ -132,6 +145,7 @@ def test_a_roll_on_a_full_disk_happens_whole_or_not_at_all(left: int) -> None:
     assert (log.log_end_offset == end) == bool(refusals)
     assert set(refusals) <= {ErrorCode.KAFKA_STORAGE_ERROR}
     disk.storage.capacity_bytes = None
+    # With space again, the retry must leave the batch in the log exactly once, also after a crash.
     response = append(log, producer_id=1, producer_epoch=0, base_sequence=sequence)
     assert response.first_offset == end
     assert [record.offset for record in records(log)] == list(range(end + 1))
@@ -195,7 +209,7 @@ def test_unchanged_log_is_closed_without_an_fsync() -> None:
     log.close(clean=True)
     empty = disk.open(clean=True, recovery_point=log.log_end_offset)
     empty.assign_epoch(7, empty.log_end_offset)
-    disk.storage.fail_fsync = True
+    disk.storage.fail_fsync = True  # Any fsync would now raise.
     empty.close(clean=True)
     disk.storage.fail_fsync = False
     assert len(records(disk.open(clean=True, recovery_point=log.log_end_offset))) == 60

@@ -1,4 +1,8 @@
-"""Tests of producer snapshot files: Kafka's binary format, the round trip, and that damaged ones are rejected."""
+"""Tests of producer snapshot files: Kafka's binary format, the round trip, and that damaged ones are rejected.
+
+A snapshot stores the state of a partition's idempotent producers. The fields of `ProducedBatch` are last sequence number, last
+offset, offset delta and timestamp. `first_unstable_offset` is where the oldest open transaction begins.
+"""
 
 import struct
 
@@ -17,6 +21,7 @@ def state_of(*entries: tuple[int, ProducerEntry]) -> ProducerState:
 
 
 def entry(*batches: ProducedBatch, epoch: int = 3, timestamp: int = 99, txn: int = -1) -> ProducerEntry:
+    """Return one producer's state. `txn` is the first offset of its open transaction, or -1 for none."""
     made = ProducerEntry(epoch, last_timestamp=timestamp, coordinator_epoch=4, txn_first_offset=txn)
     made.batches.extend(batches)
     return made
@@ -25,6 +30,7 @@ def entry(*batches: ProducedBatch, epoch: int = 3, timestamp: int = 99, txn: int
 def test_snapshot_has_kafkas_binary_format() -> None:
     """Version, checksum of what follows, and the fields of ProducerSnapshot.json."""
     data = producer_snapshot.encode(state_of((7, entry(ProducedBatch(1, 11, 1, 98), ProducedBatch(5, 15, 3, 99), txn=12))))
+    # The count, then producer id, epoch, the last batch's four fields, coordinator epoch, and the transaction's first offset.
     body = struct.pack(">i", 1) + struct.pack(">qhiqiqiq", 7, 3, 5, 15, 3, 99, 4, 12)
     assert data == struct.pack(">hI", 1, crc32c(body)) + body
 

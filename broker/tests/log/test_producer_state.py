@@ -1,4 +1,9 @@
-"""Tests of `ProducerState`, which checks idempotent producers: duplicates, gaps, epochs, expiry and open transactions."""
+"""Tests of `ProducerState`, which checks idempotent producers: duplicates, gaps, epochs, expiry and open transactions.
+
+`state.check(header)` returns None for a new batch, returns the original `ProducedBatch` for a duplicate, and raises KafkaError
+for an invalid one. `state.update(header)` records an appended batch. `expire(now_ms, expiration_ms)` returns how many producers
+it removed.
+"""
 
 from typing import Any
 
@@ -14,17 +19,20 @@ from .disk import batch
 
 
 def header(sequence: int, count: int = 1, *, offset: int = 0, epoch: int = 0, producer: int = 7, **settings: Any) -> BatchHeader:
+    """Return the header of a batch with `count` records from this sequence number on, stored at `offset`."""
     made = batch(count, producer_id=producer, producer_epoch=epoch, base_sequence=sequence, **settings)
     return read_header(made)._replace(base_offset=offset)
 
 
 def code(state: ProducerState, head: BatchHeader) -> ErrorCode:
+    """Return the error code with which the state rejects this batch."""
     with pytest.raises(KafkaError) as caught:
         state.check(head)
     return caught.value.code
 
 
 def with_batches(count: int, size: int = 2) -> ProducerState:
+    """Return the state after `count` batches of `size` records from producer 7, stored from offset 100 on."""
     state = ProducerState()
     for number in range(count):
         head = header(number * size, size, offset=100 + number * size)
@@ -120,7 +128,7 @@ def test_silent_producers_expire() -> None:
 
 
 def marker(kind: ControlType, offset: int, producer: int = 7) -> tuple[BatchHeader, bytes]:
-    value = b"\0\0" + (5).to_bytes(4, "big")
+    value = b"\0\0" + (5).to_bytes(4, "big")  # A marker's value: version 0 and coordinator epoch 5.
     made = build_control_batch(kind, value, 9000, producer_id=producer, producer_epoch=0, transactional=True)
     content = b"".join(patch(made, offset, 0))
     return read_header(content), content
@@ -137,7 +145,7 @@ def test_a_transaction_is_open_until_its_marker(kind: ControlType) -> None:
     assert state.expire(10**15, 1) == 0, "an open transaction does not expire"
     head, content = marker(kind, 14)
     state.update(head, content)
-    state.transactions.replicated(14)
+    state.transactions.replicated(14)  # The argument is the high watermark.
     assert state.first_unstable_offset == 10, "the marker is not replicated yet"
     state.transactions.replicated(15)
     assert state.first_unstable_offset == 13
@@ -178,6 +186,6 @@ def test_an_expired_producer_does_not_come_back_from_a_checkpoint() -> None:
     state = ProducerState()
     state.add(7, ProducerEntry(0, last_timestamp=0))
     state.add(8, ProducerEntry(0, last_timestamp=1))
-    state.take_checkpoint(5)
+    state.take_checkpoint(5)  # A copy of the state at offset 5, from which it is rebuilt after a truncation.
     assert state.expire(1000, expiration_ms=1000) == 1
     assert list(state.at_last_checkpoint().producers) == [8]

@@ -5,11 +5,12 @@ import uuid
 import pytest
 from tinykraft.log.properties import DirectoryError, MetaProperties
 
+# Cluster id, node id and directory id.
 META = MetaProperties("4L6g3nShT-eMCtK--X86sw", 3, uuid.UUID("01234567-89ab-4def-8123-456789abcdef"))
 
 
 def test_properties_survive_a_round_trip() -> None:
-    assert MetaProperties.parse(META.render(), "/d") == META
+    assert MetaProperties.parse(META.render(), "/d") == META  # The directory "/d" is only used in error messages.
 
 
 def test_file_written_by_kafka_is_parsed() -> None:

@@ -1,6 +1,13 @@
 """Tests of log recovery: opening a partition after a clean stop, a kill, a power cut, or with damaged files.
 
 The recovery point is the offset below which the log is known to be on disk; only later segments are checked.
+
+`Disk` is a simulated disk with one partition directory: `open()` returns its `PartitionLog`, and `settle()` runs the simulated
+clock until background work such as fsyncs has finished. `disk.crash()` kills the process; `disk.crash(seed, "torn")` is a power
+cut, which loses a random part of what was not fsynced. `append(log, n)` appends one batch of n records as a leader. `clean=True`
+means that the last stop was clean, and `cut_bytes` is how much recovery has removed. The last segment is the active one, and the
+others are sealed. Compaction writes a new segment as `.cleaned` files, and renames them to `.swap` when they are ready to replace
+the old ones.
 """
 
 import random
@@ -21,7 +28,7 @@ SEED_COUNT = 60
 
 
 def fill(log: PartitionLog, batches: int = 40, *, epochs: bool = True) -> None:
-    """Several segments, two epochs, one idempotent producer."""
+    """Append enough batches for several segments, in two leader epochs, from one idempotent producer."""
     for number in range(batches):
         append(
             log,
@@ -153,6 +160,7 @@ def test_a_power_cut_keeps_what_was_fsynced_and_a_prefix_of_the_rest() -> None:
 
 
 def fill_more(log: PartitionLog, batches: int) -> None:
+    """Append batches in later leader epochs, without a producer."""
     for number in range(batches):
         append(log, 2, epoch=5 + number // 8, timestamp=WALL_START_MS + 10_000 + number)
 
@@ -190,7 +198,7 @@ def test_segments_below_the_recovery_point_are_not_read_again() -> None:
     unread.close(clean=False)
     checked = disk.open(recovery_point=0)
     assert checked.log_end_offset < log.log_end_offset
-    assert len(checked.segments) == 1, "what lies behind the damage is dropped"
+    assert len(checked.segments) == 1, "the segments after the damage are dropped"
 
 
 def test_segments_after_a_corrupt_batch_are_dropped() -> None:
@@ -202,7 +210,7 @@ def test_segments_after_a_corrupt_batch_are_dropped() -> None:
     lost = sum(segment.size for segment in log.segments[1:])
     name = second.log.path.rsplit("/", 1)[1]
     data = bytearray(disk.read(name))
-    data[70] ^= 1
+    data[70] ^= 1  # Corrupt the segment's first batch.
     log.close(clean=False)
     disk.overwrite(name, bytes(data))
     again = disk.open()
@@ -255,6 +263,7 @@ def shorten(disk: Disk, name: str) -> None:
 
 
 def drop_entry(disk: Disk, name: str) -> None:
+    """Remove the last entry, which has 12 bytes in a time index and 8 in an offset index."""
     disk.overwrite(name, disk.read(name)[: -(12 if name.endswith("timeindex") else 8)])
 
 
@@ -271,13 +280,13 @@ def preallocated(disk: Disk, name: str) -> None:
     disk.overwrite(name, disk.read(name) + bytes(240))
 
 
-def lie(disk: Disk, name: str) -> None:
+def falsify_last_entry(disk: Disk, name: str) -> None:
     data = disk.read(name)
     entry = struct.pack(">qi", WALL_START_MS + 10**9, 1) if name.endswith("timeindex") else struct.pack(">ii", 2**30, 7)
     disk.overwrite(name, data[: -len(entry)] + entry)
 
 
-DAMAGES = (damage_nothing, remove, shorten, drop_entry, empty, zeros, preallocated, lie)
+DAMAGES = (damage_nothing, remove, shorten, drop_entry, empty, zeros, preallocated, falsify_last_entry)
 
 
 @pytest.mark.full
@@ -296,6 +305,7 @@ def test_damaged_indexes_are_rebuilt(damage: Callable[[Disk, str], None], suffix
         damage(disk, name)
     again = disk.open(clean=clean, recovery_point=log.log_end_offset)
     assert summary(again) == before
+    # The indexes must be as before, except for a time index that lost a whole entry after a clean stop.
     if not clean or damage is not drop_entry or suffix == ".index":
         assert index_entries(again) == indexes
     for segment in again.segments[:-1]:
@@ -345,7 +355,7 @@ def test_leftover_files_are_removed() -> None:
 
 
 def test_interrupted_segment_swap_is_completed() -> None:
-    """As Apache Kafka leaves it: the new segment is whole, and of two old ones the first is gone."""
+    """Compaction was merging two segments, as in Apache Kafka: the new one is complete, and the first old one is deleted."""
     disk = Disk()
     log = disk.open()
     fill(log)
@@ -446,7 +456,7 @@ def test_producers_come_from_snapshots_and_the_batches_after_them(damage: str) -
 
 
 def test_retries_of_batches_before_the_last_are_known_after_a_clean_stop() -> None:
-    """The snapshot has the last batch of each producer; the producer may have had five under way."""
+    """A snapshot has only each producer's last batch, but a producer may retry any of its last five."""
     disk = Disk()
     log = disk.open()
     sent = [append(log, 2, producer_id=7, producer_epoch=0, base_sequence=2 * number) for number in range(40)]

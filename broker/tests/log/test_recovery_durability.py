@@ -1,4 +1,11 @@
-"""Tests that truncations and deletions stay in effect after a power cut, and that data below the recovery point survives one."""
+"""Tests that truncations and deletions stay in effect after a power cut, and that data below the recovery point survives one.
+
+The recovery point is the offset below which a log is known to be on disk. `Disk` is a simulated disk with one partition
+directory: `open()` returns its `PartitionLog`, and `settle()` runs the simulated clock until background work such as fsyncs has
+finished. `disk.crash()` kills the process; `disk.crash(seed, "torn")` is a power cut, which loses a random part of what was not
+fsynced. `fill(log)` writes several segments in two leader epochs. A truncation that was not fsynced can be undone by a power cut;
+tests simulate that by writing the segment's old content back.
+"""
 
 import pytest
 from tinykraft.clock.simulated import WALL_START_MS
@@ -64,6 +71,7 @@ def test_files_below_the_recovery_point_survive_any_power_cut() -> None:
     assert left[LEADER_EPOCHS] == log.epochs.render()
 
 
+# Each checkpoint is well-formed (version, count, "epoch offset" lines), but wrong for this log.
 @pytest.mark.parametrize("content", [b"0\n1\n0 4\n", b"0\n1\n1 0\n", b"0\n2\n0 0\n1 3\n"])
 def test_epoch_checkpoint_that_contradicts_the_batches_is_rebuilt(content: bytes) -> None:
     disk = Disk()
@@ -76,7 +84,7 @@ def test_epoch_checkpoint_that_contradicts_the_batches_is_rebuilt(content: bytes
 
 
 def cut(disk: Disk) -> tuple[PartitionLog, str, bytes]:
-    """Truncate a log inside a flushed segment; returns the log, the segment's name and its previous content."""
+    """Write and flush 16 records, then truncate to 10; return the log, the segment's file name and its previous content."""
     log = disk.open()
     for number in range(8):
         append(log, 2, epoch=1, timestamp=WALL_START_MS + number)
@@ -89,6 +97,7 @@ def cut(disk: Disk) -> tuple[PartitionLog, str, bytes]:
 
 
 def go_on_in_a_new_segment(log: PartitionLog) -> None:
+    """Append two records in a new segment, by making the active one look too old."""
     log.active.created_ms = 0
     log.configure(Config(segment_ms=1))
     append(log, 2, epoch=2, timestamp=WALL_START_MS + 10_000)
@@ -130,7 +139,7 @@ def test_empty_new_segment_is_dropped_when_a_truncation_was_undone() -> None:
 
 @pytest.mark.parametrize("how", ["flush", "clean stop"])
 def test_truncation_is_made_durable_with_the_records_after_it(how: str) -> None:
-    """Even if those records are in another segment."""
+    """A flush also fsyncs the truncated segment when the later records are in another one."""
     disk = Disk()
     log, name, before = cut_and_rolled(disk)
     if how == "flush":

@@ -1,4 +1,10 @@
-"""Tests of deleting the start of a log: old records go only once the newer ones are durable, and disk use stays bounded."""
+"""Tests of deleting the start of a log: old records go only once the newer ones are durable, and disk use stays bounded.
+
+`advance_start(offset)` raises the log start offset, and returns whether it moved at once; a compacted log moves it only after an
+fsync. `persisted_end_offset` is how far the log is fsynced. `Disk` is a simulated disk with one partition directory: `open()`
+returns its `PartitionLog`, and `settle()` runs the simulated clock until background work such as fsyncs has finished. A crash in
+the mode "torn" is a power cut. `changed` rewrites fields of a batch's header.
+"""
 
 import pytest
 from tinykraft.log.partition_log import PartitionLog
@@ -12,6 +18,7 @@ COMPACTED = Config(segment_bytes=2**20, cleanup_policy="compact", file_delete_de
 
 
 def write(log: PartitionLog, count: int) -> None:
+    """Append `count` records as the broker does for an internal topic, with leader epoch and time 0."""
     for number in range(count):
         log.append_own(build_batch([Record(0, 0, b"k%d" % number, b"v")]), 0, 0)
 
@@ -81,5 +88,6 @@ def test_a_new_batch_without_a_max_timestamp_keeps_its_segment(disk: Disk) -> No
     log = disk.open(Config(retention_ms=1000))
     log.append_as_leader(build_batch([Record(0, 1000, b"k", b"old")]), 0, 1000)
     log.append_as_leader(changed(build_batch([Record(0, 5000, b"k", b"new")]), max_timestamp=-1), 0, 5000)
+    # At time 5500 the newest record is 500 ms old. The result is the number of deleted segments.
     assert log.apply_retention(5500, log.log_end_offset) == 0
     assert log.apply_retention(6500, log.log_end_offset) == 1

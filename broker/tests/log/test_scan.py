@@ -1,4 +1,8 @@
-"""Tests of scanning a segment file in buffered windows: it yields every batch, and stops at the first incomplete one."""
+"""Tests of scanning a segment file in buffered windows: it yields every batch, and stops at the first incomplete one.
+
+A window is the chunk that is read from the file at once. `scan_headers` yields (position, header), and `scan_batches` also the
+batch's bytes. `Disk` is a simulated disk, `batch()` builds a batch of one record, and a batch header has 61 bytes.
+"""
 
 import pytest
 from tinykraft.log.open_files import LogFile
@@ -12,6 +16,7 @@ SIZES = (10, 50, HEADER_WINDOW_BYTES - 130, 20_000, BATCH_WINDOW_BYTES + 5, 7, 7
 
 
 def written(sizes: tuple[int, ...] = SIZES) -> tuple[LogFile, list[bytes]]:
+    """Return a file with one batch for each value size, at the offsets 0, 1, 2 and so on, and those batches."""
     disk = Disk()
     file = LogFile(disk.files, f"{DIRECTORY}/{0:020d}.log", exists=False)
     batches = [b"".join(patch(batch(value=bytes(size)), number, 0)) for number, size in enumerate(sizes)]
@@ -22,11 +27,11 @@ def written(sizes: tuple[int, ...] = SIZES) -> tuple[LogFile, list[bytes]]:
 def test_every_batch_is_found_at_its_position() -> None:
     file, batches = written()
     position = 0
-    for content, (headed, header), (found, same, view) in zip(
+    for content, (header_position, header), (batch_position, batch_header, view) in zip(
         batches, scan_headers(file, 0, file.size), scan_batches(file, 0, file.size), strict=True
     ):
-        assert headed == found == position
-        assert header == same == read_header(content)
+        assert header_position == batch_position == position
+        assert header == batch_header == read_header(content)
         assert bytes(view) == content
         position += len(content)
 

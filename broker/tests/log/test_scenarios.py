@@ -1,4 +1,8 @@
-"""Runs the log's scenario files (`testdata/*.txt`), whose commands `stage.py` implements, and compares their output."""
+"""Runs the log's scenario files (`testdata/*.txt`), whose commands `stage.py` implements, and compares their output.
+
+A scenario file lists commands, such as appends and crashes, each block followed by its expected output. `LogStage` runs them on a
+log on a simulated disk. The fixture `rewrite` is true with `pytest --rewrite`, which updates the files instead of comparing.
+"""
 
 from pathlib import Path
 

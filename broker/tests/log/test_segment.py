@@ -1,4 +1,10 @@
-"""Tests of `Segment`, one file of a log with its indexes: index entries, lookups, recovery, truncation and when to roll."""
+"""Tests of `Segment`, one file of a log with its indexes: index entries, lookups, recovery, truncation and when to roll.
+
+`Disk` is a simulated disk, and `batch(n)` builds a batch of n records whose timestamps grow by `step`. `seal()` completes the
+indexes of a segment that is no longer written. `recover()` checks every batch and `load()` does not; both return (next offset,
+invalid bytes at the end). `finish(search(segments, timestamp, offsets))` returns the (timestamp, offset, leader epoch) of the
+first matching record. A timestamp of -1 means none.
+"""
 
 import struct
 from collections.abc import Callable, Sequence
@@ -16,7 +22,7 @@ from tinykraft_wire.record.batch import BatchHeader, patch, read_header
 
 from .disk import DIRECTORY, Disk, batch
 
-INTERVAL = 300
+INTERVAL = 300  # index.interval.bytes
 NO_LIMITS = {"segment_bytes": 10**9, "segment_ms": 10**12, "index_bytes": 10**6}
 
 
@@ -32,6 +38,7 @@ def reopen(disk: Disk, segment: Segment) -> Segment:
 
 
 def add(segment: Segment, next_offset: int, count: int = 1, *, timestamp: int = WALL_START_MS, **settings: Any) -> BatchHeader:
+    """Append a batch of `count` records at `next_offset`, in leader epoch 3, and return its header."""
     made = batch(count, timestamp=timestamp, **settings)
     header = read_header(made)._replace(base_offset=next_offset, partition_leader_epoch=3)
     segment.append((header,), patch(made, next_offset, 3))
@@ -49,6 +56,7 @@ def filled(disk: Disk, batches: int = 12, base_offset: int = 0) -> tuple[Segment
 
 
 def positions(headers: Sequence[BatchHeader]) -> list[int]:
+    """Return the byte position of each batch, followed by the end of the last."""
     found = [0]
     for header in headers:
         found.append(found[-1] + header.size)
@@ -56,6 +64,7 @@ def positions(headers: Sequence[BatchHeader]) -> list[int]:
 
 
 def entries(segment: Segment) -> tuple[list[tuple[int, int]], list[tuple[int, int]]]:
+    """Return the offset index as (relative offset, position) pairs, and the time index as (timestamp, relative offset)."""
     return (
         [segment.offset_index.entry(number) for number in range(segment.offset_index.count)],
         [segment.time_index.entry(number) for number in range(segment.time_index.count)],
@@ -63,7 +72,7 @@ def entries(segment: Segment) -> tuple[list[tuple[int, int]], list[tuple[int, in
 
 
 def test_an_offset_entry_is_the_last_offset_of_the_batch_at_its_position() -> None:
-    """The rule that dump-log checks; the time entry is the largest timestamp with the last offset of the batch that has it."""
+    """Kafka's dump-log tool checks this rule. A time entry has the largest timestamp and the last offset of its batch."""
     disk = Disk()
     segment, headers = filled(disk, base_offset=50)
     at = dict(zip(positions(headers), headers, strict=False))
@@ -72,7 +81,7 @@ def test_an_offset_entry_is_the_last_offset_of_the_batch_at_its_position() -> No
     indexed = 0
     for relative, position in offsets:
         assert at[position].last_offset == 50 + relative
-        assert position - indexed > INTERVAL, "an entry stands more than the interval behind the one before"
+        assert position - indexed > INTERVAL, "entries must be more than the index interval apart"
         indexed = position
     for timestamp, relative in times:
         (header,) = (header for header in headers if header.last_offset == 50 + relative)
@@ -231,6 +240,7 @@ def test_truncating_cuts_the_batch_that_holds_the_offset() -> None:
 
 
 def lie_index(disk: Disk, segment: Segment) -> None:
+    """Replace the offset index by one entry that points into the middle of a batch."""
     entry = struct.pack(">ii", 1, 33)
     disk.overwrite(segment.offset_index.file.path.rsplit("/", 1)[1], entry)
 
@@ -242,13 +252,14 @@ def lie_offset(disk: Disk, segment: Segment) -> None:
 
 
 def lie_time(disk: Disk, segment: Segment) -> None:
+    """Replace the time index by one entry whose timestamp its batch does not have."""
     timestamp, relative = segment.time_index.entry(segment.time_index.count - 1)
     disk.overwrite(segment.time_index.file.path.rsplit("/", 1)[1], struct.pack(">qi", timestamp + 1, relative))
 
 
 def shorten_time(disk: Disk, segment: Segment) -> None:
     name = segment.time_index.file.path.rsplit("/", 1)[1]
-    disk.overwrite(name, disk.read(name)[:-12])
+    disk.overwrite(name, disk.read(name)[:-12])  # Drop one whole entry.
 
 
 def cut_time(disk: Disk, segment: Segment) -> None:
@@ -294,7 +305,7 @@ def test_wrong_index_entry_found_during_a_lookup_triggers_a_rebuild() -> None:
     grown = entries(segment)
     name = segment.offset_index.file.path.rsplit("/", 1)[1]
     data = bytearray(disk.read(name))
-    data[8:16] = struct.pack(">ii", grown[0][1][0], grown[0][1][1] + 13)
+    data[8:16] = struct.pack(">ii", grown[0][1][0], grown[0][1][1] + 13)  # Move the position in the second entry by 13 bytes.
     segment.close()
     disk.overwrite(name, bytes(data))
     again = reopen(disk, segment)
@@ -313,7 +324,7 @@ def should_roll(segment: Segment, timestamp: int = WALL_START_MS, now_ms: int = 
 
 
 def test_an_empty_segment_is_never_rolled() -> None:
-    """The next one would begin at the same offset and take its files."""
+    """The next segment would have the same base offset, and so the same file names."""
     segment = make(Disk())
     assert not should_roll(segment, segment_bytes=1, index_bytes=4, segment_ms=0, last_offset=2**31)
 

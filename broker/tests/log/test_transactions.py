@@ -1,4 +1,10 @@
-"""Tests of transaction markers in a log, and of how long a transaction holds back the last stable offset."""
+"""Tests of transaction markers in a log, and of how long a transaction holds back the last stable offset.
+
+`Node` is the leader of one partition on a simulated disk. `node.write(7)` appends a record in a transaction of producer 7 (-1
+means no producer and no transaction), and `node.end(7, ...)` appends that producer's commit or abort marker. Both return the
+offset. `stop()` is a clean stop, `die()` a kill, and `open()` a restart. `last_stable_offset` takes the high watermark. `version`
+is the transaction version; in version 2 (KIP-890) a marker raises the producer epoch.
+"""
 
 from collections.abc import Callable
 
@@ -14,6 +20,7 @@ from .transactional import Node, batches
 
 
 def outcome(call: Callable[[], object]) -> ErrorCode:
+    """Return the code of the KafkaError that `call` raises, or NONE if it succeeds."""
     try:
         call()
     except KafkaError as error:
@@ -33,7 +40,7 @@ def test_transaction_holds_the_last_stable_offset_until_its_marker_is_replicated
 
 @pytest.mark.parametrize("stop", ["clean", "killed after a roll"])
 def test_unreplicated_marker_still_holds_the_last_stable_offset_after_a_restart(stop: str) -> None:
-    """The newest snapshot of the producers is behind the marker."""
+    """The newest producer snapshot was taken after the marker, so it no longer shows the transaction as open."""
     node = Node()
     node.write(-1)
     node.write(7)
@@ -71,7 +78,7 @@ def test_unreplicated_transactions_beyond_the_limit_are_merged() -> None:
     transactions = Transactions()
     count = UNREPLICATED_MAX + 5
     for number in range(count):
-        transactions.hold_until_replicated(2 * number, 2 * number + 1)
+        transactions.hold_until_replicated(2 * number, 2 * number + 1)  # A transaction's first offset, and its marker's.
     found = []
     for high_watermark in (2, 2 * count - 2, 2 * count):
         transactions.replicated(high_watermark)
@@ -85,6 +92,7 @@ def test_aborted_entry_records_the_start_of_the_oldest_open_transaction() -> Non
     node.write(8)
     for producer_id in (8, 9, 7):
         node.end(producer_id, committed=False)
+    # The fields are producer id, first offset, marker offset, and last stable offset after the marker.
     assert node.log.aborted_among(range(9)) == [AbortedTransaction(8, 1, 2, 0), AbortedTransaction(7, 0, 4, 5)]
 
 
@@ -101,6 +109,7 @@ def test_aborted_entry_records_the_start_of_the_oldest_open_transaction() -> Non
     ],
 )
 def test_producer_epoch_of_a_marker_is_validated(epoch: int, is_open: bool, version: int, expected: ErrorCode) -> None:
+    """The producer is in epoch 5. `epoch` is the marker's, and `is_open` tells whether a transaction is still open."""
     node = Node()
     node.write(7, epoch=5)
     if not is_open:
@@ -155,7 +164,7 @@ def test_marker_size_matches_its_constant() -> None:
 
 
 def test_a_snapshot_from_before_the_start_of_the_log_opens_no_transaction() -> None:
-    """Its marker went with a segment, and a power cut has undone the removal of the snapshot."""
+    """The transaction's marker was deleted with its segment, and a power cut has restored an older, deleted snapshot."""
     node = Node()
     node.write(7)
     node.log.roll(0)

@@ -1,6 +1,11 @@
 """Randomized test of a log with transactions, truncation, compaction and crashes.
 
 What a read_committed consumer gets is compared with a naive scan of everything that was written.
+
+`Node` is the leader of one partition on a simulated disk. `node.write(7)` appends a record in a transaction of producer 7 (-1
+means no producer and no transaction), and `node.end(7, ...)` appends that producer's commit or abort marker. `die("torn")` is a
+power cut, and `die("process")` a kill. `batches(log)` yields what is really in the segments, and `read_committed` reads as a
+consumer does.
 """
 
 import contextlib
@@ -42,6 +47,7 @@ def scanned(found: Iterable[tuple[BatchHeader, Buffer]]) -> list[Written]:
 
 
 def stable_offset(history: list[Written], high_watermark: int, start_offset: int) -> int:
+    """Compute the last stable offset naively: where the oldest transaction without a replicated marker begins."""
     began: dict[int, int] = {}
     for written in history:
         if written.offset < high_watermark and written.committed is not None:
@@ -52,8 +58,8 @@ def stable_offset(history: list[Written], high_watermark: int, start_offset: int
 
 
 def committed_records(history: list[Written]) -> dict[int, bytes]:
-    """Keys by offset."""
-    outcome, found = {-1: True}, {}
+    """Return the key of every committed record by offset. Going backwards, a producer's last seen marker decides."""
+    outcome, found = {-1: True}, {}  # Records without a producer (-1) always count as committed.
     for written in reversed(history):
         if written.committed is not None:
             outcome[written.producer_id] = written.committed
@@ -84,6 +90,7 @@ class Run:
         self.history.append(Written(self.node.end(producer_id, committed=committed), producer_id, committed, None))
 
     def replicate(self) -> None:
+        """Advance the high watermark by a random amount."""
         self.high_watermark = self.rng.randint(self.high_watermark, self.node.log.log_end_offset)
 
     def truncate(self) -> None:
@@ -117,7 +124,7 @@ class Run:
         node, durable = self.node, self.node.log.persisted_end_offset
         node.die("torn" if self.rng.random() < 0.7 else "process", self.rng.randrange(1000))
         node.open()
-        # What was not durable may be gone, and what was cut off may be back.
+        # Unsynced records may be gone and truncated ones may be back, so take the unsynced part from the log itself.
         self.history = [written for written in self.history if written.offset < durable]
         self.history += [written for written in scanned(batches(node.log)) if written.offset >= durable]
         self.high_watermark = min(max(self.high_watermark, node.log.log_start_offset), node.log.log_end_offset)
@@ -129,6 +136,7 @@ class Run:
         if indexes := node.files(".txnindex"):
             path = self.rng.choice(indexes)
             data = node.storage.read(path)
+            # Intact, missing, one 34-byte entry short, torn, zeroed or doubled.
             harmed = self.rng.choice((data, None, data[:-34], data[:-5], bytes(len(data)), data + data))
             if harmed is None:
                 node.storage.remove(path)
@@ -140,14 +148,16 @@ class Run:
         log, high_watermark = self.node.log, self.high_watermark
         present, start = scanned(batches(log)), log.log_start_offset
         stable = log.last_stable_offset(high_watermark)
-        # The two differ only for a transaction whose first records are gone.
+        # The lower and upper bound differ only for a transaction whose first records have been deleted.
         assert stable_offset(self.history, high_watermark, start) <= stable <= stable_offset(present, high_watermark, start)
+        # A consumer that starts at a random offset gets exactly the committed records that are still in the log.
         committed = {offset: key for offset, key in committed_records(self.history).items() if start <= offset < stable}
         offset = self.rng.randint(start, max(start, stable))
         read = [record.offset for record in read_committed(log, offset, stable, self.rng.choice((1, 200, 10_000)))]
         assert read == [
             written.offset for written in present if written.offset >= offset and written.key and written.offset in committed
         ]
+        # No committed record is lost, except those that compaction has replaced.
         newest = {key: offset for offset, key in committed.items()}
         needed = set(newest.values()) if self.compacts else set(committed)
         assert needed <= {written.offset for written in present if written.key}
@@ -165,7 +175,7 @@ def play(seed: int) -> None:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("seed", soak_after(4, range(12)))
+@pytest.mark.parametrize("seed", soak_after(4, range(12)))  # The seeds after the first four run only in the soak tier.
 def test_read_committed_matches_a_naive_scan(seed: int) -> None:
     play(seed)
 

@@ -1,4 +1,10 @@
-"""Tests of truncating and deleting many partitions at once: the event loop is not blocked, and checkpoints stay correct."""
+"""Tests of truncating and deleting many partitions at once: the event loop is not blocked, and checkpoints stay correct.
+
+`Node` is a simulated disk: `start()` opens a `LogManager` on it, `settle()` lets background work finish, and `failures` collects
+the errors that are fatal for the whole log directory. `create(logs)` opens or creates the log of partition `t-0`.
+`node.crash(seed)` is a power cut. `Disk().open()` returns a single log. `append(log, n)` appends one batch of n records as a
+leader. The recovery point is the offset below which a log is known to be on disk, and is not checked after a crash.
+"""
 
 from collections.abc import Callable, Sequence
 
@@ -51,15 +57,17 @@ def test_truncating_and_deleting_many_partitions_does_not_block_the_loop() -> No
         append(log, 6)
     logs.flush_soon()
     node.settle()
+    # Truncate 40 partitions and delete 10, without blocking work.
     disk.blocking = 0
     for log in made[:40]:
         assert log.truncate_to(6)
     for index in range(40, 50):
         logs.delete("t", index, 0)
     assert (disk.blocking, disk.removed) == (0, 0)
+    # The first append after a truncation must correct the checkpoints on disk.
     for log in made[:40]:
         append(log)
-        assert disk.blocking == 3, "one write of each checkpoint covers them all"
+        assert disk.blocking == 3, "each of the three checkpoint files is written once for all logs"
     points = read_offsets(disk, f"{ROOT}/{RECOVERY_POINTS}")
     assert points == {("t", index): 6 for index in range(40)}
     node.settle()
@@ -67,6 +75,7 @@ def test_truncating_and_deleting_many_partitions_does_not_block_the_loop() -> No
 
 
 def test_corrected_high_watermark_checkpoint_covers_only_durable_records() -> None:
+    """An append after a truncation rewrites the checkpoint, in which the other log must not claim its unsynced records."""
     node = Node()
     logs = node.start()
     grown, cut = create(logs, "grown"), create(logs, "cut")

@@ -1,4 +1,11 @@
-"""Tests of bad sectors under a log: only the reads that touch one fail, and an interrupted truncation is repaired later."""
+"""Tests of bad sectors under a log: only the reads that touch one fail, and an interrupted truncation is repaired later.
+
+`Node` is a simulated disk: `start()` opens a `LogManager` on it, `settle()` lets background work finish, and `failures` collects
+the errors that are fatal for the whole log directory. `create(logs)` opens or creates the log of partition `t-0`.
+`fail_reads(path, start, stop)` makes those bytes unreadable until `heal_reads()`. `log.read` takes an offset, a byte limit and an
+end offset. A stray is a partition directory that the cluster does not know, and is renamed. A log is "torn" if its truncation was
+left half done; it must then be closed and reopened.
+"""
 
 import contextlib
 
@@ -15,6 +22,7 @@ SEGMENT = f"{ROOT}/t-0/{0:020d}.log"
 
 
 def refusal(read: object) -> ErrorCode:
+    """Return the code of the KafkaError that calling `read` must raise."""
     with pytest.raises(KafkaError) as caught:
         read()  # type: ignore[operator]
     return caught.value.code
@@ -31,9 +39,11 @@ def make() -> tuple[Node, PartitionLog]:
 
 def test_read_of_a_bad_sector_fails_but_the_directory_does_not(caplog: pytest.LogCaptureFixture) -> None:
     node, log = make()
-    size = log.size_bytes // 5
+    size = log.size_bytes // 5  # The size of one batch.
     node.storage.fail_reads(SEGMENT, 2 * size, 2 * size + 1)
-    assert len(log.read(0, 10 * size, 10)[0]) == len(log.read(2, 10 * size, 10)[0]) == size, "all before it is given"
+    assert len(log.read(0, 10 * size, 10)[0]) == len(log.read(2, 10 * size, 10)[0]) == size, (
+        "batches before the bad one are served"
+    )
     assert refusal(lambda: log.read(4, size, 10)) is ErrorCode.KAFKA_STORAGE_ERROR
     node.storage.fail_reads(SEGMENT, 0, size)
     assert refusal(lambda: log.offset_for_timestamp(0, 10)) is ErrorCode.KAFKA_STORAGE_ERROR
@@ -90,8 +100,8 @@ def test_truncation_that_fails_halfway_is_repaired_by_reopening_the_log(position
     node.storage.fail_reads(SEGMENT, position * size, position * size + 1)
     with contextlib.suppress(KafkaError):
         log.truncate_to(6)
-    if torn:
-        logs.close_torn(("t", 0), 4)
+    if torn:  # Only some positions of the bad byte interrupt the truncation.
+        logs.close_torn(("t", 0), 4)  # 4 is the high watermark.
         with pytest.raises(ReadError):
             create(logs)
         node.storage.heal_reads()

@@ -1,4 +1,9 @@
-"""Tests of the validation of record batches from clients and from a leader. Error codes match Apache Kafka 4.3."""
+"""Tests of the validation of record batches from clients and from a leader. Error codes match Apache Kafka 4.3.
+
+`validate_client_batch` raises KafkaError, returns None for a valid batch, or returns the header and bytes of a repaired one.
+`only_batch` extracts the single batch of a Produce request. A batch header has 61 bytes, with the length in bytes 8 to 11 and the
+magic (format version) in byte 16. `Record` takes offset, timestamp, key and value.
+"""
 
 import dataclasses
 from collections.abc import Callable
@@ -35,13 +40,14 @@ BATCH = build_batch([Record(0, NOW, b"k", b"v"), Record(1, NOW + 1, None, b"w")]
 
 
 def changed(original: bytes = BATCH, /, **fields: int) -> bytes:
-    """The batch with another header and a right checksum."""
+    """Return the batch with these header fields replaced, and a matching checksum."""
     header = read_header(original)._replace(**fields)
     batch = pack_header(header) + original[61:]
     return pack_header(header._replace(crc=checksum(batch))) + original[61:]
 
 
 def refusal(batch: bytes, rules: ValidationRules = RULES) -> KafkaError:
+    """Return the error with which validation must reject this batch."""
     with pytest.raises(KafkaError) as caught:
         validate_client_batch(batch, read_header(batch), rules, NOW)
     return caught.value
@@ -115,12 +121,12 @@ def test_an_incomplete_rest_is_cut_off(rest: int) -> None:
     [
         (lambda b: b[:16] + b"\x01" + b[17:], ErrorCode.INVALID_RECORD),  # the old formats
         (lambda b: b[:16] + b"\x00" + b[17:], ErrorCode.INVALID_RECORD),
-        (lambda b: b[:16] + b"\x03" + b[17:], ErrorCode.CORRUPT_MESSAGE),
+        (lambda b: b[:16] + b"\x03" + b[17:], ErrorCode.CORRUPT_MESSAGE),  # unknown formats
         (lambda b: b[:16] + b"\xff" + b[17:], ErrorCode.CORRUPT_MESSAGE),
-        (lambda b: b[:8] + b"\x00\x00\x00\x0d" + b[12:], ErrorCode.CORRUPT_MESSAGE),
+        (lambda b: b[:8] + b"\x00\x00\x00\x0d" + b[12:], ErrorCode.CORRUPT_MESSAGE),  # lengths too small for a header
         (lambda b: b[:8] + b"\xff\xff\xff\xff" + b[12:], ErrorCode.CORRUPT_MESSAGE),
         (lambda b: b[:8] + b"\x00\x00\x00\x20" + b[12:], ErrorCode.CORRUPT_MESSAGE),
-        (lambda b: b[:8] + b"\x7f\xff\xff\xff" + b[12:], ErrorCode.INVALID_RECORD),
+        (lambda b: b[:8] + b"\x7f\xff\xff\xff" + b[12:], ErrorCode.INVALID_RECORD),  # a length beyond the data
         (lambda b: b"", ErrorCode.INVALID_RECORD),
     ],
 )
@@ -225,6 +231,7 @@ def test_a_topic_with_create_time_clears_a_clients_log_append_time() -> None:
 
 
 def at(timestamp: int, **settings: object) -> bytes:
+    """Return a batch of one record with this timestamp."""
     return build_batch([Record(0, timestamp, b"k", b"v")], **settings)
 
 
@@ -256,6 +263,7 @@ def test_a_timestamp_exactly_at_a_bound_is_accepted() -> None:
 
 
 def test_only_a_large_or_compressed_batch_whose_records_must_be_read_is_checked_ahead() -> None:
+    """A check ahead validates a batch in small steps before its append, so that it does not block the event loop."""
     large, compacted = build_batch([(b"k", bytes(1024))], NOW), rules(keys_required=True)
     batches = (large, at(NOW, codec=SNAPPY), BATCH, large[:-1])
     assert [needs_check_ahead(batch, compacted, NOW) for batch in batches] == [True, True, False, False]

@@ -2,6 +2,11 @@
 
 A leader creates a guard before it asks the coordinator whether a partition is part of a producer's transaction. The append then
 succeeds only if that guard is still valid.
+
+`ONGOING` is the special guard of a transaction that is already open in the partition, and needs no verification. `Node` is the
+leader of one partition on a simulated disk. `node.write(7)` appends a record in a transaction of producer 7 (-1 means no producer
+and no transaction), and `node.end(7, ...)` appends that producer's commit or abort marker. `version=2` is transaction version 2,
+in which every marker raises the producer epoch. `outcome` returns a call's error code.
 """
 
 from collections.abc import Callable
@@ -16,10 +21,12 @@ from .transactional import Node
 
 
 def start(node: Node, epoch: int = 0, sequence: int = 0, *, version: int = 0) -> VerificationGuard:
+    """Begin the verification of a write of producer 7, and return its guard."""
     return node.log.producers.start_verification(7, epoch, sequence, supports_epoch_bump=version == 2, now_ms=0)
 
 
 def write(node: Node, guard: VerificationGuard, epoch: int = 0, sequence: int = 0) -> ErrorCode:
+    """Append a transactional batch of producer 7 under this guard, and return the error code."""
     batch = build_batch([(b"k", b"v")], 5, producer_id=7, producer_epoch=epoch, base_sequence=sequence, transactional=True)
     return outcome(lambda: node.log.append_as_leader(batch, 0, 5, guard))
 
@@ -68,6 +75,7 @@ def test_stale_epoch_is_rejected_before_verification() -> None:
 
 
 def test_a_later_batch_does_not_overtake_one_that_is_retried() -> None:
+    """The guard remembers the lowest sequence number that it was started with, which must be written first."""
     node = Node()
     start(node, sequence=6)
     start(node, sequence=5)
@@ -105,7 +113,7 @@ def test_unused_guards_expire_and_their_number_is_limited() -> None:
     for number in range(GUARDS_MAX + 2):
         verifications.start(number, 0, 0, supports_epoch_bump=False, now_ms=number)
     assert list(verifications.guards) == list(range(2, GUARDS_MAX + 2))
-    verifications.expire(GUARDS_MAX)
+    verifications.expire(GUARDS_MAX)  # Expire the guards created up to this time.
     assert list(verifications.guards) == [GUARDS_MAX + 1]
 
 

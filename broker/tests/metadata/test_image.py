@@ -1,4 +1,8 @@
-"""Tests of `MetadataImage`, the immutable snapshot of the cluster's metadata: what each record type changes in it."""
+"""Tests of `MetadataImage`, the immutable snapshot of the cluster's metadata: what each record type changes in it.
+
+`image.apply(records, offset)` returns a new image with the records applied; `offset` is the last record's in the metadata log.
+`ONE` and `TWO` are UUIDs, mostly used as topic ids.
+"""
 
 import uuid
 
@@ -36,7 +40,7 @@ from tinykraft_wire.protocol.messages.metadata_records import (
 )
 
 ONE, TWO = uuid.UUID(int=1), uuid.UUID(int=2)
-PARTS = ("topics", "names_by_id", "brokers", "controllers", "configs", "features")
+PARTS = ("topics", "names_by_id", "brokers", "controllers", "configs", "features")  # The image's mappings.
 
 
 def partition(topic_id: uuid.UUID, index: int = 0, leader: int = 1) -> PartitionRecord:
@@ -80,6 +84,7 @@ def controller(controller_id: int = 1, incarnation: int = 5) -> RegisterControll
 
 @pytest.fixture
 def image() -> MetadataImage:
+    """An image with broker 1 and the topic `t` (id `ONE`), which has two partitions."""
     batch: list[Record] = [TopicRecord(name="t", topic_id=ONE), partition(ONE), partition(ONE, 1), broker()]
     return MetadataImage().apply(batch, 3)
 
@@ -96,6 +101,7 @@ def test_topic_and_partition_records_create_a_topic(image: MetadataImage) -> Non
     assert (topic.name, topic.topic_id, list(topic.partitions)) == ("t", ONE, [0, 1])
     assert image.topic_by_id(ONE) is topic
     assert image.offset == 3
+    # The fields are replicas, ISR, leader, leader epoch, partition epoch and directories.
     assert topic.partitions[0] == PartitionImage((1, 2), (1, 2), 1, 3, 5, (uuid.UUID(int=7), uuid.UUID(int=8)))
 
 
@@ -107,6 +113,7 @@ def test_applying_records_leaves_the_original_image_unchanged(image: MetadataIma
             PartitionChangeRecord(partition_id=0, topic_id=ONE, leader=2),
             config("retention.ms", "1"),
             TopicRecord(name="u", topic_id=TWO),
+            # In a change record, -1 unfences and 1 fences.
             BrokerRegistrationChangeRecord(broker_id=1, broker_epoch=4, fenced=-1),
             FeatureLevelRecord(name="f", feature_level=1),
             RemoveTopicRecord(topic_id=ONE),
@@ -221,6 +228,7 @@ def test_a_broker_is_fenced_and_unfenced(image: MetadataImage) -> None:
 
 
 def test_registration_change_updates_directories_and_cordons(image: MetadataImage) -> None:
+    """A cordoned directory gets no new replicas. In a change record None means unchanged, and an empty list none."""
     assert (image.brokers[1].features, image.brokers[1].cordoned_directories) == ((FeatureRange("f", 1, 2),), None)
 
     def change(**what: list[uuid.UUID] | None) -> BrokerRegistrationChangeRecord:
@@ -258,7 +266,7 @@ def test_producer_ids_record_sets_the_next_producer_id(image: MetadataImage) -> 
 
 
 def test_an_aborted_transaction_changes_nothing(image: MetadataImage) -> None:
-    """It may begin, and end, in the middle of a batch."""
+    """A transaction of metadata records may begin and end in the middle of a batch; the records outside it still apply."""
     begun = image.apply([config("a", "1"), BeginTransactionRecord(), config("b", "2"), TopicRecord(name="u", topic_id=TWO)], 20)
     assert begun.config(TOPIC_RESOURCE, "t") == {"a": "1", "b": "2"}
     aborted = begun.apply([config("c", "3"), AbortTransactionRecord(), config("d", "4")], 23)

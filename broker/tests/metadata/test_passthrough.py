@@ -1,4 +1,9 @@
-"""Tests that records of Kafka features that this broker lacks, such as delegation tokens, are kept until they are removed."""
+"""Tests that records of Kafka features that this broker lacks, such as delegation tokens, are kept until they are removed.
+
+A `MetadataImage` is an immutable view of the cluster's metadata, whose `kept` holds such records so that snapshots do not lose
+them. `image.apply(records, offset)` returns a new image with the records applied; `offset` is the last record's in the metadata
+log.
+"""
 
 from tinykraft.metadata.image import MetadataImage
 from tinykraft_wire.protocol.messages.metadata_records import DelegationTokenRecord, RemoveDelegationTokenRecord
@@ -10,5 +15,5 @@ def test_removal_record_deletes_only_the_named_token() -> None:
     image = MetadataImage().apply([removed, stays], 1)
     assert list(image.kept.values()) == [removed, stays]
     assert list(image.apply([removal], 2).kept.values()) == [stays]
-    # A controller may remove what a snapshot did not have any more.
+    # Removing a token that the image does not have is no error: a snapshot may already have left it out.
     assert not MetadataImage().apply([removal], 0).kept

@@ -1,4 +1,8 @@
-"""Tests of encoding metadata records: Kafka's framing, the record versions that are written, and malformed input."""
+"""Tests of encoding metadata records: Kafka's framing, the record versions that are written, and malformed input.
+
+An encoded record begins with three varints: frame version, record type and record version, so `[2]` is the record version. The
+cluster's `metadata.version` level decides which record versions are written; `METADATA_VERSION` is the newest level.
+"""
 
 import uuid
 
@@ -27,13 +31,14 @@ def test_every_record_type_survives_a_round_trip(cls: type[Record]) -> None:
 
 
 def test_versions_follow_the_metadata_version() -> None:
-    """4.3-IV0 with eligible leader replicas; everything else is written in its first version."""
+    """At the newest level (Kafka's 4.3-IV0), `RECORD_VERSIONS` lists the types that are written in a version above 0."""
     assert encode_record(RegisterBrokerRecord())[2] == RECORD_VERSIONS[RegisterBrokerRecord] == 4
     assert encode_record(PartitionRecord())[2] == 2
     assert encode_record(TopicRecord(name="t", topic_id=uuid.UUID(int=1)))[2] == 0
     assert all(TYPES[cls.API_KEY] is cls for cls in RECORD_VERSIONS)
 
 
+# Malformed records, named after the faulty part. Type 2 is TopicRecord.
 BAD = {
     "nothing": b"",
     "cut": b"\x01",
@@ -62,5 +67,6 @@ def test_the_metadata_version_chooses_the_version_of_a_record(level: int, versio
 
 
 def test_fields_beyond_the_metadata_version_are_still_encoded() -> None:
+    """Level 7 has no directories or eligible leader replicas, but a record that has them must not lose them."""
     record = PartitionRecord(replicas=[1], directories=[uuid.UUID(int=500)], eligible_leader_replicas=[1])
     assert decode_record(encode_record(record, 7)) == record

@@ -1,4 +1,8 @@
-"""Tests that a metadata image that is written as snapshot records and read back equals the original."""
+"""Tests that a metadata image that is written as snapshot records and read back equals the original.
+
+A `MetadataImage` is an immutable view of the cluster's metadata. `image_records` yields the records that rebuild it, and
+`image_batches` the same encoded and in batches.
+"""
 
 import uuid
 from dataclasses import replace
@@ -108,11 +112,12 @@ def images(draw: st.DrawFn) -> MetadataImage:
 
 
 def rebuilt(image: MetadataImage) -> MetadataImage:
+    """Write the image as a snapshot, and load it again."""
     batches = [[decode_record(value) for value in values] for values in image_batches(image)]
     return MetadataImage.from_snapshot(batches, image.offset)
 
 
-def without_places(image: MetadataImage) -> MetadataImage:
+def without_registration_offsets(image: MetadataImage) -> MetadataImage:
     """Clear the log offset of each broker's registration, which snapshots do not store."""
     return replace(image, brokers={node_id: replace(broker, registered_at=-1) for node_id, broker in image.brokers.items()})
 
@@ -121,11 +126,11 @@ def without_places(image: MetadataImage) -> MetadataImage:
 @given(images())
 def test_random_image_survives_a_snapshot_round_trip(image: MetadataImage) -> None:
     again = rebuilt(image)
-    assert without_places(again) == without_places(image)
+    assert without_registration_offsets(again) == without_registration_offsets(image)
     assert all(broker.registered_at <= image.offset for broker in again.brokers.values())
 
 
-# Every record that a snapshot is made of, with a value of its own in every field.
+# Every record that a snapshot is made of, with a non-default value in every field but those in LEFT_OUT.
 ID, OTHER = uuid.UUID(int=7), uuid.UUID(int=8)
 WHOLE: list[Record] = [
     FeatureLevelRecord(name=METADATA_VERSION_FEATURE, feature_level=30),
@@ -214,14 +219,15 @@ CHANGES = {
 def test_no_field_of_a_record_is_lost() -> None:
     image = MetadataImage().apply(WHOLE, len(WHOLE) - 1)
     assert list(image_records(image)) == WHOLE
-    assert without_places(rebuilt(image)) == without_places(image)
+    assert without_registration_offsets(rebuilt(image)) == without_registration_offsets(image)
     for record in WHOLE:
         plain = type(record)()
         same = {field.name for field in record.FIELDS if getattr(record, field.name) == getattr(plain, field.name)}
-        assert {(type(record), name) for name in same} <= LEFT_OUT, "this test would not see it get lost"
+        assert {(type(record), name) for name in same} <= LEFT_OUT, "a field left at its default could be lost unnoticed"
 
 
 def test_these_tests_cover_every_record_type_that_affects_an_image() -> None:
+    # A type affects an image if `_Builder` has a method named after it, or if it is stored uninterpreted (passthrough).
     understood = {cls for cls in TYPES.values() if hasattr(_Builder, f"_{cls.__name__}") or passthrough_change(cls()) is not None}
     assert understood == {type(record) for record in WHOLE} | CHANGES
 

@@ -1,4 +1,7 @@
-"""Tests of the validation of topic names, which uses Apache Kafka's rules and messages."""
+"""Tests of the validation of topic names, which uses Apache Kafka's rules and messages.
+
+`problem(name)` returns the error message for an invalid name, and None for a valid one.
+"""
 
 import pytest
 from tinykraft.metadata.topic_names import INTERNAL, problem
@@ -17,7 +20,7 @@ def test_valid_name_is_accepted(name: str) -> None:
         ("..", "Topic name is invalid: '..' is not allowed"),
         ("x" * 250, f"Topic name is invalid: the length of '{'x' * 250}' is longer than the max allowed length 249"),
         ("a b", "contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"),
-        ("게시글", "contains one or more characters other than ASCII"),
+        ("게시글", "contains one or more characters other than ASCII"),  # Korean for "post"
         ("a/b", "contains one or more characters"),
         ("a\n", "contains one or more characters"),
     ],

@@ -1,4 +1,8 @@
-"""Tests of DNS resolution: lookups of one name are shared, a cache covers a slow or failing resolver, and queues are bounded."""
+"""Tests of DNS resolution: lookups of one name are shared, a cache covers a slow or failing resolver, and queues are bounded.
+
+`Names` is the caching layer under test. It starts a lookup for every request, and falls back to the cached addresses if that
+fails or takes longer than `USE_CACHED_AFTER_MS`.
+"""
 
 import errno
 import socket
@@ -12,7 +16,10 @@ AGAIN = socket.gaierror(socket.EAI_AGAIN, "Temporary failure in name resolution"
 
 
 class World:
-    """A resolver that answers when the test says so."""
+    """A `Names` on a fake resolver, whose lookups stay pending until the test calls `answer`.
+
+    `asked` lists the hosts that were looked up, and `found` the results that callers got.
+    """
 
     def __init__(self) -> None:
         self.clock = SimulatedClock()
@@ -35,6 +42,7 @@ class World:
         self.lookups.pop(host)(answer)
 
     def turn(self, milliseconds: int) -> None:
+        """Advance the simulated clock."""
         self.clock.run_until(self.clock.now_ms + milliseconds)
 
 
@@ -74,7 +82,7 @@ def test_cached_address_is_used_when_the_resolver_is_slow_or_fails(world: World)
     world.turn(1)
     assert world.found == [("10.0.0.2",)]
     world.answer(AGAIN)
-    assert len(world.found) == 1, "once"
+    assert len(world.found) == 1, "the late failure must not call back a second time"
     world.resolve()
     world.answer(AGAIN)
     assert world.found == [("10.0.0.2",)] * 2
@@ -123,7 +131,7 @@ def test_hanging_lookups_are_limited_and_do_not_block_other_names(world: World) 
     assert error.errno == errno.EAGAIN
     world.resolve()
     world.turn(0)
-    assert world.found[-1] == ("10.0.0.2",), "what is known needs no lookup"
+    assert world.found[-1] == ("10.0.0.2",), "a cached name is answered even at the limit of lookups"
 
 
 def test_waiting_requests_and_cache_size_are_limited(world: World) -> None:
@@ -136,6 +144,7 @@ def test_waiting_requests_and_cache_size_are_limited(world: World) -> None:
         world.resolve(f"b{number}")
         world.answer(("10.0.0.1",), f"b{number}")
     world.found.clear()
+    # With a failing resolver, the oldest name has been evicted and fails, while the newest comes from the cache.
     for number in (0, CACHED_MAX):
         world.resolve(f"b{number}")
         world.answer(OSError(errno.EIO, "?"), f"b{number}")

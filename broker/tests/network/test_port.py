@@ -1,4 +1,9 @@
-"""Contract tests of the `Network` interface. Each runs on real sockets and on the simulated network, which must behave alike."""
+"""Contract tests of the `Network` interface. Each runs on real sockets and on the simulated network, which must behave alike.
+
+`Network` is the broker's abstraction for listening and connecting, and hands out asyncio transports. `listen` only binds;
+connections are served after the listener's `accept()`. A file sender writes a file's bytes straight to the socket, as sendfile
+does: `send` returns how many fit, and `when_ready` calls back when there is room again.
+"""
 
 import asyncio
 import contextlib
@@ -19,11 +24,11 @@ from tinykraft.network.simulated import SimulatedNetwork, Wires
 HOST = "127.0.0.1"
 TIMEOUT_S = 30.0
 # More bytes than the buffers of the sockets and transports can hold.
-MUCH = 32 * 2**20
+OVERFLOW_BYTES = 32 * 2**20
 
 
 class Implementation:
-    """A network, and a way to run until something holds."""
+    """A network under test, with `run_until(condition)`, which runs its event loop or simulated clock."""
 
     def __init__(self, network: Network, run_until: Callable[[Callable[[], bool]], None], settle: Callable[[], None]) -> None:
         self.network = network
@@ -38,7 +43,7 @@ def real_implementation() -> Iterator[Implementation]:
     async def until(condition: Callable[[], bool]) -> None:
         deadline = time.monotonic() + TIMEOUT_S
         while not condition():
-            assert time.monotonic() < deadline, "it does not come about"
+            assert time.monotonic() < deadline, "the condition did not hold in time"
             await asyncio.sleep(0.001)
 
     try:
@@ -57,13 +62,14 @@ def simulated_implementation(seed: int) -> Iterator[Implementation]:
 
     def run_until(condition: Callable[[], bool]) -> None:
         while not condition():
-            assert clock.step(), "nothing is due, and it has not come about"
+            assert clock.step(), "the simulation is idle, and the condition does not hold"
 
     yield Implementation(
         SimulatedNetwork(Wires(clock, random.Random(seed)), HOST), run_until, lambda: clock.run_until(clock.now_ms + 1000)
     )
 
 
+# All but the first three run only in the soak tier.
 @pytest.fixture(params=soak_after(3, ["real", *(f"simulated-{seed}" for seed in range(10))]))
 def implementation(request: pytest.FixtureRequest) -> Iterator[Implementation]:
     kind, _, seed = request.param.partition("-")
@@ -160,30 +166,30 @@ class SmallFile:
 @pytest.mark.full
 def test_file_sender_sends_only_as_fast_as_the_peer_reads(implementation: Implementation, pair: Pair, tmp_path: Path) -> None:
     """The file's bytes bypass the transport's write buffer."""
-    content = random.randbytes(MUCH)
+    content = random.randbytes(OVERFLOW_BYTES)
     file, sender = SmallFile(tmp_path / "f", content), implementation.network.file_sender(pair.server.transport)
     pair.client.transport.pause_reading()
-    sent, ready = 0, [True]
+    sent, ready = 0, [True]  # `ready` is empty while the sender waits for room.
 
     def send() -> None:
         nonlocal sent
-        while count := sender.send(file, min(1 << 20, MUCH - sent), sent):
+        while count := sender.send(file, min(1 << 20, OVERFLOW_BYTES - sent), sent):
             sent += count
-            if sent == MUCH:
+            if sent == OVERFLOW_BYTES:
                 return
         ready.clear()
         sender.when_ready(lambda: (ready.append(True), send())[0])
 
     send()
     implementation.settle()
-    assert sent < MUCH
+    assert sent < OVERFLOW_BYTES
     assert ready == []
     pair.client.transport.resume_reading()
-    implementation.run_until(lambda: len(pair.client.received) == MUCH)
+    implementation.run_until(lambda: len(pair.client.received) == OVERFLOW_BYTES)
     assert pair.client.received == content
     sender.close()
     pair.server.transport.write(b"and on")
-    implementation.run_until(lambda: pair.client.received[MUCH:] == b"and on")
+    implementation.run_until(lambda: pair.client.received[OVERFLOW_BYTES:] == b"and on")
     file.close()
 
 
@@ -239,25 +245,25 @@ def test_paused_reader_gets_no_data_until_it_resumes(implementation: Implementat
 @pytest.mark.full
 def test_a_writer_is_paused_while_the_other_does_not_read(implementation: Implementation, pair: Pair) -> None:
     pair.server.transport.pause_reading()
-    data = random.Random(7).randbytes(MUCH)
+    data = random.Random(7).randbytes(OVERFLOW_BYTES)
     pair.client.transport.write(data)
     implementation.settle()
     assert pair.client.events == ["made", "pause"]
     waiting = pair.client.transport.get_write_buffer_size()
-    assert 0 < waiting < MUCH
+    assert 0 < waiting < OVERFLOW_BYTES
     pair.client.transport.write(b"!")
-    assert pair.client.events == ["made", "pause"], "it is told once"
+    assert pair.client.events == ["made", "pause"], "pause_writing is called only once"
     pair.server.transport.resume_reading()
-    implementation.run_until(lambda: len(pair.server.received) == MUCH + 1)
+    implementation.run_until(lambda: len(pair.server.received) == OVERFLOW_BYTES + 1)
     assert pair.client.events == ["made", "pause", "resume"]
     assert pair.client.transport.get_write_buffer_size() == 0
     assert pair.server.received == data + b"!"
 
 
 def test_write_buffer_limits_can_be_raised_and_are_validated(implementation: Implementation, pair: Pair) -> None:
-    pair.client.transport.set_write_buffer_limits(high=MUCH * 2, low=1)
+    pair.client.transport.set_write_buffer_limits(high=OVERFLOW_BYTES * 2, low=1)
     pair.server.transport.pause_reading()
-    pair.client.transport.write(bytes(MUCH))
+    pair.client.transport.write(bytes(OVERFLOW_BYTES))
     implementation.settle()
     assert pair.client.events == ["made"]
     with pytest.raises(ValueError, match="high"):
@@ -266,14 +272,14 @@ def test_write_buffer_limits_can_be_raised_and_are_validated(implementation: Imp
 
 @pytest.mark.full
 def test_close_sends_buffered_data_first(implementation: Implementation, pair: Pair) -> None:
-    data = random.Random(8).randbytes(MUCH)
+    data = random.Random(8).randbytes(OVERFLOW_BYTES)
     pair.server.transport.pause_reading()
     pair.client.transport.write(data)
     pair.client.transport.close()
     pair.client.transport.close()
     assert pair.client.transport.is_closing()
     implementation.settle()
-    assert not pair.client.is_lost, "not everything was sent"
+    assert not pair.client.is_lost, "the connection stays until its buffer is sent"
     pair.server.transport.resume_reading()
     implementation.run_until(lambda: pair.client.is_lost and pair.server.is_lost)
     assert pair.server.received == data
@@ -294,21 +300,21 @@ def test_nothing_arrives_at_an_end_that_closed(implementation: Implementation, p
 
 def test_aborting_ends_both_sides_and_does_not_wait(implementation: Implementation, pair: Pair) -> None:
     pair.server.transport.pause_reading()
-    pair.client.transport.write(bytes(MUCH))
+    pair.client.transport.write(bytes(OVERFLOW_BYTES))
     pair.client.transport.abort()
     pair.client.transport.abort()
     assert pair.client.transport.is_closing()
-    assert not pair.client.is_lost, "it is told at the next turn of the loop"
+    assert not pair.client.is_lost, "connection_lost is called in a later loop iteration"
     implementation.run_until(lambda: pair.client.is_lost)
     pair.server.transport.resume_reading()
     implementation.run_until(lambda: pair.server.is_lost)
-    assert len(pair.server.received) < MUCH
+    assert len(pair.server.received) < OVERFLOW_BYTES
     assert pair.client.events.count("lost") == pair.server.events.count("lost") == 1
 
 
 def test_abort_ends_a_close_that_is_stuck(implementation: Implementation, pair: Pair) -> None:
     pair.server.transport.pause_reading()
-    pair.client.transport.write(bytes(MUCH))
+    pair.client.transport.write(bytes(OVERFLOW_BYTES))
     pair.client.transport.close()
     implementation.settle()
     assert not pair.client.is_lost
@@ -357,7 +363,7 @@ def test_refused_connection_is_reported_asynchronously(implementation: Implement
     client = End()
     failures: list[OSError] = []
     implementation.network.connect(HOST, port, lambda: client, failures.append)
-    assert failures == [], "it is told at a later turn of the loop"
+    assert failures == [], "the failure is reported in a later loop iteration"
     implementation.run_until(lambda: bool(failures))
     implementation.settle()
     assert [type(failure) for failure in failures] == [ConnectionRefusedError]
@@ -365,7 +371,7 @@ def test_refused_connection_is_reported_asynchronously(implementation: Implement
 
 
 def test_on_resolved_is_called_once_the_address_is_known(implementation: Implementation, pair: Pair) -> None:
-    """A failure before that call says nothing about the peer."""
+    """Callers use it to tell a DNS failure, which says nothing about the peer, from a failure to connect."""
     events: list[str] = []
     client = End()
     implementation.network.connect(

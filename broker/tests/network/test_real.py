@@ -1,4 +1,9 @@
-"""Tests of `RealNetwork` for behaviour that only real sockets have: IPv6, name resolution and connect timeouts."""
+"""Tests of `RealNetwork` for behaviour that only real sockets have: IPv6, name resolution and connect timeouts.
+
+`RealNetwork` is the broker's interface to asyncio sockets. `listen(host, port, protocol_factory)` binds, and the listener's
+`accept()` starts serving. `connect(host, port, protocol_factory, on_failure)` calls `on_resolved` once the name is resolved.
+`look_up` returns a host's addresses, or the error.
+"""
 
 import asyncio
 import errno
@@ -11,7 +16,7 @@ import uvloop
 from tinykraft.network import real
 from tinykraft.network.real import RealNetwork, look_up
 
-# More than the threads of libuv's pool.
+# How many DNS lookups hang at once: more than the threads of libuv's pool.
 HANGING = 20
 
 
@@ -99,6 +104,7 @@ def test_a_name_server_that_hangs_holds_up_no_other_name(monkeypatch: pytest.Mon
 
 
 def test_all_addresses_of_a_name_are_tried(monkeypatch: pytest.MonkeyPatch) -> None:
+    # Only the second address has a listener.
     found = [(socket.AF_INET, socket.SOCK_STREAM, 6, "", (address, 0)) for address in ("127.0.0.2", "127.0.0.1")]
     monkeypatch.setattr(socket, "getaddrinfo", lambda *args, **options: found)
     loop = uvloop.new_event_loop()
@@ -122,7 +128,7 @@ def test_all_addresses_of_a_name_are_tried(monkeypatch: pytest.MonkeyPatch) -> N
 
 
 def test_lookup_puts_ipv4_addresses_first(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A resolver prefers IPv6, also where a firewall drops it."""
+    """The system resolver prefers IPv6 even where a firewall drops it, which would delay every connection."""
     found = [("2001:db8::1", 0, 0, 0), ("10.0.0.2", 0), ("fe80::1", 0, 0, 3), ("10.0.0.1", 0)]
     monkeypatch.setattr(socket, "getaddrinfo", lambda *args, **options: [(0, 0, 0, "", address) for address in found])
     assert look_up("both") == ("10.0.0.2", "10.0.0.1", "2001:db8::1", "fe80::1%3")

@@ -1,4 +1,9 @@
-"""Tests of the simulated network's faults (crashes, partitions, pauses, full backlogs, slow DNS) and its determinism."""
+"""Tests of the simulated network's faults (crashes, partitions, pauses, full backlogs, slow DNS) and its determinism.
+
+`Wires` carries the traffic between all nodes, with seeded random delays, and a `SimulatedNetwork` is one node's interface to it.
+`part(a, b)` drops the traffic from a to b, `mend(a, b)` undoes that, and `heal()` undoes all. `cut_connections` resets open
+connections. `crash()` kills a process, whose sockets the kernel closes; `crash(silently=True)` powers off its machine.
+"""
 
 import asyncio
 import random
@@ -45,7 +50,7 @@ class End(asyncio.BufferedProtocol):
 
 
 class Lab:
-    """Two nodes, one of them a server."""
+    """Two nodes on one simulated network: `one` is the client, and `two` the server. `lines` is the network's trace."""
 
     def __init__(self, seed: int) -> None:
         self.clock = SimulatedClock()
@@ -81,10 +86,11 @@ class Lab:
 
 @pytest.fixture(params=soak_after(5, SEEDS))
 def lab(request: pytest.FixtureRequest) -> Lab:
+    """Run the test once per seed; those after the first five only in the soak tier."""
     return Lab(request.param)
 
 
-def reset(end: End) -> bool:
+def was_reset(end: End) -> bool:
     return [type(error) for error in end.lost] == [ConnectionResetError]
 
 
@@ -98,7 +104,7 @@ def test_process_crash_closes_its_connections(lab: Lab) -> None:
     client.transport.resume_reading()
     lab.run()
     assert len(client.received) == SOCKET_BYTES
-    assert client.lost == [None]
+    assert client.lost == [None]  # None is an orderly close.
     assert server.lost == []
     assert lab.wires.transports == {}
     lab.connect()
@@ -113,7 +119,7 @@ def test_bytes_that_a_dead_process_did_not_read_reset_the_connection(lab: Lab) -
     lab.run()
     lab.two.crash()
     lab.run()
-    assert reset(client)
+    assert was_reset(client)
 
 
 def test_machine_crash_goes_unnoticed_until_it_restarts(lab: Lab) -> None:
@@ -124,7 +130,7 @@ def test_machine_crash_goes_unnoticed_until_it_restarts(lab: Lab) -> None:
     assert client.lost == []
     lab.listen()
     lab.run()
-    assert reset(client)
+    assert was_reset(client)
 
 
 def test_crash_ends_connections_in_the_backlog(lab: Lab) -> None:
@@ -142,8 +148,8 @@ def test_a_cut_resets_both_sides_and_loses_what_was_under_way(lab: Lab) -> None:
     client.transport.write(b"x" * 1000)
     assert lab.wires.cut_connections("one", "two") == 1
     lab.run()
-    assert reset(client)
-    assert reset(server)
+    assert was_reset(client)
+    assert was_reset(server)
     assert server.received == b""
     again, _ = lab.connected()
     assert again.lost == []
@@ -160,7 +166,7 @@ def test_cut_during_connect_is_reported_exactly_once(lab: Lab) -> None:
         assert len(lab.failures) + len(client.lost) == 1
         assert all(type(error) is ConnectionResetError for error in [*lab.failures, *client.lost])
         outcomes.add(len(lab.failures))
-    assert outcomes == {0, 1}
+    assert outcomes == {0, 1}  # Cuts happened both before and after the connection was established.
 
 
 def test_data_is_delivered_after_a_partition_heals(lab: Lab) -> None:
@@ -245,7 +251,7 @@ def test_paused_node_handles_data_and_connections_after_resuming(lab: Lab) -> No
     late = lab.connect()
     lab.run()
     assert (server.received, len(lab.accepted)) == (b"", 1)
-    assert late.transport is not None, "its kernel takes connections"
+    assert late.transport is not None, "the kernel of a paused node still accepts connections"
     client.transport.close()
     lab.run()
     assert server.lost == []
@@ -275,7 +281,7 @@ def test_one_direction_of_a_partition_can_be_healed(lab: Lab) -> None:
 
 def test_full_backlog_neither_accepts_nor_refuses_a_connection(lab: Lab) -> None:
     """As with a real kernel, the SYN is retransmitted after one second, and then after two."""
-    lab.wires.full.add(("two", PORT))
+    lab.wires.full.add(("two", PORT))  # This listener's backlog is full.
     client = lab.connect()
     lab.run(SYN_RETRANSMIT_MS + 500)
     lab.wires.full.clear()

@@ -1,4 +1,9 @@
-"""Tests of `TlsLayer` on the simulated network: ordering, flow control, sending files, and limits on the handshake."""
+"""Tests of `TlsLayer` on the simulated network: ordering, flow control, sending files, and limits on the handshake.
+
+`TlsLayer` wraps an asyncio protocol and encrypts its connection. A `Side` holds what the connections of one end share: clock,
+buffer, SSL context, and a function that schedules handshake work. A handshake fails after `HANDSHAKE_MS` of silence, or
+`HANDSHAKE_MS_MAX` in all. `HEAD`, defined below, is the header of a TLS handshake record.
+"""
 
 import asyncio
 import random
@@ -21,7 +26,7 @@ DATA = random.Random(1).randbytes(1_000_000)
 
 
 class End(asyncio.BufferedProtocol):
-    """Keeps what arrives; one that `pauses` does so after every read."""
+    """One end of a connection, which records what it receives. If `pauses` is set, it pauses reading after every read."""
 
     def __init__(self) -> None:
         self.transport: Any = None
@@ -60,7 +65,7 @@ class Stage:
         self._settings = settings = CertificateAuthority(directory).issue("server", ["server"]).settings
         self.server, self.client = End(), End()
         self.failures: list[str] = []
-        # Steps of the server's handshake wait here while it is a list.
+        # With None, the server's handshake steps run at once; with a list, they are collected in it for the test to run.
         self.held: list[Iterator[None]] | None = None
         side = Side(self.clock, memoryview(bytearray(1 << 20)), lambda: server_context(settings, pem_of(settings)), self._work)
         network = SimulatedNetwork(self._wires, "server")
@@ -82,7 +87,7 @@ class Stage:
 
     def until(self, holds: Callable[[], bool]) -> None:
         while not holds():
-            assert self.clock.step(), "nothing will ever happen"
+            assert self.clock.step(), "the simulation is idle, and the condition does not hold"
 
     def run(self, milliseconds: int = 500) -> None:
         self.clock.run_until(self.clock.now_ms + milliseconds)
@@ -125,7 +130,7 @@ def test_a_file_is_read_no_faster_than_the_client_reads(stage: Stage) -> None:
     assert 0 < transport.get_write_buffer_size() < PIECE_BYTES + 1000
     assert sent[0] < len(DATA) / 3
     assert not stage.server.write_paused
-    assert transport.get_extra_info("socket") is None
+    assert transport.get_extra_info("socket") is None  # The raw socket is hidden, so that nothing bypasses the encryption.
     stage.client.transport.resume_reading()
     stage.until(lambda: len(stage.client.received) == len(DATA))
     assert stage.client.received == DATA

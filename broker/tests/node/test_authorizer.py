@@ -1,4 +1,12 @@
-"""Tests of ACLs in a simulated cluster: a client's principal and host reach the controller, and ACLs survive a restart."""
+"""Tests of ACLs in a simulated cluster: a client's principal and host reach the controller, and ACLs survive a restart.
+
+`Machines` is a simulated cluster of three nodes (`IDS`), each both broker and controller; `machines[n]` is node n. `ask(n,
+request)` sends a client's request to node n, and returns the response. `run(ms)` advances simulated time; `until(condition)` does
+so until the condition holds, and returns the milliseconds that took. The settings `GUARDED` enable the authorizer, with ANONYMOUS
+(the nodes and the test's client) as super user. `acl(...)` builds a rule that allows the user alice something, and `codes`
+returns the names of error codes. `channel.submit(request, version, on_done, context)` forwards a request to the active controller
+on behalf of a caller.
+"""
 
 import pytest
 from tinykraft.authorizer.port import CREATE_TOPIC
@@ -15,6 +23,7 @@ from .machines import IDS, Machines
 
 
 def caller(name: str, host: str) -> RequestContext:
+    """Return the context of a request (API version 7) from this user and host. `print` is a dummy response callback."""
     return RequestContext(7, "client", host, "PLAINTEXT", print, principal=Principal(name))
 
 
@@ -22,6 +31,7 @@ def test_every_broker_forwards_the_clients_principal_and_host() -> None:
     machines = Machines(**GUARDED)
     machines.start()
     follower = next(node_id for node_id in IDS if node_id != machines.controller)
+    # Alice may create topics from two hosts, and every broker must forward enough for the controller to check that.
     acls = [acl("CREATE", "TOPIC", "*", host=host) for host in ("10.0.0.7", "0:0:0:0:0:0:0:1")]
     assert codes(machines.ask(follower, CreateAclsRequest(creations=acls)).results) == ["NONE"] * 2
     request = CreateTopicsRequest(
@@ -38,6 +48,7 @@ def test_every_broker_forwards_the_clients_principal_and_host() -> None:
     # A broker creates an internal topic with its own permissions.
     machines.ask(follower, FindCoordinatorRequest(coordinator_keys=["g"]))
     machines.until(lambda: "__consumer_offsets" in machines[follower].broker.metadata.image.topics)
+    # A restarted broker denies the request until it has loaded the ACLs again.
     machines[follower].kill()
     machines[follower].start()
     assert not machines[follower].broker.authorizer.allows(callers[0], CREATE_TOPIC, "t")
@@ -64,6 +75,7 @@ def test_request_is_retried_while_the_controller_has_not_loaded_the_acls() -> No
     follower = next(node_id for node_id in IDS if node_id != machines.controller)
     assert codes(machines.ask(follower, CreateAclsRequest(creations=[acl("CREATE", "TOPIC", "*")])).results) == ["NONE"]
     controller = machines[machines.controller].broker
+    # Give the controller a new authorizer, which has not loaded the ACLs yet.
     starting = controller.services.authorizer = controller.controller._authorizer = StandardAuthorizer(
         controller.config, machines.time
     )
@@ -71,6 +83,6 @@ def test_request_is_retried_while_the_controller_has_not_loaded_the_acls() -> No
     responses: list[CreateTopicsResponse] = []
     machines[follower].broker.channel.submit(request, 7, responses.append, caller("alice", "10.0.0.7"))
     machines.run(1000)
-    starting.follow(controller.metadata.image, controller.metadata.image)
+    starting.follow(controller.metadata.image, controller.metadata.image)  # Now it loads them.
     machines.until(lambda: bool(responses))
     assert codes(responses[0].topics) == ["NONE"]

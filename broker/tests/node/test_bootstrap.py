@@ -1,4 +1,12 @@
-"""Tests of the feature levels in `bootstrap.checkpoint`, and of raising them in a running simulated cluster."""
+"""Tests of the feature levels in `bootstrap.checkpoint`, and of raising them in a running simulated cluster.
+
+That file holds the feature levels, such as `metadata.version`, that were chosen when the directory was formatted; without it the
+newest apply. The fixture `machine` is one simulated machine: `start(**settings)` returns a running single-node `Broker`, and
+`run()` advances simulated time by a second. `Machines` is a simulated cluster of three nodes (`IDS`), each both broker and
+controller; `machines[n]` is node n. `produce()` writes one record to `t` with acks=all and returns the error code, and
+`partition()` returns the metadata of its only partition. `run(ms)` advances simulated time; `until(condition)` does so until the
+condition holds, and returns the milliseconds that took.
+"""
 
 import logging
 
@@ -20,6 +28,7 @@ from .machines import CLUSTER_ID, IDS, Machines
 def test_only_supported_feature_levels_are_taken_from_the_file(machine: Machine) -> None:
     machine.storage.make_directory("/data")
     assert read_bootstrap(machine.storage, "/data") == NEWEST_LEVELS
+    # This broker supports `metadata.version` up to 30, and no `streams.version`.
     write_bootstrap(machine.storage, "/data", {"metadata.version": 31, "streams.version": 1, "transaction.version": 1})
     assert read_bootstrap(machine.storage, "/data") == {"metadata.version": 30, "transaction.version": 1}
 
@@ -36,6 +45,7 @@ def test_damaged_bootstrap_file_does_not_prevent_a_start(
 
 
 def test_a_cluster_of_the_oldest_level_works_and_is_raised_through_any_broker() -> None:
+    # Format all nodes with the oldest supported level.
     machines = Machines()
     for node_id in IDS:
         machine = machines[node_id]
@@ -45,18 +55,21 @@ def test_a_cluster_of_the_oldest_level_works_and_is_raised_through_any_broker() 
         logs.release()
     machines.start()
     machines.create()
+    # Failover works at that level.
     leader = machines.partition().leader
     machines[leader].kill()
     machines.until(lambda: machines.partition().leader not in (leader, -1))
     machines.start(leader)
     machines.wait_until_in_sync()
     assert machines.produce() is ErrorCode.NONE
+    # Controllers do not register at that level, and records are written in their old versions.
     image = machines[1].broker.metadata.image
     assert (image.features, image.controllers) == ({"metadata.version": 7}, {})
     # The third byte of a record is its version.
     versions = {type(decode_record(value)).__name__: value[2] for batch in image_batches(image) for value in batch}
     assert (versions["RegisterBrokerRecord"], versions["PartitionRecord"]) == (1, 0)
 
+    # Raise all features through a node that is not the active controller.
     follower = next(node_id for node_id in IDS if node_id != machines.controller)
     updates = [FeatureUpdateKey(feature=name, max_version_level=level) for name, level in NEWEST_LEVELS.items()]
     assert machines.ask(follower, UpdateFeaturesRequest(feature_updates=updates)).error_code == ErrorCode.NONE

@@ -1,4 +1,11 @@
-"""Tests of a simulated cluster with bad sectors, slow fsyncs or few file descriptors: the damage must stay local."""
+"""Tests of a simulated cluster with bad sectors, slow fsyncs or few file descriptors: the damage must stay local.
+
+The fixture `machines` is a running simulated cluster of three nodes (`IDS`), each both broker and controller, with one record in
+the topic `t`; `machines[n]` is node n. `create(name, replicas)` creates a topic with one partition, led by the first replica;
+`produce()` writes one record with acks=all and returns the error code; `partition()` returns the partition's metadata (leader -1
+means none). The topic defaults to `t`. `run(ms)` advances simulated time; `until(condition)` does so until the condition holds,
+and returns the milliseconds that took. A machine's `fatal` lists the fatal errors of its broker.
+"""
 
 from typing import Any
 
@@ -10,12 +17,12 @@ from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest,
 from .machines import IDS, Machines
 
 FIRST_SEGMENT = f"{0:020d}.log"
-# More than any time-out of the quorum.
+# How long the partitions' fsync queue is blocked: longer than any timeout of the metadata quorum.
 BUSY_MS = 60_000
 
 
 def fetch(machines: Machines, node_id: int, *topics: str) -> dict[str, tuple[ErrorCode, int]]:
-    """One request for the first partition of several topics: the error and the number of bytes of each."""
+    """Fetch partition 0 of several topics in one request; return each topic's error code and number of bytes."""
     image = machines[node_id].broker.metadata.image
     names = {image.topics[name].topic_id: name for name in topics}
     asked = [
@@ -38,7 +45,7 @@ def make_unreadable(machines: Machines, node_id: int, directory: str) -> None:
 def test_bad_sector_moves_the_leader_of_only_the_affected_partition(machines: Machines) -> None:
     leader = machines.partition().leader
     others = tuple(node_id for node_id in IDS if node_id != leader)
-    machines.create("sound", (leader, *others))
+    machines.create("sound", (leader, *others))  # A healthy topic on the same leader.
     machines.produce("sound")
     make_unreadable(machines, leader, "t-0")
     found = fetch(machines, leader, "t", "sound")

@@ -1,4 +1,10 @@
-"""Tests of a whole `Broker` in a simulation: startup, clean shutdown and fatal errors, alone and in a cluster of three."""
+"""Tests of a whole `Broker` in a simulation: startup, clean shutdown and fatal errors, alone and in a cluster of three.
+
+The fixture `machine` is one simulated machine: `node()` builds a broker, `start()` also starts it and waits, `run(ms)` advances
+simulated time (a second by default), `ready` counts how often a broker became ready, and `fatal` lists fatal errors. `three` is a
+running cluster of three such machines: `nodes` has its live brokers, and `wait(condition)` returns the milliseconds until the
+condition held. `abandon` ends a broker at once, without a clean shutdown.
+"""
 
 import asyncio
 import json
@@ -111,7 +117,7 @@ def test_clean_stop_writes_a_marker_that_the_next_start_removes(machine: Machine
     assert json.loads(machine.storage.read(CLEAN_MARKER)) == {"version": 0, "brokerEpoch": epoch}
     again = machine.start()
     assert again.logs.clean
-    assert not machine.storage.exists(CLEAN_MARKER), "the next death is not a clean stop"
+    assert not machine.storage.exists(CLEAN_MARKER), "a later crash must not look like a clean stop"
     machine.kill()
     assert not machine.start().logs.clean
 
@@ -130,6 +136,7 @@ def test_a_client_that_takes_no_responses_does_not_hold_up_the_stop(machine: Mac
     client.transport.pause_reading()
     (connection,) = broker.acceptor.connections
     assert connection._transport is not None
+    # Queue more output than the socket holds, so that the connection cannot close in an orderly way.
     connection._transport.write(bytes(10**7))
     began = machine.time.now_ms
     stopped: list[int] = []
@@ -202,15 +209,16 @@ def test_abandoning_a_broker_that_never_started_keeps_the_others_lock(machine: M
 def test_group_coordinator_loads_once_a_full_disk_has_space(machine: Machine) -> None:
     broker = machine.start()
     with pytest.raises(KafkaError) as caught:
+        # The first lookup of a group's coordinator starts the creation of `__consumer_offsets`.
         broker.services.groups.leader_of("mail")
     assert caught.value.code is ErrorCode.COORDINATOR_NOT_AVAILABLE
-    # The topic is being made; when it is agreed on, there is no room for its partitions.
+    # Fill the disk, reserve file included, so that the topic's partitions cannot be opened once it is created.
     machine.storage.remove(f"/data/{RESERVE_FILE}")
     machine.storage.capacity_bytes = machine.storage.used_bytes
     machine.run()
     assert CONSUMER_OFFSETS in broker.metadata.image.topics
     machine.run(20 * LOAD_RETRY_MS)
-    assert broker.services.groups.runtime.machines == {}
+    assert broker.services.groups.runtime.machines == {}  # These are the coordinator's state machines, one per loaded partition.
     machine.storage.capacity_bytes = None
     machine.run(20 * LOAD_RETRY_MS)
     assert sorted(broker.services.groups.runtime.machines) == [0, 1]
@@ -221,6 +229,7 @@ def test_group_coordinator_loads_once_a_full_disk_has_space(machine: Machine) ->
 
 
 def create(three: Three, name: str, *replicas: list[int]) -> None:
+    """Create a topic with one partition per list of replicas, through a node that is not the active controller."""
     assignments = [
         CreatableReplicaAssignment(partition_index=index, broker_ids=brokers) for index, brokers in enumerate(replicas)
     ]
@@ -245,7 +254,7 @@ def test_three_nodes_are_one_cluster(three: Three) -> None:
 
 
 def test_multi_node_cluster_requires_a_cluster_id() -> None:
-    machine = Machine(1, 3)
+    machine = Machine(1, 3)  # Node 1 of three voters.
     with pytest.raises(DirectoryError, match="set CLUSTER_ID to the same id for all of them"):
         machine.node().start(machine.on_ready)
 
@@ -263,7 +272,7 @@ def test_node_does_not_become_ready_without_a_majority() -> None:
 @pytest.mark.full
 @pytest.mark.parametrize("controller", [False, True], ids=["a broker", "the active controller"])
 def test_a_node_that_dies_is_replaced_long_before_its_session_ends(three: Three, controller: bool) -> None:
-    """Its connections have ended, and it refuses new ones."""
+    """The others detect the death because its connections end and it refuses new ones."""
     victim = three.controller if controller else next(number for number in three.nodes if number != three.controller)
     others = [number for number in three.nodes if number != victim]
     create(three, "t", [victim, *others])
@@ -288,7 +297,7 @@ def test_leaders_move_away_before_a_node_stops(three: Three, number: int) -> Non
     stopped: list[int] = []
     three.nodes[number].stop(lambda: stopped.append(number))
     three.wait(lambda: leaders(three.nodes[others[0]])[0] in others)
-    assert stopped == [], "they are away before the node is"
+    assert stopped == [], "leadership must move before the node has stopped"
     three.wait(lambda: stopped, 3000)
     marker = json.loads(three.machines[number].storage.read(CLEAN_MARKER))
     assert marker == {"version": 0, "brokerEpoch": epoch}

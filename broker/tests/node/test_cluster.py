@@ -1,6 +1,15 @@
 """Tests of three whole brokers in a simulation: startup, failover, restarts, clean stops and cluster-wide settings.
 
 `machines` (from conftest.py) is a running cluster with the topic `t`. All times are simulated milliseconds.
+
+Each node (`machines[n]`, for n in `IDS`) is both broker and controller. `create(name, replicas)` creates a topic with one
+partition, led by the first replica; `produce()` writes one record with acks=all and returns the error code; `partition()` returns
+the partition's metadata (leader -1 means none). The topic defaults to `t`. `ask(n, request)` sends a client's request to node n,
+and returns the response. `run(ms)` advances simulated time; `until(condition)` does so until the condition holds, and returns the
+milliseconds that took. `kill()` ends a node's process, `kill("torn")` is a power cut that loses unsynced data, and `stop()` is a
+clean shutdown. `wires` is the simulated network: `part(a, b)` drops all traffic from a to b, `cut_connections` resets open
+connections, and `heal()` ends all network partitions. `soak_after(n, values)` runs all but the first n values only in the soak
+tier.
 """
 
 from itertools import permutations
@@ -31,13 +40,13 @@ REPLICA_FETCH_WAIT_MS = 500
 @pytest.mark.full
 @pytest.mark.parametrize("seed", soak_after(2, range(5)))
 def test_a_cluster_starts_at_once(seed: int) -> None:
-    made = Machines(seed)
-    began = made.time.now_ms
-    made.start()
-    assert made.time.now_ms - began <= 2500, "an election and a registration"
-    made.create()
-    assert made.produce() is ErrorCode.NONE
-    assert made.partition().isr == IDS
+    cluster = Machines(seed)
+    began = cluster.time.now_ms
+    cluster.start()
+    assert cluster.time.now_ms - began <= 2500, "a start should take only an election and a registration"
+    cluster.create()
+    assert cluster.produce() is ErrorCode.NONE
+    assert cluster.partition().isr == IDS
 
 
 @pytest.mark.full
@@ -145,7 +154,7 @@ def test_metadata_does_not_name_a_leader_that_has_just_died(machines: Machines) 
     asker = 1 if machines.controller != 1 else 3
     machines[2].kill()
     metadata = machines.ask(asker, MetadataRequest(topics=[MetadataRequestTopic(name="u")]))
-    assert [broker.node_id for broker in metadata.brokers] == [1, 2, 3], "nothing is decided yet"
+    assert [broker.node_id for broker in metadata.brokers] == [1, 2, 3], "the dead broker is not fenced yet"
     partition = metadata.topics[0].partitions[0]
     assert (partition.leader_id, partition.error_code) == (-1, ErrorCode.LEADER_NOT_AVAILABLE)
     machines.until(lambda: all(machine.broker.metadata.image.topics["u"].partitions[0].leader == 1 for machine in machines.up))
@@ -205,7 +214,8 @@ def test_produce_times_out_without_a_majority_and_recovers_with_one(machines: Ma
 
 
 def test_cluster_wide_setting_applies_on_every_broker(machines: Machines) -> None:
-    config = AlterableConfig(name="log.retention.ms", config_operation=0, value="7777")
+    config = AlterableConfig(name="log.retention.ms", config_operation=0, value="7777")  # Operation 0 is SET.
+    # Type 4 is a broker and 2 a topic; the empty name means all brokers.
     resource = AlterConfigsResource(resource_type=4, resource_name="", configs=[config])
     response = machines.ask(2, IncrementalAlterConfigsRequest(resources=[resource]))
     assert response.responses[0].error_code == ErrorCode.NONE
@@ -234,22 +244,22 @@ def test_cluster_wide_min_insync_replicas_is_enforced(machines: Machines) -> Non
 
 def test_stored_min_insync_replicas_overrides_later_config_files() -> None:
     """The cluster keeps the value of its first controller (KIP-966), and later controllers use it too."""
-    made = Machines()
-    made.start()
-    made.create()
+    cluster = Machines()
+    cluster.start()
+    cluster.create()
     for node_id in IDS:
-        made[node_id].stop()
-    made.settings["min.insync.replicas"] = "3"
-    made.start()
-    made.until(lambda: made.partition().leader >= 0)
-    made.wait_until_in_sync()
+        cluster[node_id].stop()
+    cluster.settings["min.insync.replicas"] = "3"
+    cluster.start()
+    cluster.until(lambda: cluster.partition().leader >= 0)
+    cluster.wait_until_in_sync()
     wanted = DescribeConfigsResource(resource_type=2, resource_name="t", configuration_keys=["min.insync.replicas"])
     for node_id in IDS:
-        (entry,) = made.ask(node_id, DescribeConfigsRequest(resources=[wanted])).results[0].configs
+        (entry,) = cluster.ask(node_id, DescribeConfigsRequest(resources=[wanted])).results[0].configs
         assert (entry.value, entry.config_source) == ("2", DYNAMIC_DEFAULT_BROKER_CONFIG)
-    made[made.controller].kill()
-    made.until(lambda: made.partition().leader >= 0 and len(made.partition().isr) == 2)
-    assert made.produce() is ErrorCode.NONE
+    cluster[cluster.controller].kill()
+    cluster.until(lambda: cluster.partition().leader >= 0 and len(cluster.partition().isr) == 2)
+    assert cluster.produce() is ErrorCode.NONE
 
 
 def test_preferred_leader_is_restored_on_request(machines: Machines) -> None:
@@ -257,6 +267,7 @@ def test_preferred_leader_is_restored_on_request(machines: Machines) -> None:
     machines.start(1)
     machines.wait_until_in_sync()
     assert machines.partition().leader != 1
+    # Type 0 is a preferred election.
     request = ElectLeadersRequest(election_type=0, topic_partitions=[TopicPartitions(topic="t", partitions=[0])])
     response = machines.ask(3, request)
     assert response.replica_election_results[0].partition_result[0].error_code == ErrorCode.NONE
@@ -265,13 +276,13 @@ def test_preferred_leader_is_restored_on_request(machines: Machines) -> None:
 
 
 def test_preferred_leader_is_restored_automatically() -> None:
-    made = Machines(leader_imbalance_check_interval_seconds="5")
-    made.start()
-    made.create()
-    made[1].stop()
-    made.start(1)
-    made.wait_until_in_sync()
-    made.until(lambda: made.partition().leader == 1)
+    cluster = Machines(leader_imbalance_check_interval_seconds="5")
+    cluster.start()
+    cluster.create()
+    cluster[1].stop()
+    cluster.start(1)
+    cluster.wait_until_in_sync()
+    cluster.until(lambda: cluster.partition().leader == 1)
 
 
 def test_enabling_unclean_elections_elects_an_out_of_sync_replica(machines: Machines) -> None:

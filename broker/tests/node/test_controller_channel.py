@@ -1,4 +1,10 @@
-"""Tests of the channel through which brokers reach the active controller: normally, during a failover, and without one."""
+"""Tests of the channel through which brokers reach the active controller: normally, during a failover, and without one.
+
+`Machines` is a simulated cluster of three nodes (`IDS`), each both broker and controller; `machines[n]` is node n.
+`machines.controller` is the id of the active controller. `run(ms)` advances simulated time; `until(condition)` does so until the
+condition holds, and returns the milliseconds that took. A broker forwards a request inside Kafka's Envelope request: `_envelope`
+wraps it, and `_opened` unwraps the response.
+"""
 
 import pytest
 from tinykraft.node.controller_channel import _envelope, _opened
@@ -18,6 +24,7 @@ from .machines import IDS, Machines
 
 @pytest.fixture(scope="module")
 def started() -> Machines:
+    """A running cluster, shared by the tests that do not break it."""
     made = Machines()
     made.start()
     return made
@@ -57,7 +64,7 @@ def test_every_broker_finds_the_controller(started: Machines, node_id: int) -> N
     assert codes(responses) == ["NONE"]
     again = submit(started, node_id, create(f"t{node_id}"), 2)
     started.until(lambda: bool(again))
-    assert codes(again) == ["TOPIC_ALREADY_EXISTS"], "an old version of the request is answered in it"
+    assert codes(again) == ["TOPIC_ALREADY_EXISTS"], "a request of an old version must be answered too"
 
 
 def test_each_broker_gets_its_own_block_of_producer_ids(started: Machines) -> None:
@@ -85,7 +92,7 @@ def test_request_is_retried_after_a_lost_connection_or_a_failover(machines: Mach
     else:
         machines.wires.cut_connections(machines[asking].host, machines[controller].host)
     machines.until(lambda: bool(responses))
-    assert codes(responses) in (["NONE"], ["TOPIC_ALREADY_EXISTS"]), "decided, once or twice, by somebody"
+    assert codes(responses) in (["NONE"], ["TOPIC_ALREADY_EXISTS"]), "the first attempt or its retry must have created the topic"
     machines.until(lambda: "second" in machines[asking].broker.metadata.image.topics)
 
 
@@ -105,10 +112,11 @@ def test_without_a_controller_a_request_fails_after_its_own_timeout(machines: Ma
     machines[3].kill()
     machines.run(5000)
     began = machines.time.now_ms
-    responses = submit(machines, 1, request_, type(request_).VERSIONS[1])
+    responses = submit(machines, 1, request_, type(request_).VERSIONS[1])  # The newest version.
     machines.until(lambda: bool(responses))
     assert 2500 <= machines.time.now_ms - began <= 3500
     (response,) = responses
+    # Each response type keeps its per-topic results in another field; without any, the error is at the top level.
     parts = next(
         (getattr(response, name) for name in ("topics", "responses", "results") if getattr(response, name, None)), [response]
     )
@@ -153,5 +161,5 @@ def test_unknown_error_code_becomes_unknown_server_error() -> None:
 def test_an_envelope_names_a_principal_as_kafkas_controllers_need_it() -> None:
     principal = _envelope(create("t"), 7, "broker").request_principal
     assert principal is not None
-    # The version, and three fields: lengths are one more than they count.
+    # Version 0, then type and name, each after its length plus one (5 and 0x0a), a false flag, and no tagged fields.
     assert principal[:2] == b"\0\0" and principal[2:].split(b"\x0a") == [b"\x05User", b"ANONYMOUS\0\0"]

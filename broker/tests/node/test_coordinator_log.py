@@ -1,4 +1,9 @@
-"""Tests of `NodeCoordinatorLog`, through which the group coordinator creates, writes and reads `__consumer_offsets`."""
+"""Tests of `NodeCoordinatorLog`, through which the group coordinator creates, writes and reads `__consumer_offsets`.
+
+The fixture `machine` is one simulated machine: `start(**settings)` returns a running single-node `Broker`, and `run()` advances
+simulated time by a second. `ensure_topic()` asks the controller to create the topic, which has two partitions here. To simulate a
+full disk, tests remove the reserve file (space that the broker keeps for emergencies) and set `capacity_bytes` to `used_bytes`.
+"""
 
 import pytest
 from tinykraft.log.disk_reserve import RESERVE_FILE
@@ -19,7 +24,8 @@ def offsets_log(broker: Broker) -> NodeCoordinatorLog:
     )
 
 
-def made(machine: Machine, **settings: str) -> tuple[Broker, NodeCoordinatorLog]:
+def started_with_topic(machine: Machine, **settings: str) -> tuple[Broker, NodeCoordinatorLog]:
+    """Start a broker and ask for the topic; return the broker and the log under test."""
     broker = machine.start(**settings)
     log = offsets_log(broker)
     log.ensure_topic()
@@ -28,7 +34,7 @@ def made(machine: Machine, **settings: str) -> tuple[Broker, NodeCoordinatorLog]
 
 
 def test_failure_to_create_the_topic_is_logged_once(machine: Machine, caplog: pytest.LogCaptureFixture) -> None:
-    _, log = made(machine, offsets_topic_replication_factor="3")
+    _, log = started_with_topic(machine, offsets_topic_replication_factor="3")
     log.ensure_topic()
     machine.run()
     (line,) = [message for message in caplog.messages if CONSUMER_OFFSETS in message]
@@ -59,7 +65,7 @@ def test_the_topic_is_made_once_with_its_settings(machine: Machine) -> None:
     assert log.partition_count() == 0
     log.ensure_topic()
     log.ensure_topic()
-    assert log.partition_count() == 0, "it is not there before it is agreed on"
+    assert log.partition_count() == 0, "the topic does not exist until the controller has committed it"
     machine.run()
     assert log.partition_count() == 3
     topic = broker.metadata.image.topics[CONSUMER_OFFSETS]
@@ -85,13 +91,13 @@ def test_topic_creation_is_retried_after_a_failure(machine: Machine) -> None:
 
 
 def test_single_node_leads_all_partitions(machine: Machine) -> None:
-    _, log = made(machine)
+    _, log = started_with_topic(machine)
     assert [log.leader_id(partition) for partition in (0, 1)] == [1, 1]
     assert log.is_leader(0)
 
 
 def test_appended_records_are_read_in_order_also_after_a_restart(machine: Machine) -> None:
-    broker, log = made(machine)
+    broker, log = started_with_topic(machine)
     assert append(log, (b"k1", b"v1"), (b"k2", None)) is ErrorCode.NONE
     assert append(log, (b"k1", b"v2")) is ErrorCode.NONE
     assert append(log, (b"other", b"partition"), partition=1) is ErrorCode.NONE
@@ -105,7 +111,7 @@ def test_appended_records_are_read_in_order_also_after_a_restart(machine: Machin
 
 
 def test_log_larger_than_one_read_is_read_completely(machine: Machine) -> None:
-    _, log = made(machine)
+    _, log = started_with_topic(machine)
     expected = []
     for number in range(8):
         record = (b"%d" % number, bytes(READ_BYTES // 3))
@@ -115,7 +121,7 @@ def test_log_larger_than_one_read_is_read_completely(machine: Machine) -> None:
 
 
 def test_failed_append_returns_its_error_and_writes_nothing(machine: Machine) -> None:
-    _, log = made(machine)
+    _, log = started_with_topic(machine)
     append(log, (b"k", b"v"))
     assert append(log, (b"k", bytes(2 * READ_BYTES))) is ErrorCode.MESSAGE_TOO_LARGE
     assert append(log, (b"k", b"v"), partition=7) is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
@@ -129,7 +135,7 @@ def test_failed_append_returns_its_error_and_writes_nothing(machine: Machine) ->
 
 
 def test_append_is_committed_at_once_on_a_single_node(machine: Machine) -> None:
-    _, log = made(machine)
+    _, log = started_with_topic(machine)
     append(log, (b"k", b"v"))
     outcomes: list[bool] = []
     log.on_commit(0, lambda: outcomes.append(True))
@@ -137,7 +143,7 @@ def test_append_is_committed_at_once_on_a_single_node(machine: Machine) -> None:
 
 
 def test_a_log_that_an_earlier_release_has_pruned_is_read_from_its_start(machine: Machine) -> None:
-    broker, log = made(machine)
+    broker, log = started_with_topic(machine)
     for number in range(5):
         append(log, (b"%d" % number, b"v"))
     replicas = broker.services.replicas
@@ -148,10 +154,10 @@ def test_a_log_that_an_earlier_release_has_pruned_is_read_from_its_start(machine
 
 @pytest.mark.parametrize("place", [8, 80], ids=["length", "value"])
 def test_damaged_log_still_yields_the_records_before_the_damage(machine: Machine, place: int) -> None:
-    broker, log = made(machine)
+    broker, log = started_with_topic(machine)
     for number in range(5):
         append(log, (b"k", b"%d" % number))
     partition = broker.services.replicas.find(CONSUMER_OFFSETS, 0)
     file = partition.log.active.log.get()
-    file.inode.content[2 * file.size // 5 + place] ^= 0x40
+    file.inode.content[2 * file.size // 5 + place] ^= 0x40  # Flip a bit in the third of the five batches.
     assert read(log)[:2] == [(b"k", b"0"), (b"k", b"1")]

@@ -1,4 +1,11 @@
-"""Tests that a node started from a copied data directory does not disturb the cluster that the copy came from."""
+"""Tests that a node started from a copied data directory does not disturb the cluster that the copy came from.
+
+The fixture `machines` is a running simulated cluster of three nodes (`IDS`), each both broker and controller, with one record in
+the topic `t`; `machines[n]` is node n. `ask(n, request)` sends a client's request to node n, and returns the response. `run(ms)`
+advances simulated time; `until(condition)` does so until the condition holds, and returns the milliseconds that took. The
+originals run on the hosts b1 to b3, and the copies on c1 to c3. A node recognises a copy by its location file
+(`last_location.FILE`), which records where the directory last ran.
+"""
 
 import posixpath
 
@@ -26,7 +33,7 @@ def copy_of(original: Machines, node_ids: tuple[int, ...], quorum: str, director
     for node_id, copy in copies.machines.items():
         copy.host = f"c{node_id}"
         copy.network = SimulatedNetwork(original.wires, copy.host)
-        copy._incarnations = 100
+        copy._incarnations = 100  # This changes the random seed, so that the copy's ids differ from the original's.
         for path, content in original[node_id].storage.files().items():
             target = directory + path.removeprefix("/data")
             copy.storage.make_directory(posixpath.dirname(target))
@@ -35,6 +42,7 @@ def copy_of(original: Machines, node_ids: tuple[int, ...], quorum: str, director
 
 
 def registrations(machines: Machines) -> dict[int, tuple[int, bool]]:
+    """Return each broker's epoch and whether it is fenced, according to the active controller."""
     known = machines[machines.controller].broker.metadata.image.brokers
     return {node_id: (broker.epoch, broker.fenced) for node_id, broker in known.items()}
 
@@ -45,6 +53,7 @@ def registrations(machines: Machines) -> dict[int, tuple[int, bool]]:
 def test_copies_and_their_clients_never_reach_the_original(
     machines: Machines, started: tuple[int, ...], quorum: tuple[int, ...], *, is_running: bool
 ) -> None:
+    """`started` are the copied nodes, `quorum` their voters, and `is_running` whether the original ran while being copied."""
     machines.create("u", (3, 1, 2))
     for node_id in () if is_running else IDS:
         machines[node_id].stop()
@@ -54,7 +63,7 @@ def test_copies_and_their_clients_never_reach_the_original(
             machines[node_id].kill()
         machines.start()
     lines: list[str] = []
-    machines.wires.watch = lines.append
+    machines.wires.watch = lines.append  # Record the network's trace.
     for node_id in started:
         copies[node_id].start()
     assert copies.until(lambda: any(machine.ready for machine in copies.up)) < 4000
@@ -79,7 +88,7 @@ def test_a_copy_does_not_join_the_quorum_of_the_original(machines: Machines, quo
 
 
 def test_copy_is_detected_after_a_power_cut(machines: Machines) -> None:
-    machines[2].kill("torn")
+    machines[2].kill("torn")  # A power cut.
     with pytest.raises(DirectoryError, match="is a copy of"):
         copy_of(machines, (2,), voters(b=IDS))[2].start()
 
@@ -105,12 +114,12 @@ def test_damaged_location_file_is_rewritten(machines: Machines, content: bytes) 
 
 @pytest.mark.full
 def test_a_second_process_does_not_take_the_registration_of_a_live_broker(machines: Machines) -> None:
-    """Neither when its connections end, which look like the broker's, nor after a controller failover."""
+    """This holds when its connections end, which looks like the broker's death, and also after a controller failover."""
     controller = machines.controller
     node_id = next(candidate for candidate in IDS if candidate != controller)
     before = registrations(machines)
     second = copy_of(machines, (node_id,), voters(b=IDS))[node_id]
-    second.storage.remove(f"/copy/{last_location.FILE}")
+    second.storage.remove(f"/copy/{last_location.FILE}")  # Without this file the copy is not recognised, and starts.
     second.start()
     for _ in range(5):
         machines.run(700)
@@ -125,6 +134,7 @@ def test_a_second_process_does_not_take_the_registration_of_a_live_broker(machin
 
 @pytest.mark.full
 def test_a_node_that_has_moved_alone_and_becomes_the_controller_fences_nobody(caplog: pytest.LogCaptureFixture) -> None:
+    """The node restarts with a new advertised address. Several seeds are tried, so that it wins the election in some."""
     elected = 0
     for seed in range(12):
         machines = Machines(seed)

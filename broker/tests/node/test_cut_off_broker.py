@@ -1,4 +1,10 @@
-"""Tests that a broker that is cut off from the other nodes does not keep its clients from finding them."""
+"""Tests that a broker that is cut off from the other nodes does not keep its clients from finding them.
+
+An isolated broker closes the connection on FindCoordinator (`RequestFailed`), so that the client asks another broker. The fixture
+`machines` is a running simulated cluster of three nodes (`IDS`), each both broker and controller, with one record in the topic
+`t`; `machines[n]` is node n. `ask(n, request)` sends a client's request to node n, and returns the response. `run(ms)` advances
+simulated time.
+"""
 
 import pytest
 from tinykraft_wire.client.exchange import RequestFailed
@@ -9,10 +15,11 @@ from .machines import Machines
 
 pytestmark = pytest.mark.full
 FIND = FindCoordinatorRequest(coordinator_keys=["readers"])
-SESSION_MS = 9000
+SESSION_MS = 9000  # broker.session.timeout.ms
 
 
 def cut_off(machines: Machines, node_id: int, *others: int) -> None:
+    """Drop all traffic from a node to the others, and let a whole broker session pass."""
     for other in others:
         machines.wires.part(machines[node_id].host, machines[other].host)
     machines.run(SESSION_MS)
@@ -22,7 +29,7 @@ def test_isolated_broker_disconnects_find_coordinator_until_it_is_back(machines:
     cut_off(machines, 1, 2, 3)
     assert isinstance(machines.ask(1, FIND), RequestFailed)
     assert isinstance(machines.ask(2, FIND), FindCoordinatorResponse)
-    machines.wires.heal()
+    machines.wires.heal()  # End the network partition.
     machines.run(SESSION_MS)
     assert isinstance(machines.ask(1, FIND), FindCoordinatorResponse)
 

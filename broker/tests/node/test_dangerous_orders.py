@@ -1,6 +1,15 @@
 """Tests of error-prone failure sequences in a simulated cluster, such as two of three brokers dying and one returning.
 
 In every order, service must resume within a time limit, and no acknowledged record may be lost.
+
+The fixture `machines` is a running simulated cluster of three nodes (`IDS`), each both broker and controller, with one record in
+the topic `t`; `machines[n]` is node n. `create(name, replicas)` creates a topic with one partition, led by the first replica;
+`produce()` writes one record with acks=all and returns the error code; `partition()` returns the partition's metadata (leader -1
+means none). The topic defaults to `t`. `run(ms)` advances simulated time; `until(condition)` does so until the condition holds,
+and returns the milliseconds that took. `kill()` ends a node's process, `kill("torn")` is a power cut that loses unsynced data,
+and `stop()` is a clean shutdown. `wires` is the simulated network: `part(a, b)` drops all traffic from a to b, `cut_connections`
+resets open connections, and `heal()` ends all network partitions. An eligible leader replica (`elr`, KIP-966) is outside the ISR
+but has all committed records.
 """
 
 from itertools import cycle, permutations
@@ -11,11 +20,11 @@ from tinykraft_wire.protocol.errors import ErrorCode
 
 from .machines import IDS, Machine, Machines
 
-# An election of the quorum, a registration, and a follower that catches up.
+# The time limit for service to resume: enough for a quorum election, a registration, and a follower to catch up.
 SERVED_MS = 5000
 
 
-def end(machines: Machines, node_id: int) -> int:
+def log_end(machines: Machines, node_id: int) -> int:
     log = machines[node_id].broker.services.replicas.find("t", 0).log
     return int(log.log_end_offset)
 
@@ -40,7 +49,7 @@ def test_no_record_is_lost_when_two_of_three_die_and_one_returns(
     machines: Machines, survivor: int, first: int, last: int, mode: str
 ) -> None:
     """The survivor is no majority: it decides nothing, and may not know what the others have committed."""
-    acknowledged = 1
+    acknowledged = 1  # The fixture's record.
     for _ in range(5):
         acknowledged += machines.produce() is ErrorCode.NONE
     assert acknowledged == 6
@@ -57,17 +66,17 @@ def test_no_record_is_lost_when_two_of_three_die_and_one_returns(
     # before that is appended, and gets NOT_ENOUGH_REPLICAS_AFTER_APPEND.
     responses: list[ErrorCode] = []
 
-    def is_taken() -> bool:
+    def write_succeeds() -> bool:
         responses.append(machines.produce())
         return responses[-1] is ErrorCode.NONE
 
-    assert machines.until(is_taken) <= SERVED_MS
+    assert machines.until(write_succeeds) <= SERVED_MS
     written = acknowledged + sum(code in (ErrorCode.NONE, ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND) for code in responses)
-    assert end(machines, machines.partition().leader) == written, "nothing acknowledged is lost, nothing is there twice"
+    assert log_end(machines, machines.partition().leader) == written, "nothing acknowledged is lost, nothing is there twice"
     machines.start(last)
     assert machines.wait_until_in_sync() <= SERVED_MS
     machines.run(1000)
-    assert {end(machines, node_id) for node_id in IDS} == {written}
+    assert {log_end(machines, node_id) for node_id in IDS} == {written}
 
 
 @pytest.mark.full
@@ -85,20 +94,20 @@ def test_survivor_accepts_writes_again_when_a_second_broker_returns(machines: Ma
     assert machines.produce("u") is ErrorCode.NONE
 
 
-# FailureDetector.
+# Fencing and failure detection.
 
 
 def test_broker_can_restart_while_its_fencing_is_being_committed(machines: Machines) -> None:
-    """Its fence is decided and not yet committed when its next incarnation registers."""
+    """The controller has decided to fence the broker, but not yet committed that, when the restarted process registers."""
     controller = machines.controller
     victim, other = (node_id for node_id in IDS if node_id != controller)
     for node_id in (controller, other):
         machines[node_id].storage.fsync_delay_ms = 400
     machines[victim].kill()
     active = machines[controller].broker.controller
-    machines.until(lambda: active._image.brokers[victim].fenced)
+    machines.until(lambda: active._image.brokers[victim].fenced)  # This image includes uncommitted decisions.
     committed = machines[controller].broker.metadata.image.brokers[victim]
-    assert not committed.fenced, "the test wants to be in between"
+    assert not committed.fenced, "the fencing must still be uncommitted here"
     machines[victim].start()
     machines.until(lambda: machines[victim].ready)
     assert machines.wait_until_in_sync() <= SERVED_MS
@@ -169,7 +178,7 @@ def test_stop_before_the_logs_were_opened_keeps_them_marked_for_recovery(machine
         machines[node_id].kill("torn" if mode == "torn" else "process")
     alone = machines[IDS[0]]
     before = checkpoints(alone)
-    assert all(b"\nt 0 1\n" in content for content in before.values())
+    assert all(b"\nt 0 1\n" in content for content in before.values())  # A checkpoint line: topic, partition, offset.
     alone.start()
     machines.run(5000)
     alone.stop()
@@ -204,7 +213,7 @@ def checkpoints(machine: Machine) -> dict[str, bytes]:
 @pytest.mark.parametrize("intact", IDS)
 @pytest.mark.parametrize("away", ["cut off", "stopped"])
 def test_partition_waits_for_the_only_intact_replica_while_the_others_restart(machines: Machines, intact: int, away: str) -> None:
-    """It must leave the ISR after one of the others: then it is an eligible leader replica, and the partition waits for it."""
+    """The intact replica must leave the ISR after one of the others, because only then is it an eligible leader replica."""
     first, second = restarted = [machines[node_id] for node_id in IDS if node_id != intact]
     for machine in restarted:
         machine.kill("torn")
@@ -212,7 +221,7 @@ def test_partition_waits_for_the_only_intact_replica_while_the_others_restart(ma
         machines[intact].stop()
     else:
         cut_off(machines, intact, first.node_id, second.node_id)
-    # No controller is elected until both consider the third one dead.
+    # Keep the restarted nodes apart, so that no controller is elected until both consider the intact node dead.
     cut_off(machines, first.node_id, second.node_id)
     for machine in restarted:
         machine.start()
@@ -226,4 +235,4 @@ def test_partition_waits_for_the_only_intact_replica_while_the_others_restart(ma
         machines[intact].start()
     machines.wires.heal()
     machines.wait_until_in_sync()
-    assert [end(machines, node_id) for node_id in IDS] == [1, 1, 1]
+    assert [log_end(machines, node_id) for node_id in IDS] == [1, 1, 1]

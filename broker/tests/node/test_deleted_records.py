@@ -1,4 +1,9 @@
-"""Tests of DeleteRecords in a simulated cluster: it waits for every live replica, and deleted records do not come back."""
+"""Tests of DeleteRecords in a simulated cluster: it waits for every live replica, and deleted records do not come back.
+
+`Machines` is a simulated cluster of three nodes (`IDS`), each both broker and controller; `machines[n]` is node n. `produce()`
+writes one record to `t` with acks=all and returns the error code, and `partition()` returns the metadata of its only partition.
+`run(ms)` advances simulated time; `until(condition)` does so until the condition holds, and returns the milliseconds that took.
+"""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -11,6 +16,7 @@ RECORDS = 5
 
 @pytest.fixture
 def three() -> Machines:
+    """A running cluster with five records in the topic `t`."""
     machines = Machines()
     machines.start()
     machines.create()
@@ -20,6 +26,7 @@ def three() -> Machines:
 
 
 def delete(machines: Machines, offset: int, timeout_ms: int = 10_000) -> tuple[ErrorCode, int]:
+    """Delete the records before `offset`; return the error code and the low watermark."""
     partition = DeleteRecordsPartition(partition_index=0, offset=offset)
     request = DeleteRecordsRequest(topics=[DeleteRecordsTopic(name="t", partitions=[partition])], timeout_ms=timeout_ms)
     (result,) = machines.ask(machines.partition().leader, request).topics[0].partitions
@@ -27,6 +34,7 @@ def delete(machines: Machines, offset: int, timeout_ms: int = 10_000) -> tuple[E
 
 
 def pause(machines: Machines, node_id: int) -> None:
+    """Freeze a node, as SIGSTOP would: it does nothing, but its connections stay open."""
     machines[node_id].clock.pause()
     machines[node_id].network.pause()
 
@@ -63,14 +71,14 @@ def test_pending_deletion_fails_when_the_leader_changes(three: Machines) -> None
     three[leader].broker.services.replicas.delete_before(partition, 1)
     three[leader].broker.services.replicas.when_deleted(partition, 10_000, codes.append)
     assert codes == []
-    partition.follow(three.partition())
+    partition.follow(three.partition())  # Make the leader a follower.
     assert codes == [ErrorCode.NOT_LEADER_OR_FOLLOWER]
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("others", ["asked", "idle"])
 def test_deleted_records_stay_deleted_after_all_brokers_crash(three: Machines, others: str) -> None:
-    """The leader stores the new start offset at once, and followers with their next flush."""
+    """The leader stores the new start offset at once, and followers with their next flush, which only "idle" waits for."""
     assert delete(three, 3) == (ErrorCode.NONE, 3)
     if others == "idle":
         three.run(200_000)

@@ -1,4 +1,8 @@
-"""Tests of `DiskWatch`, which fails the log directory when fsyncs hang, but not when they are merely slow."""
+"""Tests of `DiskWatch`, which fails the log directory when fsyncs hang, but not when they are merely slow.
+
+The watch looks at the disk every `CHECK_MS`, and reports it when fsyncs are waiting and none has completed for `HANGS_MS`. A lane
+is a separate fsync queue: the partitions have one, and the metadata quorum another.
+"""
 
 import errno
 
@@ -11,7 +15,7 @@ from tinykraft.storage.simulated import SimulatedStorage
 
 
 class World:
-    """A disk with one file, watched."""
+    """A simulated disk with one file and a running `DiskWatch`, whose reports are collected in `failures`."""
 
     def __init__(self) -> None:
         self.clock = SimulatedClock()
@@ -26,6 +30,7 @@ class World:
         self.clock.run_until(self.clock.now_ms + milliseconds)
 
     def fsync(self, delay_ms: int, lane: Lane = Lane.PARTITIONS) -> None:
+        """Start an fsync that takes `delay_ms`."""
         self.storage.fsync_delay_ms = delay_ms
         self.storage.fsync_soon([self.file], lambda error: None, lane=lane)
 

@@ -1,4 +1,9 @@
-"""Tests that broker settings changed at run time take effect on the intended brokers, also after a restart."""
+"""Tests that broker settings changed at run time take effect on the intended brokers, also after a restart.
+
+The fixture `machines` is a running simulated cluster of three nodes (`IDS`), each both broker and controller, with one record in
+the topic `t`; `machines[n]` is node n. `ask(n, request)` sends a client's request to node n, and returns the response. `run(ms)`
+advances simulated time; `until(condition)` does so until the condition holds, and returns the milliseconds that took.
+"""
 
 import pytest
 from tinykraft.client import ClientConnection
@@ -24,6 +29,7 @@ BACKOFF = "log.cleaner.backoff.ms"
 
 
 def alter(machines: Machines, broker: str, settings: dict[str, str | None]) -> ErrorCode:
+    """Change settings of one broker, or of all if `broker` is empty, and wait until they apply. None deletes a setting."""
     changes = [AlterableConfig(name=key, config_operation=SET if text else DELETE, value=text) for key, text in settings.items()]
     resource = AlterConfigsResource(resource_type=BROKER_RESOURCE, resource_name=broker, configs=changes)
     code = ErrorCode(machines.ask(1, IncrementalAlterConfigsRequest(resources=[resource])).responses[0].error_code)
@@ -32,6 +38,7 @@ def alter(machines: Machines, broker: str, settings: dict[str, str | None]) -> E
 
 
 def described(machines: Machines, node_id: int, name: str) -> tuple[str, int]:
+    """Return a setting's value and source, as DescribeConfigs reports them for this broker."""
     resource = DescribeConfigsResource(resource_type=BROKER_RESOURCE, resource_name=str(node_id), configuration_keys=[name])
     (entry,) = machines.ask(node_id, DescribeConfigsRequest(resources=[resource])).results[0].configs
     assert not entry.read_only
@@ -44,6 +51,7 @@ def test_cleaner_backoff_changes_per_broker_and_cluster_wide(machines: Machines,
     monkeypatch.setattr(LogCleaner, "clean", lambda self, high_watermark_of: cleaned.append(self._logs))
 
     def rounds() -> list[int]:
+        """Return how often each broker's log cleaner runs in one second."""
         cleaned.clear()
         machines.run(1000)
         return [cleaned.count(machines[node_id].broker.logs) for node_id in IDS]
@@ -82,8 +90,9 @@ def test_changed_producer_id_expiration_is_used(machines: Machines, monkeypatch:
 
 def test_settings_without_effect_are_logged_and_survive_a_restart(machines: Machines, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level("DEBUG")
-    _warn_once.cache_clear()
+    _warn_once.cache_clear()  # Forget the warnings that earlier tests have caused.
     shown = {"sasl.kerberos.min.time.before.relogin": "58000", "ssl.provider": "own", "ssl.client.auth": "required"}
+    # These values must never be logged. The misspelling in the last name is deliberate.
     secret = dict.fromkeys(["sasl.jaas.config", "listener.name.other.ssl.key.password", "log.retenton.ms"], "s3cret")
     assert alter(machines, "2", {**shown, **secret}) is ErrorCode.NONE
     machines[2].stop()
@@ -91,6 +100,7 @@ def test_settings_without_effect_are_logged_and_survive_a_restart(machines: Mach
     assert {name: described(machines, 2, name)[0] for name in shown} == shown
     assert [name for name in shown | secret if f"has no effect on this broker: {name}" not in caplog.text] == []
     assert ("did you mean log.retention.ms?" in caplog.text, "s3cret" in caplog.text) == (True, False)
+    # The stored value does not change the effective configuration.
     assert machines[2].broker.config.changed_by(shown).value("ssl.client.auth") == "none"
 
 

@@ -1,6 +1,11 @@
 """Tests of `FailureDetector`, which probes a node's port after its connections end, on a fake network.
 
 A dead node must be detected quickly, while a slow or restarted one must not be declared dead.
+
+`suspect(n)` starts a probe, a connection attempt, after node n's connections have ended; `heard(n)` reports a sign of life.
+`recently_closed()` lists the nodes that were just declared dead, and `in_doubt(n)` is also true during a probe. A node is dead
+after two refusals `SECOND_PROBE_AFTER_MS` apart, or after `UNREACHABLE_AFTER_MS` of silence. It is alive if a probe stays open
+for `STAYS_OPEN_MS`.
 """
 
 import asyncio
@@ -25,7 +30,7 @@ from tinykraft.node.failure_detector import (
 
 # The longest time to detect a dead node whose port refuses connections.
 WITHIN_MS = SECOND_PROBE_AFTER_MS + SECOND_PROBE_MS
-Made = tuple[ProtocolFactory, Callable[[OSError], None]]
+PendingProbe = tuple[ProtocolFactory, Callable[[OSError], None]]
 
 
 class Transport(asyncio.BaseTransport):
@@ -44,7 +49,7 @@ class World:
 
     def __init__(self) -> None:
         self.clock = SimulatedClock()
-        self.probes: list[Made] = []
+        self.probes: list[PendingProbe] = []
         self.addresses: list[tuple[str, int]] = []
         self.closed: list[int] = []
         # If true, name lookups wait in `lookups` until the test completes them.
@@ -69,19 +74,22 @@ class World:
         self.probes.append((protocol_factory, on_failure))
 
     def turn(self, milliseconds: int) -> None:
+        """Advance the simulated clock."""
         self.clock.run_until(self.clock.now_ms + milliseconds)
 
     def refuse(self, number: int = errno.ECONNREFUSED) -> None:
+        """Fail the oldest pending probe with this errno."""
         self.probes.pop(0)[1](OSError(number, os.strerror(number)))
 
     def die(self) -> None:
-        """Node 2 refuses twice."""
+        """Have node 2 declared dead, by refusing two probes."""
         self.failure_detector.suspect(2)
         self.refuse()
         self.turn(SECOND_PROBE_AFTER_MS)
         self.refuse()
 
     def open(self) -> asyncio.BaseProtocol:
+        """Accept the oldest pending probe, and return its protocol."""
         protocol = self.probes.pop(0)[0]()
         self.transport = Transport()
         protocol.connection_made(self.transport)
@@ -126,7 +134,7 @@ def test_probe_timeout_declares_the_node_dead(world: World) -> None:
     world.open()
     assert world.transport.closed
     world.turn(60_000)
-    assert world.closed == [2], "what comes late tells nothing more"
+    assert world.closed == [2], "a late answer must not change the verdict"
 
 
 def test_timeout_after_a_refusal_declares_the_node_dead(world: World) -> None:
@@ -189,7 +197,7 @@ def test_a_name_that_is_not_found_in_time_proves_nothing(world: World, late: boo
     world.names_are_slow = True
     world.failure_detector.suspect(2)
     world.turn(RESOLVE_MS)
-    assert not world.failure_detector.in_doubt(2), "clients are sent to it meanwhile"
+    assert not world.failure_detector.in_doubt(2), "a slow lookup must not keep clients away from the node"
     if late:
         world.lookups.pop()()
         world.refuse()
@@ -223,7 +231,7 @@ def test_after_a_reset_the_second_probe_decides(world: World, is_dead: bool) -> 
 
 @pytest.mark.parametrize("is_dead", [True, False])
 def test_probes_reset_after_a_wait_do_not_declare_the_node_dead(world: World, is_dead: bool) -> None:
-    """They wait in a full backlog, while something on the way resets connections."""
+    """Such probes may have waited in a live node's full backlog until something in the network reset them."""
     world.failure_detector.suspect(2)
     for _ in range(2):
         world.turn(SECOND_PROBE_MS + 1)
@@ -274,7 +282,7 @@ def test_each_node_has_one_probe_at_a_time(world: World) -> None:
     world.failure_detector.suspect(3)
     assert world.addresses[1:] == [("b3", 9093)]
     world.failure_detector.suspect(9)
-    assert len(world.probes) == 2, "nobody knows where 9 is"
+    assert len(world.probes) == 2, "a node without a known address is not probed"
 
 
 def test_dead_status_expires(world: World) -> None:
@@ -346,10 +354,10 @@ def test_death_is_logged_once_but_reported_every_time(world: World, caplog: pyte
         world.die()
 
     closed()
-    assert (caplog.messages, world.closed) == ([], [2]), "it has never been there"
+    assert (caplog.messages, world.closed) == ([], [2]), "a node never heard from is reported, but not logged"
     for _ in range(2):
         world.failure_detector.heard(2)
         for _ in range(3):
             closed()
-    assert len(world.closed) == 7, "whoever decides is told each time"
+    assert len(world.closed) == 7, "the callback is called for every death"
     assert caplog.messages == ["node 2 has closed its connections and accepts no new ones: considered dead"] * 2

@@ -1,4 +1,8 @@
-"""Tests of `FaultHandler`, the event loop's exception handler: which uncaught exceptions stop the node."""
+"""Tests of `FaultHandler`, the event loop's exception handler: which uncaught exceptions stop the node.
+
+`context` is the dict that asyncio passes to an exception handler; its keys tell where the exception arose, and "handle" means a
+timer or callback. The handler stops the node by calling the function it was given with a reason.
+"""
 
 import errno
 
@@ -6,17 +10,17 @@ import pytest
 from tinykraft.node.fault_handler import FaultHandler
 from tinykraft.server.metrics_listener import MetricsConnection
 
-FULL = OSError(errno.EMFILE, "Too many open files")
+NO_DESCRIPTORS = OSError(errno.EMFILE, "Too many open files")
 
 
 @pytest.mark.parametrize(
     ("context", "ends"),
     [
-        ({"exception": FULL, "socket": object()}, False),
-        ({"exception": FULL, "transport": object()}, False),
+        ({"exception": NO_DESCRIPTORS, "socket": object()}, False),
+        ({"exception": NO_DESCRIPTORS, "transport": object()}, False),
         ({"exception": ValueError("x"), "protocol": MetricsConnection.__new__(MetricsConnection)}, False),
         ({"exception": ValueError("x"), "transport": object()}, True),
-        ({"exception": FULL, "handle": object()}, True),
+        ({"exception": NO_DESCRIPTORS, "handle": object()}, True),
         ({}, False),
     ],
     ids=[
@@ -35,4 +39,4 @@ def test_uncaught_exception_stops_the_node_unless_it_is_a_socket_or_metrics_erro
     handler = FaultHandler(reasons.append)
     for _ in range(2):
         handler(None, {"message": "said the loop", **context})
-    assert len(reasons) == ends
+    assert len(reasons) == ends  # The node is stopped once or not at all, although the handler ran twice.

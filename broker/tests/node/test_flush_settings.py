@@ -1,4 +1,10 @@
-"""Tests of flush.messages and flush.ms in a simulated cluster: which writes wait for an fsync, and survive a power cut."""
+"""Tests of flush.messages and flush.ms in a simulated cluster: which writes wait for an fsync, and survive a power cut.
+
+The fixture `machines` is a running simulated cluster of three nodes (`IDS`), each both broker and controller, with one record in
+the topic `t`; `machines[n]` is node n. `produce()` writes one record, by default to `t` with acks=all (-1), and returns the error
+code. `run(ms)` advances simulated time; `until(condition)` does so until the condition holds, and returns the milliseconds that
+took. `kill("torn")` is a power cut, which loses unsynced data.
+"""
 
 import pytest
 from tinykraft.client import ClientConnection
@@ -16,8 +22,8 @@ from tinykraft_wire.record.builder import build_batch
 
 from .machines import IDS, Machines
 
-TOPIC, SET = 2, 0
-LEADER, FOLLOWER = 1, 2
+TOPIC, SET = 2, 0  # The protocol's codes for the resource type and the operation.
+LEADER, FOLLOWER = 1, 2  # Node ids.
 SLOW_MS = 300
 NEVER = str(2**63 - 1)
 
@@ -34,6 +40,7 @@ def log_of(machines: Machines, node_id: int) -> PartitionLog:
 
 
 def unflushed(machines: Machines) -> list[int]:
+    """Return how many records of `t` each node has not fsynced yet."""
     return [log_of(machines, node_id).log_end_offset - log_of(machines, node_id).persisted_end_offset for node_id in IDS]
 
 
@@ -44,7 +51,7 @@ def time_of_produce(machines: Machines, name: str = "t", acks: int = -1) -> int:
 
 
 def send(machines: Machines, answers: list[Outcome], acks: int) -> None:
-    """One record over a connection of its own."""
+    """Send one record over a new connection without waiting; the response is appended to `answers`."""
     data = PartitionProduceData(index=0, records=build_batch([(b"k", b"v")], 1_700_000_000_000))
     topic = TopicProduceData(topic_id=machines[LEADER].broker.metadata.image.topics["t"].topic_id, partition_data=[data])
     connection = ClientConnection(machines.client, machines.time, machines[LEADER].host, 9092, "client")
@@ -94,7 +101,9 @@ def test_one_fsync_serves_many_requests(machines: Machines, acks: int) -> None:
         send(machines, responses, acks)
     machines.until(lambda: len(responses) == 40)
     assert codes(responses) == [ErrorCode.NONE] * 40
-    assert machines[LEADER].storage.fsyncs(Lane.PARTITIONS)[1] - before[1] <= 2, "and none of a directory"
+    assert machines[LEADER].storage.fsyncs(Lane.PARTITIONS)[1] - before[1] <= 2, (
+        "40 requests may cost two fsyncs, none of a directory"
+    )
 
 
 def test_fewer_records_than_flush_messages_wait_for_nothing(machines: Machines) -> None:

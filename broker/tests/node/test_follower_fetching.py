@@ -1,4 +1,11 @@
-"""Tests of consumers that fetch from the replica in their own rack (KIP-392), in a simulated cluster."""
+"""Tests of consumers that fetch from the replica in their own rack (KIP-392), in a simulated cluster.
+
+`Moving` is a running simulated cluster of three brokers; `cluster[n]` is the machine of broker n, and `replica(n)` its replica of
+the topic `t`. `create(name, replicas)` creates a topic with one partition, led by the first replica. `write` appends directly at
+the leader, while `produce` sends a request with acks=all. `reassign(t=[...])` starts moving `t` to those brokers, and `move` also
+waits for the end. `run` and `until` advance simulated time, in milliseconds. Broker n is in the rack `r<n>`. `throttle("leader",
+1, "t")` limits replication to 1 byte per second, which keeps a new replica out of the ISR.
+"""
 
 from typing import Any
 
@@ -15,6 +22,7 @@ pytestmark = pytest.mark.full
 
 
 def with_a_record(**settings: str) -> Moving:
+    """Return a cluster in which `t` has one committed record, the leader 1 and the follower 2."""
     made = Moving(**settings)
     made.create("t", (1, 2))
     assert made.produce() is ErrorCode.NONE
@@ -28,6 +36,7 @@ def cluster() -> Moving:
 
 
 def fetch(cluster: Moving, node_id: int, rack: str, offset: int = 0, *, epoch: int = -1, **fields: int) -> PartitionData:
+    """Fetch `t` from this broker as a consumer in `rack`."""
     partition = FetchPartition(partition=0, fetch_offset=offset, current_leader_epoch=epoch, partition_max_bytes=10_000)
     topic = FetchTopic(topic_id=cluster.replica(1).topic_id, partitions=[partition])
     return cluster.ask(node_id, FetchRequest(rack_id=rack, min_bytes=1, topics=[topic], **fields)).responses[0].partitions[0]
@@ -73,6 +82,7 @@ def test_a_debugging_tool_reads_every_replica_and_gets_its_log_end() -> None:
         (found,) = cluster.ask(node_id, ListOffsetsRequest(replica_id=replica_id, topics=[topic])).topics[0].partitions
         return found.error_code, found.offset
 
+    # Kafka's replica id for debugging tools; -1 is an ordinary consumer.
     debugging: dict[str, Any] = {"replica_state": ReplicaState(replica_id=-2)}
     for node_id in (1, 2, 3):
         assert fetch(cluster, node_id, "", **debugging).records
@@ -90,7 +100,7 @@ def test_a_consumer_that_waits_at_a_follower_gets_a_record_as_soon_as_it_is_comm
 
 def test_a_follower_serves_nothing_above_its_high_watermark(cluster: Moving) -> None:
     cluster.move(t=[1, 2, 3])
-    cluster[3].network.pause()
+    cluster[3].network.pause()  # An ISR member stops fetching, so the high watermark stays at 1.
     cluster.write(b"v", count=2)
     cluster.until(lambda: cluster.replica(2).log.log_end_offset == 3)
     for offset in (1, 2, 3):
@@ -101,8 +111,9 @@ def test_a_follower_serves_nothing_above_its_high_watermark(cluster: Moving) -> 
 
 def test_a_follower_hides_open_transactions_and_names_aborted_ones(cluster: Moving) -> None:
     cluster.write(b"v", producer_id=7, producer_epoch=0, base_sequence=0, transactional=True)
-    data = fetch(cluster, 2, "r2", 1, isolation_level=1, max_wait_ms=100)
+    data = fetch(cluster, 2, "r2", 1, isolation_level=1, max_wait_ms=100)  # read_committed
     assert (len(data.records), data.last_stable_offset, data.high_watermark) == (0, 1, 2)
+    # Abort the transaction of producer 7.
     cluster.replicas(1).append_marker(cluster.replica(1), TxnMarker(7, 0, 0, committed=False))
     data = fetch(cluster, 2, "r2", 1, isolation_level=1, max_wait_ms=100)
     assert [(aborted.producer_id, aborted.first_offset) for aborted in data.aborted_transactions] == [(7, 1)]

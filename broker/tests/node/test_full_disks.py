@@ -1,6 +1,12 @@
 """Tests of brokers with full disks in a simulated cluster: they hand over leadership, stay readable, and recover.
 
 The reserve is a file that a broker shrinks on a full disk, so that it can still store metadata.
+
+`Moving` is a running simulated cluster of three brokers; `cluster[n]` is the machine of broker n, and `replica(n)` its replica of
+the topic `t`. `create(name, replicas)` creates a topic with one partition, led by the first replica. `write` appends directly at
+the leader, while `produce` sends a request with acks=all. `reassign(t=[...])` starts moving `t` to those brokers, and `move` also
+waits for the end. `run` and `until` advance simulated time, in milliseconds. Setting a disk's `capacity_bytes` to None gives it
+space again.
 """
 
 import pytest
@@ -18,7 +24,7 @@ RESERVE = f"/data/{RESERVE_FILE}"
 
 @pytest.fixture
 def cluster() -> Moving:
-    """The controller tries to elect the preferred leaders every second."""
+    """A cluster with one record in `t`, which broker 1 leads. Preferred leaders are elected every second."""
     made = Moving(leader_imbalance_check_interval_seconds="1")
     made.create("t", IDS)
     assert made.produce() is ErrorCode.NONE
@@ -26,6 +32,7 @@ def cluster() -> Moving:
 
 
 def fill(cluster: Moving, *node_ids: int, left: int = 0) -> None:
+    """Shrink these brokers' disks so that only `left` bytes are free."""
     for node_id in node_ids:
         storage = cluster[node_id].storage
         storage.capacity_bytes = storage.used_bytes + left
@@ -43,7 +50,8 @@ def fill_with_topic(cluster: Moving, node_id: int) -> None:
     cluster.until(lambda: is_full(cluster, node_id))
 
 
-def epochs_stay(cluster: Moving) -> bool:
+def partition_is_stable(cluster: Moving) -> bool:
+    """Return whether the leader, ISR and epochs of `t` stay unchanged for four seconds."""
     before = cluster.partition()
     cluster.run(4000)
     return cluster.partition() == before
@@ -52,7 +60,7 @@ def epochs_stay(cluster: Moving) -> bool:
 def test_a_full_leader_hands_over_and_leads_again_when_it_has_space(cluster: Moving) -> None:
     fill(cluster, 1)
     cluster.until(lambda: cluster.partition().leader != 1)
-    assert epochs_stay(cluster)
+    assert partition_is_stable(cluster)
     assert (cluster.produce(), cluster.partition().isr) == (ErrorCode.NONE, (2, 3))
     cluster[1].storage.capacity_bytes = None
     cluster.until(lambda: cluster.partition().leader == 1)
@@ -64,10 +72,11 @@ def test_a_leader_hands_over_when_only_a_large_batch_does_not_fit(cluster: Movin
     with pytest.raises(KafkaError, match="no space left"):
         cluster.write(bytes(200_000))
     cluster.until(lambda: cluster.partition().leader != 1)
-    assert epochs_stay(cluster)
+    assert partition_is_stable(cluster)
 
 
 def test_a_hand_over_below_the_minimum_hides_no_committed_record(cluster: Moving) -> None:
+    """The ISR falls below min.insync.replicas, so the new leader cannot advance its high watermark by itself."""
     cluster.create("pair", (1, 2))
     cluster.configure("pair", "min.insync.replicas", 2)
     cluster.run(600)
@@ -93,13 +102,13 @@ def test_producers_do_not_wait_for_a_full_follower(cluster: Moving, left: int) -
     cluster.write(bytes(20_000))
     assert cluster.produce(timeout_ms=2000) is ErrorCode.NONE
     assert cluster.partition().isr == (1, 2)
-    assert epochs_stay(cluster)
+    assert partition_is_stable(cluster)
 
 
 def test_the_leader_stays_when_all_disks_are_full(cluster: Moving) -> None:
     fill(cluster, *IDS)
     cluster.run(3000)
-    assert epochs_stay(cluster)
+    assert partition_is_stable(cluster)
     leader = cluster.partition().leader
     assert (sorted(cluster.partition().isr), cluster.replica(leader).high_watermark) == (list(IDS), 1)
     assert cluster.produce() is ErrorCode.KAFKA_STORAGE_ERROR
@@ -202,7 +211,7 @@ def test_a_broker_that_cannot_store_metadata_is_fenced_unless_a_partition_needs_
 
 
 def test_the_reserve_grows_with_the_stored_records(cluster: Moving, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("tinykraft.log.disk_reserve.RESERVE_SHARE", 1)
+    monkeypatch.setattr("tinykraft.log.disk_reserve.RESERVE_SHARE", 1)  # Make the reserve as large as the stored records.
     cluster.create("big", (2,))
     cluster.write(bytes(MIN_BYTES // 2), "big", count=5)
     cluster.run(5000)

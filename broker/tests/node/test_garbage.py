@@ -1,4 +1,9 @@
-"""Tests of `Freezer`, which calls `gc.freeze` on a large heap to keep collections short, and unfreezes it now and then."""
+"""Tests of `Freezer`, which calls `gc.freeze` on a large heap to keep collections short, and unfreezes it now and then.
+
+`Freezer` is a callback for `gc.callbacks`. Frozen objects are skipped by later collections, so their garbage is only found after
+a thaw (`gc.unfreeze`). The heap is measured in allocated blocks: freezing starts at `FREEZE_BLOCKS_MIN`, and thawing at
+`THAW_BLOCKS_MIN`. Generation 2 is a full collection. `stored_blocks` estimates how much of the heap is live data of the broker.
+"""
 
 from types import SimpleNamespace
 
@@ -46,6 +51,8 @@ def test_growth_that_stored_data_explains_causes_no_collection_of_everything(col
     freezer.stored_blocks = lambda: 4 * THAW_BLOCKS_MIN
     assert collect(4 * THAW_BLOCKS_MIN, 4 * THAW_BLOCKS_MIN) == ["freeze"]
     freezer.stored_blocks = lambda: 0
-    assert collect(4 * THAW_BLOCKS_MIN, 4 * THAW_BLOCKS_MIN) == ["freeze"], "what was unloaded is still being freed"
+    assert collect(4 * THAW_BLOCKS_MIN, 4 * THAW_BLOCKS_MIN) == ["freeze"], (
+        "data that was just dropped does not count as growth yet"
+    )
     assert collect(5 * THAW_BLOCKS_MIN, FREEZE_BLOCKS_MIN) == ["thaw", "freeze"]
     assert collect(THAW_BLOCKS_MIN, FREEZE_BLOCKS_MIN) == ["thaw", "freeze"]

@@ -1,4 +1,10 @@
-"""Tests that no live broker is fenced after a network partition that separated all nodes has healed."""
+"""Tests that no live broker is fenced after a network partition that separated all nodes has healed.
+
+The fixture `machines` is a running simulated cluster of three nodes (`IDS`), each both broker and controller, with one record in
+the topic `t`; `machines[n]` is node n. `run(ms)` advances simulated time. `wires` is the simulated network: `part(a, b)` drops
+all traffic from a to b, `cut_connections` resets open connections, and `heal()` ends all network partitions. During the
+partition, which lasts `apart_ms`, open connections either hang or are reset.
+"""
 
 from itertools import permutations
 
@@ -16,6 +22,7 @@ def fenced(machines: Machines) -> set[int]:
 
 @pytest.mark.full
 @pytest.mark.parametrize("connections", ["hang", "end"])
+# All but the first two durations run only in the soak tier.
 @pytest.mark.parametrize("apart_ms", soak_after(2, [1200, 5300, 4000, 6600, 8000]))
 def test_nobody_is_fenced_after_all_were_cut_off(machines: Machines, apart_ms: int, connections: str) -> None:
     for node_id, other in permutations(IDS, 2):
@@ -24,6 +31,7 @@ def test_nobody_is_fenced_after_all_were_cut_off(machines: Machines, apart_ms: i
             machines.wires.cut_connections(machines[node_id].host, machines[other].host)
     machines.run(apart_ms)
     machines.wires.heal()
+    # Check every 10 ms for ten seconds, to catch even a brief fencing.
     for _ in range(1000):
         machines.run(10)
         assert fenced(machines) == set()

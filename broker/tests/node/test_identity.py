@@ -1,4 +1,9 @@
-"""Tests of a data directory's identity (`meta.properties`): formatting it, and rejecting one of another cluster or node."""
+"""Tests of a data directory's identity (`meta.properties`): formatting it, and rejecting one of another cluster or node.
+
+`identify(logs, storage, cluster_id, node_id, randomness)` runs at startup: it formats an empty directory, or checks a formatted
+one against the given ids. `alone=True` means a single-node cluster, which may generate its own cluster id. `Randomness(n)` is a
+seeded random source, and `files(surviving=True)` is what a power cut would leave on the simulated disk.
+"""
 
 import pytest
 from tinykraft.clock.randomness import Randomness
@@ -18,18 +23,21 @@ def storage() -> SimulatedStorage:
 
 
 def claimed(storage: SimulatedStorage) -> LogManager:
+    """Return a `LogManager` that has locked /data and read its meta.properties, if any, into `meta`."""
     logs = LogManager(storage, SimulatedClock(), "/data", lambda failure: pytest.fail(str(failure)))
     logs.claim()
     return logs
 
 
-def again(storage: SimulatedStorage, logs: LogManager) -> LogManager:
+def reclaimed(storage: SimulatedStorage, logs: LogManager) -> LogManager:
+    """Release the directory and lock it again, as a restart would."""
     logs.release()
     return claimed(storage)
 
 
 @pytest.mark.parametrize(
     "cluster_id",
+    # The last is Korean for "message board".
     [CLUSTER, "MkU3OEVBNTcwNTJENDM2Qk", "abcdefghijklmnopqrstuv", "1", "a+b/c==", "a b: #1", "a\\n", "게시판🙂"],
 )
 def test_any_printable_text_is_a_valid_cluster_id(storage: SimulatedStorage, cluster_id: str) -> None:
@@ -53,7 +61,7 @@ def test_an_empty_directory_is_formatted_and_found_again(storage: SimulatedStora
     made = format_directory(logs, storage, CLUSTER, 7, Randomness(1))
     assert (made.cluster_id, made.node_id, logs.meta) == (CLUSTER, 7, made)
     assert storage.files(surviving=True)["/data/meta.properties"] == made.render(), "it survives a power cut at once"
-    assert again(storage, logs).meta == made
+    assert reclaimed(storage, logs).meta == made
     text = storage.read("/data/meta.properties").decode().splitlines()
     assert {f"cluster.id={CLUSTER}", "node.id=7", "version=1"} < set(text)
 
@@ -116,7 +124,9 @@ def test_multi_node_cluster_requires_a_cluster_id(storage: SimulatedStorage) -> 
     assert not storage.exists("/data/meta.properties")
     made = identify(logs, storage, CLUSTER, 2, Randomness(1), alone=False)
     assert (made.cluster_id, made.node_id) == (CLUSTER, 2)
-    assert identify(again(storage, logs), storage, None, 2, Randomness(1), alone=False) == made, "a formatted one knows it"
+    assert identify(reclaimed(storage, logs), storage, None, 2, Randomness(1), alone=False) == made, (
+        "a formatted directory needs no id"
+    )
 
 
 def test_a_damaged_identity_is_refused(storage: SimulatedStorage) -> None:

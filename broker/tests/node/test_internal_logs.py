@@ -1,4 +1,10 @@
-"""Tests that compaction keeps `__consumer_offsets` short on every replica, and that a new coordinator loses no offsets."""
+"""Tests that compaction keeps `__consumer_offsets` short on every replica, and that a new coordinator loses no offsets.
+
+The fixture `machine` is one simulated machine: `start(**settings)` returns a running single-node `Broker`, and `run()` advances
+simulated time by a second. `Three` is a simulated cluster of three: `nodes` has its live brokers, and `wait(condition)` advances
+time. `runtime.machines` are the group coordinators that a broker has loaded, one per partition. A marker is the record that
+commits or aborts a transaction, and `Producer(7, 0)` is producer 7 in epoch 0.
+"""
 
 import pytest
 from tinykraft.coordinator.journal import NO_PRODUCER, Producer
@@ -14,7 +20,7 @@ from tinykraft_wire.protocol.messages.group_records import OffsetCommitValue
 
 from .conftest import Machine, Three
 
-LIMIT = 10_000
+LIMIT = 10_000  # The size in bytes below which compaction must keep the log.
 SETTINGS = {"offsets_topic_num_partitions": "1", "offsets_load_buffer_size": str(LIMIT)}
 # Each commit has more than 100 bytes, and each marker 78.
 COMMITS = 400
@@ -34,15 +40,18 @@ def is_open_everywhere(three: Three) -> bool:
 
 
 def offsets(broker: Broker) -> dict[int, int]:
+    """Return the committed offsets of the group `g`, by partition of the topic `t`."""
     return {index: value.offset for (_, index), value in coordinator(broker).shard.committed_offsets("g").items()}
 
 
 def markers(broker: Broker) -> list[int]:
+    """Return the log offsets of the transaction markers that compaction has not removed or emptied."""
     batches = broker.services.groups.runtime.topic.read_batches(0)
     return [header.base_offset for header, _ in batches if header.is_control and header.records_count]
 
 
 def commit(broker: Broker, index: int, offset: int | None, producer: Producer = NO_PRODUCER, metadata: str = "") -> None:
+    """Commit an offset of the group `g` for partition `index`; None deletes it. With a producer it is transactional."""
     value = (
         None
         if offset is None
@@ -52,6 +61,7 @@ def commit(broker: Broker, index: int, offset: int | None, producer: Producer = 
 
 
 def end(broker: Broker, producer_id: int, *, committed: bool) -> None:
+    """Commit or abort this producer's transaction."""
     replicas = broker.services.replicas
     broker.services.groups.complete_transaction(
         0,
@@ -149,6 +159,7 @@ def test_idle_log_with_one_large_segment_is_compacted_too(machine: Machine) -> N
 @pytest.mark.full
 def test_markers_with_a_delete_horizon_of_a_day_are_removed_early_too(machine: Machine) -> None:
     """Apache Kafka leaves such markers behind."""
+    # Markers are kept for a time that follows the session timeout, so this gives them a horizon of a day.
     broker = started(machine, broker_session_timeout_ms=str(24 * 3600_000))
     for number in range(2 * COMMITS):
         transaction(broker, number)
@@ -188,6 +199,7 @@ def test_followers_compact_and_a_returning_one_still_gets_its_abort_marker() -> 
     leader = three.nodes[first]
     away = leader.metadata.image.topics[CONSUMER_OFFSETS].partitions[0].replicas[1]
     three.wait(lambda: is_open_everywhere(three))
+    # A follower gets a transactional offset, and is down when it is aborted.
     commit(leader, 1, 6, Producer(7, 0))
     three.wait(lambda: all(log_of(node).log_end_offset for node in three.nodes.values()))
     three.kill(away)
@@ -196,6 +208,7 @@ def test_followers_compact_and_a_returning_one_still_gets_its_abort_marker() -> 
     three.start(away)
     work(leader)
     assert [log_of(node).size_bytes < LIMIT for node in three.nodes.values()] == [True] * 3
+    # As the new coordinator, that follower must not have the aborted offset.
     three.kill(first)
     three.wait(coordinating)
     assert coordinating() == [away]
@@ -218,7 +231,7 @@ def is_in_sync(leader: Broker) -> bool:
 
 @pytest.mark.full
 def test_a_marker_stays_until_a_replica_that_has_returned_can_have_fsynced_it() -> None:
-    """Otherwise, after a power cut, it would keep the aborted offset and commit it with the producer's next transaction."""
+    """Otherwise a replica that loses the marker in a power cut would commit the aborted offset with the next transaction."""
     three, leader, away = coordinated_by_three()
 
     def work(pause_ms: int) -> None:
@@ -240,7 +253,7 @@ def test_a_marker_stays_until_a_replica_that_has_returned_can_have_fsynced_it() 
     three.wait(lambda: is_in_sync(leader))
     work(10)
     assert log_of(three.nodes[away]).persisted_end_offset <= 1
-    assert 1 in markers(leader)
+    assert 1 in markers(leader)  # The abort marker is at offset 1.
     work(BETWEEN_COMMITS_MS)
     assert 1 not in markers(leader)
 

@@ -1,4 +1,9 @@
-"""Tests of `Lifecycle`, a broker's side of registration, heartbeats, fencing and controlled shutdown, with a fake controller."""
+"""Tests of `Lifecycle`, a broker's side of registration, heartbeats, fencing and controlled shutdown, with a fake controller.
+
+A broker registers, stays fenced until a heartbeat response unfences it, and then serves. `hurry()` sends the next request at
+once, and `leave()` asks for a controlled shutdown. That shutdown goes ahead without approval if no controller answers for
+`NOBODY_MS`. `FATAL` maps the registration errors that stop a broker to their explanations.
+"""
 
 from collections.abc import Callable
 from typing import Any
@@ -11,10 +16,10 @@ from tinykraft_wire.protocol.message import Request
 from tinykraft_wire.protocol.messages.broker_heartbeat import BrokerHeartbeatRequest, BrokerHeartbeatResponse
 from tinykraft_wire.protocol.messages.broker_registration import BrokerRegistrationRequest, BrokerRegistrationResponse
 
-DUPLICATE_MS = 30_000
+REGISTRATION_TIMEOUT_MS = 30_000
 INTERVAL_MS = 2000
 EPOCH = 7
-OF_A_LATER_RELEASE: Any = 30_000
+UNKNOWN_ERROR_CODE: Any = 30_000
 
 
 class World:
@@ -31,7 +36,7 @@ class World:
             self,
             registration=lambda: BrokerRegistrationRequest(broker_id=1),
             heartbeat_interval_ms=INTERVAL_MS,
-            registration_timeout_ms=DUPLICATE_MS,
+            registration_timeout_ms=REGISTRATION_TIMEOUT_MS,
             metadata_offset=lambda: self.offset,
             on_registered=lambda: self.heard.append("registered"),
             on_unfenced=lambda: self.heard.append("unfenced"),
@@ -44,6 +49,7 @@ class World:
         self.asked.append((request, on_done))
 
     def turn(self, milliseconds: int = 0) -> None:
+        """Advance the simulated clock, and run what is due."""
         self.clock.run_until(self.clock.now_ms + milliseconds)
 
     def request(self) -> Any:
@@ -57,10 +63,12 @@ class World:
         self.turn()
 
     def register(self, code: ErrorCode = ErrorCode.NONE, epoch: int = EPOCH) -> None:
+        """Answer the pending registration request."""
         assert isinstance(self.request(), BrokerRegistrationRequest)
         self.answer(BrokerRegistrationResponse(error_code=code, broker_epoch=epoch))
 
     def beat(self, code: ErrorCode = ErrorCode.NONE, *, fenced: bool = False, shut_down: bool = False) -> None:
+        """Answer the pending heartbeat request."""
         assert isinstance(self.request(), BrokerHeartbeatRequest)
         self.answer(BrokerHeartbeatResponse(error_code=code, is_fenced=fenced, should_shut_down=shut_down))
 
@@ -76,6 +84,7 @@ def world() -> World:
 
 @pytest.fixture
 def serving(world: World) -> World:
+    """A world whose broker is registered and unfenced. `heard[2:]` is what happens after that."""
     world.register()
     world.beat()
     assert world.heard == ["registered", "unfenced"]
@@ -104,10 +113,10 @@ def test_serving_broker_sends_a_heartbeat_every_interval(serving: World) -> None
 
 
 def test_request_is_retried_after_an_unknown_error_code(world: World) -> None:
-    world.register(OF_A_LATER_RELEASE)
+    world.register(UNKNOWN_ERROR_CODE)
     world.turn(RETRY_MS)
     world.register()
-    world.beat(OF_A_LATER_RELEASE)
+    world.beat(UNKNOWN_ERROR_CODE)
     world.turn(RETRY_MS)
     world.beat()
     assert world.heard == ["registered", "unfenced"]
@@ -141,7 +150,7 @@ def test_fatal_registration_error_stops_the_broker(world: World, code: ErrorCode
 
 def test_lasting_duplicate_registration_stops_the_broker(world: World) -> None:
     """A previous incarnation's session expires, so a duplicate that lasts longer must be another broker."""
-    while world.clock.now_ms < DUPLICATE_MS:
+    while world.clock.now_ms < REGISTRATION_TIMEOUT_MS:
         world.register(ErrorCode.DUPLICATE_BROKER_REGISTRATION)
         assert world.heard == []
         world.turn(RETRY_MS)
@@ -216,7 +225,7 @@ def test_shutdown_proceeds_after_its_timeout(serving: World) -> None:
     serving.turn(1000)
     assert serving.heard[2:] == ["left"]
     serving.beat(shut_down=True)
-    assert serving.heard[2:] == ["left"], "told once"
+    assert serving.heard[2:] == ["left"], "a late approval must not call back a second time"
 
 
 def test_shutdown_proceeds_early_when_there_is_no_controller(serving: World) -> None:

@@ -2,6 +2,15 @@
 
 A voter with an empty disk recovers by itself, and never elects a node that lacks committed metadata. If too much was lost, a node
 stops instead of overwriting its own log.
+
+A voter is a member of the Raft quorum that stores the metadata; `broker.driver` is its Raft part. The fixture `machines` is a
+running simulated cluster of three nodes (`IDS`), each both broker and controller, with one record in the topic `t`; `machines[n]`
+is node n. `create(name, replicas)` creates a topic with one partition, led by the first replica; `produce()` writes one record
+with acks=all and returns the error code; `partition()` returns the partition's metadata (leader -1 means none). The topic
+defaults to `t`. `run(ms)` advances simulated time; `until(condition)` does so until the condition holds, and returns the
+milliseconds that took. `machines.start(...)` waits until those nodes serve, and fails if they never do; `machines[n].start()`
+does not wait. A machine's `fatal` lists the fatal errors of its broker. `soak_after(n, values)` runs all but the first n values
+only in the soak tier.
 """
 
 import posixpath
@@ -16,7 +25,7 @@ from .machines import IDS, Machine, Machines
 
 pytestmark = pytest.mark.full
 METADATA = "/data/__cluster_metadata-0"
-ELECTIONS_MS = 5000
+ELECTIONS_MS = 5000  # Long enough for several elections.
 
 
 def replace_disk(machine: Machine, files: dict[str, bytes] | None = None) -> None:
@@ -30,15 +39,16 @@ def replace_disk(machine: Machine, files: dict[str, bytes] | None = None) -> Non
 
 
 def who_knows(machines: Machines, topic: str) -> list[int]:
+    """Return the running nodes whose metadata has this topic."""
     return [machine.node_id for machine in machines.up if topic in machine.broker.metadata.image.topics]
 
 
-def records(machine: Machine) -> dict[str, bytes]:
+def segment_files(machine: Machine) -> dict[str, bytes]:
     return {path: content for path, content in machine.storage.files().items() if path.endswith(".log")}
 
 
 def kept_without_node_3(machines: Machines) -> None:
-    """Nodes 1 and 2 commit the topic `kept` and a record, and die."""
+    """Stop node 3; then nodes 1 and 2 commit the topic `kept` and a record, and are killed."""
     machines[3].stop()
     machines.create("kept", (1, 2))
     assert machines.produce("kept") is ErrorCode.NONE
@@ -56,7 +66,7 @@ def test_a_disk_that_is_replaced_while_the_others_are_up_heals(machines: Machine
     # Its vote counts again, also after a restart.
     for machine in machines.up:
         machine.kill()
-    machines.start(node_id, node_id % 3 + 1)
+    machines.start(node_id, node_id % 3 + 1)  # With only one other node, a majority needs this vote.
 
 
 def test_one_of_two_voters_recovers_from_a_replaced_disk() -> None:
@@ -86,7 +96,7 @@ def test_a_power_cut_right_after_the_first_vote_does_not_leave_an_empty_voter(se
     voter = next(machine for machine in machines.up if not machine.broker.driver.is_leader)
     for machine in machines.up:
         machine.kill()
-    voter.storage.crash(random.Random(seed), "torn")
+    voter.storage.crash(random.Random(seed), "torn")  # A power cut.
     assert voter.storage.exists(f"{METADATA}/quorum-state")
     machines.start(1, 2)
 
@@ -141,7 +151,7 @@ def test_a_node_stops_rather_than_follow_another_history(machines: Machines, ele
     survivor = machines[machines.controller]
     others = [node_id for node_id in IDS if node_id != survivor.node_id]
     survivor.kill()
-    before = records(survivor)
+    before = segment_files(survivor)
     for node_id in others:
         replace_disk(machines[node_id])
     machines.start(*others)
@@ -155,7 +165,7 @@ def test_a_node_stops_rather_than_follow_another_history(machines: Machines, ele
         assert not survivor.ready
         assert "The voters have different histories of the metadata" in survivor.fatal[-1]
         survivor.kill()
-        assert records(survivor) == before
+        assert segment_files(survivor) == before
     # Follow the advice in the error message.
     for node_id in others:
         replace_disk(machines[node_id])
@@ -168,7 +178,7 @@ def test_a_node_stops_rather_than_follow_another_history(machines: Machines, ele
 def test_node_stops_rather_than_truncate_metadata_that_a_restored_voter_lacks(machines: Machines) -> None:
     backup = machines[2].storage.files()
     kept_without_node_3(machines)
-    before = records(machines[1])
+    before = segment_files(machines[1])
     replace_disk(machines[2], backup)
     machines.start(2, 3)
     for _ in range(2):
@@ -176,7 +186,7 @@ def test_node_stops_rather_than_truncate_metadata_that_a_restored_voter_lacks(ma
     machines[1].start()
     machines.until(lambda: bool(machines[1].fatal) or machines[1].ready)
     assert "leads the quorum without the metadata that was committed at offset" in "".join(machines[1].fatal)
-    assert records(machines[1]) == before
+    assert segment_files(machines[1]) == before
 
 
 @pytest.mark.parametrize("content", [b"", b"torn", b"\x7f" * 24])
@@ -190,7 +200,7 @@ def test_damaged_committed_offset_file_is_ignored(machines: Machines, content: b
 
 @pytest.mark.parametrize("restarts", [pytest.param(0, id="in-the-same-epoch"), pytest.param(2, id="in-a-later-epoch")])
 def test_node_misconfigured_as_its_own_quorum_does_not_stop_the_others(caplog: pytest.LogCaptureFixture, restarts: int) -> None:
-    """It has the id of the cluster and another history, but it says that it does not belong to this quorum."""
+    """Node 3 has the same cluster id and another history, but its responses show that it belongs to another quorum."""
     alone = {"controller.quorum.voters": "3@b3:9093"}
     machines = Machines()
     machines.settings = alone

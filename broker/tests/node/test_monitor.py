@@ -1,4 +1,11 @@
-"""Tests that a simulated cluster's metrics show a dead broker, a leader change, a blocked event loop and a slow disk."""
+"""Tests that a simulated cluster's metrics show a dead broker, a leader change, a blocked event loop and a slow disk.
+
+A `Monitor` samples one broker every `SAMPLE_MS` and serves its Prometheus page; old samples leave the quantiles within two
+`PERIOD_MS`. `ScrapedMetrics` parses the page into a dict from `name{label=value}` to the value. `Machines` is a simulated cluster
+of three nodes (`IDS`), each both broker and controller; `machines[n]` is node n. `produce()` writes one record to `t` with
+acks=all and returns the error code, and `partition()` returns the metadata of its only partition. `run(ms)` advances simulated
+time; `until(condition)` does so until the condition holds, and returns the milliseconds that took.
+"""
 
 import math
 
@@ -27,6 +34,7 @@ class Monitors:
         return ScrapedMetrics(self.by_id[node_id].listener.text())
 
     def all(self, name: str) -> list[float]:
+        """Return this metric's value on each running broker."""
         return [self.metrics(machine.node_id)[name] for machine in self.machines.up]
 
 
@@ -50,6 +58,7 @@ def test_metrics_of_a_healthy_cluster_match_its_state(monitors: Monitors) -> Non
     assert found["kafka_network_requestmetrics_requests_total{request=Produce}"] == 1
     assert found["tinykraft_request_bytes_total{request=Produce}"] > 50
     assert (
+        # Two followers each fetch what was produced.
         found["kafka_server_brokertopicmetrics_bytesin_total"] * 2
         == found["kafka_server_brokertopicmetrics_replicationbytesout_total"]
     )
@@ -96,7 +105,7 @@ def test_blocked_event_loop_shows_in_the_loop_delay(monitors: Monitors) -> None:
     monitors.machines.run(3000)
     machine.clock.resume()
     name = "tinykraft_loop_delay_ms{quantile=0.999}"
-    assert 3000 - SAMPLE_MS <= monitors.metrics(1)[name] <= 3000 * 9 / 8
+    assert 3000 - SAMPLE_MS <= monitors.metrics(1)[name] <= 3000 * 9 / 8  # A quantile may be up to an eighth too high.
     assert monitors.metrics(2)[name] == 0
     monitors.machines.run(2 * PERIOD_MS)
     assert monitors.metrics(1)[name] == 0

@@ -1,4 +1,11 @@
-"""Tests of partition reassignment in a simulated cluster: what a new replica holds, and that the old one is deleted."""
+"""Tests of partition reassignment in a simulated cluster: what a new replica holds, and that the old one is deleted.
+
+`Moving` is a running simulated cluster of three brokers; `cluster[n]` is the machine of broker n, and `replica(n)` its replica of
+the topic `t`. `create(name, replicas)` creates a topic with one partition, led by the first replica. `write` appends directly at
+the leader, while `produce` sends a request with acks=all. `reassign(t=[...])` starts moving `t` to those brokers, and `move` also
+waits for the end. `run` and `until` advance simulated time, in milliseconds. `reassign(t=None)` cancels a move. `throttle(side,
+rate, topic)` limits replication to `rate` bytes per second, and None lifts the limit. `kill("torn")` is a power cut.
+"""
 
 import pytest
 from tinykraft.log.transactions import TxnMarker
@@ -33,6 +40,7 @@ def directories(cluster: Moving, node_id: int) -> list[str]:
 
 
 def begin_slow_move(cluster: Moving) -> None:
+    """Start replacing broker 2 by broker 3, throttled so that the move does not finish."""
     cluster.write(b"v", count=5)
     cluster.throttle("leader", 1, "t")
     cluster.reassign(t=[1, 3])
@@ -84,7 +92,10 @@ def test_a_transaction_stays_open_on_a_new_replica_that_lacks_its_beginning(clus
 
 
 def compact_without_second_broker(cluster: Moving, *, is_removed: bool) -> None:
-    """Delete a key that the second broker has while that is stopped, and compact the leader's log several times."""
+    """Delete a key while broker 2, which has its old value, is stopped, and compact the leader's log several times.
+
+    `is_removed` tells whether broker 2 is also removed from the replicas.
+    """
     cluster.configure("t", "cleanup.policy", "compact")
     cluster.configure("t", "min.cleanable.dirty.ratio", 0)
     cluster.write(b"old", key=b"deleted")
@@ -137,6 +148,7 @@ def test_a_write_does_not_wait_long_for_a_follower_that_learns_late_of_its_new_l
     # Because of this topic, the follower has a fetch waiting at the new leader.
     cluster.create("idle", (2, 3))
     cluster.move(t=[1, 2, 3])
+    # Withhold metadata updates from the replicas of broker 3, and deliver them 50 ms late.
     publisher = cluster[3].broker.metadata
     known = publisher.image
     publisher._subscribers.remove(cluster.replicas(3).apply)
@@ -172,6 +184,7 @@ def test_a_moved_replica_survives_a_power_cut_right_after_the_move(cluster: Movi
 def test_a_move_does_not_raise_the_minimum_of_in_sync_replicas(
     cluster: Moving, replicas: tuple[int, ...], minimum: int, targets: list[list[int]]
 ) -> None:
+    """min.insync.replicas is capped at the number of replicas, and replicas that are still being added must not count."""
     cluster.create("u", replicas)
     cluster.configure("u", "min.insync.replicas", minimum)
     cluster.write(b"v", "u", count=5)

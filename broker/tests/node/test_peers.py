@@ -1,4 +1,10 @@
-"""Tests of requests between brokers, such as WriteTxnMarkers: merging, routing of responses, and failures of the peer."""
+"""Tests of requests between brokers, such as WriteTxnMarkers: merging, routing of responses, and failures of the peer.
+
+`broker.peers.send(node_id, request, on_done)` is under test; `on_done` gets a response or a `RequestFailed`. `Machines` is a
+simulated cluster of three nodes (`IDS`), each both broker and controller; `machines[n]` is node n. `run(ms)` advances simulated
+time; `until(condition)` does so until the condition holds, and returns the milliseconds that took. `wires.part(a, b)` drops the
+traffic from host a to host b.
+"""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -28,7 +34,7 @@ from .machines import Machines
 
 
 class Held:
-    """Stands in for the handler of WriteTxnMarkers, and answers when it is told to."""
+    """A fake WriteTxnMarkers handler that responds only in `answer()`. `producers` has the producer ids of each request."""
 
     def __init__(self) -> None:
         self.producers: list[list[int]] = []
@@ -45,8 +51,9 @@ class Held:
 
 
 def serve(monkeypatch: pytest.MonkeyPatch, handler: Callable[..., object], last: int = 2) -> None:
+    """Replace the WriteTxnMarkers handler of all brokers. `last` is the highest API version that they offer."""
     row = replace(BY_KEY[ApiKey.WRITE_TXN_MARKERS], last=last)
-    row.__dict__["handler"] = handler
+    row.__dict__["handler"] = handler  # Set the handler on the frozen row.
     monkeypatch.setitem(BY_KEY, row.key.value, row)
 
 
@@ -58,6 +65,7 @@ def held(monkeypatch: pytest.MonkeyPatch) -> Held:
 
 @pytest.fixture
 def three() -> Machines:
+    """A running cluster in which broker 1 knows all three brokers as unfenced."""
     machines = Machines()
     machines.start()
     machines.until(lambda: sum(not broker.fenced for broker in machines[1].broker.metadata.image.brokers.values()) == 3)
@@ -69,7 +77,7 @@ def send(three: Machines, node_id: int, producer_id: int) -> list[Any]:
     outcomes: list[Any] = []
     marker = WritableTxnMarker(producer_id=producer_id, topics=[WritableTxnMarkerTopic(name="t", partition_indexes=[0])])
     three[1].broker.peers.send(node_id, WriteTxnMarkersRequest(markers=[marker]), outcomes.append)
-    assert outcomes == [], "no outcome comes inside send"
+    assert outcomes == [], "send must not call back synchronously"
     return outcomes
 
 
@@ -80,6 +88,7 @@ def test_a_request_reaches_the_handler_of_its_broker(three: Machines, node_id: i
     three.until(lambda: bool(outcomes))
     assert outcomes[0].markers[0].topics[0].partitions[0].error_code == ErrorCode.NONE
     assert three[node_id].broker.services.replicas.find("t", 0).high_watermark == 1
+    # Only a request to another broker uses a network connection.
     assert any(
         connection.listener_name == "PLAINTEXT" and connection.client_host != "client"
         for connection in three[node_id].broker.acceptor.connections
@@ -94,11 +103,12 @@ def test_queued_requests_are_merged_and_each_gets_its_own_result(three: Machines
         three.until(lambda count=count: len(held.producers) == count)
         held.answer()
     three.until(lambda: all(outcomes))
-    assert held.producers == [[1], [2, 3], [2, 4]], "a producer is in a request once"
+    assert held.producers == [[1], [2, 3], [2, 4]], "a merged request has each producer at most once"
     assert [[marker.producer_id for marker in response.markers] for (response,) in outcomes] == [[1], [2], [3], [2], [4]]
 
 
 def test_a_waiting_marker_holds_up_no_verification(three: Machines, held: Held) -> None:
+    """A verification (AddPartitionsToTxn with verify_only) must not queue behind an unanswered marker request."""
     marker = send(three, 2, 1)
     three.until(lambda: bool(held.producers))
     outcomes: list[Any] = []

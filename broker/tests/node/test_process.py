@@ -17,6 +17,8 @@ def test_open_files_are_counted(tmp_path: Path) -> None:
 
 
 def test_open_files_equals_the_limit_when_no_descriptor_is_left(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Counting lists a directory, which itself needs a free descriptor."""
+
     def refuse(path: Path) -> list[str]:
         raise OSError(errno.EMFILE, "Too many open files")
 
@@ -25,7 +27,7 @@ def test_open_files_equals_the_limit_when_no_descriptor_is_left(monkeypatch: pyt
 
 
 def test_resident_memory_is_zero_where_the_system_does_not_report_it(monkeypatch: pytest.MonkeyPatch) -> None:
-    if process.MEMORY.exists():
+    if process.MEMORY.exists():  # The file under /proc that reports memory use exists only on Linux.
         assert process.resident_bytes() > 1_000_000
     monkeypatch.setattr(process, "MEMORY", Path("/no/such/file"))
     assert process.resident_bytes() == 0

@@ -1,6 +1,11 @@
 """Tests that live nodes are not fenced when clients exhaust their connections, or when DNS is slow or failing.
 
 Each test injects its fault first, and then cuts all connections between the nodes so that they must reconnect.
+
+The fixture `machines` is a running simulated cluster of three nodes (`IDS`), each both broker and controller, with one record in
+the topic `t`; `machines[n]` is node n. `produce()` writes one record to `t` with acks=all and returns the error code, and
+`partition()` returns the metadata of its only partition. `run(ms)` advances simulated time, and `wires` is the simulated network.
+A node's `lookup_ms` and `lookup_error` set the duration and failure of its DNS lookups.
 """
 
 import asyncio
@@ -14,14 +19,14 @@ from tinykraft_wire.protocol.errors import ErrorCode
 
 from .machines import IDS, Machines
 
-SESSION_MS = 9000
-PORTS = (9092, 9093)
+SESSION_MS = 9000  # broker.session.timeout.ms
+PORTS = (9092, 9093)  # The client listener and the controller listener.
 AGAIN = socket.gaierror(socket.EAI_AGAIN, "Temporary failure in name resolution")
 UNKNOWN = socket.gaierror(socket.EAI_NONAME, "Name or service not known")
 
 
 class Idle(asyncio.BufferedProtocol):
-    """A connection that an application has forgotten."""
+    """A leaked client connection that sends nothing. When it is closed, its port is appended to `ended`."""
 
     def __init__(self, ended: list[int], port: int) -> None:
         self._ended = ended
@@ -58,7 +63,7 @@ def assert_nobody_is_fenced(machines: Machines, caplog: pytest.LogCaptureFixture
 @pytest.mark.full
 @pytest.mark.parametrize("ports", [PORTS, PORTS[:1], PORTS[1:]], ids=["both", "clients", "controller"])
 def test_broker_at_its_connection_limit_is_not_fenced(ports: tuple[int, ...], caplog: pytest.LogCaptureFixture) -> None:
-    """One more client than max.connections on every listener; the oldest makes room, and nodes always have some."""
+    """Clients open one connection more than max.connections. The oldest is evicted, and other nodes can always connect."""
     caplog.set_level(logging.WARNING)
     machines = Machines(max_connections="3")
     machines.start()

@@ -1,6 +1,11 @@
 """Tests committed offsets when a node learns of a topic's deletion, its recreation and its own election in one metadata image.
 
 This happens when the node catches up from a metadata snapshot.
+
+The node must drop the offsets of the deleted topic, but keep those committed for the new one. The fixture `machines` is a running
+simulated cluster of three nodes (`IDS`), each both broker and controller, with one record in the topic `t`; `machines[n]` is node
+n. `ask(n, request)` sends a client's request to node n, and returns the response. `run(ms)` advances simulated time;
+`until(condition)` does so until the condition holds, and returns the milliseconds that took.
 """
 
 import pytest
@@ -30,10 +35,11 @@ def commit(machines: Machines, group_id: str, offset: int) -> None:
 def test_a_coordinator_that_is_elected_with_the_update_of_a_recreated_topic_keeps_its_new_offsets(
     machines: Machines, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    machines.create(CONSUMER_OFFSETS)
+    machines.create(CONSUMER_OFFSETS)  # Broker 1 leads it, and so is the coordinator; broker 2 is next in line.
     machines.run(1000)
     commit(machines, "old", 1)
     successor = machines[2].broker
+    # Withhold metadata updates from broker 2's subscribers while the topic is recreated and the coordinator dies.
     with monkeypatch.context() as held_back:
         held_back.setattr(successor.metadata, "_publish", lambda: None)
         machines.ask(1, DeleteTopicsRequest(topics=[DeleteTopicState(name="t")], timeout_ms=10_000))
@@ -44,7 +50,7 @@ def test_a_coordinator_that_is_elected_with_the_update_of_a_recreated_topic_keep
         machines[1].kill()
         machines.until(lambda: successor.metadata.image.topics[CONSUMER_OFFSETS].partitions[0].leader == 2)
         machines.run(1000)
-    successor.metadata.begin()
+    successor.metadata.begin()  # Publish all that was withheld as one update.
     machines.run(3000)
 
     def fetched(group_id: str) -> list[int]:

@@ -1,4 +1,9 @@
-"""Tests of the registration requests of brokers and controllers: advertised endpoints, features, directory and retries."""
+"""Tests of the registration requests of brokers and controllers: advertised endpoints, features, directory and retries.
+
+A controller registers once per incarnation (one run of its process). `ControllerRegistration.follow(before, after)` is called
+with each new metadata image, and sends a request unless the image has this incarnation. `SHIPPED` holds the settings of Kafka's
+default server.properties.
+"""
 
 import uuid
 from collections.abc import Callable
@@ -25,11 +30,12 @@ from tinykraft_wire.protocol.messages.broker_registration import BrokerRegistrat
 from tinykraft_wire.protocol.messages.controller_registration import ControllerRegistrationRequest, ControllerRegistrationResponse
 
 INCARNATION = uuid.UUID(int=5)
-META = MetaProperties("5L6g3nShT-eMCtK--X86sw", 1, uuid.UUID(int=9))
-PORTS = {"PLAINTEXT": 40_001, "INTERNAL": 40_002, "CONTROLLER": 40_003}
+META = MetaProperties("5L6g3nShT-eMCtK--X86sw", 1, uuid.UUID(int=9))  # Cluster id, node id and directory id.
+PORTS = {"PLAINTEXT": 40_001, "INTERNAL": 40_002, "CONTROLLER": 40_003}  # The ports that the listeners are really bound to.
 
 
 def register(previous_broker_epoch: int = -1, **settings: str) -> BrokerRegistrationRequest:
+    """Return node 1's broker registration request. Underscores in the names of settings stand for dots."""
     config = BrokerConfig(SHIPPED | {name.replace("_", "."): value for name, value in settings.items()})
     return registration_request(config, PORTS, META, INCARNATION, previous_broker_epoch)
 
@@ -49,7 +55,7 @@ def test_wildcard_address_is_advertised_as_localhost(host: str) -> None:
 
 
 def test_in_a_cluster_a_wildcard_address_is_advertised_as_the_voters_host() -> None:
-    """As in Bitnami's files, which leave the host to the name of the container."""
+    """Bitnami's Compose files advertise no host, and rely on the container's name."""
     request = register(advertised_listeners="PLAINTEXT://:9092", controller_quorum_voters="0@kafka-0:9093,1@kafka-1:9093")
     assert endpoints(request) == [("PLAINTEXT", "kafka-1", 9092)]
 
@@ -94,6 +100,7 @@ def test_registration_survives_encoding_in_every_version_from_2() -> None:
 
 
 def controller(**settings: str) -> ControllerRegistrationRequest:
+    """Return node 1's controller registration request."""
     config = BrokerConfig(SHIPPED | {name.replace("_", "."): value for name, value in settings.items()})
     return controller_registration_request(config, PORTS, INCARNATION)
 
@@ -116,7 +123,7 @@ def test_controller_on_a_wildcard_address_registers_its_voter_host() -> None:
     assert [(listener.host, listener.port) for listener in named.listeners] == [("c.example", 19_093)]
 
 
-class Asking:
+class FakeController:
     """A fake active controller that holds requests until the test answers them."""
 
     def __init__(self) -> None:
@@ -134,11 +141,12 @@ class Asking:
 
 
 def image(incarnation: uuid.UUID) -> MetadataImage:
+    """Return a metadata image in which controller 1 is registered with this incarnation."""
     return MetadataImage(controllers={1: ControllerImage(1, incarnation, ())})
 
 
 def test_a_controller_registers_once_in_its_incarnation() -> None:
-    world = Asking()
+    world = FakeController()
     former = image(uuid.UUID(int=99))
     world.registration.follow(MetadataImage(), former)
     world.registration.follow(former, replace(former, offset=5))
@@ -149,7 +157,7 @@ def test_a_controller_registers_once_in_its_incarnation() -> None:
 
 
 def test_a_controller_that_is_refused_asks_again_until_it_stops() -> None:
-    world = Asking()
+    world = FakeController()
     world.registration.follow(MetadataImage(), MetadataImage())
     world.answer(ErrorCode.NOT_CONTROLLER)
     world.clock.run_until(RETRY_MS)
@@ -160,7 +168,7 @@ def test_a_controller_that_is_refused_asks_again_until_it_stops() -> None:
 
 
 def test_controller_with_other_voters_logs_once_and_retries_slowly(caplog: pytest.LogCaptureFixture) -> None:
-    world = Asking()
+    world = FakeController()
     world.registration.follow(MetadataImage(), MetadataImage())
     world.answer(ErrorCode.INCONSISTENT_VOTER_SET, "node 1 is not among the voters")
     world.clock.run_until(4000)
@@ -171,6 +179,6 @@ def test_controller_with_other_voters_logs_once_and_retries_slowly(caplog: pytes
 
 
 def test_registered_controller_does_not_register_again() -> None:
-    world = Asking()
+    world = FakeController()
     world.registration.follow(MetadataImage(), image(INCARNATION))
     assert world.asked == []

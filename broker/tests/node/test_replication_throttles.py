@@ -1,4 +1,11 @@
-"""Tests of replication throttles in a simulated cluster: the rate is respected, and only out-of-sync replicas are slowed."""
+"""Tests of replication throttles in a simulated cluster: the rate is respected, and only out-of-sync replicas are slowed.
+
+`Moving` is a running simulated cluster of three brokers; `cluster[n]` is the machine of broker n, and `replica(n)` its replica of
+the topic `t`. `create(name, replicas)` creates a topic with one partition, led by the first replica. `write` appends directly at
+the leader, while `produce` sends a request with acks=all. `reassign(t=[...])` starts moving `t` to those brokers, and `move` also
+waits for the end. `run` and `until` advance simulated time, in milliseconds. `move` and `wait_until_moved` return the time taken.
+`throttle(side, rate)` sets the leader's or the follower's throttle, and None removes it.
+"""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -6,15 +13,19 @@ from tinykraft_wire.protocol.errors import ErrorCode
 from .moving import Moving
 
 pytestmark = pytest.mark.full
-RATE = 100_000
+RATE = 100_000  # Bytes per second.
 on_each_side = pytest.mark.parametrize("sides", ["leader", "follower", "leader follower"])
 
 
 def throttled(sides: str, *, rate: int = RATE, batch_bytes: int = 5000, batches: int = 60, **topics: tuple[int, ...]) -> Moving:
+    """Return a cluster with filled topics, given as name=replicas, that are throttled on these sides.
+
+    By default a topic has 300 kB, which takes three seconds to copy.
+    """
     cluster = Moving()
     for name, replicas in topics.items():
         cluster.create(name, replicas)
-        cluster.write(bytes(batch_bytes - 73), name, count=batches)
+        cluster.write(bytes(batch_bytes - 73), name, count=batches)  # A batch adds about 73 bytes to its value.
     cluster.run(600)
     for side in sides.split():
         cluster.throttle(side, rate, *topics)
@@ -69,6 +80,7 @@ def test_a_move_ends_under_load_and_no_write_waits_for_it(sides: str) -> None:
 @on_each_side
 @pytest.mark.parametrize(("in_sync_share", "left_share"), [(0.5, 0.5), (3, 0.1)])
 def test_in_sync_replicas_use_up_the_rate_but_starve_nobody(sides: str, in_sync_share: float, left_share: float) -> None:
+    """In-sync traffic takes `in_sync_share` of the rate. The move gets the rest (`left_share`), but at least a tenth."""
     cluster = throttled(sides, batch_bytes=15_000, t=(1,), busy=(1, 2))
     cluster.reassign(t=[2])
     busy = cluster.replica(1, "busy")
@@ -89,6 +101,7 @@ def test_changing_the_throttle_resumes_a_stalled_move(sides: str, change: str) -
     assert (cluster.partition().isr, cluster.replica(2).log.log_end_offset) == ((1, 3), 1)
     for side in sides.split():
         if change == "another replica listed":
+            # partition:broker pairs, none of which covers this move.
             cluster.configure("t", f"{side}.replication.throttled.replicas", "0:3,1:1,1:2")
         else:
             cluster.throttle(side, 100 * RATE if change == "raised" else None)

@@ -1,4 +1,15 @@
-"""Tests of simulated clusters with separate roles: broker-only, controller-only and combined nodes."""
+"""Tests of simulated clusters with separate roles: broker-only, controller-only and combined nodes.
+
+`Machines` is a simulated cluster; `machines[n]` is node n on the host `b<n>`. A shape such as "bbbc" gives the roles: three
+brokers and one controller. `produce()` writes one record to `t` with acks=all and returns the error code, and `partition()`
+returns the metadata of its only partition. `run(ms)` advances simulated time; `until(condition)` does so until the condition
+holds, and returns the milliseconds that took. `kill()` ends a node's process, `kill("torn")` is a power cut that loses unsynced
+data, and `stop()` is a clean shutdown. `wires` is the simulated network: `part(a, b)` drops all traffic from a to b,
+`cut_connections` resets open connections, and `heal()` ends all network partitions.
+
+The controller detects a dead broker quickly by probing its port, but only trusts a probe of an address that it has reached
+before. Otherwise it waits for the broker's session to expire.
+"""
 
 from pathlib import Path
 
@@ -23,7 +34,7 @@ from .machines import Machine, Machines
 
 pytestmark = pytest.mark.full
 ROLES = {"b": "broker", "c": "controller", "x": "broker,controller"}
-SESSION_MS = 9000
+SESSION_MS = 9000  # broker.session.timeout.ms
 
 
 def shaped(shape: str, seed: int = 1, **settings: str) -> Machines:
@@ -51,6 +62,7 @@ def running(machines: Machines) -> Machines:
 
 
 def failover_ms(machines: Machines, *victims: int) -> int:
+    """Kill these nodes, and return the milliseconds until they have left the ISR and a write has succeeded."""
     began = machines.time.now_ms
     for node_id in victims:
         machines[node_id].kill()
@@ -99,7 +111,7 @@ def test_brokers_serve_while_the_only_controller_is_away() -> None:
 
 def test_broker_at_an_address_never_reached_is_not_fenced_by_a_probe() -> None:
     machines = shaped("bbbc")
-    machines[3].settings["advertised.listeners"] = "PLAINTEXT://b3:1"
+    machines[3].settings["advertised.listeners"] = "PLAINTEXT://b3:1"  # Nothing listens on port 1.
     assert failover_ms(running(machines), 3) > SESSION_MS / 2
 
 
@@ -134,6 +146,7 @@ def test_a_restarted_controller_lets_crashed_brokers_leave_the_isr_before_the_in
     machines.run(3000)
     machines.start(2, 3)
     machines.until(lambda: 1 not in machines.partition().isr)
+    # No leader: the partition waits for node 1, its only eligible leader replica.
     assert (machines.partition().leader, machines.partition().elr) == (-1, (1,))
 
 
@@ -170,6 +183,7 @@ def test_a_cordon_reaches_the_controller_and_outlasts_a_restart() -> None:
     machines = running(shaped("bbbc"))
 
     def cordon(value: str) -> tuple[int, bool]:
+        """Cordon directories of broker 1, so that they get no new replicas; return the error code and whether it is cordoned."""
         configs = [AlterableConfig(name="cordoned.log.dirs", config_operation=0, value=value)]
         request = IncrementalAlterConfigsRequest(
             resources=[AlterConfigsResource(resource_type=4, resource_name="1", configs=configs)]
@@ -233,7 +247,7 @@ def test_a_single_node_on_localhost_says_that_a_new_broker_cannot_reach_it(caplo
 def test_a_broker_without_replicas_names_no_dead_leader() -> None:
     machines = running(shaped("bbbbc", connections_max_idle_ms="1000"))
     machines.run(3000)
-    # Without the controller, only its own connection can tell it.
+    # With the controller (node 5) dead, broker 4 can learn of the leader's death only from its own connection to it.
     machines[5].kill()
     machines[1].kill()
     assert machines.ask(4, MetadataRequest(topics=None)).topics[0].partitions[0].leader_id == -1

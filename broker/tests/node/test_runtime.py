@@ -1,4 +1,9 @@
-"""Tests of running a broker on real sockets and disks: `serve`, startup errors, uncaught exceptions and signals."""
+"""Tests of running a broker on real sockets and disks: `serve`, startup errors, uncaught exceptions and signals.
+
+`serve(config, cluster_id, on_ready, stop)` runs a broker until the event `stop` is set, and raises `StartError` for a failed
+start or a later fatal error. `runtime.run` adds the event loop and signal handling. `SHIPPED` holds the settings of Kafka's
+default server.properties, and `.kafka_cleanshutdown` is the file that marks a clean stop.
+"""
 
 import asyncio
 import contextlib
@@ -43,7 +48,7 @@ def run(work: Coroutine[Any, Any, None]) -> None:
 
 
 def serve_until_ready(directory: Path, then: Callable[[Broker, asyncio.Event], None], *, cluster_id: str | None = None) -> None:
-    """Serve, and do something as soon as it is ready."""
+    """Run a broker until it stops, and call `then` with the broker and its stop event as soon as it is ready."""
 
     async def main() -> None:
         stop = asyncio.Event()
@@ -119,7 +124,7 @@ def test_fatal_error_ends_the_broker_without_a_clean_shutdown_marker(tmp_path: P
     assert not (tmp_path / "data/.kafka_cleanshutdown").exists()
 
 
-# Exceptions that nothing has caught.
+# Uncaught exceptions. The three functions after `fail` each make the broker raise one in a different place.
 
 
 def fail(*arguments: object, **named: object) -> None:
@@ -128,7 +133,7 @@ def fail(*arguments: object, **named: object) -> None:
 
 def in_a_periodic_task(broker: Broker, stop: asyncio.Event) -> None:
     broker.logs.expire_producers = fail  # type: ignore[method-assign]
-    asyncio.get_running_loop().call_soon(broker.upkeep._run, 3)
+    asyncio.get_running_loop().call_soon(broker.upkeep._run, 3)  # Periodic task 3 expires producers.
 
 
 def in_the_answer_of_another_broker(broker: Broker, stop: asyncio.Event) -> None:
@@ -162,6 +167,8 @@ def test_unexpected_exception_ends_the_broker_and_names_its_location(
     serve_until_ready(tmp_path / "data", lambda broker, stop: stop.set())
 
 
+# A broker process. Its arguments are the log directory and how to misbehave: "hang" never completes its stop, "thread" raises in
+# a thread, and "thread that hangs" also blocks an executor thread.
 SCRIPT = """
 import asyncio
 import sys
@@ -188,6 +195,7 @@ print("ended", flush=True)
 
 
 def process(directory: Path, how: str, stderr: int | None = None) -> "subprocess.Popen[str]":
+    """Start `SCRIPT` in a subprocess, and wait until its broker is ready."""
     command = [sys.executable, "-c", SCRIPT, str(directory), how]
     started = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=stderr, text=True)
     assert started.stdout is not None
@@ -196,7 +204,7 @@ def process(directory: Path, how: str, stderr: int | None = None) -> "subprocess
 
 
 def test_limit_of_open_files_is_raised_before_the_loop_starts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Most shells start with a low limit, and the share for logs is computed inside the loop."""
+    """Most shells start with a low limit, and the cache of open log files is sized from it once the loop runs."""
     limits: list[int] = []
 
     def run_loop(main: Coroutine[Any, Any, None]) -> None:

@@ -1,6 +1,12 @@
 """Tests of whole simulated nodes with SASL listeners: logins between nodes and from clients.
 
-A stranger is a connection that has not logged in yet.
+A newcomer is a connection that has not logged in yet; at most `NEWCOMERS_MAX` are kept, each for at most `LOGIN_MS`.
+
+`Machines` is a simulated cluster of three nodes (`IDS`), each both broker and controller; `machines[n]` is node n. `ask(n,
+request)` sends a client's request to node n, and returns the response. The fixture `machine` is one simulated machine:
+`start(**settings)` returns a running single-node `Broker`, and `run()` advances simulated time by a second. A `budget` accounts
+for the memory of incoming requests; a SASL listener has its own for connections before their login. Passwords contain "s3cret",
+so that tests can check that none is logged.
 """
 
 import logging
@@ -35,12 +41,12 @@ from .machines import CLUSTER_ID, IDS, Machines
 KAFKA = "org.apache.kafka.common.security"
 PLAIN = f'{KAFKA}.plain.PlainLoginModule required username="node" password="n-s3cret" user_node="n-s3cret" user_bob="b-s3cret";'
 SCRAM = "SCRAM-SHA-256"
-ALONE = {
+SINGLE_NODE = {
     "listener.security.protocol.map": "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
     "sasl.enabled.mechanisms": f"PLAIN,{SCRAM}",
     "sasl.jaas.config": PLAIN,
 }
-CLUSTER = ALONE | {
+CLUSTER = SINGLE_NODE | {
     "listener.security.protocol.map": "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT",
     "sasl.mechanism.controller.protocol": "PLAIN",
     "sasl.mechanism.inter.broker.protocol": SCRAM,
@@ -53,6 +59,7 @@ def scram(user: str, password: str) -> ScramLogin:
 
 
 def cluster(**settings: str) -> Machines:
+    """Return a running cluster whose nodes were formatted with the SCRAM user `node`, password `n`."""
     machines = Machines(**CLUSTER | settings)
     for node_id in IDS:
         logs = LogManager(machines[node_id].storage, machines[node_id].clock, "/data", lambda failure: None)
@@ -66,12 +73,13 @@ def cluster(**settings: str) -> Machines:
 
 
 def log_in(machines: Machines, node_id: int, login: SaslLogin) -> None:
-    """From now on `machines.ask` is this user."""
+    """Make later calls of `machines.ask` for this node use this login."""
     security = LinkSecurity(login=login)
     machines._connections[node_id] = ClientConnection(machines.client, machines.time, f"b{node_id}", 9092, "c", security=security)
 
 
 def counted(machines: Machines, event: str) -> int:
+    """Return the sum of this SASL counter over all running nodes."""
     return sum(listener.counts[event] for machine in machines.up for listener in machine.broker.acceptor.sasl.values())
 
 
@@ -102,7 +110,7 @@ def test_a_changed_password_holds_on_every_node_and_after_a_restart_of_all() -> 
     machines.start()
     for node_id in IDS:
         log_in(machines, node_id, scram("node", "n"))
-        assert isinstance(machines.ask(node_id, MetadataRequest()), LoginFailed), "bootstrap.checkpoint counts once"
+        assert isinstance(machines.ask(node_id, MetadataRequest()), LoginFailed), "the old password must stay invalid"
         log_in(machines, node_id, scram("node", "new"))
         assert isinstance(machines.ask(node_id, MetadataRequest()), MetadataResponse)
 
@@ -152,7 +160,7 @@ def client_of(machine: Machine, login: SaslLogin | None) -> ClientConnection:
 def until(machine: Machine, holds: Callable[[], object]) -> int:
     began = machine.time.now_ms
     while not holds():
-        assert machine.time.now_ms - began < 60_000, "it does not happen"
+        assert machine.time.now_ms - began < 60_000, "the condition did not hold within a minute"
         machine.time.step()
     return machine.time.now_ms - began
 
@@ -167,7 +175,7 @@ def only_connection(machine: Machine, broker: Broker) -> Connection:
 def test_failed_login_is_delayed_logged_and_counted(
     machine: Machine, caplog: pytest.LogCaptureFixture, user: str, logged: str
 ) -> None:
-    broker = machine.start(**ALONE, connection_failed_authentication_delay_ms="700")
+    broker = machine.start(**SINGLE_NODE, connection_failed_authentication_delay_ms="700")
     outcomes: list[Outcome] = []
     client_of(machine, PlainLogin(user, "w-s3cret")).submit(MetadataRequest(), 30_000, outcomes.append)
     assert 700 <= until(machine, lambda: outcomes) < 800
@@ -178,7 +186,7 @@ def test_failed_login_is_delayed_logged_and_counted(
 
 
 def test_a_request_behind_a_failed_login_is_never_run(machine: Machine) -> None:
-    broker = machine.start(**ALONE)
+    broker = machine.start(**SINGLE_NODE)
     client, outcomes = client_of(machine, None), list[Outcome]()
     for request in (SaslHandshakeRequest(mechanism="PLAIN"), SaslAuthenticateRequest(auth_bytes=b"\0bob\0wrong")):
         client.submit(request, 30_000, outcomes.append)
@@ -190,10 +198,11 @@ def test_a_request_behind_a_failed_login_is_never_run(machine: Machine) -> None:
 
 
 def test_unauthenticated_connection_gets_little_memory_and_time(machine: Machine) -> None:
-    broker = machine.start(**ALONE)
+    broker = machine.start(**SINGLE_NODE)
     client_of(machine, None).submit(SaslHandshakeRequest(mechanism="PLAIN"), 30_000, lambda outcome: None)
     connection = only_connection(machine, broker)
     machine.run()
+    # Feed the broker the start of a request that announces 500 kB.
     connection.get_buffer(-1)[:5] = (500_000).to_bytes(4) + b"x"
     connection.buffer_updated(5)
     assert len(connection.get_buffer(-1)) < LOGIN_READ_BYTES
@@ -203,16 +212,17 @@ def test_unauthenticated_connection_gets_little_memory_and_time(machine: Machine
 
 
 def test_large_request_before_login_is_not_decoded(machine: Machine, caplog: pytest.LogCaptureFixture) -> None:
-    machine.start(**ALONE)
+    machine.start(**SINGLE_NODE)
     outcomes: list[Outcome] = []
     client_of(machine, None).submit(SaslHandshakeRequest(mechanism="P" * 20_000), 1000, outcomes.append)
     client_of(machine, PlainLogin("bob", "x" * 400_000)).submit(MetadataRequest(), 1000, outcomes.append)
     until(machine, lambda: len(outcomes) == 2)
+    # Before login, only the SASL token may be large.
     assert caplog.text.count("bytes beside its token") == caplog.text.count("a wrong password for user 'bob'") == 1
 
 
 def test_unauthenticated_connections_do_not_displace_authenticated_ones(machine: Machine) -> None:
-    broker = machine.start(**ALONE, max_connections="2")
+    broker = machine.start(**SINGLE_NODE, max_connections="2")
     client_of(machine, PlainLogin("bob", "b-s3cret")).submit(MetadataRequest(), 1000, lambda outcome: None)
     bob = only_connection(machine, broker)
     machine.run(LOGIN_MS)
@@ -224,7 +234,7 @@ def test_unauthenticated_connections_do_not_displace_authenticated_ones(machine:
 
 
 def test_a_client_that_does_not_renew_its_session_is_cut_off(machine: Machine) -> None:
-    broker = machine.start(**ALONE, connections_max_reauth_ms="20000")
+    broker = machine.start(**SINGLE_NODE, connections_max_reauth_ms="20000")
     client, outcomes = client_of(machine, None), list[Outcome]()
     client.submit(SaslHandshakeRequest(mechanism="PLAIN"), 1000, outcomes.append)
     client.submit(SaslAuthenticateRequest(auth_bytes=b"\0bob\0b-s3cret"), 1000, outcomes.append)
@@ -240,7 +250,7 @@ def test_a_client_that_does_not_renew_its_session_is_cut_off(machine: Machine) -
 @pytest.mark.full
 def test_many_simultaneous_logins_are_checked_a_few_per_turn(machine: Machine) -> None:
     """However many tokens arrive together, a turn of the loop checks few, and then reads the requests of others."""
-    broker = machine.start(**ALONE)
+    broker = machine.start(**SINGLE_NODE)
     clients = [client_of(machine, None) for _ in range(500)]
     outcomes: list[Outcome] = []
     for client in clients:

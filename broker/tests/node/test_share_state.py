@@ -1,4 +1,12 @@
-"""Tests of the share coordinator and its client, the persister, in a simulated cluster with log trimming and crashes."""
+"""Tests of the share coordinator and its client, the persister, in a simulated cluster with log trimming and crashes.
+
+A share group (KIP-932) acknowledges records one by one, and the share coordinator stores that state in an internal topic.
+`ShareState` is (state epoch, leader epoch, start offset, delivery complete count, batches). A `StoredBatch` is (first offset,
+last offset, state, delivery count), where state 0 is available and 2 acknowledged. A key is (group, topic id, partition), so
+`key[1:]` is the partition. `Machines` is a simulated cluster of three nodes (`IDS`), each both broker and controller;
+`machines[n]` is node n. `run(ms)` advances simulated time; `until(condition)` does so until the condition holds, and returns the
+milliseconds that took.
+"""
 
 from typing import Any
 
@@ -16,6 +24,7 @@ NONE = ErrorCode.NONE
 
 
 def accepted(offset: int, start: int = 0) -> ShareState:
+    """Return a change that acknowledges the record at `offset`, with `start` as the start offset."""
     return ShareState(1, 0, start, 0, [StoredBatch(offset, offset, 2, 1)])
 
 
@@ -30,6 +39,7 @@ class Scene:
         machines.until(lambda: "t" in machines[1].broker.metadata.image.topics)
         self.keys = [SharePartitionKey("g", topic_id, index) for index in range(partitions)]
         self.asker = 1
+        # State epoch 1; the start offset -1 means not chosen yet.
         assert set(self.call("initialize", "g", 1, {key[1:]: -1 for key in self.keys})[0].values()) == {NONE}
         self.asker = next(node_id for node_id in IDS if node_id != self.coordinator)
 
@@ -45,9 +55,10 @@ class Scene:
         return self.machines[node_id or self.coordinator].broker.services.replicas.partitions[SHARE_GROUP_STATE, 0].log
 
     def call(self, name: str, *arguments: object) -> Any:
+        """Call this method of the persister on the broker `asker`, and wait for the arguments of its callback."""
         outcomes: list[Any] = []
         getattr(self.persister, name)(*arguments, lambda *outcome: outcomes.append(outcome))
-        assert not outcomes, "it has answered within the call"
+        assert not outcomes, "the persister must not call back synchronously"
         self.machines.until(lambda: bool(outcomes))
         return outcomes[0]
 
@@ -98,7 +109,7 @@ def test_without_a_coordinator_every_call_eventually_fails() -> None:
     for epoch in range(persister.QUEUE_MAX + 1):
         scene.persister.read(scene.keys[0], epoch, lambda code, _: ended.append(code))
     scene.machines.run(1)
-    assert len(ended) == 1
+    assert len(ended) == 1  # The call that did not fit into the queue fails at once.
     scene.machines.run(persister.DEADLINE_MS + 10_000)
     assert ended == [ErrorCode.COORDINATOR_NOT_AVAILABLE] * (persister.QUEUE_MAX + 1)
 
@@ -107,6 +118,7 @@ def test_late_requests_do_not_undo_newer_state() -> None:
     scene = Scene()
     key = scene.keys[0]
     scene.call("write", key, ShareState(1, 0, 10, 1, [StoredBatch(12, 12, 2, 1)]))
+    # A late write with an older start offset, and a repeated initialization.
     assert scene.call("write", key, ShareState(1, 0, 4, 7, [StoredBatch(4, 12, 0, 1)])) == (NONE,)
     assert scene.call("initialize", "g", 1, {key[1:]: -1}) == ({key[1:]: NONE},)
     assert scene.call("summarize", "g", [key[1:]])[0][key[1:]][1].delivery_complete_count == 1
@@ -118,7 +130,7 @@ def test_a_busy_log_stays_short_and_loses_nothing(monkeypatch: pytest.MonkeyPatc
     monkeypatch.setattr(state_shard, "SPARE_RECORDS_MAX", 20)
     scene = Scene(share_coordinator_snapshot_update_records_per_snapshot="7", offsets_load_buffer_size="5000")
     scene.call("write", scene.keys[1], accepted(8, start=5))
-    scene.read(1, leader_epoch=4)
+    scene.read(1, leader_epoch=4)  # A read stores its leader epoch, which fences older leaders.
     for offset in range(0, 200, 2):
         assert scene.call("write", scene.keys[0], accepted(offset, start=offset // 2)) == (NONE,)
     scene.machines.run(2000)

@@ -1,6 +1,9 @@
 """Tests of share groups when a power cut of all brokers loses records that the group has already acknowledged.
 
 New records then reuse those offsets, and must still be delivered.
+
+A share group (KIP-932) acquires and accepts records one by one. Its state is stored in an internal topic (`SHARE_GROUP_STATE`)
+through the persister, and can survive a power cut that the records do not. `Machines` is a simulated cluster of three brokers.
 """
 
 import random
@@ -17,14 +20,17 @@ from .machines import IDS, Machines
 
 
 class Unlucky(random.Random):
-    """In a power cut, nothing stays that was not fsynced."""
+    """A random source that makes a simulated power cut lose everything that was not fsynced."""
 
     def randrange(self, *bounds: Any) -> int:
         return 0
 
 
 class Queue:
-    """The topic t, and the group g, which begins at offset 0."""
+    """A cluster with the topic `t` and the share group `g`, which starts at offset 0.
+
+    `restarts` power cuts come first, to raise the leader epoch.
+    """
 
     def __init__(self, restarts: int) -> None:
         self.machines = Machines(share_coordinator_state_topic_num_partitions="1")
@@ -36,6 +42,7 @@ class Queue:
         self.move(0, state_epoch=1)
 
     def move(self, offset: int, state_epoch: int) -> None:
+        """Set the group's start offset, as an administrator's reset does."""
         codes: dict[Any, ErrorCode] = {}
         self.machines[1].broker.services.persister.initialize("g", state_epoch, {(self.topic_id, 0): offset}, codes.update)
         self.machines.until(lambda: bool(codes))
@@ -83,7 +90,7 @@ class Queue:
 
 
 def after_a_cut(*accepted: int, restarts: int = 0) -> Queue:
-    """Return a queue in which a power cut has lost the last three of six delivered records."""
+    """Deliver the offsets 0 to 5, accept those in `accepted`, and then lose the records 3 to 5 in a power cut."""
     queue = Queue(restarts)
     queue.produce(3)
     queue.produce(3, flushed=False)
@@ -132,6 +139,7 @@ def test_records_are_delivered_if_a_leader_dies_before_repairing_the_state(monke
     queue = after_a_cut(0, 1, 2, 3, 4, 5, restarts=1)
     queue.produce(4)
     with monkeypatch.context() as patch:
+        # The leader's repair of the stored state never completes.
         patch.setattr(StatePersister, "initialize", lambda *arguments: None)
         assert queue.work() == []
     queue.cut_power()

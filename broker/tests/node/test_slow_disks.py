@@ -1,4 +1,12 @@
-"""Tests of simulated brokers whose fsyncs take longer than a session: none is fenced, but one whose disk hangs is stopped."""
+"""Tests of simulated brokers whose fsyncs take longer than a session: none is fenced, but one whose disk hangs is stopped.
+
+The fixture `machines` is a running simulated cluster of three nodes (`IDS`), each both broker and controller, with one record in
+the topic `t`; `machines[n]` is node n. `produce()` writes one record to `t` with acks=all and returns the error code, and
+`partition()` returns the metadata of its only partition. `run(ms)` advances simulated time; `until(condition)` does so until the
+condition holds, and returns the milliseconds that took. A machine's `fatal` lists the fatal errors of its broker. `machine` is a
+single simulated machine, whose `ready` counts completed starts. A broker checks its disk every `CHECK_MS`, and stops when no
+fsync has completed for `HANGS_MS`.
+"""
 
 import logging
 
@@ -11,7 +19,7 @@ from tinykraft_wire.protocol.messages.create_topics import CreatableTopic, Creat
 from .conftest import Machine
 from .machines import IDS, Machines
 
-SESSION_MS = 9000
+SESSION_MS = 9000  # broker.session.timeout.ms
 SLOW_MS = 12_000
 FOREVER_MS = 10**9
 
@@ -20,7 +28,8 @@ def fencings(caplog: pytest.LogCaptureFixture) -> list[str]:
     return [message for message in caplog.messages if message.startswith("fencing broker")]
 
 
-def make(machines: Machines, node_id: int, name: str, timeout_ms: int = 20_000) -> ErrorCode:
+def create_topic(machines: Machines, node_id: int, name: str, timeout_ms: int = 20_000) -> ErrorCode:
+    """Create a topic, which needs an fsync of the metadata on a majority, and return the error code."""
     topic = CreatableTopic(name=name, num_partitions=1, replication_factor=2)
     response = machines.ask(node_id, CreateTopicsRequest(topics=[topic], timeout_ms=timeout_ms))
     return ErrorCode(response.topics[0].error_code)
@@ -49,7 +58,7 @@ def test_one_slow_disk_does_not_delay_the_cluster(machines: Machines, slow: int,
     number = 0
     while machines.time.now_ms - began < 4 * SLOW_MS:
         number += 1
-        assert make(machines, asked, f"t{number}") is ErrorCode.NONE
+        assert create_topic(machines, asked, f"t{number}") is ErrorCode.NONE
         assert machines.produce() is ErrorCode.NONE
         machines.run(1000)
     assert (machines.controller, fencings(caplog)) == (controller, [])
@@ -65,7 +74,7 @@ def test_slow_disks_of_a_majority_fence_no_broker(machines: Machines, caplog: py
     for slow in (controller, other):
         machines[slow].storage.fsync_delay_ms = SLOW_MS
     for number in range(3):
-        assert make(machines, controller, f"t{number}") is ErrorCode.NONE
+        assert create_topic(machines, controller, f"t{number}") is ErrorCode.NONE
         assert machines.produce() is ErrorCode.NONE
     machines.run(3 * SLOW_MS)
     assert (machines.controller, fencings(caplog)) == (controller, [])
@@ -79,7 +88,7 @@ def test_cluster_recovers_when_slow_disks_are_fast_again(machines: Machines, qui
         if node_id != quick:
             machines[node_id].storage.fsync_delay_ms = SLOW_MS
     for number in range(20):
-        make(machines, quick, f"t{number}", timeout_ms=2000)
+        create_topic(machines, quick, f"t{number}", timeout_ms=2000)
     for node_id in IDS:
         machines[node_id].storage.fsync_delay_ms = 2
     machines.run(2 * SLOW_MS)
@@ -91,11 +100,11 @@ def test_cluster_recovers_when_slow_disks_are_fast_again(machines: Machines, qui
 def test_a_disk_that_hangs_for_good_ends_its_broker(machines: Machines) -> None:
     slow = machines.partition().leader
     machines[slow].storage.fsync_delay_ms = FOREVER_MS
-    make(machines, next(node_id for node_id in IDS if node_id != slow), "u")
-    machines.until(lambda: machines[slow].storage.fsyncs(Lane.QUORUM).waiting > 0)
+    create_topic(machines, next(node_id for node_id in IDS if node_id != slow), "u")
+    machines.until(lambda: machines[slow].storage.fsyncs(Lane.QUORUM).waiting > 0)  # The metadata log's fsync queue.
     machines.run(HANGS_MS - CHECK_MS)
     assert machines[slow].fatal == []
-    assert machines.produce() is ErrorCode.NONE, "it is served as long as it can be"
+    assert machines.produce() is ErrorCode.NONE, "the broker serves until its disk counts as hanging"
     machines.run(3 * CHECK_MS)
     assert ["the disk hangs" in reason for reason in machines[slow].fatal] == [True]
     machines[slow].kill()

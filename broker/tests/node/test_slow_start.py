@@ -1,4 +1,9 @@
-"""Tests of a node whose log recovery takes long: it follows the quorum meanwhile, and handles topic changes and a stop."""
+"""Tests of a node whose log recovery takes long: it follows the quorum meanwhile, and handles topic changes and a stop.
+
+`Machines` is a simulated cluster of three nodes (`IDS`), each both broker and controller; `machines[n]` is node n. `run(ms)`
+advances simulated time; `until(condition)` does so until the condition holds, and returns the milliseconds that took. Recovery
+runs in small steps, which the scheduler `Slices` spreads over iterations (turns) of the event loop.
+"""
 
 import pytest
 from tinykraft.clock import slices
@@ -28,10 +33,12 @@ class Recovery:
         note, next_turn = LogLoader._note_checked, slices.Slices._next_turn
 
         def counted(loader, header):
+            """Count the batches of `t` that recovery has checked."""
             self.checked += loader._directory.endswith("/t-0")
             note(loader, header)
 
         def delayed(scheduler):
+            """Delay each turn of node 3 by a second, once it has begun to check `t`."""
             if self.is_slow and self.checked and scheduler is self.node.broker._slices:
                 scheduler.clock.call_at(scheduler.clock.monotonic_ms() + 1000, lambda: next_turn(scheduler))
             else:
@@ -45,6 +52,7 @@ class Recovery:
         machines.until(lambda: self.checked > 0)
 
     def finish(self):
+        """Let the recovery complete at full speed, and return the log of `t`."""
         self.is_slow = False
         self.machines.until(lambda: self.node.ready)
         assert self.node.fatal == []

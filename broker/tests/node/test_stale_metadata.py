@@ -1,4 +1,10 @@
-"""Tests that a replica that is cut off from the quorum keeps tombstones and markers, because it cannot know the current ISR."""
+"""Tests that a replica that is cut off from the quorum keeps tombstones and markers, because it cannot know the current ISR.
+
+Compaction may remove a tombstone or transaction marker only when every replica has it. `Three` is a simulated cluster of three
+brokers. From test_internal_logs.py: `commit(broker, partition, offset)` commits a group's offset (None writes a tombstone), `end`
+writes a producer's marker, `transaction` does both, and `markers` returns the log offsets of the remaining markers. A log is
+compacted up to its `first_dirty_offset`.
+"""
 
 import pytest
 from tinykraft.coordinator.journal import Producer
@@ -36,11 +42,12 @@ def with_topic(name: str) -> tuple[Three, Broker, Broker]:
     )
     assert three.ask(leader, CreateTopicsRequest(topics=[topic], timeout_ms=5000), 7).topics[0].error_code == ErrorCode.NONE
     three.time.run_until(three.time.now_ms + 2000)
-    three.wires.cut_off(f"broker-{stale}", CONTROLLER_PORT)
+    three.wires.cut_off(f"broker-{stale}", CONTROLLER_PORT)  # Block only the controller port, so that replication continues.
     return three, three.nodes[leader], three.nodes[stale]
 
 
 def tombstones(broker: Broker, topic: str) -> int:
+    """Count the tombstones in this broker's segment files of the topic."""
     directory = broker.logs.logs[topic, 0].directory
     files = broker.world.storage.files().items()
     segments = [content for path, content in files if path.startswith(directory) and path.endswith(".log")]
@@ -61,11 +68,11 @@ def test_cut_off_replica_keeps_markers_and_tombstones_of_the_offsets_topic() -> 
     transaction(leader, 0)
     commit(leader, 2, None)
     work()
-    assert stale.logs.logs[CONSUMER_OFFSETS, 0].first_dirty_offset > 70, "it has replicated and compacted"
+    assert stale.logs.logs[CONSUMER_OFFSETS, 0].first_dirty_offset > 70, "the follower must have compacted"
     assert (markers(stale), tombstones(stale, CONSUMER_OFFSETS)) == ([1, 3], 1)
     three.wires.heal()
     work()
-    # The last marker of a producer stays for its epoch.
+    # A producer's last marker is always kept, because it holds the producer's epoch.
     assert (markers(stale), tombstones(stale, CONSUMER_OFFSETS)) == ([3], 0)
 
 
@@ -80,7 +87,7 @@ def test_cut_off_replica_keeps_tombstones_of_an_ordinary_topic() -> None:
 
     write(b"deleted", None, 1)
     write(b"other", b"v", 30)
-    assert stale.logs.logs["t", 0].first_dirty_offset > 20, "it has replicated and compacted"
+    assert stale.logs.logs["t", 0].first_dirty_offset > 20, "the follower must have compacted"
     assert tombstones(stale, "t") == 1
     three.wires.heal()
     write(b"other", b"v", 30)

@@ -1,4 +1,12 @@
-"""Tests of three simulated brokers with TLS on all listeners: encryption, client certificates, failover and renewal."""
+"""Tests of three simulated brokers with TLS on all listeners: encryption, client certificates, failover and renewal.
+
+`Machines` is a simulated cluster of three nodes (`IDS`), each both broker and controller; `machines[n]` is node n. `ask(n,
+request)` sends a client's request to node n, and returns the response. `run(ms)` advances simulated time; `until(condition)` does
+so until the condition holds, and returns the milliseconds that took. `authority.issue(name, hosts)` makes a test certificate, and
+`days=-1` an expired one. `TlsLayer` encrypts a connection, with the shared resources in a `Side`. A broker checks its key store
+for changes every `CHECK_MS`. A newcomer is a connection that has not yet identified itself: at most `NEWCOMERS_MAX` are kept, and
+they count towards max.connections only after `SECURED_NEWCOMER_MS`. `End` is a protocol that sends nothing.
+"""
 
 import asyncio
 import logging
@@ -36,7 +44,10 @@ PREFIX = "listener.name.plaintext."
 
 
 class Secured(Machines):
-    """Its client has a certificate. The listener for clients keeps its name, PLAINTEXT."""
+    """A cluster that requires TLS with client certificates, whose test client is Alice.
+
+    The listener for clients keeps its name, PLAINTEXT, although it uses TLS.
+    """
 
     def __init__(self, directory: Path, settings: dict[str, str] | None = None) -> None:
         super().__init__()
@@ -58,6 +69,7 @@ class Secured(Machines):
         self.failures: list[str] = []
 
     def install(self, node_id: int, certificate: Certificate, path: str = STORE) -> None:
+        """Write a certificate and its key to a node's key store."""
         self[node_id].storage.write_atomically(path, certificate.path.read_bytes())
 
     def connect(self, node_id: int, settings: dict[str, str] | None) -> ClientConnection:
@@ -73,6 +85,7 @@ class Secured(Machines):
         return ClientConnection(self.client, self.time, f"b{node_id}", 9092, "client", security=security)
 
     def gets_in(self, settings: dict[str, str] | None) -> bool:
+        """Return whether a client with these TLS settings gets a response from broker 1."""
         responses: list[object] = []
         self.connect(1, settings).submit(MetadataRequest(topics=[]), 30_000, responses.append)
         self.until(lambda: bool(responses))
@@ -88,6 +101,7 @@ class Secured(Machines):
         return {str(connection.principal) for connection in self[1].broker.acceptor.connections}
 
     def alter(self, settings: dict[str, str | None], broker: str = "1") -> Any:
+        """Change dynamic settings of a broker (resource type 4), or of all if `broker` is empty. None deletes a setting."""
         items = [AlterableConfig(name=name, value=text, config_operation=int(text is None)) for name, text in settings.items()]
         resource = AlterConfigsResource(resource_type=4, resource_name=broker, configs=items)
         (response,) = self.ask(1, IncrementalAlterConfigsRequest(resources=[resource])).responses
@@ -116,12 +130,12 @@ def test_nothing_is_carried_in_clear_text(tmp_path: Path) -> None:
     cluster.until(
         lambda: all(any(b"secret record" in file for file in machine.storage.files().values()) for machine in cluster.up)
     )
-    assert len(carried) > 3 * len(data.records or b""), "a file has gone past the transport"
+    assert len(carried) > 3 * len(data.records or b""), "the tap must have seen the record and its two replications"
     assert not any(word in carried for word in (b"secret", b"raft-client", b"broker-"))
     image = cluster[1].broker.metadata.image
     cluster.until(lambda: len(cluster[1].broker.metadata.image.controllers) == 3)
     nodes = [*image.brokers.values(), *cluster[1].broker.metadata.image.controllers.values()]
-    assert {endpoint.security_protocol for node in nodes for endpoint in node.endpoints} == {1}
+    assert {endpoint.security_protocol for node in nodes for endpoint in node.endpoints} == {1}  # 1 is the security protocol SSL.
 
 
 @pytest.mark.full
@@ -154,6 +168,7 @@ def test_a_node_with_a_certificate_for_another_host_is_not_taken_for_dead(
     assert took_ms >= BACKOFF_MS
     assert all("not valid for 'b3'" in str(response) for response in responses)
     assert 1 <= caplog.text.count("TLS with b3:9093 on CONTROLLER has failed") <= 2, "once for each of the others"
+    # A probe finds the port of node 3 open, so the node counts as alive.
     cluster[1].broker.failure_detector.suspect(3)
     cluster.run(3000)
     assert not cluster[1].broker.failure_detector.in_doubt(3)
@@ -162,6 +177,7 @@ def test_a_node_with_a_certificate_for_another_host_is_not_taken_for_dead(
 @pytest.mark.full
 def test_rejected_clients_are_logged_once_per_reason(cluster: Secured, caplog: pytest.LogCaptureFixture) -> None:
     trusting = {TRUST_STORE: str(cluster.authority.path)}
+    # The expected log message, and the client settings that cause it.
     refused = {
         NO_TLS: None,
         "the client showed no certificate": trusting,
@@ -244,6 +260,7 @@ def test_changed_key_store_is_reloaded_and_open_connections_stay(cluster: Secure
 @pytest.mark.full
 def test_a_bad_renewal_keeps_the_certificate_from_before(cluster: Secured, caplog: pytest.LogCaptureFixture) -> None:
     issue, before = cluster.authority.issue, cluster.certificate()
+    # The expected log message, and the key store content that causes it.
     bad = {
         "is not complete": issue("b1", ["b1"]).path.read_bytes()[:-100],
         "does not belong": issue("b1", ["b1"]).key_path.read_bytes() + issue("b1", ["b1"]).certificate_path.read_bytes(),
