@@ -1,8 +1,16 @@
 """A republish writes the database's current state to Kafka again, to repair a lost or outdated database or log (the topic).
 
-The fixture `stores` has a real database and broker, and can copy, restore or lose either; `stores.fault()` returns the problem
-that the service detects. A routine run is one without a fault, as before a purge. It writes a mark, before which the log may be
-cut off.
+The fixture `stores` has a real database and broker, and can copy, restore or lose either. `stores.send()` sends the outbox to
+Kafka, `stores.events()` reads the log, and `stores.cut_log(offsets)` deletes the records before these offsets. `stores.fault()`
+returns the mismatch between database and log that the service detects ("" for none), and `stores.lacks()` the reasons why
+consumers could not be rebuilt from this log. `either_database` runs a test on SQLite, and in the soak tier on PostgreSQL too.
+
+A routine republish is one without a fault. It precedes a purge, which erases deleted texts by cutting off the older log. In a
+republish's result, `begins` has the offsets at which it began, `raised` counts the rows that differed in the log and so got a
+higher version, and `deleted` the articles that only the log had.
+
+Given `consumed` (what the consumers have applied), a republish runs in bulk: events that only repeat the log bypass the outbox,
+and get the header `redundant-from`, so that consumers can skip them.
 """
 
 import json
@@ -51,8 +59,11 @@ def like(article_id: int, *user_ids: int, liked: bool = True) -> None:
         services.like_set(article_id=article_id, user_id=user_id, liked=liked)
 
 
-def as_read(found: list[Envelope]) -> dict[tuple[int, str], object]:
-    """Return the state that a consumer derives from the events by keeping the highest version of each aggregate."""
+def consumer_state(found: list[Envelope]) -> dict[tuple[int, str], object]:
+    """Return the state that a consumer derives from the events by keeping the highest version of each aggregate.
+
+    The keys are (article id, aggregate). A value is the event's title, like count or lock state, or else its type.
+    """
     newest: dict[tuple[int, str], Envelope] = {}
     for event in found:
         key = (int(event.subject), str(event.aggregate))
@@ -67,6 +78,7 @@ def test_republish_after_a_database_restore_overrides_the_newer_events_in_the_lo
     like(liked, 1)
     # These events are unsent in the copy, and are sent again after the restore.
     copy = stores.copy_database()
+    # The following changes reach the log, and the restore then removes them from the database.
     edit(edited, "lost")
     edit(hidden, "lost")
     edit(hidden, "lost again")
@@ -84,9 +96,10 @@ def test_republish_after_a_database_restore_overrides_the_newer_events_in_the_lo
     with pytest.raises(RepublishFailed, match=r"nothing was published: the database is older.*board republish"):
         stores.republish(routine=True)
 
+    # The repair makes the database's state win: lost changes are overridden, and the lost article is published as deleted.
     result = stores.republish()
     assert (result.raised, result.deleted, stores.fault(), stores.lacks()) == (4, 1, "", [])
-    assert as_read(stores.events()) == {
+    assert consumer_state(stores.events()) == {
         (edited, "article"): "kept",
         (hidden, "article"): "article.hidden",
         (revived, "article"): "revived",
@@ -111,13 +124,17 @@ def test_routine_republish_changes_no_version_and_makes_the_older_log_unnecessar
     services.article_delete(article_id=deleted, by=WRITER)
     # As if an earlier release had deleted it.
     Tombstone.objects.all().delete()
-    before, rows, outbox = as_read(stores.events()), list(Article.objects.order_by("id").values()), OutboxEvent.objects.count()
+    before, rows, outbox = (
+        consumer_state(stores.events()),
+        list(Article.objects.order_by("id").values()),
+        OutboxEvent.objects.count(),
+    )
     for _ in range(2):
         result = stores.republish(routine=True)
         stores.cut_log(result.begins)
         assert (result.raised, result.deleted, stores.fault()) == (0, 0, "")
         left = stores.events()
-        assert as_read(left) == before
+        assert consumer_state(left) == before
         assert all(event.republished == result.run and "secret" not in str(event.data) for event in left)
     assert list(Article.objects.order_by("id").values()) == rows
     assert OutboxEvent.objects.count() == outbox
@@ -128,6 +145,7 @@ def test_routine_republish_changes_no_version_and_makes_the_older_log_unnecessar
 
 @either_database
 def test_first_day_like_count_survives_a_truncated_and_a_lost_log(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The popular list ranks an article by the likes of its first day, so a republish must restate that count as well."""
     first_day = now() - timedelta(days=2)
     with monkeypatch.context() as patch:
         patch.setattr(services, "now", lambda: first_day)
@@ -137,13 +155,14 @@ def test_first_day_like_count_survives_a_truncated_and_a_lost_log(stores: Stores
     like(article_id, 4, 5)
 
     def counts(result: run.Result) -> list[tuple[bool, int, int]]:
+        """Return (is dated on the first day, version, count) for each like event of this republish."""
         found = [event for event in stores.events(result) if event.aggregate == "article-likes"]
         return [(event.time == first_day, event.data["like_version"], event.data["like_count"]) for event in found]
 
     stores.cut_log(stores.republish(routine=True).begins)
     assert counts(stores.republish(routine=True)) == [(True, 3, 3), (False, 6, 4)]
     stores.lose_log()
-    # The database does not know of the like that was taken back.
+    # Without the log, the first day's count comes from the like rows, and the row of the withdrawn like is gone.
     assert counts(stores.republish()) == [(True, 2, 2), (False, 6, 4)]
 
 
@@ -167,7 +186,7 @@ def test_lost_log_is_detected_and_refilled(stores: Stores) -> None:
     assert (progress.keys(), result["events"], result["begins"]["article-topic"].keys()) == ({"done", "total"}, 3, set("012"))
     assert (stores.fault(), stores.lacks()) == ("", [])
     expected = {(kept, "article"): "kept", (later, "article"): "later", (deleted, "article"): "article.deleted"}
-    assert as_read(stores.events()) == expected
+    assert consumer_state(stores.events()) == expected
     # A purge relies on this record of the repair, because the new log lacks the deletions that were not republished.
     assert stores.repaired() == {"lost log"}
 
@@ -196,7 +215,7 @@ def test_log_restored_from_an_older_copy_is_detected_despite_later_writes(stores
 def test_truncated_log_is_detected_and_an_interrupted_republish_does_not_clear_the_fault(stores: Stores) -> None:
     write()
     stores.send()
-    stores.cut_log({("article-topic", number): -1 for number in range(3)})
+    stores.cut_log({("article-topic", number): -1 for number in range(3)})  # Offset -1 deletes all records.
     assert stores.fault() == "cut log"
 
     def kill(done: int, total: int) -> None:
@@ -215,7 +234,7 @@ def test_truncated_log_is_detected_and_an_interrupted_republish_does_not_clear_t
 @either_database
 @pytest.mark.parametrize("release", ["this", "an earlier one"])
 def test_republish_after_a_lost_database_requires_accept_loss(stores: Stores, release: str, settings) -> None:
-    lost, publisher = write(), settings.REPUBLISH
+    lost, publisher = write(), settings.REPUBLISH  # Without REPUBLISH, the service acts like an earlier release.
     settings.REPUBLISH = publisher if release == "this" else None
     stores.send()
     settings.REPUBLISH = publisher
@@ -226,11 +245,11 @@ def test_republish_after_a_lost_database_requires_accept_loss(stores: Stores, re
         stores.republish()
     with pytest.raises(dumps.BadDump, match="a backup would be incomplete"):
         next(dumps.dump())
-    assert as_read(stores.events()) == {(lost, "article"): "제목", (later, "article"): "later"}
+    assert consumer_state(stores.events()) == {(lost, "article"): "제목", (later, "article"): "later"}
     assert stores.republish(accept_loss=True).deleted == 1
     assert stores.fault() == ""
     assert b"later" in b"".join(dumps.dump())
-    assert as_read(stores.events()) == {(lost, "article"): "article.deleted", (later, "article"): "later"}
+    assert consumer_state(stores.events()) == {(lost, "article"): "article.deleted", (later, "article"): "later"}
 
 
 @either_database
@@ -238,10 +257,11 @@ def test_restarts_duplicates_and_foreign_records_are_not_reported_as_faults(stor
     """The cases are a restart, events that were sent twice or not yet, an emptied outbox, and records of other producers."""
     article = Article.objects.get(id=write())
     stores.send()
-    OutboxEvent.objects.update(sent_at=None)
-    stores.copy_log()
+    OutboxEvent.objects.update(sent_at=None)  # The events will be sent twice.
+    stores.copy_log()  # This restarts the broker.
     OutboxEvent.objects.all().delete()
     producer = Producer({"bootstrap.servers": stores.address})
+    # Foreign records: no value, no event, and an event with an impossible version, each with an unreadable header.
     article.version = 2**70
     for value in (None, b"[]", outbox_row(events.updated(article), now()).value):
         producer.produce("article-topic", value, str(article.id), headers=[(position_table.HEADER, b"\xff")])
@@ -273,6 +293,7 @@ def consumed(stores: Stores, failed_id: int = 0) -> bulk.Consumed:
 
 
 def redundant_ids(stores: Stores) -> set[int]:
+    """Return the ids of the articles that have a record with the header `redundant-from`."""
     return {int(decode(message.value()).subject) for _, message in stores._read()[1] if header_of(message)}
 
 
@@ -288,7 +309,7 @@ def test_only_events_that_consumers_have_applied_are_marked_redundant(stores: St
     stores.cut_log(stores.republish(routine=True, consumed=known).begins)
     assert redundant_ids(stores) == {same}
     titles = {(article.id, "article"): article.title for article in Article.objects.all()}
-    assert (as_read(stores.events()), stores.fault()) == (titles | {(same, "article-likes"): 1}, "")
+    assert (consumer_state(stores.events()), stores.fault()) == (titles | {(same, "article-likes"): 1}, "")
 
 
 @either_database
@@ -304,6 +325,8 @@ def test_restoring_a_copy_from_before_a_bulk_republish_is_detected(stores: Store
 @either_database
 def test_a_batch_that_kafka_refuses_goes_through_the_outbox(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
     class Refusing(Producer):
+        """A producer for which every bulk event times out."""
+
         def produce(self, *args, headers, on_delivery):
             if "redundant-from" in dict(headers):
                 on_delivery(KafkaError(KafkaError._MSG_TIMED_OUT), None)
@@ -313,12 +336,14 @@ def test_a_batch_that_kafka_refuses_goes_through_the_outbox(stores: Stores, monk
     monkeypatch.setattr(run, "make_producer", lambda: Refusing({"bootstrap.servers": stores.address}))
     kept = write("kept")
     result = stores.republish(routine=True, consumed=consumed(stores))
-    assert (as_read(stores.events(result)), redundant_ids(stores)) == ({(kept, "article"): "kept"}, set())
+    assert (consumer_state(stores.events(result)), redundant_ids(stores)) == ({(kept, "article"): "kept"}, set())
 
 
 @either_database
 def test_a_bulk_run_needs_no_metadata_after_its_first_batch(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
     class FailingOver(Producer):
+        """A producer whose metadata requests time out once it has sent a bulk event, as during a broker failover."""
+
         def produce(self, *args, headers, on_delivery):
             if "redundant-from" in dict(headers):
                 self.list_topics = Mock(side_effect=KafkaException(KafkaError(KafkaError._TIMED_OUT)))
@@ -343,6 +368,7 @@ def test_writes_during_a_republish_keep_versions_ordered_and_the_state_complete(
     ids, turns = [write() for _ in range(12)], threading.Semaphore(0)
     stores.send()
 
+    # Each progress report of the republish releases one round of writes, so the two interleave.
     writes, known = 30, consumed(stores) if in_bulk else None
 
     def keep_writing() -> None:
@@ -366,8 +392,8 @@ def test_writes_during_a_republish_keep_versions_ordered_and_the_state_complete(
     for article in Article.objects.all():
         versions = [event.aggregateversion for event in found if (event.subject, event.aggregate) == (str(article.id), "article")]
         assert versions == sorted(versions)
-        assert as_read(found)[article.id, "article"] == article.title
-        assert as_read(found).get((article.id, "article-likes"), 0) == article.like_count
+        assert consumer_state(found)[article.id, "article"] == article.title
+        assert consumer_state(found).get((article.id, "article-likes"), 0) == article.like_count
 
 
 @either_database
@@ -392,6 +418,7 @@ def test_accept_loss_is_not_required_when_the_log_is_lost_too(stores: Stores) ->
 
 @pytest.mark.parametrize("database", ["postgresql"], indirect=True)
 def test_articles_are_locked_in_the_same_order_as_by_the_removal_of_an_account(database) -> None:
+    """Both lock rows by descending id, so they cannot deadlock. `restate` is the republish's read of a batch of rows."""
     write()
     with CaptureQueriesContext(connection) as queries, transaction.atomic():
         writers.articles_remove(writer_id=WRITER.id, by=WRITER, reason="")

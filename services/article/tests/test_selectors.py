@@ -41,10 +41,10 @@ def test_a_list_is_one_query(count: int) -> None:
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_a_list_is_read_from_the_index_of_its_board(database: object) -> None:
-    """PostgreSQL would not use it for a table that is empty."""
+    """This runs only on SQLite, because PostgreSQL would not use an index for an empty table."""
     plan = Article.objects.filter(board_id=1, id__lt=100).order_by("-id")[:20].explain()
     assert "article_board" in plan
-    assert "TEMP B-TREE" not in plan
+    assert "TEMP B-TREE" not in plan  # No separate sorting step is needed.
 
 
 def test_is_liked_is_true_only_for_the_user_who_liked() -> None:

@@ -1,4 +1,8 @@
-"""The write functions save rows and their outbox event in one transaction: both or neither."""
+"""The write functions save rows and their outbox event in one transaction: both or neither.
+
+`outbox_events()` returns the events in the outbox table, which the service later sends to Kafka. An article's content and its
+likes are separate aggregates, each with its own version.
+"""
 
 from collections.abc import Callable
 
@@ -20,7 +24,7 @@ def make(title: str = "제목") -> Article:
     return services.article_create(board_id=1, title=title, content="본문", by=WRITER)
 
 
-def short(event: Envelope) -> tuple[str, str, int]:
+def type_aggregate_and_version(event: Envelope) -> tuple[str, str, int]:
     return event.type, event.aggregate, event.aggregateversion
 
 
@@ -31,7 +35,7 @@ def test_each_change_of_an_article_publishes_one_event_with_its_version() -> Non
     services.like_set(article_id=article.id, user_id=7, liked=False)
     services.article_delete(article_id=article.id, by=WRITER)
     events = outbox_events()
-    assert [short(event) for event in events] == [
+    assert [type_aggregate_and_version(event) for event in events] == [
         ("article.created", "article", 1),
         ("article.liked", "article-likes", 1),
         ("article.updated", "article", 2),
@@ -43,7 +47,7 @@ def test_each_change_of_an_article_publishes_one_event_with_its_version() -> Non
 
 
 def test_deleted_article_accepts_no_changes_and_its_id_is_not_reused() -> None:
-    """The tombstone's version is above every content's; its likes end with it, and no later article has its id."""
+    """The deletion stays the article's last event, so no later event can bring it back in a consumer."""
     article = make()
     services.like_set(article_id=article.id, user_id=7, liked=True)
     services.article_delete(article_id=article.id, by=WRITER)
@@ -96,23 +100,23 @@ def test_event_time_equals_the_rows_timestamp() -> None:
 def test_rollback_discards_both_the_rows_and_the_event(
     change: Callable[[Article], None], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Everything is written, then the transaction fails."""
+    """The crash point (a hook for tests) before the commit raises an error, after everything has been written."""
     article = make()
     services.like_set(article_id=article.id, user_id=7, liked=True)
-    before = state()
+    before = all_rows()
 
     def fail(name: str) -> None:
         assert name == "service.before-commit"
-        assert state() != before
+        assert all_rows() != before
         raise ZeroDivisionError
 
     monkeypatch.setattr(crash_points, "reach", fail)
     with pytest.raises(ZeroDivisionError):
         change(article)
-    assert state() == before
+    assert all_rows() == before
 
 
-def state() -> list[object]:
+def all_rows() -> list[object]:
     return [
         list(Article.objects.order_by("id").values()),
         list(Like.objects.order_by("id").values()),

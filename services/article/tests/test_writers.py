@@ -1,4 +1,8 @@
-"""The routes that list all articles and likes of one person, and remove them in batches. They are for that person and staff."""
+"""The routes that list all articles and likes of one person, and remove them in batches. They are for that person and staff.
+
+`client_of(id)` is a test client that is logged in as that user. `outbox_events()` returns the events in the outbox table, which
+the service later sends to Kafka.
+"""
 
 from typing import Any
 
@@ -17,7 +21,7 @@ WRITER, OTHER, STAFF = Caller(7, "writer"), Caller(8, "other"), Caller(9, "staff
 @pytest.fixture
 def posts(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     """Return the ids of three articles that WRITER wrote and likes, newest first. The newest is hidden. OTHER has one too."""
-    monkeypatch.setattr(writers, "BATCH", 2)
+    monkeypatch.setattr(writers, "BATCH", 2)  # One request removes at most two.
     made = [services.article_create(board_id=1, title="t", content="c", by=by).id for by in (OTHER, WRITER, WRITER, WRITER)]
     for article_id in made:
         services.like_set(article_id=article_id, user_id=OTHER.id if article_id == made[0] else WRITER.id, liked=True)
@@ -26,6 +30,7 @@ def posts(monkeypatch: pytest.MonkeyPatch) -> list[str]:
 
 
 def removals() -> list[tuple[Any, ...]]:
+    """Return the moderation log's entries about users, newest first, as (action, user id, staff id, reason)."""
     rows = Client().get("/v1/decisions").json()["items"]
     return [(row["action"], row["subject_id"], row["staff_id"], row["reason"]) for row in rows if row["kind"] == "user"]
 

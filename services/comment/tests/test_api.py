@@ -1,6 +1,8 @@
 """The comment service's REST API through Django's test client: responses, validation, thread order, paging and deletion.
 
-A tombstone is a deleted comment that stays as an empty placeholder because it has replies.
+A tombstone is a deleted comment that stays as an empty placeholder because it has replies. A thread is all comments of an
+article; its version rises with each change. `client_of(id)` is a test client that is logged in as that user. `outbox_events()`
+returns the events in the outbox table, which the service later sends to Kafka.
 """
 
 import json
@@ -19,8 +21,8 @@ from servicekit.rest.fields import ID_MAX
 pytestmark = pytest.mark.usefixtures("database")
 TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z")
 ARTICLE = "182736451234816"
-GIVEN = {"article_id": ARTICLE, "content": "좋은 글 감사합니다 🙂\n둘째 줄"}
-WRITER = 2**53 + 1
+VALID_BODY = {"article_id": ARTICLE, "content": "좋은 글 감사합니다 🙂\n둘째 줄"}
+WRITER = 2**53 + 1  # Too large for a JavaScript number, which is why the API has ids as strings.
 MISSING = "/v1/comments/123456789"
 
 
@@ -35,7 +37,7 @@ def send(client: Client, method: str, path: str, body: Any = None) -> HttpRespon
 
 
 def create(client: Client, parent: dict[str, Any] | None = None, **change: Any) -> dict[str, Any]:
-    body = GIVEN | ({"parent_id": parent["id"]} if parent is not None else {}) | change
+    body = VALID_BODY | ({"parent_id": parent["id"]} if parent is not None else {}) | change
     response = send(client, "POST", "/v1/comments", body)
     assert response.status_code == 201, response.content
     found: dict[str, Any] = response.json()
@@ -53,18 +55,18 @@ def get(client: Client, path: str) -> Any:
     return response.json()
 
 
-def shown(client: Client, article_id: str = ARTICLE) -> list[dict[str, Any]]:
+def listed_comments(client: Client, article_id: str = ARTICLE) -> list[dict[str, Any]]:
     items: list[dict[str, Any]] = get(client, f"/v1/comments?article_id={article_id}&page_size=100")["items"]
     return items
 
 
-def count(client: Client, article_id: str = ARTICLE) -> tuple[int, int]:
+def count_and_version(client: Client, article_id: str = ARTICLE) -> tuple[int, int]:
     found = get(client, f"/v1/articles/{article_id}/comment-count")
     assert found["article_id"] == article_id
     return found["comment_count"], found["comment_version"]
 
 
-def refused(response: HttpResponse, status: int) -> list[str]:
+def assert_problem(response: HttpResponse, status: int) -> list[str]:
     """Assert that the response is a problem document with this status, and return the fields that its errors name."""
     assert response.status_code == status, response.content
     assert response["Content-Type"] == "application/problem+json"
@@ -91,7 +93,7 @@ def test_created_comment_is_returned_with_all_its_fields(client: Client) -> None
         "depth",
         "deleted",
     }
-    assert {name: created[name] for name in GIVEN} == GIVEN
+    assert {name: created[name] for name in VALID_BODY} == VALID_BODY
     assert created["writer_id"] == str(WRITER)
     assert re.fullmatch("[1-9][0-9]{17,18}", created["id"])
     assert TIME.fullmatch(created["created_at"])
@@ -108,7 +110,7 @@ def test_reply_has_its_parents_id_and_a_greater_depth(client: Client) -> None:
 def test_comment_on_an_unknown_article_is_accepted(client: Client) -> None:
     """The comment service stores no articles. The read side shows the count once the article's event arrives."""
     created = create(client, article_id=str(ID_MAX))
-    assert shown(client, str(ID_MAX)) == [created]
+    assert listed_comments(client, str(ID_MAX)) == [created]
 
 
 def test_texts_of_the_maximum_length_are_stored_whole(client: Client) -> None:
@@ -122,55 +124,56 @@ def test_texts_of_the_maximum_length_are_stored_whole(client: Client) -> None:
         ({"article_id": None}, "article_id"),
         ({"article_id": "0"}, "article_id"),
         ({"article_id": str(ID_MAX + 1)}, "article_id"),
-        ({"article_id": 2**53 + 1}, "article_id"),
+        ({"article_id": 2**53 + 1}, "article_id"),  # A JSON number this large may have been rounded.
         ({"parent_id": "0"}, "parent_id"),
         ({"parent_id": ""}, "parent_id"),
         ({"content": ""}, "content"),
         ({"content": " \n "}, "content"),
-        ({"content": "\u3164"}, "content"),
+        ({"content": "\u3164"}, "content"),  # An invisible Hangul filler.
         ({"content": None}, "content"),
         ({"content": "가" * 4097}, "content"),
         ({"content": "a\x00b"}, "content"),
-        ({"content": "\udc00"}, "content"),
+        ({"content": "\udc00"}, "content"),  # A lone surrogate.
     ],
 )
 def test_invalid_field_gets_a_400_that_names_it_and_nothing_is_written(
     client: Client, change: dict[str, Any], field: str
 ) -> None:
-    assert refused(send(client, "POST", "/v1/comments", GIVEN | change), 400) == [field]
+    assert assert_problem(send(client, "POST", "/v1/comments", VALID_BODY | change), 400) == [field]
     assert (Comment.objects.count(), Thread.objects.count(), OutboxEvent.objects.count()) == (0, 0, 0)
 
 
-@pytest.mark.parametrize("missing", sorted(GIVEN))
+@pytest.mark.parametrize("missing", sorted(VALID_BODY))
 def test_missing_field_gets_a_400_that_names_it(client: Client, missing: str) -> None:
-    body = {name: value for name, value in GIVEN.items() if name != missing}
-    assert refused(send(client, "POST", "/v1/comments", body), 400) == [missing]
+    body = {name: value for name, value in VALID_BODY.items() if name != missing}
+    assert assert_problem(send(client, "POST", "/v1/comments", body), 400) == [missing]
 
 
 def test_repeated_idempotency_key_returns_the_first_result_until_that_is_deleted(client: Client) -> None:
     headers = {"Idempotency-Key": "8e03978e-40d5"}
-    created = [client.post("/v1/comments", GIVEN, content_type="application/json", headers=headers) for _ in range(2)]
+    created = [client.post("/v1/comments", VALID_BODY, content_type="application/json", headers=headers) for _ in range(2)]
     assert [response.status_code for response in created] == [201, 201]
     assert created[0].json() == created[1].json()
-    assert (count(client), len(outbox_events())) == ((1, 1), 1)
+    assert (count_and_version(client), len(outbox_events())) == ((1, 1), 1)
+    # With a reply, the deleted comment stays as a tombstone. The key must then create a new comment.
     create(client, created[0].json())
     delete(client, created[0].json())
-    anew = client.post("/v1/comments", GIVEN, content_type="application/json", headers=headers)
+    anew = client.post("/v1/comments", VALID_BODY, content_type="application/json", headers=headers)
     assert (anew.status_code, anew.json()["deleted"]) == (201, False)
 
 
 def test_unknown_parent_or_one_of_another_article_gets_a_409(client: Client) -> None:
     for parent_id in ("5", create(client, article_id="8")["id"]):
-        assert refused(send(client, "POST", "/v1/comments", GIVEN | {"parent_id": parent_id}), 409) == ["parent_id"]
-    assert count(client) == (0, 0)
+        assert assert_problem(send(client, "POST", "/v1/comments", VALID_BODY | {"parent_id": parent_id}), 409) == ["parent_id"]
+    assert count_and_version(client) == (0, 0)
 
 
 def test_reply_to_a_deleted_comment_gets_a_409(client: Client) -> None:
     parent = create(client)
     create(client, parent)
     delete(client, parent)
-    response = send(client, "POST", "/v1/comments", GIVEN | {"parent_id": parent["id"]})
-    assert refused(response, 409) == ["parent_id"]
+    response = send(client, "POST", "/v1/comments", VALID_BODY | {"parent_id": parent["id"]})
+    assert assert_problem(response, 409) == ["parent_id"]
     assert "was deleted" in response.json()["errors"][0]["problem"]
 
 
@@ -178,21 +181,21 @@ def test_reply_beyond_the_maximum_depth_gets_a_409_that_names_the_limit(client: 
     created = [create(client)]
     for _ in range(9):
         created.append(create(client, created[-1]))
-    assert [comment["depth"] for comment in shown(client)] == list(range(1, 11))
-    response = send(client, "POST", "/v1/comments", GIVEN | {"parent_id": created[-1]["id"]})
-    assert refused(response, 409) == ["parent_id"]
+    assert [comment["depth"] for comment in listed_comments(client)] == list(range(1, 11))
+    response = send(client, "POST", "/v1/comments", VALID_BODY | {"parent_id": created[-1]["id"]})
+    assert assert_problem(response, 409) == ["parent_id"]
     assert "10 deep" in response.json()["errors"][0]["problem"]
     assert create(client, created[-2])["depth"] == 10
 
 
 @pytest.mark.parametrize("body", [b"{", b"[]", b'{"content": "a", "content": "b"}', b"\xff"])
 def test_malformed_json_body_gets_a_400(client: Client, body: bytes) -> None:
-    assert len(refused(client.generic("POST", "/v1/comments", body, "application/json"), 400)) == 1
+    assert len(assert_problem(client.generic("POST", "/v1/comments", body, "application/json"), 400)) == 1
 
 
 def test_oversized_body_gets_a_413_and_a_form_body_a_415(client: Client) -> None:
-    refused(send(client, "POST", "/v1/comments", GIVEN | {"content": "a" * (1 << 20)}), 413)
-    refused(client.post("/v1/comments", GIVEN), 415)
+    assert_problem(send(client, "POST", "/v1/comments", VALID_BODY | {"content": "a" * (1 << 20)}), 413)
+    assert_problem(client.post("/v1/comments", VALID_BODY), 415)
 
 
 # Threads.
@@ -205,7 +208,7 @@ def test_comments_are_listed_depth_first_with_replies_below_their_parent(client:
     a2, a11, c = create(client, a), create(client, a1), create(client)
     a12 = create(client, a1)
     expected = [a, a1, a11, a12, a2, b, b1, c]
-    assert [comment["id"] for comment in shown(client)] == [comment["id"] for comment in expected]
+    assert [comment["id"] for comment in listed_comments(client)] == [comment["id"] for comment in expected]
 
 
 def test_cursor_paging_is_stable_while_comments_are_added_and_deleted(client: Client) -> None:
@@ -214,8 +217,8 @@ def test_cursor_paging_is_stable_while_comments_are_added_and_deleted(client: Cl
     create(client, b)
     first = get(client, f"/v1/comments?article_id={ARTICLE}&page_size=2")
     assert [item["id"] for item in first["items"]] == [a["id"], a1["id"]]
-    delete(client, a1)  # The cursor names it.
-    a2 = create(client, a)  # It comes behind the cursor, before what was there.
+    delete(client, a1)  # The cursor points at this comment.
+    a2 = create(client, a)  # It sorts after the cursor, and before b.
     second = get(client, f"/v1/comments?article_id={ARTICLE}&page_size=2&cursor={first['next_cursor']}")
     assert [item["id"] for item in second["items"]] == [a2["id"], b["id"]]
     third = get(client, f"/v1/comments?article_id={ARTICLE}&page_size=2&cursor={second['next_cursor']}")
@@ -229,7 +232,7 @@ def test_every_page_size_yields_the_same_comments(client: Client) -> None:
     for _ in range(3):
         create(client, create(client, a))
     create(client)
-    whole = shown(client)
+    whole = listed_comments(client)
     assert len(whole) == 8
     for size in (1, 2, 3, 7, 8, 9):
         found, cursor = [], ""
@@ -244,7 +247,7 @@ def test_page_includes_the_threads_count_and_version(client: Client) -> None:
     created = [create(client) for _ in range(3)]
     delete(client, created[0])
     page = get(client, f"/v1/comments?article_id={ARTICLE}&page_size=1")
-    assert (page["comment_count"], page["comment_version"]) == (2, 4) == count(client)
+    assert (page["comment_count"], page["comment_version"]) == (2, 4) == count_and_version(client)
 
 
 def test_the_comments_of_a_writer_are_newest_first_without_deleted_ones(client: Client) -> None:
@@ -264,7 +267,7 @@ def test_paging_a_writers_comments_is_stable_while_some_are_added_and_deleted(cl
     created += [create(client, created[0]), create(client, article_id="8"), create(client)]
     page = get(client, f"/v1/writers/{WRITER}/comments?page_size=1")
     assert page["items"] == [created[3]]
-    delete(client, created[3])  # The cursor names it.
+    delete(client, created[3])  # The cursor points at this comment.
     create(client)
     found = []
     while page["next_cursor"] is not None:
@@ -276,6 +279,7 @@ def test_paging_a_writers_comments_is_stable_while_some_are_added_and_deleted(cl
 def test_cursor_beyond_every_id_is_accepted(client: Client) -> None:
     created = create(client)
     assert get(client, f"/v1/writers/{WRITER}/comments?cursor={ID_MAX}")["items"] == [created]
+    # A thread's cursor is a comment's path: 16 hex digits for each level, with at most 10 levels.
     assert get(client, f"/v1/comments?article_id={ARTICLE}&cursor={'f' * 16}")["items"] == []
 
 
@@ -302,7 +306,7 @@ def test_last_comment_at_counts_deleted_comments_too(client: Client) -> None:
 @pytest.mark.parametrize("path", ["comment-counts", "comments/states"])
 @pytest.mark.parametrize("query", ["", "ids=", "ids=1,x", "ids=" + ",".join(["1"] * 101)])
 def test_invalid_id_list_gets_a_400_that_names_it(client: Client, path: str, query: str) -> None:
-    assert refused(client.get(f"/v1/{path}?{query}"), 400) == ["ids"]
+    assert assert_problem(client.get(f"/v1/{path}?{query}"), 400) == ["ids"]
 
 
 def test_states_route_leaves_out_deleted_and_unknown_comments(client: Client) -> None:
@@ -325,7 +329,7 @@ def test_outbox_route_reports_unsent_events_without_their_content(client: Client
 def test_an_article_without_comments_has_an_empty_list_and_count(client: Client) -> None:
     empty = {"items": [], "next_cursor": None, "comment_count": 0, "comment_version": 0}
     assert get(client, "/v1/comments?article_id=5") == empty
-    assert count(client, "5") == (0, 0)
+    assert count_and_version(client, "5") == (0, 0)
     assert Thread.objects.count() == 0
 
 
@@ -344,11 +348,11 @@ def test_an_article_without_comments_has_an_empty_list_and_count(client: Client)
     ],
 )
 def test_invalid_query_parameter_gets_a_400_that_names_it(client: Client, query: str, field: str) -> None:
-    assert refused(client.get(f"/v1/comments?{query}"), 400) == [field]
+    assert assert_problem(client.get(f"/v1/comments?{query}"), 400) == [field]
 
 
 def test_a_bad_query_for_a_writer_names_its_parameter(client: Client) -> None:
-    assert refused(client.get("/v1/writers/1/comments?cursor=x"), 400) == ["cursor"]
+    assert assert_problem(client.get("/v1/writers/1/comments?cursor=x"), 400) == ["cursor"]
 
 
 # Deleting.
@@ -357,10 +361,10 @@ def test_a_bad_query_for_a_writer_names_its_parameter(client: Client) -> None:
 def test_deleted_comment_without_replies_disappears(client: Client) -> None:
     created = create(client)
     delete(client, created)
-    refused(client.get(f"/v1/comments/{created['id']}"), 404)
-    refused(send(client, "DELETE", f"/v1/comments/{created['id']}"), 404)
-    assert shown(client) == []
-    assert count(client) == (0, 2)
+    assert_problem(client.get(f"/v1/comments/{created['id']}"), 404)
+    assert_problem(send(client, "DELETE", f"/v1/comments/{created['id']}"), 404)
+    assert listed_comments(client) == []
+    assert count_and_version(client) == (0, 2)
 
 
 @pytest.mark.full
@@ -382,21 +386,21 @@ def test_a_deleted_parent_stays_as_a_tombstone_until_its_last_child_goes(client:
     delete(client, parent)
     tombstone = parent | {"content": "", "deleted": True}
     assert get(client, f"/v1/comments/{parent['id']}") == tombstone
-    assert shown(client) == [tombstone, first, second]
-    assert count(client) == (2, 4)
+    assert listed_comments(client) == [tombstone, first, second]
+    assert count_and_version(client) == (2, 4)
     delete(client, first)
-    assert shown(client) == [tombstone, second]
+    assert listed_comments(client) == [tombstone, second]
     delete(client, second)
-    assert shown(client) == []
-    assert count(client) == (0, 6)
+    assert listed_comments(client) == []
+    assert count_and_version(client) == (0, 6)
 
 
 def test_deleting_a_tombstone_again_gets_a_404(client: Client) -> None:
     parent = create(client)
     create(client, parent)
     delete(client, parent)
-    refused(send(client, "DELETE", f"/v1/comments/{parent['id']}"), 404)
-    assert count(client) == (1, 3)
+    assert_problem(send(client, "DELETE", f"/v1/comments/{parent['id']}"), 404)
+    assert count_and_version(client) == (1, 3)
 
 
 def test_deleting_the_last_reply_removes_all_tombstones_above_it(client: Client) -> None:
@@ -406,10 +410,10 @@ def test_deleting_the_last_reply_removes_all_tombstones_above_it(client: Client)
     d = create(client, c)
     for comment in (b, c, a):
         delete(client, comment)
-    assert [comment["deleted"] for comment in shown(client)] == [True, True, True, False]
+    assert [comment["deleted"] for comment in listed_comments(client)] == [True, True, True, False]
     delete(client, d)
     assert Comment.objects.count() == 0
-    assert count(client) == (0, 8)
+    assert count_and_version(client) == (0, 8)
 
 
 def test_tombstone_stays_while_it_has_another_reply(client: Client) -> None:
@@ -419,13 +423,13 @@ def test_tombstone_stays_while_it_has_another_reply(client: Client) -> None:
     for comment in (a, b):
         delete(client, comment)
     delete(client, c)
-    assert [(comment["id"], comment["deleted"]) for comment in shown(client)] == [(a["id"], True), (other["id"], False)]
+    assert [(comment["id"], comment["deleted"]) for comment in listed_comments(client)] == [(a["id"], True), (other["id"], False)]
 
 
 def test_deleting_a_reply_keeps_its_undeleted_parent(client: Client) -> None:
     a = create(client)
     delete(client, create(client, a))
-    assert shown(client) == [a]
+    assert listed_comments(client) == [a]
 
 
 # Who may do what.
@@ -434,20 +438,20 @@ def test_deleting_a_reply_keeps_its_undeleted_parent(client: Client) -> None:
 def test_writing_needs_a_token(client: Client) -> None:
     created = create(client)
     anybody = Client()
-    refused(send(anybody, "POST", "/v1/comments", GIVEN), 401)
+    assert_problem(send(anybody, "POST", "/v1/comments", VALID_BODY), 401)
     for method in ("PATCH", "DELETE"):
-        refused(send(anybody, method, f"/v1/comments/{created['id']}", {"content": "c"}), 401)
+        assert_problem(send(anybody, method, f"/v1/comments/{created['id']}", {"content": "c"}), 401)
     for path in (f"/v1/comments/{created['id']}", f"/v1/comments?article_id={ARTICLE}", "/v1/comment-counts?ids=1"):
         get(anybody, path)
 
 
 def test_only_its_author_and_staff_delete_a_comment(client: Client) -> None:
     created = [create(client) for _ in range(2)]
-    refused(send(client_of(8), "DELETE", f"/v1/comments/{created[0]['id']}"), 403)
-    assert count(client) == (2, 2)
+    assert_problem(send(client_of(8), "DELETE", f"/v1/comments/{created[0]['id']}"), 403)
+    assert count_and_version(client) == (2, 2)
     delete(client, created[0])
     delete(client_of(8, staff=True), created[1])
-    assert count(client) == (0, 4)
+    assert count_and_version(client) == (0, 4)
 
 
 # The service as a whole.
@@ -456,7 +460,7 @@ def test_only_its_author_and_staff_delete_a_comment(client: Client) -> None:
 @pytest.mark.parametrize(("method", "path"), [("GET", MISSING), ("DELETE", MISSING)])
 def test_missing_comment_gets_a_404_that_names_its_id(client: Client, method: str, path: str) -> None:
     response = send(client, method, path)
-    assert refused(response, 404) == []
+    assert assert_problem(response, 404) == []
     assert "123456789" in response.json()["title"]
 
 
@@ -464,7 +468,7 @@ def test_missing_comment_gets_a_404_that_names_its_id(client: Client, method: st
     "path", ["/v1/comments/0", f"/v1/comments/{2**63}", "/v1/articles/x/comment-count", "/v1/articles/1", "/"]
 )
 def test_unknown_path_or_invalid_id_gets_a_404(client: Client, path: str) -> None:
-    refused(client.get(path), 404)
+    assert_problem(client.get(path), 404)
 
 
 @pytest.mark.parametrize(
@@ -477,7 +481,7 @@ def test_unknown_path_or_invalid_id_gets_a_404(client: Client, path: str) -> Non
 )
 def test_unsupported_method_gets_a_405_with_the_allowed_ones(client: Client, method: str, path: str, allowed: str) -> None:
     response = send(client, method, path)
-    refused(response, 405)
+    assert_problem(response, 405)
     assert response["Allow"] == allowed
 
 
@@ -487,7 +491,7 @@ def test_liveness_and_readiness_probes_succeed(client: Client) -> None:
 
 
 def test_callers_correlation_id_is_in_the_event_and_the_response(client: Client) -> None:
-    response = client.post("/v1/comments", GIVEN, content_type="application/json", headers={"X-Correlation-Id": "mine-1"})
+    response = client.post("/v1/comments", VALID_BODY, content_type="application/json", headers={"X-Correlation-Id": "mine-1"})
     assert response["X-Correlation-Id"] == "mine-1"
     assert [event.correlationid for event in outbox_events()] == ["mine-1"]
 
@@ -496,7 +500,7 @@ def test_a_body_may_name_only_the_caller_as_its_writer(client: Client) -> None:
     created = create(client_of(7), article_id=int(ARTICLE), writer_id=7)
     assert (created["article_id"], created["writer_id"]) == (ARTICLE, "7")
     for response in (
-        send(client, "POST", "/v1/comments", GIVEN | {"writer_id": "7"}),
+        send(client, "POST", "/v1/comments", VALID_BODY | {"writer_id": "7"}),
         send(client_of(7), "PATCH", f"/v1/comments/{created['id']}", {"content": "c", "writer_id": "8"}),
     ):
         assert (response.status_code, [error["field"] for error in response.json()["errors"]]) == (403, ["writer_id"])

@@ -1,4 +1,10 @@
-"""The comments of a deleted or hidden article are closed. The fixture `others` fakes the article service and read-view."""
+"""The comments of a deleted or hidden article can be neither read nor written. Also tests the routes that locate comments.
+
+The fixture `others` fakes the article service and read-view (the service that keeps a copy of the articles, built from events).
+`others.article()` adds an article and returns its dict, which a test may change. `others.hold()` freezes read-view's copy, and
+`others.down` names the services that fail. `client_of(id)` is a test client that is logged in as that user. AUTHOR wrote the
+article, and WRITER the comments.
+"""
 
 from collections.abc import Iterator
 from datetime import UTC, datetime
@@ -21,7 +27,7 @@ def others(settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[BoardServ
     found = BoardServices()
     for name, value in found.settings.items():
         setattr(settings, name, value)
-    fresh = articles.Articles()
+    fresh = articles.Articles()  # An empty cache of the articles' states.
     for module in (api, writers_api):
         monkeypatch.setattr(module, "articles", fresh)
     yield found
@@ -32,7 +38,7 @@ def write(article_id: str, by: int = WRITER, **more: str) -> Any:
     return client_of(by).post("/v1/comments", {"article_id": article_id, "content": "secret", **more}, JSON)
 
 
-def reading(client: Client, comment: dict[str, Any]) -> tuple[set[int], list[int]]:
+def read_results(client: Client, comment: dict[str, Any]) -> tuple[set[int], list[int]]:
     """Return the statuses of the routes about the comment's article, and how many comments each cross-article route shows."""
     comment_id, article = comment["id"], comment["article_id"]
     paths = [f"comments?article_id={article}", f"comments/{comment_id}", f"comments/{comment_id}/place"]
@@ -44,7 +50,8 @@ def reading(client: Client, comment: dict[str, Any]) -> tuple[set[int], list[int
     return {client.get(f"/v1/{path}").status_code for path in paths}, [*lists, count]
 
 
-def writing(comment: dict[str, Any]) -> set[int]:
+def write_statuses(comment: dict[str, Any]) -> set[int]:
+    """Return the statuses of commenting (as WRITER and as AUTHOR), replying and editing."""
     article = comment["article_id"]
     edit = client_of(WRITER).patch(f"/v1/comments/{comment['id']}", {"content": "other", "version": 9}, JSON)
     return {
@@ -63,12 +70,12 @@ def test_comments_of_a_hidden_article_are_readable_only_by_its_author_and_staff(
     comment = write(post["id"]).json()
     others.hold()
     post["hidden_reason"] = "spam"
-    assert reading(Client(), comment) == reading(client_of(WRITER), comment) == ({403}, [0, 0, 0])
-    assert reading(client_of(AUTHOR), comment) == reading(client_of(STAFF, staff=True), comment) == ({200}, [1, 1, 1])
-    assert writing(comment) == {403}
+    assert read_results(Client(), comment) == read_results(client_of(WRITER), comment) == ({403}, [0, 0, 0])
+    assert read_results(client_of(AUTHOR), comment) == read_results(client_of(STAFF, staff=True), comment) == ({200}, [1, 1, 1])
+    assert write_statuses(comment) == {403}
     assert Client().get(f"/v1/comment-counts?ids={post['id']}").json()["items"][0]["withheld"] is True
     post["hidden_reason"] = ""
-    assert reading(Client(), comment) == ({200}, [1, 1, 1])
+    assert read_results(Client(), comment) == ({200}, [1, 1, 1])
     assert write(post["id"]).status_code == 201
 
 
@@ -81,8 +88,8 @@ def test_comments_of_a_deleted_article_get_a_410_for_everybody(others: BoardServ
         others.hold()
     others.down = {"read-view"} if read_view == "down" else set()
     delete(others, post["id"])
-    assert reading(Client(), comment) == reading(client_of(STAFF, staff=True), comment) == ({410}, [0, 0, 0])
-    assert writing(comment) == {410}
+    assert read_results(Client(), comment) == read_results(client_of(STAFF, staff=True), comment) == ({410}, [0, 0, 0])
+    assert write_statuses(comment) == {410}
     assert client_of(WRITER).delete(f"/v1/comments/{comment['id']}").status_code == 204
 
 
@@ -109,7 +116,8 @@ def test_lagging_read_view_does_not_reopen_a_hidden_article(others: BoardService
 
 
 def test_an_article_that_was_never_written_takes_comments(others: BoardServices) -> None:
-    assert reading(Client(), write("123").json()) == ({200}, [1, 1, 1])
+    """An unknown article id is accepted; only an article that is known to be deleted or hidden is closed."""
+    assert read_results(Client(), write("123").json()) == ({200}, [1, 1, 1])
 
 
 def test_paging_a_writers_comments_skips_those_of_hidden_articles(others: BoardServices) -> None:
@@ -133,6 +141,7 @@ def test_last_comment_route_uses_thread_order_and_not_time(others: BoardServices
 
 
 def test_first_comment_route_finds_the_first_new_comment_by_somebody_else(others: BoardServices) -> None:
+    """`since` is a Unix time in milliseconds. The response's `cursor` leads to the comment's page, and is None for the first."""
     post = others.article()["id"]
     old, later = write(post).json(), write(post).json()
     Comment.objects.filter(id=old["id"]).update(created_at=datetime.fromtimestamp(1, UTC))
@@ -154,6 +163,7 @@ def test_new_comments_are_counted_by_writer_from_the_time_of_each_article(others
         write(article["id"])
     Comment.objects.filter(id=write(post["id"], AUTHOR).json()["id"]).update(hidden_reason="spam")
     Comment.objects.filter(article_id=hidden["id"]).update(article_id=(unread := others.article(hidden_reason="spam")["id"]))
+    # `since` is a list of `<article id>-<Unix milliseconds>`. Hidden comments, and those of hidden articles, do not count.
     found = Client().get("/v1/comment-counts/new", {"since": f"{post['id']}-0,{seen['id']}-{'9' * 14},{unread}-0"}).json()
     assert found == {"items": [{"article_id": post["id"], "writer_id": str(WRITER), "count": 2}], "has_more": False}
     assert Client().get("/v1/comment-counts/new?since=1").status_code == 400

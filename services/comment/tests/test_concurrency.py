@@ -1,4 +1,9 @@
-"""Concurrent writes from threads keep counts correct, versions without gaps, and a thread's events in version order."""
+"""Concurrent writes from threads keep counts correct, versions without gaps, and a thread's events in version order.
+
+`at_once` runs functions in parallel threads and waits for them. A `Thread` row has an article's comment count, and a version that
+rises with each change of its comments. `outbox_events()` returns the events in the outbox table, which the service later sends to
+Kafka.
+"""
 
 import contextlib
 from collections.abc import Callable
@@ -30,17 +35,18 @@ def test_concurrent_first_comments_share_one_thread_row() -> None:
 @pytest.mark.full
 def test_concurrent_comments_and_deletions_get_consecutive_versions() -> None:
     def work(article_id: int) -> Callable[[], object]:
-        def all_of_it() -> None:
+        def comment_reply_and_delete() -> None:
             for _ in range(5):
                 made = make(article_id=article_id)
                 make(made.id, article_id=article_id)
                 services.comment_delete(comment_id=made.id, by=WRITER)
 
-        return all_of_it
+        return comment_reply_and_delete
 
     at_once([work(article_id) for article_id in (7, 7, 7, 8, 8, 8)])
     for article_id in (7, 8):
         thread = Thread.objects.get(article_id=article_id)
+        # Three workers, five rounds each: a round makes three changes and leaves one comment.
         assert (thread.comment_count, thread.comment_version) == (15, 45)
         assert Comment.objects.filter(article_id=article_id, deleted=False).count() == 15
         events = [event for event in outbox_events() if event.subject == str(article_id)]
@@ -68,18 +74,18 @@ def test_reply_that_races_with_its_parents_deletion_is_never_orphaned() -> None:
     """Whichever transaction wins, every reply keeps its parent, and the count is that of the undeleted comments."""
     parents = [make() for _ in range(6)]
 
-    def answer(parent: Comment) -> Callable[[], object]:
-        def ask() -> None:
+    def replier(parent: Comment) -> Callable[[], object]:
+        def reply() -> None:
             with contextlib.suppress(BadInput):
                 make(parent.id)
 
-        return ask
+        return reply
 
     deletions = [lambda parent=parent: services.comment_delete(comment_id=parent.id, by=WRITER) for parent in parents]
-    at_once([*(answer(parent) for parent in parents), *deletions])
+    at_once([*(replier(parent) for parent in parents), *deletions])
     living = list(Comment.objects.filter(deleted=False))
     assert Thread.objects.get().comment_count == len(living)
-    assert Comment.objects.filter(deleted=True).count() == len(living)
+    assert Comment.objects.filter(deleted=True).count() == len(living)  # A deleted parent stays only for its reply.
     assert all(comment.parent is not None and comment.parent.deleted for comment in living)
 
 

@@ -1,4 +1,8 @@
-"""Before a purge, the comments of deleted articles are deleted. The fixture `others` fakes the article service and read-view."""
+"""Before a purge (which erases deleted texts from all files), the comments of deleted articles are deleted.
+
+The fixture `others` fakes the article service and read-view (the service that keeps a copy of the articles, built from events).
+`outbox_events()` returns the events in the outbox table, which the service later sends to Kafka.
+"""
 
 from collections.abc import Iterator
 from typing import Any
@@ -13,7 +17,7 @@ from django.utils import timezone
 from outbox_events import outbox_events
 
 pytestmark = [pytest.mark.usefixtures("database"), pytest.mark.parametrize("database", ["sqlite"], indirect=True)]
-NEVER_WRITTEN = 5
+NEVER_WRITTEN = 5  # An article id that no service knows. Its comments are kept.
 
 
 @pytest.fixture
@@ -25,7 +29,7 @@ def others(settings: Any) -> Iterator[BoardServices]:
     found.stop()
 
 
-def thread(article_id: int) -> None:
+def write_comment_and_reply(article_id: int) -> None:
     first = comment_create(article_id=article_id, parent_id=None, content="first", writer_id=7)
     comment_create(article_id=article_id, parent_id=first.id, content="reply", writer_id=8)
 
@@ -43,7 +47,7 @@ def test_only_the_comments_of_deleted_articles_are_deleted(others: BoardServices
     hidden["hidden_reason"] = "spam"
     kept = {int(public["id"]), int(hidden["id"]), NEVER_WRITTEN}
     for article_id in (*kept, deleted):
-        thread(article_id)
+        write_comment_and_reply(article_id)
     erasing.delete_orphans(timezone.now())
     assert sorted(Comment.objects.values_list("article_id", flat=True)) == sorted([*kept, *kept])
     assert [(event.subject, event.data["comment_count"]) for event in outbox_events() if event.type == "comment.deleted"] == [
@@ -54,22 +58,25 @@ def test_only_the_comments_of_deleted_articles_are_deleted(others: BoardServices
 
 @pytest.mark.parametrize("silent", ["ARTICLE_URL", "READ_VIEW_URL"])
 def test_purge_fails_and_deletes_nothing_while_a_service_is_down(others: BoardServices, settings: Any, silent: str) -> None:
-    thread(deleted_article(others))
+    write_comment_and_reply(deleted_article(others))
     setattr(settings, silent, "http://127.0.0.1:1")
     with pytest.raises(CommandError, match="it is not known which articles are deleted"):
         call_command("purge", "before", "--began", timezone.now().isoformat())
     assert Comment.objects.count() == 2
 
 
+# The first route is read-view's, and the second the article service's.
 @pytest.mark.parametrize("unaware", ["/v1/articles", "/v1/articles/gone"])
 def test_comments_are_deleted_if_only_one_service_reports_the_articles_deletion(
     others: BoardServices, monkeypatch: pytest.MonkeyPatch, unaware: str
 ) -> None:
     class Unaware(erasing.Neighbours):
+        """The HTTP client, except that the route `unaware` reports no deletions."""
+
         def get(self, url: str, **query: Any) -> Any:
             return {"items": [], "deleted": []} if url.endswith(unaware) else super().get(url, **query)
 
     monkeypatch.setattr(erasing, "Neighbours", Unaware)
-    thread(deleted_article(others))
+    write_comment_and_reply(deleted_article(others))
     erasing.delete_orphans(timezone.now())
     assert not Comment.objects.exists()

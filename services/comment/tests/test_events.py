@@ -1,4 +1,7 @@
-"""The events that are built from model instances match their JSON Schemas and have the instances' values."""
+"""The events that are built from model instances match their JSON Schemas and have the instances' values.
+
+A `Thread` row has an article's comment count, and a version that rises with each change of its comments.
+"""
 
 from datetime import UTC, datetime
 
@@ -18,7 +21,7 @@ def test_each_event_matches_its_schema(comment: Comment) -> None:
     for event in (events.created(comment, THREAD), events.deleted(comment, THREAD)):
         validator(event.type, event.dataversion).validate(event.data)
         assert str(event.subject) == event.data["article_id"] == "7"
-        assert (event.source, event.aggregate) == ("board/comment", ("article-comments", 9))
+        assert (event.source, event.aggregate) == ("board/comment", ("article-comments", 9))  # The aggregate is (name, version).
 
 
 def test_event_data_has_ids_as_strings_and_times_in_utc() -> None:

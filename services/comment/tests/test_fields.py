@@ -1,4 +1,8 @@
-"""Every field that `board_events.fields` declares for a comment is stored, served, published, imported and erased."""
+"""Every field that `board_events.fields` declares for a comment is stored, served, published, imported and erased.
+
+A "text" is a field that the writer types, such as `content`; COMMENT_TEXTS has their names. These tests fail when a field is
+declared but not handled everywhere. `client_of(id)` is a test client that is logged in as that user.
+"""
 
 from typing import Any
 
@@ -19,6 +23,7 @@ TEXTS = {name: f"the {name}" for name in COMMENT_TEXTS}
 
 
 def texts_in(found: dict[str, Any]) -> dict[str, Any]:
+    """Return the text fields that are not empty."""
     return {name: found[name] for name in COMMENT_TEXTS if found.get(name)}
 
 
@@ -55,5 +60,6 @@ def test_every_text_is_imported_and_compared_by_a_republish(database: Any) -> No
     comments_import([{"id": "9", "article_id": "1", "writer_id": "5", "created_at": "2026-01-02T03:04:05Z", **TEXTS}])
     restated = events.created(Comment.objects.get(), Thread.objects.get()).data
     assert texts_in(last_event()) == texts_in(restated) == TEXTS
+    # A republish compares the database with the Kafka log by these digests, so each text must change the digest.
     variants = [restated, *(restated | {name: "other"} for name in COMMENT_TEXTS)]
     assert len({Comments().fact(types.CREATED, data).digest for data in variants}) == len(variants)

@@ -1,4 +1,8 @@
-"""The import command keeps the original ids and times in both rows and events, and imports all records or none."""
+"""The import command keeps the original ids and times in both rows and events, and imports all records or none.
+
+The command reads one JSON record for each line from stdin. A `Thread` row has an article's comment count, and a version that
+rises with each change of its comments.
+"""
 
 import io
 import json
@@ -12,7 +16,7 @@ from django.core.management.base import CommandError
 from servicekit.outbox.models import OutboxEvent
 
 FIRST = {"id": "600", "article_id": "5", "content": "첫째", "writer_id": "7", "created_at": "2026-01-02T03:04:05Z"}
-ANSWER = {**FIRST, "id": "601", "parent_id": "600", "content": "둘째"}
+REPLY = {**FIRST, "id": "601", "parent_id": "600", "content": "둘째"}
 
 
 def run(monkeypatch: pytest.MonkeyPatch, *records: dict[str, Any]) -> None:
@@ -22,7 +26,7 @@ def run(monkeypatch: pytest.MonkeyPatch, *records: dict[str, Any]) -> None:
 
 @pytest.mark.usefixtures("database")
 def test_imported_rows_and_events_have_the_original_times(monkeypatch: pytest.MonkeyPatch) -> None:
-    run(monkeypatch, FIRST, ANSWER)
+    run(monkeypatch, FIRST, REPLY)
     thread = Thread.objects.get(article_id=5)
     assert (thread.comment_count, thread.comment_version) == (2, 2)
     assert thread.last_comment_at == datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)
@@ -37,6 +41,6 @@ def test_imported_rows_and_events_have_the_original_times(monkeypatch: pytest.Mo
 @pytest.mark.usefixtures("database")
 def test_reply_before_its_parent_aborts_the_whole_import(monkeypatch: pytest.MonkeyPatch) -> None:
     with pytest.raises(CommandError, match=r"nothing was imported: .*parent 600 is not there"):
-        run(monkeypatch, ANSWER, FIRST)
+        run(monkeypatch, REPLY, FIRST)
     assert not Comment.objects.exists()
     assert not OutboxEvent.objects.exists()

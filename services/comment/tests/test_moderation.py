@@ -1,4 +1,10 @@
-"""Moderation of comments: hiding, deleting, locked articles, and removing all of one person. Each decision is logged once."""
+"""Moderation of comments: hiding, deleting, locked articles, and removing all of one person. Each decision is logged once.
+
+The fixture `others` fakes the article service and read-view (the service that keeps a copy of the articles, built from events).
+`others.article()` adds an article and returns its dict, which a test may change, and `others.down` names the services that fail.
+`outbox_events()` returns the events in the outbox table, which the service later sends to Kafka. `at_once` runs functions in
+parallel threads. The Korean reasons for hiding are 욕설 (abuse) and 광고 (advertising).
+"""
 
 import contextlib
 from collections.abc import Iterator
@@ -57,7 +63,10 @@ def thread_events() -> list[tuple[str, int]]:
 
 
 def decisions() -> list[tuple[Any, ...]]:
-    """Return the moderation log, oldest first, and assert that each entry has its event."""
+    """Return the moderation log, oldest first, and assert that each entry has its event.
+
+    An entry is (action, kind of subject, subject id, article id, reason).
+    """
     rows = Client().get("/v1/decisions").json()["items"][::-1]
     assert [event.subject for event in outbox_events() if event.type == "comment.decided"] == [row["id"] for row in rows]
     return [(row["action"], row["kind"], row["subject_id"], row["article_id"], row["reason"]) for row in rows]
@@ -85,6 +94,7 @@ def test_hiding_and_restoring_update_count_and_events_and_an_edit_does_not_unhid
         400,
         404,
     ]
+    # Hiding again for the same reason changes nothing. Another reason is a new decision.
     hide(comment_id), hide(comment_id), hide(comment_id, reason="광고")
     assert edit(WRITER, comment_id).json()["hidden_reason"] == "광고"
     assert client(WRITER).delete(f"/v1/comments/{comment_id}/hidden").status_code == 403
@@ -92,6 +102,8 @@ def test_hiding_and_restoring_update_count_and_events_and_an_edit_does_not_unhid
         assert client(STAFF).delete(f"/v1/comments/{comment_id}/hidden").json()["hidden_reason"] == ""
     hide(comment_id)
     assert client(STAFF).delete(f"/v1/comments/{comment_id}?reason=over").status_code == 204
+    # Consumers see a hidden comment as deleted, and a restored one as created. Three "deleted" events come from hiding twice and
+    # editing while hidden, and the last two from hiding and deleting.
     assert thread_events() == [("created", 1), *[("deleted", 0)] * 3, ("created", 1), *[("deleted", 0)] * 2]
     assert [event.data["content"] for event in outbox_events() if "content" in event.data] == ["secret", "secret, edited"]
     made = [("hide", "욕설"), ("hide", "광고"), ("restore", ""), ("hide", "욕설"), ("delete", "over")]
@@ -170,18 +182,21 @@ def test_etag_changes_with_each_write_and_is_per_reader_when_a_comment_is_hidden
     article = others.article()
     comment_id, path = write(article_id=article["id"]).json()["id"], f"/v1/comments?article_id={article['id']}"
 
-    def again(reader: Client, tag: str, query: str = "") -> int:
+    def revalidate(reader: Client, tag: str, query: str = "") -> int:
+        """Return the status of a conditional GET: 304 if the ETag still holds for this reader."""
         return reader.get(path + query, headers={"If-None-Match": tag}).status_code
 
+    # While nothing is hidden, all readers share one ETag for each query.
     readers, tag = [Client(), client(OTHER), client(WRITER), client(STAFF)], client(WRITER).get(path)["ETag"]
-    assert [again(reader, tag) for reader in readers] == [304] * 4 and again(Client(), tag, "&page_size=1") == 200
+    assert [revalidate(reader, tag) for reader in readers] == [304] * 4 and revalidate(Client(), tag, "&page_size=1") == 200
     for change in (partial(edit, WRITER, comment_id), partial(write, article_id=article["id"]), partial(hide, comment_id)):
         change()
-        assert again(client(WRITER), tag) == 200
+        assert revalidate(client(WRITER), tag) == 200
         tag = client(WRITER).get(path)["ETag"]
-    assert [again(reader, tag) for reader in readers] == [200, 200, 304, 200]
+    # Now that the comment is hidden, the writer's ETag holds only for the writer.
+    assert [revalidate(reader, tag) for reader in readers] == [200, 200, 304, 200]
     client(WRITER).delete(f"/v1/comments/{comment_id}")
-    assert again(client(WRITER), tag) == 200
+    assert revalidate(client(WRITER), tag) == 200
     tag = Client().get(path)["ETag"]
     article["hidden_reason"] = "spam"
-    assert again(Client(), tag) == 403
+    assert revalidate(Client(), tag) == 403

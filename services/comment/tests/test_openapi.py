@@ -1,4 +1,8 @@
-"""The generated OpenAPI document is valid, has no warnings, and describes every route as it is served."""
+"""The generated OpenAPI document is valid, has no warnings, and describes every route as it is served.
+
+`openapi_suite` is shared by the services. It has the fixture `document`, and two tests that run here because they are imported.
+`statuses` maps each (path, method) of the document to its statuses, and `served` lists those pairs for Django's URL patterns.
+"""
 
 from typing import Any
 

@@ -1,7 +1,8 @@
 """Raising BOARD_PARTITIONS while the outbox relay runs must keep each key in its partition. The tests use a real broker.
 
-Keys are ids that encode their creation time. The history topic records from when each partition count applies, so only newer ids
-use the added partitions. `Board.start` does what the board's start does to the topics.
+Keys are ids that encode their creation time. The history topic has one `Period(from_ms, partitions)` for each partition count,
+and a key is hashed over the count of its creation time, so only newer ids use the added partitions. A new count applies
+NOTICE_SECONDS after it is recorded. The default count is 3. The relay is the thread that sends the outbox table to Kafka.
 """
 
 import io
@@ -31,6 +32,8 @@ pytestmark = [pytest.mark.full, pytest.mark.parametrize("database", ["sqlite"], 
 
 
 class Board:
+    """The parts of the message board that matter here: a broker's topics, their set-up at start, and an outbox relay."""
+
     def __init__(self, servers: str, monkeypatch: pytest.MonkeyPatch) -> None:
         self.servers, self._monkeypatch, self._relay = servers, monkeypatch, Relay()
         self.admin = AdminClient({"bootstrap.servers": servers})
@@ -48,6 +51,7 @@ class Board:
         wait_until(lambda: present() == count, f"{count} partitions of {topic}")
 
     def damage_history(self, how: str) -> None:
+        """Damage the history. It is "deleted", "recreated", "emptied", "cut" at its start, or "outgrown" by an event topic."""
         topic = partitions.HISTORY_TOPIC
         if how == "outgrown":
             self.admin.create_partitions([NewPartitions(COMMENT_TOPIC, 9)])[COMMENT_TOPIC].result(30)
@@ -63,12 +67,13 @@ class Board:
             self.wait_for_partitions(topic, 1)
 
     def start(self, setting: str) -> list[str]:
+        """Set up the topics as a start with this BOARD_PARTITIONS does ("" for unset), and return the messages that it prints."""
         self._monkeypatch.setenv("BOARD_PARTITIONS", setting)
         prepare.create_topics(self.servers, lambda: None, (messages := []).append, [])
         return messages
 
     def send(self, keys: list[str]) -> set[int]:
-        """Send an event for each key, check that no key of the log is in two partitions, and return the partitions of these."""
+        """Send an event for each key, check that no key of the log is in two partitions, and return these keys' partitions."""
         OutboxEvent.objects.bulk_create(OutboxEvent(topic=COMMENT_TOPIC, key=key, value=b"{}") for key in keys)
         unsent = OutboxEvent.objects.filter(sent_at=None)
         wait_until(lambda: self._relay.drain_once() and not unsent.exists(), "all events to be sent")
@@ -91,6 +96,7 @@ def board(database: Any, settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iter
 
 
 def ids(seconds_ahead: float = 0) -> list[str]:
+    """Return 200 ids that were made this far in the future. An id is milliseconds since EPOCH_MS, followed by 22 more bits."""
     made_ms = int((time.time() + seconds_ahead) * 1000) - EPOCH_MS
     return [str((made_ms << 22) + sequence) for sequence in range(200)]
 
@@ -109,6 +115,7 @@ def test_old_keys_keep_their_partition_and_new_keys_use_the_added_ones(board: Bo
         assert "keep their 8 partitions" in board.start(setting)[0]
     assert [period.partitions for period in partitioning.read_history()] == [5, 8]
     producer = Producer({"bootstrap.servers": board.servers})
+    # A foreign record in the history topic is ignored, and `send` checks that no key has moved.
     producer.produce(partitions.HISTORY_TOPIC, b"not a period")
     assert producer.flush(30) == 0
     board.send(first + second + third)
@@ -123,7 +130,7 @@ def test_relay_keeps_its_cached_history_until_the_topics_are_recreated(board: Bo
     board.start("6")
     partitioner, keys = partitioning.Partitioner(), ids()
     before = chosen(board.servers)
-    monkeypatch.setattr(partitioning, "HISTORY_TOPIC", "not-listed")
+    monkeypatch.setattr(partitioning, "HISTORY_TOPIC", "not-listed")  # The history topic now seems to be missing.
     assert chosen(board.servers) == before
     with BrokerThread() as new:
         Board(new.bootstrap_servers, monkeypatch).start("3")
@@ -133,7 +140,7 @@ def test_relay_keeps_its_cached_history_until_the_topics_are_recreated(board: Bo
 def test_interrupted_partition_increase_moves_no_key_and_the_next_start_finishes_it(board: Board) -> None:
     board.start("3")
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(partitions, "record", lambda *_: None)
+        patch.setattr(partitions, "record", lambda *_: None)  # The partitions are added, but their period is not recorded.
         board.start("6")
     assert board.send(old := ids()) == set(range(3))
     board.start("")
@@ -159,9 +166,11 @@ def test_without_the_whole_history_nothing_is_sent_until_it_is_reconstructed(boa
         board.send(keys)
     assert not partitions.problem(board.servers)
     producer = Producer({"bootstrap.servers": board.servers})
+    # A republish writes its start mark to every partition under one key. That must not confuse the reconstruction.
     for number in range(7):
         producer.produce(ARTICLE_TOPIC, b'{"type": "log.republish-began"}', b"article", number)
     assert producer.flush(30) == 0
+    # With a damaged history, the start fails and the relay holds events back.
     board.damage_history(how)
 
     relay = board.restart_relay()
@@ -173,6 +182,7 @@ def test_without_the_whole_history_nothing_is_sent_until_it_is_reconstructed(boa
     assert waiting.sent_at is None and "partition-history is missing" in relay.problem()
     assert partitions.problem(board.servers) == partitions.LOST
 
+    # Recovery reconstructs the history from where the keys are in the log.
     monkeypatch.setenv("BOARD_RECOVER_PARTITIONS", "1")
     assert "no key moves" in board.start("")[0]
     board.send(keys)
@@ -198,6 +208,7 @@ def test_precreated_empty_topics_get_a_history_and_other_projects_need_none(boar
     producer = Producer({"bootstrap.servers": board.servers})
     with pytest.raises(KafkaException, match="partition-history is missing"):
         partitioning.Partitioner().refresh(producer, [COMMENT_TOPIC])
+    # Another project that uses the outbox lacks this setting, and needs no history.
     del settings.OUTBOX_NEEDS_PARTITION_HISTORY
     (other := partitioning.Partitioner()).refresh(producer, [COMMENT_TOPIC])
     assert {other.choose(COMMENT_TOPIC, key.encode()) for key in ids()} == set(range(3))
@@ -208,6 +219,7 @@ def test_precreated_empty_topics_get_a_history_and_other_projects_need_none(boar
 def test_partitioner_does_not_fall_back_to_the_clients_choice_for_an_unlisted_topic(board: Board) -> None:
     partitioner = partitioning.Partitioner()
     partitioner.refresh(Producer({"bootstrap.servers": board.servers}), [COMMENT_TOPIC])
+    # No such partition exists, so sending fails and is retried.
     assert partitioner.choose(COMMENT_TOPIC, b"7") > partitions.MAXIMUM
     board.start("6")
     assert board.send(ids()) == set(range(6))
@@ -218,6 +230,7 @@ def test_a_reconstruction_keeps_every_key_except_those_that_a_foreign_producer_h
     lost = [Period(now_ms - 600_000, 6), Period(now_ms - 300_000, 12), Period(now_ms - 100_000, 13)]
     keys = [b"no id", b"9" * 19, *(ids(-seconds)[seconds % 200].encode() for seconds in range(900))]
     placed = [(key, partition_of(key, lost, 3)) for key in keys]
+    # The two extra (key, partition) pairs fit no history.
     best = partition_recovery.reconstruct([*placed, (keys[-1], 12), (b"foreign", 11)], {COMMENT_TOPIC: 13})
     assert [(key, partition_of(key, best.periods, 3)) for key in keys] == placed
     assert best.misplaced == 2 and best.periods[0].from_ms == 0

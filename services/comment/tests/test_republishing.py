@@ -1,6 +1,11 @@
-"""A republish writes the current comments and counts to Kafka again. The fixture `stores` has a real database and broker.
+"""A republish writes the current comments and counts to Kafka again. The article service's tests cover the general mechanism.
 
-The article service's tests cover the general mechanism.
+The fixture `stores` has a real database and broker. `stores.send()` sends the outbox, `stores.events()` reads the log (the
+topic), and `stores.cut_log(result.begins)` deletes all records before a republish. `stores.fault()` returns the mismatch between
+database and log that the service detects, and `stores.lacks()` why consumers could not be rebuilt from the log. A routine
+republish is one without a fault. In a result, `raised` counts the rows that got a higher version than the log's, and `deleted`
+the comments that only the log had. A `Thread` row has an article's comment count, and a version that rises with each change of
+its comments.
 """
 
 import pytest
@@ -28,6 +33,7 @@ def test_republish_after_a_database_restore_leaves_only_the_visible_comments_in_
     moderation.comment_hide(comment_id=hidden, by=STAFF, hidden=True, reason="spam")
     rewritten = write(8, "first")
     stores.send()
+    # The changes after this copy reach the log, and the restore then removes them from the database.
     copy = stores.copy_database()
     services.comment_update(comment_id=edited, content="lost", by=WRITER)
     services.comment_update(comment_id=rewritten, content="lost", by=WRITER)
@@ -40,13 +46,14 @@ def test_republish_after_a_database_restore_leaves_only_the_visible_comments_in_
 
     result = stores.republish()
     assert (result.deleted, stores.fault(), stores.lacks()) == (2, "", [])
-    versions = {7: 9, 8: 3, 9: 2}
+    versions = {7: 9, 8: 3, 9: 2}  # By article id. Each is above the log's version, so that consumers apply it.
     assert dict(Thread.objects.values_list("article_id", "comment_version")) == versions
     found = [event for event in stores.events(result) if "comment_id" in event.data]
     texts = {edited: "as it was", reply: "a reply", rewritten: "kept"}
     assert {int(event.data["comment_id"]): event.data.get("content") for event in found} == texts | {lost: None, alone: None}
     assert {int(event.subject): event.aggregateversion for event in found} == versions
 
+    # After a routine republish, the older log can go, and the rest has only the visible comments and the counts.
     again = stores.republish(routine=True)
     stores.cut_log(again.begins)
     assert (again.raised, again.deleted, stores.lacks()) == (0, 0, [])
@@ -64,6 +71,7 @@ def test_republished_event_does_not_overtake_an_unsent_event_of_its_thread(
     """A comment is edited just before its neighbour is republished with the thread's new version, and the relay is slow."""
     neighbour, edited = write(7, "stays"), write(7, "first")
     write(8, "elsewhere")
+    # Consumers have read everything, so unchanged rows may bypass the outbox, as records with the header `redundant-from`.
     consumed = bulk.Consumed({partition: offsets.stop for partition, offsets in stores._read()[0].items()}, set())
     publish_batch = run._Run._publish_batch
 
@@ -79,6 +87,8 @@ def test_republished_event_does_not_overtake_an_unsent_event_of_its_thread(
     monkeypatch.setattr(run._Run, "_publish_batch", edit_first)
     stores.cut_log(run.republish(routine=True, consumed=consumed).begins)
     texts = [event.data["content"] for event in stores.events() if event.subject == "7" and "content" in event.data]
+    # The edit's own event comes first, and then the two republished comments.
     assert texts == ["second", "stays", "second"]
+    # Article 8 had no unsent event, so its events did bypass the outbox. Only the comment's event has a text.
     copies = [decode(message.value()) for _, message in stores._read()[1] if header_of(message)]
     assert [event.data.get("content") for event in copies if event.subject == "8"] == [None, None, "elsewhere"]

@@ -1,4 +1,9 @@
-"""The write functions save rows and their outbox event in one transaction: both or neither."""
+"""The write functions save rows and their outbox event in one transaction: both or neither.
+
+A `Thread` row has an article's comment count, and a version that rises with each change of its comments. `outbox_events()`
+returns the events in the outbox table, which the service later sends to Kafka. A deleted comment that has replies keeps an empty
+row until its last reply is deleted.
+"""
 
 from collections.abc import Callable
 
@@ -103,23 +108,23 @@ def test_rejected_write_creates_no_thread_row() -> None:
 def test_rollback_discards_both_the_rows_and_the_event(
     change: Callable[[Comment, Comment], object], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Everything is written, then the transaction fails."""
+    """The crash point (a hook for tests) before the commit raises an error, after everything has been written."""
     parent = make()
     child = make(parent)
-    before = state()
+    before = all_rows()
 
     def fail(name: str) -> None:
         assert name == "service.before-commit"
-        assert state() != before
+        assert all_rows() != before
         raise ZeroDivisionError
 
     monkeypatch.setattr(crash_points, "reach", fail)
     with pytest.raises(ZeroDivisionError):
         change(parent, child)
-    assert state() == before
+    assert all_rows() == before
 
 
-def state() -> list[object]:
+def all_rows() -> list[object]:
     return [
         list(Comment.objects.order_by("id").values()),
         list(Thread.objects.order_by("article_id").values()),

@@ -1,4 +1,8 @@
-"""A model-based test: after each random comment, reply or deletion, the service's thread must equal a simple in-memory tree."""
+"""A model-based test: after each random comment, reply or deletion, the service's thread must equal a simple in-memory tree.
+
+A deleted comment stays in the thread as a placeholder while it has replies. An expected event is (type, comment id, comment
+count). `soak_after(1, ...)` leaves all seeds but the first to the soak tier.
+"""
 
 import random
 from dataclasses import dataclass, field
@@ -60,23 +64,27 @@ def test_random_writes_give_the_same_thread_and_events_as_the_model(seed: int) -
 
 
 def living(nodes: list[Node]) -> int:
+    """Count the comments that are not deleted. The root is in `nodes`, but is no comment."""
     return sum(not node.deleted for node in nodes) - 1
 
 
 def create(parent: Node, expected_events: list[tuple[str, int, int]], nodes: list[Node]) -> None:
-    def ask() -> int:
+    """Reply to `parent` in both the service and the model, or assert that the service refuses."""
+
+    def write_reply() -> int:
         parent_id = parent.id or None
         return services.comment_create(article_id=ARTICLE, parent_id=parent_id, content="c", writer_id=WRITER.id).id
 
     if parent.deleted or parent.depth == DEPTH_MAX:
         with pytest.raises(BadInput, match="parent_id"):
-            ask()
+            write_reply()
         return
-    parent.children.append(Node(ask(), parent.depth + 1))
+    parent.children.append(Node(write_reply(), parent.depth + 1))
     expected_events.append(("comment.created", parent.children[-1].id, living(nodes) + 1))
 
 
 def delete(node: Node, expected_events: list[tuple[str, int, int]], nodes: list[Node]) -> None:
+    """Delete the comment in both the service and the model, or assert that the service does not find it."""
     if node.deleted or node.id == 0:
         with pytest.raises(NotFound):
             services.comment_delete(comment_id=node.id, by=WRITER)

@@ -1,4 +1,15 @@
-"""The notification REST API, and the badges (unseen counts) in Valkey. The fixture `board` turns actions into events."""
+"""The notification REST API, and the badges (each member's count of unseen notifications) that are kept in Valkey.
+
+The fixture `board` plays the other services: `board.post(writer)`, `board.comment(writer, post)`, `board.join`, `board.decide` (a
+staff decision) and so on each build an event, append it to `board.log`, and deliver it unless `board.is_held` is set. The members
+1 (민지, Minji), 2 (Jun) and 3 (철수, Chulsu) exist already. A post's default title is "제목", and a comment's default text
+"댓글".
+
+A member's list has one line for each group of notifications. `board.lines` returns the lines, `board.summary` their (kind, count,
+is read), and `board.unseen` the number on the member's badge. A notification is "seen" once the member has opened the list, and
+"read" once they have followed it. `BadgeUpdater.run_once(member_ids)` is one round of the worker's thread that writes badges, and
+`changed_members.take(0)` returns the members whose badges are due.
+"""
 
 from typing import Any
 
@@ -51,12 +62,14 @@ def test_mute_silences_new_comments_and_mentions_but_not_decisions(board: Any) -
     post, other = board.post(MINJI), board.post(MINJI)
     assert board.call_api(MINJI, "put", f"mutes/{post}")["muted"]
     board.comment(JUN, post, "written before, and late")
+    # The fake clock was a day behind. Move it past the time of the mute, so that later comments are muted.
     board.now += 2 * (timezone.now() - board.now)
     board.comment(JUN, post, "@민지")
     board.comment(JUN, other)
     board.decide("lock", "article", post)
     assert [item["title"] for item in board.call_api(MINJI, "get", "mutes")["items"]] == ["제목"]
     assert not board.call_api(MINJI, "delete", f"mutes/{post}")["muted"]
+    # Sending all events again must not bring back what was muted.
     board.deliver(board.republished(board.log))
     assert [(line["kind"], line["article_id"]) for line in board.lines(MINJI)] == [
         ("decision", post),
@@ -138,12 +151,13 @@ def test_responses_are_marked_delayed_and_have_no_texts_while_the_worker_lags(bo
         found = board.call_api(MINJI, "get", "notifications")
         return found["delayed"], found["items"][0]["title"], found["items"][0]["excerpt"]
 
+    # The consumer's offset and the log's end. The first pair is what a consumer reports before its first fetch.
     for position, end, is_delayed in ((7, 7, True), (7, 5000, True), (4990, 5000, False), (5000, 5000, False)):
         updater.record_consumer_progress({("topic", 0): Progress(position, end, is_at_end=False)})
         updater.run_once(set())
         assert shown() == ((True, None, None) if is_delayed else (False, "제목", "댓글"))
     (line,) = board.lines(MINJI)
-    badges.valkey().delete(badges.ALIVE)
+    badges.valkey().delete(badges.ALIVE)  # The worker's heartbeat is gone.
     assert shown() == (True, None, None)
     responses = [
         board.call_api(MINJI, "put", path) for path in (f"mutes/{line['article_id']}", f"notifications/{line['id']}/read")
@@ -155,8 +169,8 @@ def test_responses_are_marked_delayed_and_have_no_texts_while_the_worker_lags(bo
 def test_badges_are_corrected_after_a_valkey_outage(board: Any, settings: Any) -> None:
     updater, url = BadgeUpdater(), settings.VALKEY_URL
     updater.run_once(set())
-    badges.valkey().hset(badges.COUNTS, str(CHULSU), "5")
-    settings.VALKEY_URL = f"redis://{NOBODY}/0"
+    badges.valkey().hset(badges.COUNTS, str(CHULSU), "5")  # A wrong count.
+    settings.VALKEY_URL = f"redis://{NOBODY}/0"  # Nothing listens at this address.
     board.comment(JUN, board.post(MINJI))
     updater.run_once(badges.changed_members.take(0))
     assert updater.warning() is not None and board.call_api(JUN, "post", "notifications/seen", {})["unseen"] == 0
@@ -170,6 +184,7 @@ def test_a_slow_count_does_not_replace_a_later_one(board: Any, monkeypatch: pyte
     count = selectors.unseen_counts
 
     def overtaken(member_ids: Any) -> dict[int, int]:
+        """Count, and let the member see the notification (which publishes a newer count) before the result is returned."""
         found = count(member_ids)
         monkeypatch.setattr(selectors, "unseen_counts", count)
         board.call_api(MINJI, "post", "notifications/seen", {})

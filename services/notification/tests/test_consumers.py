@@ -1,4 +1,14 @@
-"""Which members each event notifies, regardless of the events' order and of duplicates. The fixture `board` sends the events."""
+"""Which members each event notifies, regardless of the events' order and of duplicates.
+
+The fixture `board` plays the other services: `board.post(writer)`, `board.comment(writer, post)`, `board.join`, `board.decide` (a
+staff decision) and so on each build an event, append it to `board.log`, and deliver it unless `board.is_held` is set. The members
+1 (민지, Minji), 2 (Jun) and 3 (철수, Chulsu) exist already. `board.republished` copies events with new ids, as when a service
+sends its whole state again.
+
+A member's list has one line for each group of notifications. `board.lines` returns the lines, `board.summary` their (kind, count,
+is read), and `board.unseen` the number on the member's badge. A mention may have a Korean suffix (님, 야, 에게) after the name.
+"비밀" means "secret", and marks texts that must be erased.
+"""
 
 import random
 from datetime import timedelta
@@ -97,13 +107,14 @@ def test_notifications_of_a_hidden_text_vanish_and_return_with_their_read_state(
 
 
 def test_old_and_imported_comments_arrive_as_read_and_delayed_ones_as_unread(board: Any) -> None:
+    """The service's database is two days old in these tests."""
     now = timezone.now()
     board.join(4, "old", at=now - 2 * RETENTION)
     post = board.post(4, at=now - 2 * RETENTION)
-    board.comment(JUN, post, at=now - RETENTION - timedelta(hours=1))
-    board.comment(JUN, post, at=now - timedelta(days=3))
-    board.comment(JUN, post, at=now - timedelta(hours=3), id="77")
-    board.comment(JUN, post, at=now - timedelta(hours=30))
+    board.comment(JUN, post, at=now - RETENTION - timedelta(hours=1))  # Too old: no notification.
+    board.comment(JUN, post, at=now - timedelta(days=3))  # From before the service existed: read.
+    board.comment(JUN, post, at=now - timedelta(hours=3), id="77")  # Imported, as its id does not encode its time: read.
+    board.comment(JUN, post, at=now - timedelta(hours=30))  # Only delayed: unread.
     assert board.summary(4) == [("comment", 1, False), ("comment", 2, True)]
 
 
@@ -132,7 +143,7 @@ def test_deleting_an_account_erases_its_notifications_settings_and_texts(board: 
 
 
 def publish_varied_events(board: Any) -> None:
-    board.join(4, "민지님")
+    board.join(4, "민지님")  # This name is also 민지 with an honorific.
     post, other = board.post(MINJI, "@jun"), board.post(JUN)
     first = board.comment(JUN, post, "@민지님 @철수")
     board.comment(CHULSU, post, parent=first)
@@ -189,6 +200,7 @@ def test_rebuild_rewinds_rows_that_are_ahead_of_the_log_and_creates_missing_ones
     post = board.post(MINJI, title="first")
     kept = board.comment(JUN, post, "@철수")
     board.call_api(MINJI, "post", "notifications/read", {})
+    # The log ends here. The following events are applied, but then lost from the log.
     log = list(board.log)
     board.edit_post(post, title="lost")
     board.remove_comment(kept)

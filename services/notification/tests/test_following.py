@@ -1,6 +1,16 @@
 """Notifications for followers, notices (posts announced to everybody) and reports; private boards; and the mail queue.
 
-The fixture `board` turns members' actions into events, and `reading` fakes the policy of who may read which board.
+The fixture `board` plays the other services: `board.post(writer)`, `board.comment(writer, post)`, `board.join`, `board.decide` (a
+staff decision) and so on each build an event, append it to `board.log`, and deliver it unless `board.is_held` is set. The members
+1 (민지, Minji), 2 (Jun) and 3 (철수, Chulsu) exist already. `board.now` is the time of these events; it starts a day ago, so
+tests advance it to write after a follow.
+
+A member's list has one line for each group of notifications. `board.lines` returns the lines, `board.summary` their (kind, count,
+is read), and `board.unseen` the number on the member's badge.
+
+The fixture `reading` fakes the reading policy: `reading.set` gives the site or boards an audience (everybody, members or staff),
+and says which board each post is on. A notification for many members is first stored as a `Broadcast` row, which the fan-out
+turns into one row for each member. A "cause" is what a notification is about, such as `comment:17`.
 """
 
 import threading
@@ -24,10 +34,12 @@ MINJI, JUN, CHULSU = 1, 2, 3
 
 
 def run_fan_out() -> bool:
+    """Run one round of the fan-out, and return whether work remains."""
     return fan_out.make_fan_out().run_once(threading.Event())
 
 
 def as_web(method: str, path: str, body: Any = None) -> Any:
+    """Call an internal route as the web service does. It reports staff and open reports, and fetches and acknowledges mail."""
     send = getattr(Client(headers=service_key.headers()), method)
     response = send(f"/v1/internal/{path}", body, content_type="application/json")
     assert response.status_code in (200, 204), response.content
@@ -87,6 +99,7 @@ def test_notice_reaches_every_member_once_and_does_not_delay_other_notifications
     board: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(fan_out, "RECIPIENTS_PER_TRANSACTION", 3)
+    # Mails to more recipients than this are bulk, and wait behind personal ones.
     monkeypatch.setattr(fan_out, "PERSONAL_MAX", 2)
     for number in range(10, 18):
         board.join(number, f"user{number}")
@@ -100,6 +113,7 @@ def test_notice_reaches_every_member_once_and_does_not_delay_other_notifications
     while run_fan_out():
         pass
     staff.put(f"/v1/notices/{post}")
+    # Announcing again has notified nobody twice: there are ten members besides the announcer.
     assert not run_fan_out() and notices.count() == 10
     consumers.erase_member(MINJI)
     assert Broadcast.objects.get().actor_id == 0
@@ -123,12 +137,14 @@ def test_reading_a_page_of_a_thread_marks_its_notifications_as_read(board: Any) 
     first, _ = board.comment(JUN, post), board.comment(JUN, post)
     board.decide("lock", "article", post)
     assert board.call_api(MINJI, "put", f"threads/{post}/read", {"comment_ids": [first]})["unread"] == 2
+    # THREADS has a bit filter for each member, in which a post with unread notifications sets bit `id % FILTER_BITS`.
     assert int(badges.valkey().hget(badges.THREADS, "1")) == 1 << int(post) % badges.FILTER_BITS
     assert board.call_api(MINJI, "put", f"threads/{post}/read", {})["unread"] == 1
     assert not badges.valkey().exists(badges.THREADS)
 
 
 def test_the_badge_of_a_backlog_is_capped_and_exact_below_the_cap(board: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    """With more than BACKLOG notifications, the badge stops counting at COUNT_MAX. The API's count stays exact."""
     monkeypatch.setattr(badges, "BACKLOG", 4)
     monkeypatch.setattr(badges, "COUNT_MAX", 2)
     post = board.post(MINJI)
@@ -152,6 +168,7 @@ def test_a_post_that_becomes_private_leaves_every_response_and_the_badge(board: 
     board.call_api(JUN, "put", f"follows/articles/{post}")
     (line,) = board.call_api(JUN, "post", "notifications/selection", selection)["items"]
     assert line["title"] == "secret" and badge(JUN) == 1
+    # The post moves to the staff's board, so only the decision about the move is left to see.
     reading.set(posts={post: 2})
     board.decide("move", "article", post)
     for path in ("notifications", "notifications/all", "follows", f"mutes/{post}"):
@@ -160,6 +177,7 @@ def test_a_post_that_becomes_private_leaves_every_response_and_the_badge(board: 
     assert client_of(JUN).put(f"/v1/notifications/{line['id']}/read").status_code == 404
     BadgeUpdater().run_once(set())
     assert (board.summary(JUN), board.unseen(JUN), badge(JUN)) == ([("decision", 1, False)], 1, 1)
+    # As staff, JUN may read the post again.
     as_web("put", "staff", {"user_ids": ["2"], "reports": []})
     assert badge(JUN) == 2
 
@@ -188,7 +206,7 @@ def test_fan_out_notifies_only_followers_who_may_read_and_waits_for_the_policy(b
     assert list(Notification.objects.values_list("recipient_id", flat=True)) == [JUN]
 
 
-COMMITTEE, LOUNGE = 1, 2
+COMMITTEE, LOUNGE = 1, 2  # The ids of the staff's board and of the members' board.
 
 
 def collect_mail() -> list[tuple[int, str]]:
@@ -211,7 +229,7 @@ def prepare_for_staff(board: Any, reading: Reading, content: str = "본문") -> 
 
 
 def move(board: Any, reading: Reading, post: str, board_id: int) -> None:
-    """Move a post without announcing the policy's new revision, which a worker does not hear of either."""
+    """Move a post but leave the cached reading policy in place, as in a worker, which is not told of policy changes."""
     reading.posts[int(post)] = board_id
     reading.revision += 1
     board.move_post(post, board_id)

@@ -1,4 +1,10 @@
-"""Two workers on PostgreSQL block each other only for related events, and the service's lag state covers all workers."""
+"""Two workers on PostgreSQL block each other only for related events, and the service's lag state covers all workers.
+
+The fixture `board` plays the other services: `board.post(writer)`, `board.comment(writer, post)`, `board.join`, `board.decide` (a
+staff decision) and so on each build an event, append it to `board.log`, and deliver it unless `board.is_held` is set. The members
+1 (민지, Minji), 2 (Jun) and 3 (철수, Chulsu) exist already. `board.summary` returns a member's notifications as (kind, count, is
+read). `has_to_wait(first, second)` runs `second` while the transaction of `first` is open, and returns whether it was blocked.
+"""
 
 from typing import Any
 
@@ -14,9 +20,11 @@ def test_related_events_are_serialized_and_notify_once_while_unrelated_ones_do_n
         return has_to_wait(lambda: board.deliver(board.log[-2:-1]), lambda: board.deliver(board.log[-1:]))
 
     board.is_held = True
+    # Two posts of one writer are unrelated.
     own = board.post(3)
     board.post(3)
     assert not overlap_last_two()
+    # Related pairs: a post and its comment, a comment and a decision about it, and a new member and a mention of them.
     board.comment(2, board.post(1))
     assert overlap_last_two()
     board.decide("hide", "comment", board.comment(3, own))
@@ -30,6 +38,7 @@ def test_related_events_are_serialized_and_notify_once_while_unrelated_ones_do_n
 
 
 def test_the_service_is_delayed_while_any_worker_with_partitions_is_behind(board: Any) -> None:
+    # Each row has a worker, the state that it reports (empty if it has no partitions), and whether the service is then delayed.
     reports = [("a", badges.BEHIND, True), ("b", badges.CURRENT, True), ("a", badges.CURRENT, False), ("a", b"", False)]
     for worker, state, is_delayed in [*reports, ("b", b"", True)]:
         badges.report_state(worker, state, 600)

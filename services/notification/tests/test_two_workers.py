@@ -1,4 +1,9 @@
-"""Two real worker processes share the Kafka partitions on PostgreSQL, without duplicates or deadlocks."""
+"""Two real worker processes share the Kafka partitions on PostgreSQL, without duplicates or deadlocks.
+
+The fixture `board` builds events, with the writer's id as the first argument. With `is_held` it only collects them in
+`board.log`, from which the test sends them to a real broker. An expected notification is (recipient id, cause).
+`ConsumedPosition` has the next offset of each partition.
+"""
 
 from pathlib import Path
 from typing import Any

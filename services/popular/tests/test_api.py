@@ -1,4 +1,9 @@
-"""GET /v1/popular, which returns a day's highest-ranked articles, through Django's test client."""
+"""GET /v1/popular, which returns a day's highest-ranked articles, through Django's test client.
+
+A `History` builds the events of one article: each method, such as `create` or `like`, records an event and returns it.
+`feed.deliver` applies events to the projection (the service's copy of the articles in Valkey) without Kafka. A like scores three
+points. Days are those of Seoul, and today is 2026-03-03.
+"""
 
 from datetime import date, datetime
 from zoneinfo import ZoneInfo
@@ -17,6 +22,7 @@ def web(monkeypatch: pytest.MonkeyPatch) -> Client:
 
 
 def liked(number: int, at: str) -> History:
+    """Return the history of an article with this id that was created at this time in Seoul, and has one like."""
     history = History(str(number))
     history.create(datetime.fromisoformat(at).replace(tzinfo=ZoneInfo("Asia/Seoul")), title=f"글 {number}")
     history.like()

@@ -1,4 +1,12 @@
-"""Applying an event updates the article's document, its sorted-set indexes and the consumer's offset in a real Valkey."""
+"""Applying an event updates the article's document, its sorted-set indexes and the consumer's offset in a real Valkey.
+
+A `History` builds the events of one article: each method, such as `create` or `like`, records an event and returns it.
+`feed.deliver` applies events to the projection (the service's copy of the articles in Valkey) without Kafka. `store` is the
+projection's storage, and `client` a plain client of its Valkey. Keys begin with `<service>:<SHAPE>.<n>`, where SHAPE is the
+version of the data's format, and n grows with each rebuild. `contents` returns all keys and values under such a prefix. `ranked`
+returns the ids in an index, best first. The Hypothesis strategy `histories` draws a random history, and `deliveries` its events
+with the topics interleaved and some repeated.
+"""
 
 from datetime import datetime
 
@@ -17,6 +25,7 @@ def test_event_updates_the_document_the_index_and_the_offset(client, feed, store
     history = History("100")
     feed.deliver(history.create(), history.like(), history.comment())
     found = contents(client, f"popular:{SHAPE}.1")
+    # Ids are padded with zeros, so that ties sort by id. A like scores 3 and a comment 2.
     assert found[":index:day:2026-03-01"] == [("0000000000000000100", 5.0)]
     assert (found[":position:article-topic:0"], found[":position:comment-topic:0"]) == ("2", "1")
     assert store.documents("article", ["100"])[0]["content"]["title"] == "a title"
@@ -24,7 +33,7 @@ def test_event_updates_the_document_the_index_and_the_offset(client, feed, store
 
 
 def test_a_comment_that_comes_before_its_article_counts_once_it_is_known(client, feed, store) -> None:
-    """The two topics have no mutual order."""
+    """Articles and comments are in different topics, so their events can arrive in either order."""
     history = History("100")
     history.create()
     history.comment()

@@ -1,4 +1,10 @@
-"""When Valkey is full, the evictor removes the articles of days that are no longer shown, and keeps the others."""
+"""When Valkey is full, the evictor removes the articles of days that are no longer shown, and keeps the others.
+
+A `History` builds the events of one article: each method, such as `create` or `like`, records an event and returns it. BEGIN is
+its default time, and is today here. `feed.deliver` applies events to the projection (the service's copy of the articles in
+Valkey) without Kafka. `store` is the projection's storage, and `client` a plain client of its Valkey. `ranked` returns the ids in
+an index.
+"""
 
 from datetime import timedelta
 
@@ -14,11 +20,12 @@ def test_articles_of_past_days_are_evicted_from_a_full_valkey(
 ) -> None:
     monkeypatch.setattr(eviction, "today", BEGIN.date)
     old, new, long_ago = History("100"), History("101"), BEGIN - timedelta(days=30)
+    # Article 99 is known only by a like, without its creation.
     feed.deliver(old.create(long_ago), old.like(), new.create(), new.like(), History("99").like())
-    client.config_set("maxmemory", "1")
+    client.config_set("maxmemory", "1")  # A limit of one byte makes Valkey full.
     try:
         evictor = eviction.make_evictor()
-        assert any(evictor.step() for _ in range(20))
+        assert any(evictor.step() for _ in range(20))  # Step until the evictor is done.
     finally:
         client.config_set("maxmemory", "0")
     assert store.documents("article", ["99", "100"]) == [None, None]

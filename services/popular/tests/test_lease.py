@@ -1,6 +1,11 @@
 """The lease: each process's short-lived cache of the policy of who may read which board (`board_rules.reading`, ADR 0099).
 
-The fixture `reading` fakes the article service, which owns the policy and announces each change in Valkey. The clock is fake.
+`lease.scope(audience)` returns what that audience (everybody, members or staff) may read, and renews the lease first if that is
+due. Without a valid lease it raises Unavailable, except for staff. The article service owns the policy, and announces each change
+in Valkey as "public <revision>" or "private <revision>".
+
+The fixture `reading` fakes that service: `site` is the audience of the whole site, `asked` lists the requests, and `set` changes
+the policy and its revision. `client` is a client of a real Valkey. The clock is fake.
 """
 
 import threading
@@ -33,6 +38,7 @@ def clock(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
 
 def test_a_lease_is_renewed_after_two_seconds_and_ends_after_six(reading: Reading, clock: SimpleNamespace) -> None:
     reading.site, asked_at = MEMBERS, []
+    # Step through eight seconds. The last renewal that succeeds is at 2 s; failed ones are retried every half second.
     for clock.now in [quarter / 4 for quarter in range(32)]:
         reading.is_down = clock.now > 2
         assert lease.scope(MEMBERS).may_enter
@@ -49,7 +55,7 @@ def test_a_slow_response_does_not_extend_the_lease(
     reading: Reading, clock: SimpleNamespace, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def respond_slowly(path: str, is_optional: bool) -> dict[str, Any]:
-        clock.now += 5
+        clock.now += 5  # The lease counts from the request, not from the response.
         return reading.respond(path)
 
     monkeypatch.setattr(leases, "_ask", respond_slowly)
@@ -80,6 +86,7 @@ def test_readers_wait_for_another_threads_renewal_only_if_their_lease_is_unusabl
 def test_short_timeout_is_used_only_while_the_site_is_known_to_be_public(
     clock: SimpleNamespace, monkeypatch: pytest.MonkeyPatch, site: str, now: int, announced: str | None, is_optional: bool
 ) -> None:
+    """`announced` is the site's audience according to Valkey. `is_optional` means that the renewal has the short timeout."""
     monkeypatch.setenv("READING_CHECKS", "strict")
     article_service = Mock(**{"get.return_value": {"site": site, "boards": {}, "revision": "1"}})
     monkeypatch.setattr(leases, "_client", article_service)
@@ -99,6 +106,7 @@ def test_short_timeout_is_used_only_while_the_site_is_known_to_be_public(
 def test_missing_policy_route_means_public_unless_the_variable_or_valkey_says_private(
     reading: Reading, monkeypatch: pytest.MonkeyPatch, variable: str, announced: str | None, is_read: bool
 ) -> None:
+    """`_ask` returns None when the article service is of an earlier release, which has no route for the policy."""
     monkeypatch.setattr(leases, "_ask", Mock(return_value=None))
     monkeypatch.setenv("BOARD_READING", variable)
     if announced:
@@ -110,6 +118,7 @@ def test_the_audiences_of_posts_are_cached_up_to_a_bound_until_the_revision_chan
     reading: Reading, clock: SimpleNamespace, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def requests_for(*article_ids: int) -> int:
+        """Look these posts up after a renewal, and return the number of requests that this took."""
         reading.asked.clear()
         clock.now += 2
         assert lease.scope(EVERYBODY).readable(article_ids) == set(article_ids)
@@ -161,6 +170,8 @@ def test_the_listener_renews_after_each_message_and_every_few_seconds_while_anyt
     monkeypatch.setattr(announcements, "time", SimpleNamespace(sleep=sleep))
     with pytest.raises(SystemExit):
         announcements.listen(renew)
+    # The numbers are the timeouts of the waits: 5 s until a renewal has succeeded, and 60 s after one. After a wait without a
+    # message, the subscription is checked.
     assert (steps, renew.call_count) == ([KEY, 5, 60, 5, "checked", 60, 60], 5)
     sleep.assert_called_once_with(5)
 
@@ -179,10 +190,12 @@ def test_one_thread_at_a_time_repeats_the_announcement(monkeypatch: pytest.Monke
             announcements.repeat(Policy(revision=revision))
         may_end.set()
         wait_until(lambda: not announcements._repeating.locked(), "the announcement to end")
+    # "b" and "d" were dropped, because the thread for the previous revision was still running.
     assert calls == [("a", True, True), ("c", True, True)]
 
 
 def test_private_policy_is_announced_even_while_the_closing_key_exists(client: Redis) -> None:
+    """The closing key says that something is about to become private. It blocks only outdated "public" announcements."""
     assert announce_closing()
     assert 0 < client.ttl(CLOSING_KEY) <= 30
     announce(Policy(MEMBERS, revision="7"), may_be_outdated=True)
@@ -190,6 +203,7 @@ def test_private_policy_is_announced_even_while_the_closing_key_exists(client: R
 
 
 def test_public_announcement_is_never_trusted_behind_sentinel(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Sentinel may promote a replica with an outdated announcement. None means "unknown"."""
     monkeypatch.setattr(announcements, "_client", lambda url: Mock(**{"eval.return_value": (b"public 7", 1)}))
     assert says_public() is True
     monkeypatch.setattr(announcements, "valkey_url", lambda: announcements.SENTINEL_SCHEMES[0])

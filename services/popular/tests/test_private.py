@@ -1,6 +1,13 @@
 """The popular list with private boards, and how the cached reading policy (the lease) behaves in outages.
 
-`reading` fakes the article service, which announces changes in Valkey. `statuses` returns those of a guest, a member and staff.
+The reading policy says who may read which board. The article service owns it, and announces in Valkey whether anything is
+private. `says_public()` reads that announcement, and returns None if it is missing or may be outdated. `Policy()` is a public
+site. A process renews its lease after RENEW_SECONDS, and loses it after VALID_SECONDS. The service key is a secret with which
+services read everything from each other.
+
+The fixture `reading` fakes the reading policy: `reading.set` gives the site or boards an audience (everybody, members or staff),
+and says which board each post is on. Setting `reading.site` changes the policy without notice. `feed.deliver` applies events to
+the projection (the service's copy of the articles in Valkey) without Kafka. `client` is a Valkey client.
 """
 
 import time
@@ -28,6 +35,7 @@ from servicekit.rest.problems import Unavailable
 from tinykraft.testing.ports import free_ports
 
 __all__ = ["reading"]
+# The statuses that a guest, a member and staff get. IN_DOUBT means that the policy is unknown.
 OPEN, MEMBERS_ONLY, IN_DOUBT = [200, 200, 200], [401, 200, 200], [503, 503, 200]
 
 
@@ -48,6 +56,7 @@ def test_private_posts_are_replaced_by_the_next_readable_ones(reading: Reading, 
     for number, board_id in posts.items():
         post = History(str(number), board_id)
         feed.deliver(post.create(), post.like())
+    # All scores are equal, so higher ids rank first. Post 12 has moved to the private board, but its event has not arrived.
     reading.set(boards={1: EVERYBODY, 2: MEMBERS}, posts=posts | {12: "2"})
     found = selectors.popular_list(date(2026, 3, 1), lease.scope(EVERYBODY))
     assert [(item["rank"], int(item["article_id"])) for item in found] == [(rank, 12 - rank) for rank in range(1, 11)]
@@ -61,6 +70,7 @@ def test_policy_change_applies_when_the_lease_expires_even_without_an_announceme
     clock.now += RENEW_SECONDS
     assert statuses() == MEMBERS_ONLY
     reading.is_down = True
+    # A "public" announcement does not extend the lease of a site that was last known as private.
     announce(Policy())
     clock.now += VALID_SECONDS
     assert statuses() == IN_DOUBT
@@ -132,7 +142,7 @@ def test_public_announcement_is_not_trusted_on_either_side_of_a_failover(
         announce(Policy())
         replicate(replica, first)
         announce(Policy())
-        replica.replicaof("NO", "ONE")
+        replica.replicaof("NO", "ONE")  # Promote the replica.
         for server, client in ((first, primary), (second, replica)):
             settings.VALKEY_URL = server.url
             assert client.get(KEY).startswith("public")
@@ -167,6 +177,7 @@ def test_without_reading_checks_the_site_is_public_until_something_private_is_an
 
 
 def test_outdated_public_announcement_does_not_overwrite_a_closing_one(client: Redis) -> None:
+    """A closing announcement says that something is about to become private."""
     assert announce_closing()
     announce(Policy(), may_be_outdated=True)
     assert says_public() is False
@@ -194,6 +205,7 @@ def test_a_route_without_a_rule_is_refused(monkeypatch: pytest.MonkeyPatch) -> N
     ("key", "public", "private"), [(None, 200, 401), ("", 200, 401), ("wrong", 200, 503), ("right", 200, 200)]
 )
 def test_a_wrong_service_key_never_gets_a_guests_view(reading: Reading, key: str | None, public: int, private: int) -> None:
+    """`public` and `private` are the expected statuses while the site is for everybody, and for members only."""
     headers = service_key.headers() if key == "right" else {} if key is None else {service_key.HEADER: key}
     response = Client().get("/v1/popular", headers=headers)
     assert (response.status_code, response.get("Cache-Control")) == (public, None)

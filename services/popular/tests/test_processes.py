@@ -1,4 +1,10 @@
-"""Tests of the web and worker processes as real subprocesses, started by manage.py."""
+"""Tests of the web and worker processes as real subprocesses, started by manage.py.
+
+`ServiceProcess` runs `manage.py web` or `worker` with a log file, and `ready()` requests its readiness probe. A `History` builds
+the events of one article: each method, such as `create` or `like`, records an event and returns it. `publish` sends events to a
+real broker. `store` is the service's data in Valkey: `ranked` returns the ids in a day's ranking, and `taken` the number of
+records consumed.
+"""
 
 import subprocess
 import sys
@@ -44,7 +50,7 @@ def test_worker_commits_its_offsets_and_leaves_the_group_on_sigterm(
     publish(*(history.comment() for _ in range(20) for history in histories))
     environment = {"KAFKA_BOOTSTRAP_SERVERS": bootstrap_servers, "VALKEY_URL": valkey_server.url}
     with ServiceProcess(MANAGE, "worker", tmp_path / "worker", **environment) as worker:
-        wait_until(lambda: taken(store) > 50, "some effects")
+        wait_until(lambda: taken(store) > 50, "the worker to apply some events")
         assert worker.stop() == 0
     admin = AdminClient({"bootstrap.servers": bootstrap_servers})
     assert admin.describe_consumer_groups(["popular"])["popular"].result(30).members == []

@@ -1,4 +1,12 @@
-"""The pure functions that turn events into an article's document and its score. `History` builds one article's events."""
+"""The pure functions that turn events into an article's document (its stored state) and its score.
+
+An article is ranked only on its day of creation, by the likes, comments and views of that day. `projection.change(...).places`
+maps each ranking to the article's score in it, where None removes the article.
+
+A `History` builds the events of one article: each method, such as `create` or `like`, records an event and returns it. The
+Hypothesis strategy `histories` draws a random history, and `deliveries` its events with the topics interleaved and some repeated.
+`id_of(time)` is an id that encodes this creation time.
+"""
 
 import random
 from datetime import datetime
@@ -17,6 +25,7 @@ SEOUL = ZoneInfo("Asia/Seoul")
 
 
 def document(events: list[Envelope], zone: ZoneInfo = SEOUL) -> Document:
+    """Apply the events in this order to an empty document, and return the result."""
     found: Document | None = None
     for event in events:
         found = projection.handlers(zone)[event.type](found or {}, event)
@@ -44,7 +53,7 @@ def test_document_does_not_depend_on_the_order_within_a_topic(history: History, 
 
 @given(histories(views=True))
 def test_score_is_computed_from_the_last_counts_of_the_day_of_creation(history: History) -> None:
-    """The score is that of the last counts of the day of creation."""
+    """Each of `likes`, `comments` and `views` is the (version, count) of that day's last event of its kind."""
     day = history.created_at.astimezone(SEOUL).date()
     same_day = [event for event in history.events if event.time.astimezone(SEOUL).date() == day]
     likes = max(((e.data["like_version"], e.data["like_count"]) for e in same_day if "like_version" in e.data), default=(0, 0))

@@ -1,4 +1,12 @@
-"""`manage.py rebuild` reads the log from a real broker, and produces the same data in Valkey as the live consumer did."""
+"""`manage.py rebuild` reads the log from a real broker, and produces the same data in Valkey as the live consumer did.
+
+A `History` builds the events of one article: each method, such as `create` or `like`, records an event and returns it. `publish`
+sends events to a real broker, and `consuming` runs a part of the worker in a thread. `feed.deliver` applies events to the
+projection (the service's copy of the articles in Valkey) without Kafka. `store` is the projection's storage, and `client` a plain
+client of its Valkey. Keys begin with `<service>:<SHAPE>.<n>`, where SHAPE is the version of the data's format, and n grows with
+each rebuild. `contents` returns all keys and values under such a prefix. `wait_until_taken` waits until so many records are
+consumed.
+"""
 
 from io import StringIO
 
@@ -33,9 +41,10 @@ def test_the_rebuilt_projection_equals_the_live_one(client, store, settings, boo
     assert output.getvalue().strip() == f"rebuilt popular from {len(events)} records"
     built = contents(client, f"popular:{SHAPE}.2")
     assert built == live
-    assert len(built[":index:day:2026-03-01"]) == 13
+    assert len(built[":index:day:2026-03-01"]) == 13  # Of the 15, one is deleted and one has no points.
     assert contents(client, f"popular:{SHAPE}.1") == {}
     with consuming(make_consumer()):
+        # The consumer continues in the rebuilt projection.
         publish(histories[0].like(BEGIN))
         wait_until_taken(store, len(events) + 1)
     assert "100" in ranked(store, "day:2026-03-01")

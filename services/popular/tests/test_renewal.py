@@ -1,4 +1,9 @@
-"""After an upgrade, Valkey data in the oldest format (from before format versions) is served until the worker has rebuilt it."""
+"""After an upgrade, Valkey data in the oldest format (from before format versions) is served until the worker has rebuilt it.
+
+A `History` builds the events of one article: each method, such as `create` or `like`, records an event and returns it. `publish`
+sends events to a real broker, and `consuming` runs a part of the worker in a thread. `make_renewal()` is the part that rebuilds
+outdated data from the log. `store` is the projection's storage, and `client` a plain client of its Valkey.
+"""
 
 from datetime import date
 
@@ -9,6 +14,7 @@ from redis import Redis
 from servicekit.consuming.rebuild import make_renewal
 from waiting import wait_until
 
+# An article's document in the oldest format. Counts are [version, count] by day, and the writer's id is missing.
 OLD = (
     '{"comments":{"2026-03-01":[1,1]},"content":{"board_id":"1","day":"2026-03-01","deleted":false,"title":"첫 글","version":1},'
     '"likes":{"2026-03-01":[1,1]}}'
@@ -28,7 +34,7 @@ def test_old_format_is_served_until_it_is_rebuilt(client: Redis, store, settings
     def item() -> dict[str, object]:
         return selectors.popular_list(date(2026, 3, 1))[0]
 
-    store.adopt()
+    store.adopt()  # As at the worker's start: the existing data becomes the live data.
     old = item()
     assert (old["title"], old["score"], old["writer_id"]) == ("첫 글", 5, None)
     with consuming(make_renewal()):

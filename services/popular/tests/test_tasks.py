@@ -1,4 +1,13 @@
-"""The periodic tasks: `compare` repairs Valkey from the article and comment services (the owners), and `prune` expires it."""
+"""The periodic tasks: `compare` repairs Valkey from the article and comment services (the owners), and `prune` expires it.
+
+A `History` builds the events of one article: each method, such as `create` or `like`, records an event and returns it.
+`feed.deliver` applies events to the projection (the service's copy of the articles in Valkey) without Kafka. The fixture `owners`
+fakes the article and comment services, and responds from the histories given to `owners.know`. A test that calls a history's
+method without delivering the event simulates a lost event.
+
+LIVE is the prefix of the projection's keys, and `contents` returns all keys and values under it. An article's document has the
+parts `content`, `likes` and `comments`; the last two map a day to [version, count].
+"""
 
 import json
 from datetime import date, datetime, timedelta
@@ -28,7 +37,7 @@ NOON = datetime(2026, 3, 1, 12, tzinfo=SEOUL)
 def _no_waiting_for_events(monkeypatch: pytest.MonkeyPatch) -> None:
     """Do not wait for events, since undelivered ones never come. Today is the articles' day of creation."""
     monkeypatch.setattr(comparing, "EVENT_TIMEOUT_SECONDS", 0.0)
-    monkeypatch.setattr(tasks, "is_read", lambda *_: True)
+    monkeypatch.setattr(tasks, "is_read", lambda *_: True)  # The consumer counts as caught up.
     monkeypatch.setattr(tasks, "today", lambda: DAY)
 
 
@@ -84,7 +93,7 @@ def test_comparison_repairs_a_wrong_score_and_a_missing_article(articles: list[H
     before = contents(client, LIVE)
     client.delete(f"{LIVE}:document:article:102")
     client.zadd(f"{LIVE}:index:day:2026-03-01", {"0000000000000000100": 1000})
-    assert repaired() == 4
+    assert repaired() == 4  # Three parts of 102, and the score of 100.
     assert contents(client, LIVE) == before
 
 
@@ -138,7 +147,7 @@ def test_expired_articles_are_pruned_and_the_comparison_does_not_restore_them(
 @given(histories(views=True), st.integers(0, 9))
 @pytest.mark.full
 def test_expected_document_equals_the_one_built_from_all_events(history: History, days: int) -> None:
-    """This holds on the day of the last event, and on any later one."""
+    """The comparison finds nothing to repair in a correct document, on the day of its last event or on any later day."""
     document = None
     for event in history.events:
         document = projection.handlers(SEOUL)[event.type](document or {}, event)

@@ -1,6 +1,10 @@
 """read-view's REST API through Django's test client: bodies, headers and errors.
 
-`feed` applies events to the projection (the copy in Valkey). `owners` fakes the article and comment services, its fallback.
+A `History` builds the events of one article: each method, such as `create` or `like`, records an event and returns it. Its
+default text is "본문", its writer is user 5, and `joined(id, name)` is the event of a new account. `feed.deliver` applies events
+to the projection (the service's copy of the articles in Valkey) without Kafka. For what the projection lacks, read-view falls
+back to the article and comment services, and then reports the source "origin". The fixture `owners` fakes the article and comment
+services, and responds from the histories given to `owners.know`. `no_owner` makes them unreachable.
 """
 
 from pathlib import Path
@@ -23,6 +27,7 @@ def web() -> Client:
 
 
 def written(number: int) -> History:
+    """Return the history of an article with this id that was edited, liked and commented on once each."""
     found = History(str(number))
     found.create()
     found.update(title="고친 글")
@@ -32,6 +37,7 @@ def written(number: int) -> History:
 
 
 def mark_caught_up(store) -> None:
+    """Record that the consumer has reached the end of the log. Until then, lists come from the fallback."""
     store.mark_ends(selectors.ALL_PARTITIONS)
 
 
@@ -127,7 +133,7 @@ def test_pruned_texts_are_fetched_from_the_article_service(web: Client, feed, st
     owners.know(*histories)
     feed.deliver(*histories[0].events, *histories[1].events)
     mark_caught_up(store)
-    assert store.drop_parts(projection.TEXT, projection.ARTICLE, projection.ALL_BOARDS, 1) == 1
+    assert store.drop_parts(projection.TEXT, projection.ARTICLE, projection.ALL_BOARDS, 1) == 1  # Keep one text.
     assert (web.get(f"{path}&view=short")["X-Source"], owners.requests) == ("projection", [])
     owners.is_down = True
     assert contents(web.get(path)) == ["본문", None]
@@ -185,6 +191,7 @@ def test_response_says_whether_the_tokens_owner_likes_the_article(web: Client, o
     owners.likes = {("100", headers["Authorization"])}
     assert web.get("/v1/articles/100", headers=headers).json()["liked"] is True
     assert web.get("/v1/articles/100", headers=bearer(8)).json()["liked"] is False
+    # A caller who knows the answer for the present like version gets None, which saves the lookup.
     known = [web.get(f"/v1/articles/100?liked_known_at={version}", headers=headers).json() for version in (0, 1)]
     assert [(body["like_version"], body["liked"]) for body in known] == [(1, True), (1, None)]
     response = web.get("/v1/articles/100", headers={"Authorization": "Bearer no-token"})

@@ -1,4 +1,12 @@
-"""Applying an event updates the article's document, its sorted-set indexes and the consumer's offset in a real Valkey."""
+"""Applying an event updates the article's document, its sorted-set indexes and the consumer's offset in a real Valkey.
+
+A `History` builds the events of one article: each method, such as `create` or `like`, records an event and returns it.
+`joined(id, name)` is the event of a new account. `feed.deliver` applies events to the projection (the service's copy of the
+articles in Valkey) without Kafka. `store` is the projection's storage, and `client` a plain client of its Valkey. Keys begin with
+`<service>:<SHAPE>.<n>`, where SHAPE is the version of the data's format, and n grows with each rebuild. `contents` returns all
+keys and values under such a prefix. The Hypothesis strategy `histories` draws a random history, and `deliveries` its events with
+the topics interleaved and some repeated.
+"""
 
 import pytest
 from event_histories import History, deliveries, histories, joined
@@ -15,6 +23,7 @@ def test_event_updates_the_document_the_index_and_the_offset(client, feed, store
     history = History("100", board_id="7")
     feed.deliver(history.create(), history.like(), history.comment())
     found = contents(client, f"read_view:{SHAPE}.1")
+    # All scores in this index are 0, so it sorts by the id, which is padded with zeros.
     assert found[":index:board:7"] == [("0000000000000000100", 0.0)]
     assert (found[":position:article-topic:0"], found[":position:comment-topic:0"]) == ("2", "1")
     assert store.documents("article", ["100"])[0]["likes"] == {"version": 1, "count": 1}

@@ -1,6 +1,13 @@
 """When a real Valkey is full, old articles are evicted, and readers get the same responses through the fallback.
 
-The fallback is the article and comment services, which the fixture `owners` fakes.
+The fallback is the article and comment services. The fixture `owners` fakes the article and comment services, and responds from
+the histories given to `owners.know`. A `History` builds the events of one article: each method, such as `create` or `like`,
+records an event and returns it. `feed.deliver` applies events to the projection (the service's copy of the articles in Valkey)
+without Kafka. `store` is the projection's storage, and `client` a plain client of its Valkey. `publish` sends events to a real
+broker, and `consuming` runs a part of the worker in a thread. `ranked` returns the ids in an index.
+
+The evictor removes the least recently active articles, but keeps pinned ones and the KEPT_MIN most active. `tasks.compare` is the
+periodic comparison of the projection with the two services.
 """
 
 from collections.abc import Iterator
@@ -26,7 +33,7 @@ LATER = BEGIN + timedelta(days=30)
 
 
 @pytest.fixture(autouse=True)
-def _small(client: Redis, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+def _small_limits(client: Redis, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     monkeypatch.setattr(eviction, "KEPT_MIN", 5)
     monkeypatch.setattr(eviction, "BATCH", 4)
     monkeypatch.setattr("servicekit.consuming.eviction.IDLE_CHECK_SECONDS", 0.1)
@@ -47,11 +54,12 @@ def posts(owners: FakeOwners, feed: Feed, store) -> list[History]:
     made[3].comment(BEGIN + timedelta(days=2))
     owners.know(*made)
     feed.deliver(*(event for history in made for event in history.events))
-    store.mark_ends(tasks.configured_projection().partitions)
+    store.mark_ends(tasks.configured_projection().partitions)  # The consumer counts as caught up.
     return made
 
 
 def run_evictor() -> None:
+    """Run the evictor's steps until it has nothing left to do."""
     evictor = eviction.make_evictor()
     assert any(evictor.step() for _ in range(100))
 
@@ -61,7 +69,7 @@ def evict(client: Redis) -> None:
     client.config_set("maxmemory", "1")
     run_evictor()
     client.config_set("maxmemory", "0")
-    client.delete("read_view:full")
+    client.delete("read_view:full")  # The flag that makes readers bypass a full Valkey.
 
 
 def get(path: str, **query: Any) -> dict[str, Any]:
@@ -116,7 +124,7 @@ def test_a_comment_or_a_pin_brings_an_article_back_even_after_an_outage(posts, c
     assert (page["items"][0]["id"], page["items"][0]["comment_count"], page["pinned"][0]["id"]) == ("100", 2, "102")
     assert "104" not in ranked(store, "all")
     run_evictor()
-    assert client.keys("*:stale:*") == []
+    assert client.keys("*:stale:*") == []  # No article waits to be fetched again.
 
 
 def test_neither_a_repeated_event_nor_a_slow_response_undoes_a_deletion(posts, client: Redis, feed: Feed, owners) -> None:
@@ -126,7 +134,7 @@ def test_neither_a_repeated_event_nor_a_slow_response_undoes_a_deletion(posts, c
         run_evictor()
 
     evict(client)
-    owners.after = delete_meanwhile
+    owners.after = delete_meanwhile  # Called after the fake has read its response, and before it sends it.
     get("articles/100")
     run_evictor()
     assert Client().get("/v1/articles/100").status_code == 410
@@ -180,8 +188,8 @@ def test_consumer_and_rebuild_finish_a_log_that_is_larger_than_valkeys_memory(
         wait_until_taken(store, len(made))
         wait_until(lambda: client.info("memory")["used_memory"] < 0.95 * limit, "room for the lock of a rebuild")
         call_command("rebuild", stdout=StringIO())
-    assert store.live_generation().number == 2
-    assert store.cutoff("article") is not None
+    assert store.live_generation().number == 2  # The rebuilt copy is in use.
+    assert store.cutoff("article") is not None  # Something was evicted.
     assert [item["id"] for item in get("articles", page_size=100, view="short")["items"]] == [
         history.article_id for history in made[::-1]
     ]

@@ -1,4 +1,9 @@
-"""Every field that `board_events.fields` declares for the lists of posts is in the projection and in the API's description."""
+"""Every field that `board_events.fields` declares for the lists of posts is in the projection and in the API's description.
+
+`PostSummary` declares the fields of a list item, and POST_HEADINGS names the typed texts among them, such as the title.
+`History(...).create` builds an article's creation event, `projection.written` turns it into the stored document, and
+`projection.summary` turns that into a list item.
+"""
 
 from dataclasses import replace
 

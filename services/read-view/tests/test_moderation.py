@@ -1,4 +1,14 @@
-"""read-view's lists reflect moves, pins and locks, whether they arrive by event, by fallback request or by reconciliation."""
+"""read-view's lists reflect moves, pins and locks, whether they arrive by event, by fallback request or by the comparison.
+
+The fallback ("origin") asks the article service directly, and `at_least=<version>` forces it if the stored version is older. The
+comparison is a periodic task that repairs the projection from that service.
+
+A `History` builds the events of one article: each method, such as `create` or `like`, records an event and returns it. `pin` and
+`lock` toggle, and `update` also restores a hidden article. `feed.deliver` applies events to the projection (the service's copy of
+the articles in Valkey) without Kafka. The fixture `owners` fakes the article and comment services, and responds from the
+histories given to `owners.know`. The Hypothesis strategy `histories` draws a random history, and `deliveries` its events with the
+topics interleaved and some repeated.
+"""
 
 from typing import Any
 
@@ -43,6 +53,7 @@ def listed(board_id: str) -> list[tuple[list[str], int, list[str]]]:
     return [(ids(page["items"]), page["total"], ids(page["pinned"])) for page in pages]
 
 
+# What `listed` returns for a board with the pinned article 100, and for an empty board.
 THERE, GONE = [(["100"], 1, ["100"])] * len(SORTS), [([], 0, [])] * len(SORTS)
 
 
@@ -114,7 +125,7 @@ def test_slow_fallback_response_does_not_undo_a_later_decision(post: History, fe
         if path.endswith("/states"):
             feed.deliver(post.hide(), post.move("2"), post.update(), post.lock())
 
-    owners.after = decide
+    owners.after = decide  # Called after the fake has read its response, and before it sends it.
     found = get("/100?at_least=2")
     assert (found["board_id"], found["locked"], listed("1"), listed("2")) == ("2", True, GONE, THERE)
 

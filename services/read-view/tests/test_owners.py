@@ -1,4 +1,14 @@
-"""The client of the article and comment services (the owners), against HTTP fakes: timeouts, circuit breakers and coalescing."""
+"""The client of the article and comment services (the owners), against HTTP fakes: timeouts, circuit breakers and coalescing.
+
+read-view uses this client for articles that its projection (its copy in Valkey, the fixture `store`) lacks, and stores the
+responses there. A `History` builds the events of one article: each method, such as `create` or `like`, records an event and
+returns it. `feed.deliver` applies events to the projection.
+
+The fixture `owners` fakes the article and comment services, and responds from the histories given to `owners.know`. It calls
+`owners.before` before it reads a response's data, and `owners.after` before it sends that, so tests can block or overtake a
+request. `owners.paths` lists the requests. At most WAITING_MAX callers may wait at once; the semaphore `_slots` counts the free
+places.
+"""
 
 import threading
 import time
@@ -83,7 +93,7 @@ def test_concurrent_reads_of_one_article_share_one_request(services, owners: Fak
     owners.before = lambda path: gate.wait(30)
     with ThreadPoolExecutor(owners_module.WAITING_MAX) as pool:
         futures = [pool.submit(services.articles, ["100"]) for _ in range(owners_module.WAITING_MAX)]
-        wait_until(lambda: services._slots._value == 0, "all wait")
+        wait_until(lambda: services._slots._value == 0, "all callers to be waiting")
         gate.set()
         results = [future.result(30)[0] for future in futures]
     assert len({str(result) for result in results}) == 1
@@ -135,7 +145,7 @@ def test_callers_beyond_the_bulkhead_limit_fail_fast(services, owners: FakeOwner
     owners.before = lambda path: gate.wait(30)
     with ThreadPoolExecutor(owners_module.WAITING_MAX) as pool:
         futures = [pool.submit(services.articles, ["100"]) for _ in range(owners_module.WAITING_MAX)]
-        wait_until(lambda: services._slots._value == 0, "all wait")
+        wait_until(lambda: services._slots._value == 0, "all callers to be waiting")
         with pytest.raises(Unavailable):
             services.articles(["100"])
         gate.set()
@@ -244,6 +254,7 @@ def test_older_event_after_the_response_changes_nothing(services, owners: FakeOw
 
 def test_a_finished_request_is_not_shared_though_it_is_still_listed(services, owners: FakeOwners) -> None:
     owners.know(history())
+    # `_flights` has the requests in flight, by their tuple of article ids.
     finished = services._flights["100",] = Future()
     finished.set_result([None])
     assert services.articles(["100"])[0]["content"]["version"] == 1

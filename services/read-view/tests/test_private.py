@@ -1,4 +1,11 @@
-"""Posts on private boards are left out of read-view's responses, even before the event of a move has arrived."""
+"""Posts on private boards are left out of read-view's responses, even before the event of a move has arrived.
+
+The fixture `reading` fakes the reading policy: `reading.set` gives the site or boards an audience (everybody, members or staff),
+and says which board each post is on. It takes effect at once, while the projection (read-view's copy in Valkey) changes only by
+the events given to `feed.deliver`. A `History` builds the events of one article: each method, such as `create` or `like`, records
+an event and returns it. `Client()` is a guest, and `client_of(id)` a member. The service key is a secret with which services read
+from each other.
+"""
 
 from typing import Any
 
@@ -24,7 +31,7 @@ def _posts(reading: Reading, feed: Feed, store: ProjectionStore, no_owner: None)
     for post in posts:
         feed.deliver(post.create(), *(post.like() for _ in range(int(post.article_id) % 3)))
     feed.deliver(posts[0].pin(), posts[9].pin(), posts[3].comment())
-    store.mark_ends(configured_projection().partitions)
+    store.mark_ends(configured_projection().partitions)  # The consumer counts as caught up.
     reading.set(
         boards={1: "everybody", 2: "everybody", 3: "members", 4: "staff"},
         posts={post.article_id: post.board_id for post in posts},

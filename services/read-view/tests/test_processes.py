@@ -1,4 +1,10 @@
-"""Tests of the web and worker processes as real subprocesses, started by manage.py."""
+"""Tests of the web and worker processes as real subprocesses, started by manage.py.
+
+`ServiceProcess` runs `manage.py web` or `worker` with a log file, and `ready()` requests its readiness probe. A `History` builds
+the events of one article: each method, such as `create` or `like`, records an event and returns it. `publish` sends events to a
+real broker, and `feed.deliver` applies events to the projection (the service's copy of the articles in Valkey) without Kafka.
+`owners` fakes the article and comment services, which read-view asks for articles that it lacks.
+"""
 
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -13,7 +19,7 @@ from waiting import wait_until
 
 pytestmark = pytest.mark.full
 MANAGE = Path(__file__).resolve().parents[1] / "manage.py"
-NOBODY = "http://127.0.0.1:1"
+CLOSED_PORT_URL = "http://127.0.0.1:1"
 
 
 def test_article_is_served_from_events_while_the_article_and_comment_services_are_down(
@@ -23,8 +29,8 @@ def test_article_is_served_from_events_while_the_article_and_comment_services_ar
     environment = {
         "KAFKA_BOOTSTRAP_SERVERS": bootstrap_servers,
         "VALKEY_URL": valkey_server.url,
-        "ARTICLE_URL": NOBODY,
-        "COMMENT_URL": NOBODY,
+        "ARTICLE_URL": CLOSED_PORT_URL,
+        "COMMENT_URL": CLOSED_PORT_URL,
     }
     with (
         ServiceProcess(MANAGE, "worker", tmp_path / "worker", **environment) as worker,
@@ -51,11 +57,11 @@ def test_projected_article_is_served_while_other_requests_wait_for_a_hanging_ser
     """Fifty requests want a missing article. If each held a thread until its timeout, the last would wait twelve seconds."""
     feed.deliver(History("200").create())
     gate = threading.Event()
-    owners.before = lambda path: gate.wait(60)
+    owners.before = lambda path: gate.wait(60)  # Every request to the fake hangs.
     environment = {"VALKEY_URL": valkey_server.url, "ARTICLE_URL": owners.url, "COMMENT_URL": owners.url}
     with ServiceProcess(MANAGE, "web", tmp_path / "web", **environment) as web, ThreadPoolExecutor(50) as pool:
         lost = [pool.submit(requests.get, f"{web.url}/v1/articles/{number}", timeout=60) for number in range(300, 350)]
-        wait_until(lambda: owners.requests, "a question to the origin")
+        wait_until(lambda: owners.requests, "a request to the article service")
         assert requests.get(f"{web.url}/v1/articles/200", timeout=6).status_code == 200
         assert {future.result().status_code for future in lost} == {503}
         gate.set()

@@ -1,4 +1,12 @@
-"""The pure functions that merge events and service responses into an article's document. Only newer versions are applied."""
+"""The pure functions that merge events and service responses into an article's document. Only newer versions are applied.
+
+A document is an article's stored state, and `summary` its item in a list. `projection.change(...).places` maps each sorted index
+to the article's score in it, where None removes the article.
+
+A `History` builds the events of one article: each method, such as `create` or `like`, records an event and returns it. Its text
+is always "본문", and its writer user 5. `joined` and `left` are the events of a new and a deleted account. The Hypothesis
+strategy `histories` draws a random history, and `deliveries` its events with the topics interleaved and some repeated.
+"""
 
 import random
 from datetime import timedelta
@@ -20,6 +28,7 @@ def apply(document: Document | None, event: Envelope) -> Document:
 
 
 def document(events: list[Envelope]) -> Document:
+    """Apply the events in this order to an empty document, and return the result."""
     found: Document | None = None
     for event in events:
         found = apply(found, event)

@@ -1,4 +1,11 @@
-"""`manage.py rebuild` reads the log from a real broker, and produces the same data in Valkey as the live consumer did."""
+"""`manage.py rebuild` reads the log from a real broker, and produces the same data in Valkey as the live consumer did.
+
+A `History` builds the events of one article: each method, such as `create` or `like`, records an event and returns it. `publish`
+sends events to a real broker, and `consuming` runs a part of the worker in a thread. `store` is the projection's storage, and
+`client` a plain client of its Valkey. Keys begin with `<service>:<SHAPE>.<n>`, where SHAPE is the version of the data's format,
+and n grows with each rebuild. `contents` returns all keys and values under such a prefix. `wait_until_taken` waits until so many
+records are consumed.
+"""
 
 from io import StringIO
 
@@ -29,7 +36,7 @@ def test_the_rebuilt_projection_equals_the_live_one(client, store, settings, boo
         wait_until_taken(store, len(events))
         live = contents(client, f"read_view:{SHAPE}.1")
         output = StringIO()
-        # The consumer goes on meanwhile, and on the new one afterwards.
+        # The consumer keeps running during the rebuild, and then continues in the rebuilt projection.
         call_command("rebuild", stdout=output)
         assert output.getvalue().strip() == f"rebuilt read_view from {len(events)} records"
         assert contents(client, f"read_view:{SHAPE}.2") == live

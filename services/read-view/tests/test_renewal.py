@@ -1,4 +1,13 @@
-"""After an upgrade, Valkey data in the oldest format (from before format versions) is served until the worker has rebuilt it."""
+"""After an upgrade, Valkey data in the oldest format (from before format versions) is served until the worker has rebuilt it.
+
+A `History` builds the events of one article: each method, such as `create` or `like`, records an event and returns it. `publish`
+sends events to a real broker, and `consuming` runs a part of the worker in a thread. `make_renewal()` is the part that rebuilds
+outdated data from the log. `store` is the projection's storage, and `client` a plain client of its Valkey. `no_owner` makes the
+article service, which is the fallback, unreachable.
+
+The old keys begin with `read_view:1`, and the new ones with `read_view:<SHAPE>.<n>`, where SHAPE is the format's version and n
+grows with each rebuild. The Korean texts are "본문" (body), "첫 글" (first post) and "고친 글" (edited post).
+"""
 
 import pytest
 from django.test import Client
@@ -29,13 +38,13 @@ def write_old(client: Redis) -> None:
 
 def test_old_format_is_served_with_the_fields_that_it_has(client: Redis, store, no_owner) -> None:
     write_old(client)
-    store.adopt()
+    store.adopt()  # As at the worker's start: the existing data becomes the live data.
     web = Client()
     article = web.get("/v1/articles/100").json()
     assert (article["content"], article["writer_name"], article["event"], article["like_version"]) == ("본문", None, None, 1)
     assert [item["excerpt"] for item in web.get("/v1/articles?board_id=1").json()["items"]] == ["본문"]
     assert web.get("/v1/articles/101").status_code == 410
-    # It has no list of all boards, and the origin that has one is down.
+    # The old format has no list across all boards, and the article service is down.
     assert web.get("/v1/articles").status_code == 503
     assert web.get("/v1/comparison").status_code == 404
 
@@ -70,7 +79,7 @@ def test_old_format_receives_events_until_it_is_rebuilt(
 
 
 def test_projection_in_the_current_format_is_not_rebuilt(client: Redis, store, feed) -> None:
-    """It needs no broker."""
+    """This test has no broker, which a rebuild would need."""
     feed.deliver(History("100").create())
     before = contents(client, f"read_view:{SHAPE}.1")
     with consuming(make_renewal()):

@@ -1,4 +1,10 @@
-"""`POST /v1/replays` lets staff apply an event again that has become a dead letter, here because of a corrupt document."""
+"""`POST /v1/replays` lets staff apply an event again that has become a dead letter, here because of a corrupt document.
+
+A `History` builds the events of one article: each method, such as `create` or `like`, records an event and returns it. `publish`
+sends events to a real broker, and `consuming` runs a part of the worker in a thread. `store` is read-view's data in Valkey,
+`client` a plain client of that Valkey, and `taken(store)` the number of records consumed. `client_of` returns a logged-in HTTP
+client.
+"""
 
 import pytest
 from confluent_kafka import Consumer, TopicPartition
@@ -46,12 +52,14 @@ def test_dead_letter_can_be_replayed_once_its_document_is_repaired(
         publish(history.create())
         wait_until(lambda: client.exists(DOCUMENT), "the article")
         good = client.get(DOCUMENT)
+        # The first like fails on the damaged document. After the repair, a second like is applied.
         client.set(DOCUMENT, DAMAGED)
         publish(history.like())
         wait_until(lambda: dead_letter_count(bootstrap_servers) == 1, "a dead letter")
         client.set(DOCUMENT, good)
         publish(history.like())
         wait_until(lambda: taken(store) == 3, "the next event")
+        # Replay the first like, at offset 1 of the only partition that has records. Doing so twice is harmless.
         partition = next(number for number in range(3) if (store.positions([("article-topic", number)])["article-topic", number]))
         address = {"topic": "article-topic", "partition": partition, "offset": 1}
         for _ in range(2):

@@ -1,4 +1,10 @@
-"""Republished events (the services' current state, sent to Kafka again) change only what differs from the projection."""
+"""Republished events (the services' current state, sent to Kafka again) change only what differs from the projection.
+
+A `History` builds the events of one article: each method, such as `create` or `like`, records an event and returns it.
+`feed.deliver` applies events to the projection (the service's copy of the articles in Valkey) without Kafka. A live update is a
+message to open pages, on the Valkey channel `read_view:news`. `projection.written`, `commented` and `comments_counted` are pure
+event handlers: each takes an article's stored document and returns the new one.
+"""
 
 from dataclasses import replace
 
@@ -22,10 +28,12 @@ def test_unchanged_republished_event_sends_no_live_update(feed: Feed, client: Re
         assert subscription.get_message(timeout=30)["type"] == "subscribe"
         feed.deliver(*map(republished, history.events))
         feed.deliver(republished(history.update()))
+        # The first message is about the edit, so the unchanged events have sent none.
         assert '"version":2' in subscription.get_message(timeout=30)["data"]
 
 
 def test_republished_count_resets_the_time_of_a_comment_that_a_restore_lost() -> None:
+    """The comment service was restored from a backup that lacks the second comment, and republishes its count."""
     history = History("100")
     kept, lost = history.comment(), history.comment()
     document = projection.commented(projection.commented({}, kept), lost)
@@ -34,12 +42,13 @@ def test_republished_count_resets_the_time_of_a_comment_that_a_restore_lost() ->
         data = {"comment_count": 1, "comment_version": version, "last_comment_at": format_time(kept.time)}
         return replace(kept, type=comment_types.COUNTED, data=data)
 
-    assert projection.comments_counted(document, counted(1)) == document
+    assert projection.comments_counted(document, counted(1)) == document  # An older version is ignored.
     expected = projection.commented({}, kept) | {"comments": {"version": 3, "count": 1}}
     assert projection.comments_counted(document, counted(3)) == expected
 
 
 def test_republished_event_does_not_bring_back_a_pruned_text() -> None:
+    """A periodic task drops the texts of old articles from Valkey to save memory."""
     created = History("100").create()
     document = projection.written({}, republished(created))
     del document[projection.TEXT]

@@ -1,7 +1,13 @@
 """Reads use the projection in Valkey, and fall back to the article and comment services (the owners) for what it lacks.
 
-`feed` applies events, `owners` fakes those services, and `no_owner` makes them unreachable. The source "origin" means the
-fallback.
+A `History` builds the events of one article: each method, such as `create` or `like`, records an event and returns it. Its text
+is always "본문", and its writer user 5; `joined(id, name)` is the event of a new account. `feed.deliver` applies events to the
+projection (the service's copy of the articles in Valkey) without Kafka. The fixture `owners` fakes the article and comment
+services, and responds from the histories given to `owners.know`. `owners.after` is called just before a response is sent, and
+`no_owner` makes those services unreachable.
+
+A result's `provenance.source` is "projection", or "origin" for the fallback. `at_least` asks for a minimum version of an article.
+`Page(size, number, behind)` selects a page, where `behind` is a parsed cursor: `Position(article id, sort, score)`.
 """
 
 from datetime import timedelta
@@ -25,6 +31,7 @@ def written(number: int, **given: str) -> History:
 
 
 def mark_caught_up(store) -> None:
+    """Record that the consumer has reached the end of the log. Until then, lists come from the fallback."""
     store.mark_ends(selectors.ALL_PARTITIONS)
 
 
@@ -291,9 +298,9 @@ def test_writers_list_spans_boards_and_leaves_out_deleted_articles(feed: Feed, s
     assert listed(selectors.articles_of_writer("5", selectors.Page(2))) == ["101", "100"]
 
 
-@pytest.mark.parametrize("half", [True, False])
+@pytest.mark.parametrize("has_some_articles", [True, False])
 def test_list_comes_from_the_article_service_until_the_consumer_has_caught_up(
-    owners: FakeOwners, feed: Feed, store, half: bool
+    owners: FakeOwners, feed: Feed, store, has_some_articles: bool
 ) -> None:
     """A projection that has some articles may still lack others. The fallback takes two requests."""
     old, new = written(100), written(101)
@@ -301,7 +308,7 @@ def test_list_comes_from_the_article_service_until_the_consumer_has_caught_up(
     new.like()
     owners.know(new, old)
     feed.deliver(joined("5", "민지"))
-    if half:
+    if has_some_articles:
         feed.deliver(*old.events)
     result = page()
     assert (listed(result), result.provenance.source, result.body["total"]) == (["101", "100"], "origin", 2)
@@ -327,7 +334,7 @@ def test_cursor_of_a_fallback_page_continues_in_the_projection(owners: FakeOwner
     owners.know(old, new)
     first = page(page_size=1)
     assert (first.provenance.source, first.body["next_cursor"]) == ("origin", "101")
-    # One is shown, and there is a next page.
+    # The fallback's total is a lower bound: the article shown, and one more because there is a next page.
     assert first.body["total"] == 2
     feed.deliver(*old.events, *new.events)
     mark_caught_up(store)

@@ -1,6 +1,13 @@
 """The periodic tasks. `compare` reconciles Valkey with the article and comment services, and `prune` drops old texts.
 
-The fixture `owners` fakes those services, and `feed` applies events.
+A `History` builds the events of one article: each method, such as `create` or `like`, records an event and returns it.
+`feed.deliver` applies events to the projection (the service's copy of the articles in Valkey) without Kafka. The fixture `owners`
+fakes the article and comment services, and responds from the histories given to `owners.know`. `owners.before` and `owners.after`
+are called around each response.
+
+LIVE is the prefix of the projection's keys, and `contents` returns all keys and values under it. An article's document has parts
+(`content`, `likes`, ...), and the report's `repaired` counts wrong parts and index entries. `left_to_events` counts the
+differences that were not repaired because the consumer lags, which `tasks.is_read` decides.
 """
 
 import json
@@ -117,7 +124,7 @@ def test_prune_keeps_the_newest_texts_and_older_ones_are_fetched_on_demand(
     before = contents(client, LIVE)
     monkeypatch.setattr(tasks, "TEXTS_MAX", 2)
     tasks.prune()
-    # The one with the highest id is deleted, and has none.
+    # Article 104 is deleted and has no text, so the two newest texts are those of 102 and 103.
     assert before.keys() - contents(client, LIVE).keys() == {":text:article:100", ":text:article:101"}
     assert report()["repaired"] == 0
     sources = []
@@ -279,6 +286,7 @@ def test_unexpected_exception_is_reported_and_ends_only_that_run(
 def test_comparison_deletes_nothing_while_a_service_reports_a_lost_database(
     histories: list[History], owners: FakeOwners, state: str, message: str
 ) -> None:
+    # The services have no articles, and `log` is what they report about their database compared with the Kafka log.
     owners.histories, owners.log = {}, state
     found = report()
     assert (found["repaired"], found["complete"]) == (0, False)

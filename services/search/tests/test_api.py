@@ -1,4 +1,15 @@
-"""GET /v1/search: filters, sort orders, paging, a lagging index, and Korean particles. `index` writes posts and runs queries."""
+"""GET /v1/search: filters, sort orders, paging, a lagging index, and Korean particles.
+
+The fixture `index` is an empty search index. `index.write(title, content)` indexes a new post and returns its `History`, whose
+methods (`comment`, `hide`, ...) build further events, and `index.take` applies events. `index.ask` returns a search's response,
+and `index.found` only its ids. `post` builds a (history, creation event) pair without indexing it, and `saying` copies an event
+with other data. A post's first comment has the id "1001" and the text "댓글" ("comment"). Posts are by user 5, and comments by
+user 9. Other Korean words, such as "서울" (Seoul), are arbitrary search terms.
+
+Matches are ranked and counted in blocks of `ranking.BLOCK`. The index's clock stands still at NOW_MS, so a test makes the index
+lag by advancing it. `Step(topic, partition, old, new)` moves the Kafka offset that is stored with the index from `old` to `new`.
+`Progress` is a consumer's (offset, end offset, has caught up).
+"""
 
 from datetime import timedelta
 from typing import Any
@@ -89,6 +100,7 @@ def test_response_reports_whether_the_index_is_building_current_or_behind(index:
     store.bind(Step(*PARTITIONS[0], 0, 1000), "a topic's id")
     store.skip(Step(*PARTITIONS[0], 1000, 1030))
     store.note_progress({PARTITIONS[0]: Progress(1030, 1100, False), PARTITIONS[1]: Progress(0, 20, False)})
+    # 30 of 120 records are read, counting from offset 1000, where the first partition begins.
     assert index.ask("a")["index"] == {"state": "building", "percent": 25, "age_ms": None}
     index.take()
     assert index.ask("a")["index"] == {"state": "current", "percent": 100, "age_ms": 0}
@@ -104,6 +116,8 @@ def test_lagging_index_returns_only_results_that_the_other_services_confirm(
     kept, edited, moved, gone = (index.write("댓글") for _ in range(4))
     index.take(kept.comment(), kept.comment(), kept.comment())
     index.take(saying(edited.comment(), comment_id="2001"), saying(gone.comment(), comment_id="3001"))
+    # What the article and comment services have now: one post is edited ("고침"), one moved and one deleted, and of the comments,
+    # 1002 is edited and 1003 deleted.
     state = {"board_id": "1", "writer_id": "5", "title": "댓글", "content": ""}
     articles = {kept.article_id: state, edited.article_id: state | {"title": "고침"}, moved.article_id: state | {"board_id": "2"}}
     comments = {"1001": {"content": "댓글"}, "1002": {"content": "고침"}, "2001": {"content": "댓글"}}
@@ -136,6 +150,7 @@ def test_index_that_is_far_behind_gets_a_503_when_results_cannot_be_confirmed(
 
 
 def test_a_query_that_finds_nothing_is_tried_without_its_particles(index: Index) -> None:
+    """Korean attaches particles (를, 을, 는, 에서) to nouns. `stems` maps each typed query to the one that is used."""
     post = index.write("남산 야경 사진 구합니다", "서울에서 C++ 하고 자전거 타고, 사과 먹고 C 공부. 생산 불가")
     stems = {
         "자전거를": "자전거",
@@ -151,6 +166,7 @@ def test_a_query_that_finds_nothing_is_tried_without_its_particles(index: Index)
         assert (found["query"], found["without_particles"], found["count"]) == (used, True, 1)
         (hit,) = found["items"]
         assert hit["article_id"] == post.article_id and hit["title"]["marks"] + hit["excerpt"]["marks"]
+    # These are not retried: one matches as typed, one is quoted, and the rest would not find anything either.
     for typed, count in {"서울에서": 1, '"자전거를"': 0, "산불": 0, "산불이": 0, "산을": 0, "(산을)": 0, "집으로": 0}.items():
         found = index.ask(typed)
         assert (found["query"], found["without_particles"], found["count"]) == (typed, False, count)
@@ -158,6 +174,7 @@ def test_a_query_that_finds_nothing_is_tried_without_its_particles(index: Index)
 
 @pytest.mark.parametrize("sort", selectors.SORTS)
 def test_next_page_keeps_the_query_without_particles(index: Index, sort: str) -> None:
+    """ "자전거를" is "자전거" (bicycle) with a particle. A new exact match must not change a running search."""
     older, _ = index.write("자전거"), index.write("자전거")
     cursor = index.ask("자전거를", page_size=1, sort=sort)["next_cursor"]
     exact = index.write("자전거를 팝니다")

@@ -1,4 +1,14 @@
-"""The search worker's consumer against a real broker: first start, rebuilds, dead letters, and a replaced or truncated log."""
+"""The search worker's consumer against a real broker: first start, rebuilds, dead letters, and a replaced or truncated log.
+
+The fixture `index` is an empty search index. `index.write(title, content)` indexes a new post and returns its `History`, whose
+methods (`comment`, `hide`, ...) build further events, and `index.take` applies events. `index.ask` returns a search's response,
+and `index.found` only its ids. `post` builds a (history, creation event) pair, and `publish` sends events to the broker. A post's
+first comment has the id "1001" and the text "댓글" ("comment"). "서울" (Seoul) and "부산" (Busan) are search terms.
+
+`Step(topic, partition, old, new)` moves the Kafka offset that is stored with the index from `old` to `new`. SHAPE is the version
+of the index's format, and NEXT the tables that a rebuild fills. `either_database` runs a test on SQLite, and in the soak tier on
+PostgreSQL too.
+"""
 
 import io
 import json
@@ -33,6 +43,7 @@ def _broker(bootstrap_servers: str, settings) -> None:
 
 @contextmanager
 def worker() -> Iterator[None]:
+    """Run the consumer in a thread during the block, and then wait until it reports no problem."""
     consumer = make_consumer()
     run = consumer.run
 
@@ -81,9 +92,10 @@ def test_one_failing_event_of_a_batch_is_a_dead_letter_and_can_be_replayed(index
     with monkeypatch.context() as patch:
         patch.setitem(projection.HANDLERS, "article.updated", lambda entries, data: 1 / 0)
         with worker():
-            wait_until(lambda: sum(index.indexing.store.begin(PARTITIONS).values()) == 4, "all records")
-    index.take()
+            wait_until(lambda: sum(index.indexing.store.begin(PARTITIONS).values()) == 4, "all records")  # The stored offsets.
+    index.take()  # Without events, this only marks the index as caught up.
     assert (index.found("서울"), index.found("댓글")) == ([article.article_id], ["1001"])
+    # The partition with the article's three events. The failed edit is the second.
     ((topic, number),) = (key for key, offset in index.indexing.store.begin(PARTITIONS).items() if offset == 3)
     address = {"topic": topic, "partition": number, "offset": 1}
     assert Client().post("/v1/replays", address, "application/json", headers=bearer(1, staff=True)).status_code == 200
@@ -96,7 +108,7 @@ def test_index_that_does_not_match_the_log_is_rebuilt(index: Index, publish: Pub
     index.write("its deletion is not in this log")
     store, first = index.indexing.store, PARTITIONS[0]
     if how == "of another log":
-        store.bind(Step(*first, 0, 0), "another id")
+        store.bind(Step(*first, 0, 0), "another id")  # The offset belongs to a topic with another id.
     else:
         store.skip(Step(*first, 0, 1 if how == "older than a cut" else 50))
     if how == "older than a cut":

@@ -1,4 +1,10 @@
-"""After a purge, no database file contains a word that was deleted or edited away. A backup never contains indexed text."""
+"""After a purge, no database file contains a word that was deleted or edited away. A backup never contains indexed text.
+
+A purge is the command that erases deleted data from all files. The fixture `index` is an empty search index. `index.write(title,
+content)` indexes a new post and returns its `History`, whose methods (`comment`, `hide`, ...) build further events, and
+`index.take` applies events. `index.ask` returns a search's response, and `index.found` only its ids. `post` builds a (history,
+creation event) pair without indexing it, and `saying` copies an event with other data.
+"""
 
 import io
 import os
@@ -21,6 +27,7 @@ pytestmark = pytest.mark.full
 
 
 def stored() -> bytes:
+    """Return the raw bytes of all files of the database."""
     if connection.vendor == "sqlite":
         path = Path(connection.settings_dict["NAME"])
         return b"".join(file.read_bytes() for file in path.parent.glob(f"{path.name}*"))
@@ -30,7 +37,7 @@ def stored() -> bytes:
 
 
 def test_purge_erases_deleted_words_from_every_database_file(index: Index, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("search.engines.STEP_PAGES", 2)
+    monkeypatch.setattr("search.engines.STEP_PAGES", 2)  # Makes the purge take many steps.
     draw = random.Random(1)
     words = [f"{draw.getrandbits(80):020x}" for _ in range(400)]
     kept, edited, deleted, comments = (words[start::4] for start in range(4))
@@ -39,6 +46,7 @@ def test_purge_erases_deleted_words_from_every_database_file(index: Index, monke
         made = [post(word, f"{word} 본문") for word in texts[:3]]
         index.take(*(event for _, event in made), saying(made[2][0].comment(), content=texts[3]))
         articles.append([history for history, _ in made])
+    # The tables that an interrupted rebuild has left behind (NEXT) contain deleted words too.
     with NEXT.engine.writing():
         NEXT.create()
     Indexing(NEXT).apply_all([], [post(" ".join(deleted[:5]))[1]])

@@ -1,4 +1,11 @@
-"""Neither search results nor counts reveal anything about texts on boards that the reader may not read."""
+"""Neither search results nor counts reveal anything about texts on boards that the reader may not read.
+
+The fixture `index` is an empty search index. `index.write(title, content)` indexes a new post and returns its `History`, whose
+methods (`comment`, `hide`, ...) build further events, and `index.take` applies events. `index.ask` returns a search's response,
+and `index.found` only its ids. "댓글" ("comment") is the text of every comment. The fixture `reading` fakes the reading policy:
+`reading.set` gives the site or boards an audience (everybody, members or staff), and says which board each post is on.
+`index.ask` searches as a guest, and `client_of(7)` is a member.
+"""
 
 import pytest
 from django.test import Client
@@ -27,6 +34,7 @@ def test_move_to_a_private_board_applies_before_its_event_arrives(index: Index, 
 def test_paging_finds_every_readable_text_among_private_ones(
     index: Index, reading: Reading, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    # Small limits for the matches that are ranked together and the texts that one request checks, so that paging crosses both.
     monkeypatch.setattr("search.ranking.BLOCK", 3)
     monkeypatch.setattr("search.scanning.CANDIDATES_MAX", 12)
     written = [post("club minutes", board_id="2" if number % 6 else "1") for number in range(40)]

@@ -1,4 +1,12 @@
-"""What a search finds after each kind of event, in any order. `index.take` applies events, and `index.found` searches."""
+"""What a search finds after each kind of event, in any order.
+
+The fixture `index` is an empty search index. `index.write(title, content)` indexes a new post and returns its `History`, whose
+methods (`comment`, `hide`, ...) build further events, and `index.take` applies events. `index.ask` returns a search's response,
+and `index.found` only its ids. `post` builds a (history, creation event) pair without indexing it, and `saying` copies an event
+with other data. A post's first comment has the id "1001" and the text "댓글" ("comment"). `edit_comment` changes that to "고친
+댓글", and `uncomment` deletes a comment. Other Korean words are arbitrary search terms. Posts are by user 5, and comments by user
+9. `Step(topic, partition, old, new)` moves the Kafka offset that is stored with the index from `old` to `new`.
+"""
 
 from dataclasses import replace
 
@@ -32,6 +40,7 @@ def test_comments_are_moved_hidden_and_deleted_with_their_article(index: Index) 
     assert index.found("댓글", board_id="3") == both
     index.take(article.delete(), article.comment())
     assert index.found("댓글") == []
+    # The rows of deleted texts stay, but are empty.
     assert set(run("SELECT title, content, writer_id FROM live_entry")) == {(None, None, None)}
 
 
@@ -69,11 +78,13 @@ def test_any_event_order_and_duplicates_give_the_same_results(index: Index, data
         hits = index.ask(word, sort="newest", page_size=100)["items"]
         return [(hit["comment_id"], hit["board_id"], hit["writer_id"]) for hit in hits if hit["article_id"] == article.article_id]
 
+    # The hits for the last title ("마지막") and for both words of the edited comment. The earlier titles find nothing.
     shown = [[(None, "2", "5")], [("1001", "2", "9")], [("1001", "2", "9")]] if last == "update" else [[], [], []]
     assert [found(word) for word in ("처음", "중간", "마지막", "고친", "댓글")] == [[], [], *shown]
 
 
 def test_an_article_and_comments_of_one_millisecond_and_one_id_are_all_found(index: Index, monkeypatch) -> None:
+    """A text's number in the index is its creation time plus SEQUENCE_BITS bits. With one bit, these numbers must collide."""
     monkeypatch.setattr("search.entries.SEQUENCE_BITS", 1)
     article = index.write("댓글")
     index.take(
@@ -89,5 +100,6 @@ def test_event_and_its_offset_are_committed_together(index: Index) -> None:
     with pytest.raises(KeyError):
         index.indexing.apply_all([Step("article-topic", 0, 0, 2)], [event, replace(event, data={})])
     assert (index.entries(), index.indexing.store.positions([("article-topic", 0)])) == ([], {("article-topic", 0): 0})
+    # The replay of a dead letter neither checks nor changes the offset.
     index.indexing.apply(Step("article-topic", 0, 5, 6, is_repeated=True), event)
     assert (len(index.entries()), index.indexing.store.positions([("article-topic", 0)])) == (1, {("article-topic", 0): 0})

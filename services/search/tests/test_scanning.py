@@ -1,4 +1,13 @@
-"""A phrase search checks a bounded number of texts, reports when it stops early, and loses no match across pages."""
+"""A phrase search checks a bounded number of texts, reports when it stops early, and loses no match across pages.
+
+A candidate is a text that has all words of the phrase in any order, and one request checks at most CANDIDATES_MAX of them. The
+fixture `index` is an empty search index. `index.write(title, content)` indexes a new post and returns its `History`, whose
+methods (`comment`, `hide`, ...) build further events, and `index.take` applies events. `index.ask` returns a search's response,
+and `index.found` only its ids. `post` builds a (history, creation event) pair.
+
+`LIVE.engine` is the database's full-text index, which stores terms under a number that grows with time. `Match(phrases, excluded
+phrases, lowest, highest)` queries a range of these numbers.
+"""
 
 import pytest
 from search import selectors
@@ -30,6 +39,7 @@ def test_pages_have_every_match_once(index: Index, monkeypatch: pytest.MonkeyPat
     monkeypatch.setattr("search.scanning.CANDIDATES_MAX", 7)
     monkeypatch.setattr("search.ranking.BLOCK", 4)
     wanted, events = [], []
+    # One post for each character, oldest first: "x" has the phrase, and "-" has its words in the wrong order.
     for number, mark in enumerate("xx-x" + "-" * 16 + "xxxxx-x--xx" + newest):
         text = "red fox " * (1 + number % 3) if mark == "x" else "fox red"
         history, event = post(text if number % 2 else "title", text)
@@ -58,6 +68,7 @@ def test_no_match_is_lost_in_an_index_of_many_pages(index: Index) -> None:
 def test_growing_time_windows_find_every_match_once(index: Index, monkeypatch: pytest.MonkeyPatch) -> None:
     """The texts are between a millisecond and decades apart, so PostgreSQL uses buckets of every size."""
     monkeypatch.setattr("search.engines.SAMPLE_ROWS", 3)
+    # The numbers lie at every power of two below 2**55, each with its neighbours.
     engine, numbers = LIVE.engine, sorted({2**55 - 2**bits + step for bits in range(12, 55) for step in (-1, 0, 1)}, reverse=True)
     with engine.writing():
         for rank, number in enumerate(numbers):

@@ -1,4 +1,12 @@
-"""The index's format version (shape): an index of an older one is rebuilt, and one of a newer one is left alone."""
+"""The index's format version (shape): an index of an older one is rebuilt, and one of a newer one is left alone.
+
+`store.adopt()` is the check that the worker makes at its start: it empties an index of an older shape, so that the consumer fills
+it again. `store.skip(Step(topic, partition, 0, 7))` sets a stored offset to 7; an emptied index has 0 again.
+
+The fixture `index` is an empty search index. `index.write(title, content)` indexes a new post and returns its `History`, whose
+methods (`comment`, `hide`, ...) build further events, and `index.take` applies events. `index.ask` returns a search's response,
+and `index.found` only its ids.
+"""
 
 from importlib import import_module
 
@@ -14,6 +22,7 @@ pytestmark = pytest.mark.full
 
 
 def set_shape(monkeypatch: pytest.MonkeyPatch, shape: int) -> None:
+    """Make the code act like a release with this shape."""
     for module in (tables, positions):
         monkeypatch.setattr(module, "SHAPE", shape)
 
@@ -79,6 +88,7 @@ def test_a_newer_shape_is_left_alone(index: Index, monkeypatch: pytest.MonkeyPat
 def test_a_small_index_of_shape_1_is_migrated_without_the_log(index: Index) -> None:
     migrate_again()
     index.indexing.store.skip(Step(*PARTITIONS[0], 0, 7))
+    # Post 5, with the title "정기 모임" (regular meeting). Shape 2 also finds it without the space, and "hiking" by "hike".
     run("INSERT INTO live_entry VALUES (5, 0, 1, FALSE, 4096, 1, 1, '2026-01-01T00:00:00.000Z', '정기 모임', 'hiking')")
     import_module("search.migrations.0002_reindex").reindex(None, None)
     index.indexing.store.adopt()

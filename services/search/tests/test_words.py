@@ -1,4 +1,11 @@
-"""Which queries match which texts (Korean spacing, stems, numbers, symbols, Markdown), and what the excerpts highlight."""
+"""Which queries match which texts (Korean spacing, stems, numbers, symbols, Markdown), and what the excerpts highlight.
+
+`index.write(title, content)` indexes a post. `index.ask` returns a search's response, `index.found` only its ids, and `marked`
+the highlighted parts of a title or an excerpt.
+
+Korean attaches particles (에서, 을, 는, 이) to nouns, and people space compound words as they like. So a query matches inside a
+longer word, and across a space only from the beginning of a word. "서울" is Seoul and "부산" Busan; "가" and "나" are filler.
+"""
 
 import random
 import unicodedata
@@ -13,8 +20,8 @@ from searching import Index, marked
 
 # Each row has a text, a query that finds it, and the highlighted parts.
 FINDS = [
-    ("어제 서울에서 만났다", "서울", ["서울"]),
-    ("강원도산불조심", "산불", ["산불"]),
+    ("어제 서울에서 만났다", "서울", ["서울"]),  # A noun before a particle.
+    ("강원도산불조심", "산불", ["산불"]),  # Inside a compound without spaces.
     ("새 집을 구했다", "집", ["집"]),
     ("서울에서", unicodedata.normalize("NFD", "서울"), ["서울"]),
     (unicodedata.normalize("NFD", "부산에서"), "부산", ["부산"]),
@@ -41,13 +48,13 @@ FINDS = [
     ("東京都のｶﾞｲﾄﾞ", "京都 ガイド", ["京都", "ガｲド"]),
     ("<b>it's</b> a\\b", "it's a\\b", ["it's", "a\\b"]),
     ("가 " * 20_000 + "맨 끝에", '"맨 끝"', ["맨 끝"]),
-    ("이번 정기 모임은", "정기모임", ["정기 모임"]),
+    ("이번 정기 모임은", "정기모임", ["정기 모임"]),  # "Regular meeting", with and without its space.
     ("이번 정기모임은", "정기 모임", ["정기모임"]),
     ("이번 정기모임은", '"정기 모임"', ["정기모임"]),
     ("산책 모임과 책 모임", "책모임", ["책 모임"]),
     ("새 집을", "새집", ["새 집"]),
     ("생산 불가, 산불", "산불", ["산불"]),
-    ("산책 뒤에 책을 책상에", "책이", ["책"]),
+    ("산책 뒤에 책을 책상에", "책이", ["책"]),  # "Book" with another particle, but not within "walk" or "desk".
     ("정기회의 자전거", "회의 자전거를", ["회의", "자전거"]),
     ("회비 30,000원입니다", "30000원", ["30,000원"]),
     ("회비 30000원입니다", "30,000원", ["30000원"]),
@@ -65,8 +72,9 @@ FINDS = [
     ("[회의록.pdf](/files/1a2b.pdf)", "회의록", ["회의록"]),
     ("photon photography", "photo", ["photography"]),
 ]
+# Each row has a text, and a query that must not find it.
 MISSES = [
-    ("이 사진", "이사"),
+    ("이 사진", "이사"),  # "This photo" is not "moving house".
     ("사고 양이", "고양이"),
     ("산책을 책상에", "책이"),
     ("사 먹다", "사과"),
@@ -78,9 +86,9 @@ MISSES = [
     ("iPhone15", "iphone1"),
     ("[회의록.pdf](/files/1a2b.pdf)", "files"),
     ("iOS", "io"),
-    ("![사진](/pictures/1-2x3.jpg)", "사진"),
+    ("![사진](/pictures/1-2x3.jpg)", "사진"),  # The default description of a picture is not indexed.
     ("![Picture](/pictures/1-2x3.jpg)", "picture"),
-    ("생산 불가", "산불"),
+    ("생산 불가", "산불"),  # The end of one word and the beginning of the next.
     ("생산~~불가", "산불"),
     ("가나 나다", "가나다"),
     ("서울에서", "서울 부산"),
@@ -94,7 +102,7 @@ MISSES = [
     ("anything", '"'),
     ("anything", ""),
     ("![고양이](/pictures/1-2x3.jpg)", "pictures"),
-    ("the filters are no words", ":1:5 :article"),
+    ("the filters are no words", ":1:5 :article"),  # The index's internal terms for filters.
     ("text", '"title text"'),
 ]
 
@@ -114,14 +122,16 @@ def test_near_misses_do_not_find_the_text(index: Index) -> None:
 @pytest.mark.full
 def test_the_terms_of_the_most_varied_text_fit_into_the_index(index: Index) -> None:
     content = "".join(map(chr, random.Random(1).choices(range(0x20000, 0x2A000), k=65_536)))
-    assert sum(len(term.encode()) for term in set(text.terms(content))) < 1 << 20
+    assert sum(len(term.encode()) for term in set(text.terms(content))) < 1 << 20  # PostgreSQL's limit.
     assert [index.write(content=content).article_id] == index.found(content[-4:])
 
 
+# Texts that only look like Markdown (paths, emoticons, dashes). An excerpt shows them unchanged.
 AS_TYPED = [
     *(r"C:\Users\kim\_backup\*.txt", r"\\nas\#자료\[2026]", r"¯\_(ツ)_/¯ \(^o^)/", "*^^* 좋아요 *ㅅ* *_*", "(´∀`) 와 (´∀`)"),
     *(">>> 신청 <<<", "> _ <", "- 홍길동 -", "+ 추가", "- 3,000원", "[속보](종합)", "축하![속보](종합)", "`95년과 `96년"),
 ]
+# Real Markdown, and its excerpt.
 FORMATTED = {
     r"\*별\* `a\*`": r"*별* a\*",
     "# 가\n> **나**\n- [다](a.kr) ![라](/pictures/1-2x3.jpg)": "가 “나” - 다 (a.kr) 라",
@@ -136,6 +146,7 @@ def test_excerpt_drops_markdown_syntax_but_keeps_literal_punctuation(index: Inde
 
 
 def test_an_excerpt_has_the_reply_unless_only_its_quotation_matches(index: Index) -> None:
+    """The text is a long quotation that contains "서울", and the reply "아니요" ("no"). Its title is "제목"."""
     index.write("제목", f"> {'가 ' * 200}서울 {'나 ' * 200}\n\n아니요")
     by_title, by_quotation = (index.ask(query)["items"][0]["excerpt"] for query in ("제목", "서울"))
     assert by_title["text"].endswith("가 …” 아니요") and marked(by_quotation) == ["서울"]

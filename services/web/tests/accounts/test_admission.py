@@ -1,4 +1,8 @@
-"""Tests of who may sign up through the REST API (open, by invitation, closed), and of the commands that control it."""
+"""Tests of who may sign up through the REST API (open, by invitation, closed), and of the commands that control it.
+
+An invitation is a link that ends in a secret code. `by=None` means the operator, who acts from the command line. `at_once` runs
+functions in parallel threads.
+"""
 
 from collections.abc import Callable
 from datetime import timedelta
@@ -27,7 +31,9 @@ def sign_up(name: str, password: str = PASSWORD, **more: str) -> str:
 
 
 @pytest.fixture
-def shell(capsys: pytest.CaptureFixture[str]) -> Callable[..., str]:
+def command(capsys: pytest.CaptureFixture[str]) -> Callable[..., str]:
+    """Return a function that runs a management command and returns its output."""
+
     def run(*words: str) -> str:
         call_command(*words)
         return capsys.readouterr().out.strip()
@@ -36,10 +42,10 @@ def shell(capsys: pytest.CaptureFixture[str]) -> Callable[..., str]:
 
 
 @pytest.mark.full
-def test_invitation_works_once_and_is_not_used_up_by_a_rejected_sign_up(shell: Callable[..., str]) -> None:
+def test_invitation_works_once_and_is_not_used_up_by_a_rejected_sign_up(command: Callable[..., str]) -> None:
     assert sign_up("early") == "made"
-    assert shell("signup", "invitation") == shell("signup") == "sign-up is by invitation"
-    link = shell("invite")
+    assert command("signup", "invitation") == command("signup") == "sign-up is by invitation"
+    link = command("invite")
     code = link.rpartition("=")[2]
     assert link.startswith("http") and code not in str(list(Invitation.objects.values()))
     assert sign_up("mina") == "invitation_required"
@@ -68,21 +74,22 @@ def test_invitation_is_invalid_once_it_expires_or_its_author_loses_staff_status(
     assert {sign_up("sora", invitation=link) for link in (expired, orphaned)} == {"invitation_invalid"}
 
 
-def test_closed_board_admits_only_staff_invited_by_the_operator(shell: Callable[..., str]) -> None:
-    earlier = shell("invite")
-    shell("signup", "closed")
+def test_closed_board_admits_only_staff_invited_by_the_operator(command: Callable[..., str]) -> None:
+    earlier = command("invite")
+    command("signup", "closed")
     assert sign_up("sora") == sign_up("sora", invitation=earlier) == "sign_up_closed"
     with pytest.raises(CommandError, match="sign-up is closed"):
-        shell("invite")
+        command("invite")
     with pytest.raises(CommandError, match="--days: 1 to 90"):
-        shell("invite", "--staff", "--days=0")
-    assert sign_up("mina", invitation=shell("invite", "--staff")) == "made"
+        command("invite", "--staff", "--days=0")
+    assert sign_up("mina", invitation=command("invite", "--staff")) == "made"
     assert User.objects.get().is_staff
 
 
 @pytest.mark.full
 def test_latest_sign_up_mode_wins_whether_set_by_variable_or_by_staff(settings: Any) -> None:
     def start_with(value: str) -> str:
+        """Simulate a start with this value of the variable ("" for unset), and return the mode. Only a changed value applies."""
         settings.SIGN_UP = value
         emit_post_migrate_signal(0, False, "default")
         return admission.mode()
@@ -94,20 +101,21 @@ def test_latest_sign_up_mode_wins_whether_set_by_variable_or_by_staff(settings: 
     assert start_with("invitation") == "invitation"
 
 
-def test_commands_suspend_an_account_lift_the_suspension_and_revoke_staff_status(shell: Callable[..., str]) -> None:
+def test_commands_suspend_an_account_lift_the_suspension_and_revoke_staff_status(command: Callable[..., str]) -> None:
     account_create(name="mina", password=PASSWORD, is_staff=True)
     with pytest.raises(CommandError, match="--reason: a reason is needed"):
-        shell("suspend", "mina")
-    assert shell("suspend", "Mina", "--reason=spam") == "mina is suspended for good: spam"
-    assert shell("suspend", "mina", "--reason=spam", "--days=2").startswith("mina is suspended until 20")
+        command("suspend", "mina")
+    assert command("suspend", "Mina", "--reason=spam") == "mina is suspended for good: spam"
+    assert command("suspend", "mina", "--reason=spam", "--days=2").startswith("mina is suspended until 20")
     with pytest.raises(CommandError, match="'mina' is suspended until"):
-        shell("tokens", "mina")
-    assert shell("suspend", "mina", "--lift") == "mina is not suspended"
-    shell("staff", "mina", "--revoke")
+        command("tokens", "mina")
+    assert command("suspend", "mina", "--lift") == "mina is not suspended"
+    command("staff", "mina", "--revoke")
     assert not User.objects.get().is_staff
 
 
 def refusal_of(action: Callable[..., object], *arguments: object, **options: object) -> str:
+    """Assert that the call is rejected, and return "<code> <field>: <message>"."""
     with pytest.raises(BadInput) as refusal:
         action(*arguments, **options)
     return f"{refusal.value.code} {refusal.value}"

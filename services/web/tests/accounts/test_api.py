@@ -1,4 +1,7 @@
-"""Tests of the accounts REST API: sign-up, login, their rate limits, and the event that a sign-up publishes."""
+"""Tests of the accounts REST API: sign-up, login, their rate limits, and the event that a sign-up publishes.
+
+`POST /v1/accounts` signs up, and `POST /v1/tokens` logs in. Events are rows of the outbox table until they are sent to Kafka.
+"""
 
 import json
 from concurrent.futures import ThreadPoolExecutor
@@ -25,6 +28,7 @@ def post(path: str, address: str = "127.0.0.1", **body: Any) -> Any:
 
 
 def problems(answer: Any) -> dict[str, str]:
+    """Return the error code of each field in a problem document."""
     assert answer["Content-Type"] == "application/problem+json"
     return {error["field"]: error["code"] for error in answer.json()["errors"]}
 
@@ -56,7 +60,7 @@ def test_name_that_is_taken_is_rejected(name: str) -> None:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("name", ["admin", "Admin7", "board-staff", "운영자"])
+@pytest.mark.parametrize("name", ["admin", "Admin7", "board-staff", "운영자"])  # The last means "operator".
 def test_reserved_staff_names_are_rejected(name: str) -> None:
     answer = post("/v1/accounts", name=name, password=PASSWORD)
     assert answer.status_code == 403 and problems(answer) == {"name": "name_reserved"}
@@ -92,6 +96,7 @@ def test_wrong_password_and_unknown_name_get_the_same_response() -> None:
 
 @pytest.fixture
 def limits(monkeypatch: pytest.MonkeyPatch) -> Any:
+    """Lower the limits on failed logins and on sign-ups, and return their module."""
     from board_web.accounts import limits
 
     monkeypatch.setattr(limits, "PER_NAME_AND_NETWORK", 3)
@@ -162,7 +167,9 @@ def test_login_rate_limit_expires_after_its_window(limits: Any, monkeypatch: pyt
 
 @pytest.mark.full
 @pytest.mark.parametrize(
-    ("first", "second"), [("olga", "oIga"), ("Olga", "O1ga"), ("bo0", "boO"), ("ape", "аре"), ("vvin", "win")]
+    # The second "ape" is Cyrillic.
+    ("first", "second"),
+    [("olga", "oIga"), ("Olga", "O1ga"), ("bo0", "boO"), ("ape", "аре"), ("vvin", "win")],
 )
 def test_a_name_that_looks_like_another_is_refused(first: str, second: str) -> None:
     post("/v1/accounts", name=first, password=PASSWORD)
@@ -171,6 +178,7 @@ def test_a_name_that_looks_like_another_is_refused(first: str, second: str) -> N
 
 
 def test_existing_accounts_with_similar_names_keep_working() -> None:
+    """A name's `skeleton` is a unique key that look-alike names share. Its migration must cope with such names that exist."""
     older, newer = account_create(name="olga", password=PASSWORD), account_create(name="other", password=PASSWORD)
     User.objects.filter(id=newer.id).update(name="oIga", folded_name="oiga")
     User.objects.update(skeleton=None)

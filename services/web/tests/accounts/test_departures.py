@@ -1,4 +1,8 @@
-"""Tests of what remains of a deleted account, on SQLite and PostgreSQL."""
+"""Tests of what remains of a deleted account, on SQLite and PostgreSQL.
+
+`names_of` returns the marker LEFT for a deleted account, and None for an unknown id. Login attempts are counted by name and by
+network in `Attempts`; only the network's counter may remain.
+"""
 
 from typing import Any
 

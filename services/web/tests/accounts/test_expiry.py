@@ -1,4 +1,8 @@
-"""Tests of the expiry of sessions and of the counters of login attempts."""
+"""Tests of the expiry of sessions and of the counters of login attempts.
+
+An `Attempts` row counts the logins of one name or network until `ends_at`. `limits.begin_log_in` counts one, and raises TooMany
+at the limit. The sweeper is the worker's thread that deletes expired rows.
+"""
 
 import threading
 from datetime import timedelta

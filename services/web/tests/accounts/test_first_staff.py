@@ -1,4 +1,7 @@
-"""On a board that offers drills, the first person who signs up is staff."""
+"""With `first_is_staff`, the first person who signs up becomes staff.
+
+The site sets it when it offers drills (failure experiments on its Kafka cluster), so that a learner can start them.
+"""
 
 import threading
 from typing import Any
@@ -23,7 +26,7 @@ def test_first_sign_up_becomes_staff_only_if_that_is_enabled(database: Any) -> N
 
 @pytest.mark.parametrize(("password", "is_staff"), [(PASSWORD, False), (None, True)])
 def test_first_sign_up_is_staff_only_if_no_staff_can_log_in_yet(database: Any, password: str | None, is_staff: bool) -> None:
-    """Seeds and scripts have staff without a password."""
+    """Staff accounts for sample data and scripts have no password, so they do not count."""
     services.account_create(name="operator", password=password, is_staff=True)
     assert sign_up("minji", first_is_staff=True).is_staff == is_staff
 
@@ -32,7 +35,7 @@ def test_only_one_of_several_concurrent_sign_ups_becomes_staff(database: Any) ->
     barrier = threading.Barrier(6)
     found: list[User] = []
 
-    def come(name: str) -> None:
+    def sign_up_with_the_others(name: str) -> None:
         from django.db import connection
 
         barrier.wait()
@@ -41,7 +44,7 @@ def test_only_one_of_several_concurrent_sign_ups_becomes_staff(database: Any) ->
         finally:
             connection.close()
 
-    threads = [threading.Thread(target=come, args=(f"person{number}",)) for number in range(6)]
+    threads = [threading.Thread(target=sign_up_with_the_others, args=(f"person{number}",)) for number in range(6)]
     for thread in threads:
         thread.start()
     for thread in threads:

@@ -19,7 +19,7 @@ FILES = {
 def directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     for variable, name in FILES.items():
         monkeypatch.setenv(variable, str(tmp_path / name))
-    monkeypatch.setattr(keys, "private_key", keys.private_key.__wrapped__)
+    monkeypatch.setattr(keys, "private_key", keys.private_key.__wrapped__)  # Bypass the cache.
     return tmp_path
 
 
@@ -51,7 +51,7 @@ def test_matching_pair_is_restored_when_one_key_file_is_lost(lost: str, director
 
 
 def test_crash_between_writing_the_two_keys_leaves_no_mismatched_pair(directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """`./board up` makes keys only when a file is missing."""
+    """The old public key must be gone, because a start (`./board up`) makes keys only when a file is missing."""
     call_command("keys")
     (directory / "private/private.pem").unlink()
 

@@ -1,4 +1,8 @@
-"""Tests of account names: which characters are allowed, which names count as equal or similar, and which are reserved."""
+"""Tests of account names: which characters are allowed, which names count as equal or similar, and which are reserved.
+
+`parse_name` validates and normalizes a name. `fold` returns a key that ignores case and width, and `skeleton` a key that is equal
+for look-alike names (Unicode UTS #39). Many names here mix in Cyrillic or Greek letters that look like Latin ones.
+"""
 
 import re
 import unicodedata
@@ -33,18 +37,18 @@ def test_decomposed_hangul_is_normalized_to_the_same_name() -> None:
         "가" * 21,
         "a/b",
         "a(b",
-        "ß" * 11,
+        "ß" * 11,  # Too long once it is folded to "ss".
         "i\u0307" * 11,
         "i\u0307",
         "1st",
         "_x",
         "ㅋㅋ",
-        "аdmin",
+        "аdmin",  # The first letter is Cyrillic.
         "x@y",
         "<b>x",
         "user 7",
         "😀😀",
-        "a\u200bb",
+        "a\u200bb",  # A zero-width space.
         "a\nb",
     ],
 )
@@ -69,6 +73,7 @@ def test_names_that_look_like_staff_are_reserved(name: str) -> None:
 
 
 def test_only_the_beginning_of_a_very_long_name_is_normalized() -> None:
+    """Unicode normalization takes quadratic time on stacked combining marks."""
     assert len(fold("a" + "\u0301\u0316" * 20_000)) <= 100
 
 
@@ -111,13 +116,16 @@ def test_a_name_in_any_script_is_kept_as_it_was_typed(name: str) -> None:
 @pytest.mark.parametrize(
     ("code", "names"),
     [
+        # Each name mixes two scripts, in its letters, digits or marks.
         ("name_scripts", ["Оlga", "pаypal", "gօօgle", "Aλex", "Ольга Kim", "さ민", "abcש", "علي1٢", "kim१", "ol\u05b7ga"]),
         (
             "name_letters",
+            # Joiners, direction marks and other invisible characters.
             ["ol\u200cga", "ol\u200dga", "ol\u202ega", "דוד\u200f", "ol\u034fga", "王\ufe00伟", "민\u3164지", "ol\u00adga"],
         ),
         (
             "name_letters",
+            # Misplaced or stacked combining marks, an Arabic filler, misplaced joiners, and a leading digit.
             ["\u0301ab", "a\u0301\u0301b", "a\u0300\u0301\u0302\u0303\u0304b", "محـمد", "علی\u200c", "دا\u200cود", "١علي"],
         ),
     ],
@@ -176,7 +184,7 @@ def test_a_reserved_word_in_another_script_is_reserved() -> None:
 
 @pytest.mark.full
 def test_every_accepted_name_can_be_mentioned() -> None:
-    """`board verify` demands a notification for such a mention. The large blocks of Han and Hangul are left out."""
+    """The mention parser must find every valid name, as `board verify` expects. The large Han and Hangul blocks are left out."""
     accepted = []
     for character in map(chr, (*range(0xA0, 0x3400), *range(0xA000, 0xAC00), *range(0xFB00, 0x20000))):
         if unicodedata.category(character)[0] in "LMN":
@@ -191,6 +199,8 @@ def test_every_accepted_name_can_be_mentioned() -> None:
 @pytest.mark.full
 @pytest.mark.parametrize("letter", SCRIPT_LETTERS)
 def test_the_letters_of_the_published_pattern_are_accepted(letter: str) -> None:
+    """SCRIPT_LETTERS are the regular expressions for one letter of each script, from the API's pattern for names."""
+    # Expand each character class of the expression: the first has the base letters, and the others their optional marks.
     first, *marks = ([chr(code) for code in range(0xA000) if re.match(part, chr(code))] for part in re.findall(r"\[.*?]", letter))
     names = [f"{character} {first[0]}" for character in first] + [first[0] + "".join(signs) for signs in product(*marks) if signs]
     assert len(names) > 20 and [parse_name(name) for name in names] == names

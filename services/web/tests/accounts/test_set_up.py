@@ -1,4 +1,9 @@
-"""Tests of the one-time set-up link, which creates the first staff account of a new board."""
+"""Tests of the one-time set-up link, which creates the first staff account of a new board.
+
+`set_up.new_link()` returns `/setup?key=<secret>`, or None if the board has staff. Opening it stores a digest of the key in the
+session, and redirects to the form. `guest` and `Visitor()` are browsers with cookies, whose `post(path, form_at, **fields)`
+submits a form with the CSRF token of the page `form_at`. `/mod` has the staff's pages.
+"""
 
 import threading
 from datetime import timedelta
@@ -24,8 +29,9 @@ def new_link() -> str:
 
 
 def use(visitor: Visitor, link: str, name: str = "olga") -> int:
+    """Open the link, submit the set-up form, and return the status: 303 on success."""
     visitor.get(link)
-    # The form of another page has a token too, also when this page has no form.
+    # The CSRF token comes from /login, because /setup shows no form for an invalid link.
     return visitor.post("/setup", "/login", name=name, password=PASSWORD).status
 
 
@@ -94,7 +100,7 @@ def test_staff_accounts_without_a_password_do_not_prevent_set_up(guest: Visitor,
 def test_only_one_of_several_concurrent_requests_can_use_the_link(database: Any) -> None:
     digest, barrier, refused = set_up.digest_of(new_link().partition("=")[2]), threading.Barrier(4), []
 
-    def come(name: str) -> None:
+    def use_link_with_the_others(name: str) -> None:
         barrier.wait()
         try:
             services.account_create(name=name, password=PASSWORD, is_staff=True, set_up_digest=digest)
@@ -103,7 +109,7 @@ def test_only_one_of_several_concurrent_requests_can_use_the_link(database: Any)
         finally:
             connection.close()
 
-    threads = [threading.Thread(target=come, args=(name,)) for name in ("olga", "mina", "jun", "sora")]
+    threads = [threading.Thread(target=use_link_with_the_others, args=(name,)) for name in ("olga", "mina", "jun", "sora")]
     for thread in threads:
         thread.start()
     for thread in threads:

@@ -1,4 +1,11 @@
-"""Tests of suspensions and staff status: which tokens they revoke, which events they publish, and who may change them."""
+"""Tests of suspensions and staff status: which tokens they revoke, which events they publish, and who may change them.
+
+An account's "standing" is whether it is suspended, staff or waiting for approval. `by=None` means the operator, who acts from the
+command line. `Decision` is the moderation log.
+
+Tokens are signed, so services need a list to reject revoked ones. The web service keeps that list in `Revocation` rows and writes
+it to Valkey, and the worker's `Announcer` writes it again if it is missing. `revocations.known` is a service's copy.
+"""
 
 from contextlib import suppress
 from datetime import timedelta
@@ -42,7 +49,7 @@ def person(name: str, *, is_staff: bool = False) -> User:
     return services.account_create(name=name, password=PASSWORD, is_staff=is_staff)
 
 
-def works(token: str) -> bool:
+def is_accepted(token: str) -> bool:
     """Whether a service accepts the token after its next refresh of the revocation list."""
     revocations.known.refresh()
     try:
@@ -65,15 +72,15 @@ def test_suspension_revokes_tokens_gives_its_reason_and_is_published() -> None:
     read_before = User.objects.get(id=spammer.id)
     for _ in range(2):
         standing.suspend(spammer, by=mina, reason=" sells\r\nwatches ", until=until)
-    assert not works(token) and works(keys.token_for(mina, HOUR))
-    assert not works(keys.token_for(read_before, HOUR)), "a log-in that was under way gets no usable token"
+    assert not is_accepted(token) and is_accepted(keys.token_for(mina, HOUR))
+    assert not is_accepted(keys.token_for(read_before, HOUR)), "a log-in that was under way gets no usable token"
     refusal = ask_for_token("spammer")
     assert (refusal.status_code, refusal.json()["code"]) == (403, "suspended")
     assert "sells watches" in refusal.json()["title"] and f"{until:%Y-%m-%dT%H:%M}" in refusal.json()["title"]
     assert ask_for_token("spammer", "a guess").json() == ask_for_token("mina", "a guess").json()
 
     standing.unsuspend(spammer, by=None, reason="")
-    assert works(ask_for_token("spammer").json()["token"]) and not works(token)
+    assert is_accepted(ask_for_token("spammer").json()["token"]) and not is_accepted(token)
     updates = [event.data for event in outbox_events() if event.type == "user.updated"]
     assert [(update["suspended_reason"], update["staff_id"], update["version"]) for update in updates] == [
         ("sells watches", str(mina.id), 2),
@@ -109,9 +116,10 @@ def test_tokens_are_revoked_on_loss_of_staff_status_password_change_and_deletion
         lambda: (standing.revoke_tokens(mina), User.objects.all().delete()),
     ):
         token = keys.token_for(mina, HOUR)
-        assert works(token), "also within the second of the last revocation"
+        assert is_accepted(token), "a new token must work even within the second of the last revocation"
         change()
-        assert not works(token)
+        assert not is_accepted(token)
+    # A revocation is kept until every token that it covers has expired.
     expiry.sweep()
     assert Revocation.objects.count() == 1
     Revocation.objects.update(revoked_at=now() - revoking.LIFETIME_MAX - HOUR)
@@ -123,20 +131,20 @@ def test_revocations_survive_a_valkey_that_is_emptied_or_down(valkey: ValkeyServ
     mina, other, announcer = person("one"), person("other"), revoking.Announcer()
     first, second = keys.token_for(mina, HOUR), keys.token_for(other, HOUR)
     standing.revoke_tokens(mina)
-    assert not works(first)
+    assert not is_accepted(first)
     with valkey.client() as client:
         client.flushall()
-    assert not works(first)
+    assert not is_accepted(first)
     valkey.kill()
     try:
         standing.revoke_tokens(other)
         announcer.check()
-        assert not works(first) and works(second) and announcer.warning() is not None
+        assert not is_accepted(first) and is_accepted(second) and announcer.warning() is not None
     finally:
         valkey.start()
     announcer.check()
     revocations.known = revocations.Revocations()  # a restarted service
-    assert not works(first) and not works(second) and announcer.warning() is None
+    assert not is_accepted(first) and not is_accepted(second) and announcer.warning() is None
 
 
 @pytest.mark.usefixtures("valkey")
@@ -144,10 +152,10 @@ def test_an_older_list_in_valkey_brings_no_revoked_token_back() -> None:
     mina = person("mina")
     token = keys.token_for(mina, HOUR)
     standing.revoke_tokens(mina)
-    assert not works(token)
-    revocations.announce({})
-    assert not works(token) and works(keys.token_for(mina, HOUR))
-    assert not revocations.known.is_revoked(mina.id, 0, (now() + HOUR).timestamp()), "a log-in after a restore of the database"
+    assert not is_accepted(token)
+    revocations.announce({})  # Write an empty list.
+    assert not is_accepted(token) and is_accepted(keys.token_for(mina, HOUR))
+    assert not revocations.known.is_revoked(mina.id, 0, (now() + HOUR).timestamp()), "a login after a database restore must work"
 
 
 def test_tokens_are_revoked_while_valkey_is_out_of_memory(valkey: ValkeyServer) -> None:
@@ -161,15 +169,15 @@ def test_tokens_are_revoked_while_valkey_is_out_of_memory(valkey: ValkeyServer) 
             changes.subscribe(revocations.KEY)
             assert changes.get_message(timeout=30)["type"] == "subscribe"
             standing.suspend(mina, by=None, reason="spam")
-            assert not works(suspended) and works(revoked)
+            assert not is_accepted(suspended) and is_accepted(revoked)
             assert changes.get_message(timeout=30)["type"] == "message"
             standing.revoke_tokens(jun)
-            assert not works(revoked)
+            assert not is_accepted(revoked)
             # The worker also writes a lost list again.
             client.flushall()
             announcer.check()
             revocations.known = revocations.Revocations()  # a restarted service
-            assert not works(suspended) and not works(revoked) and announcer.warning() is None
+            assert not is_accepted(suspended) and not is_accepted(revoked) and announcer.warning() is None
         finally:
             client.config_set("maxmemory", "0")
 

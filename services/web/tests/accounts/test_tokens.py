@@ -45,6 +45,7 @@ def test_invalid_name_or_duration_is_rejected() -> None:
 
 
 def test_sample_accounts_never_reuse_a_real_members_account(capsys: pytest.CaptureFixture[str]) -> None:
+    """A sample account gets the next free number if its name is taken, or looks like a taken one (olga and oIga)."""
     for name in ("Mina", "mina_2", "oIga", "boss"):
         account_create(name=name, password="outbox before broker")
     first, again = ([account["id"] for account in tokens(capsys, "mina", "olga", "jonas", "--sample").values()] for _ in range(2))

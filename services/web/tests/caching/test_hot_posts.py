@@ -1,4 +1,13 @@
-"""Tests of the cache of frequently read posts: it is never out of date, and never shows one reader's data to another."""
+"""Tests of the cache of frequently read posts: it is never out of date, and never shows one reader's data to another.
+
+A post is hot after HOT_VIEWS views. A service that changes a post sets a marker in Valkey (`Changes.note`), and the cache is
+bypassed while that marker exists or cannot be checked. An uncached page takes two requests to other services.
+
+`guest` is a browser that is not logged in, and `join(name)` returns one that is logged in to a new account. `services` fakes the
+other services. `services.article()` and `services.comment()` add data and return it as a dict that a test may change, and
+`services.now` has all data. `services.asked` lists the requests as (service, method, path). `services.hold()` freezes read-view,
+the service that serves posts from a copy, as if its Kafka consumer lagged.
+"""
 
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -20,6 +29,7 @@ Join = Callable[..., Visitor]
 
 @pytest.fixture(autouse=True)
 def _time_stands_still(server: ValkeyServer, settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    """Start with an empty cache, in which nothing expires during a test."""
     settings.VALKEY_URL = server.url
     for module, name in ((hot_posts, "TTL_SECONDS"), (changes, "NOTED_SECONDS"), (changes, "TIMEOUT_SECONDS")):
         monkeypatch.setattr(module, name, 600)
@@ -30,7 +40,8 @@ def _time_stands_still(server: ValkeyServer, settings: Any, monkeypatch: pytest.
         client.flushall()
 
 
-def crowd(visitor: Visitor, services: BoardServices, post: dict[str, Any]) -> str:
+def make_hot(visitor: Visitor, services: BoardServices, post: dict[str, Any]) -> str:
+    """View the post until it is cached, forget the requests so far, and return its path."""
     for _ in range(hot_posts.HOT_VIEWS):
         visitor.get(f"/a/{post['id']}")
     services.asked.clear()
@@ -40,7 +51,7 @@ def crowd(visitor: Visitor, services: BoardServices, post: dict[str, Any]) -> st
 def test_hot_post_is_served_from_the_cache_until_it_changes(guest: Visitor, services: BoardServices) -> None:
     post = services.article()
     comment = services.comment(post["id"], content="before")
-    path = crowd(guest, services, post)
+    path = make_hot(guest, services, post)
     assert "before" in guest.get(path).text and services.asked == []
     comment["content"] = "after"
     changes.Changes().note(post["id"])
@@ -52,19 +63,20 @@ def test_hot_post_is_served_from_the_cache_until_it_changes(guest: Visitor, serv
 def test_guests_share_a_page_per_language_and_deleted_accounts_are_left_out(join: Join, services: BoardServices) -> None:
     guest, minji, post = Visitor(), join("minji"), services.article()
     services.comment(post["id"], content="secret", writer_id=minji.id)
-    path = crowd(guest, services, post)
+    path = make_hot(guest, services, post)
     assert "Log in to comment" in Visitor("en").get(path).text
     first, second = guest.get(path), guest.get(path)
     assert first.html == second.html and "secret" in second.text and "Log in to comment" not in second.text
+    # The second response rendered no template, so it came from the cache.
     assert first.response.templates and not second.response.templates and "Cookie" in second.response["Vary"]
     leaving.account_delete(User.objects.get(id=minji.id), by=None)
     assert "secret" not in guest.get(path).html and services.asked == []
 
 
 def test_nothing_is_cached_while_valkey_fails(guest: Visitor, services: BoardServices, server: ValkeyServer) -> None:
-    path = crowd(guest, services, services.article())
+    path = make_hot(guest, services, services.article())
     with server.client() as client:
-        client.execute_command("ACL SETUSER default -exists")
+        client.execute_command("ACL SETUSER default -exists")  # Forbid the command that checks the marker.
         guest.get(path)
         client.execute_command("ACL SETUSER default +exists")
     assert len(services.asked) == 2
@@ -76,14 +88,14 @@ def test_each_reader_has_their_own_likes_blocks_and_links(join: Join, guest: Vis
     comment = services.comment(post["id"], content="by minji", writer_id=minji.id)
     jun.post("/u/minji/block", form_at="/u/minji")
     services.now.likes.add((post["id"], minji.id))
-    path = crowd(minji, services, post)
+    path = make_hot(minji, services, post)
     mine, of_guest = minji.get(path).html, guest.get(path).html
     assert services.asked == []
     assert 'aria-pressed="true"' in mine and f"/c/{comment['id']}/edit" in mine
     assert "by minji" in of_guest and f"/c/{comment['id']}/edit" not in of_guest
     for html in (jun.get(path).html, jun.get(path).html):
         assert 'aria-pressed="true"' not in html and "by minji" not in html
-    assert [service for service, _, _ in services.asked] == ["read-view"]
+    assert [service for service, _, _ in services.asked] == ["read-view"]  # Only to ask, once, whether jun likes the post.
 
 
 @pytest.mark.full
@@ -92,13 +104,14 @@ def test_hidden_posts_and_comments_are_not_cached_for_others(join: Join, guest: 
     minji = join("minji")
     services.comment(post["id"], content="secret", hidden_reason="spam", writer_id=minji.id)
     for reader in (boss, minji):
-        path = crowd(reader, services, post)
+        path = make_hot(reader, services, post)
         assert "secret" in reader.get(path).text
     assert "secret" not in guest.get(path).html
-    assert guest.get(crowd(boss, services, hidden)).status == 403
+    assert guest.get(make_hot(boss, services, hidden)).status == 403
 
 
 def test_comment_page_is_reused_when_its_etag_is_unchanged(database: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    # The comment service's responses, with the ETags a, a, b, b. None stands for 304 Not Modified.
     pages = [{"items": [{"content": "one"}]}, None, {"items": [{"content": "two"}]}, None]
     answers, sent = iter(zip(pages, "aabb", strict=True)), []
 
@@ -109,6 +122,7 @@ def test_comment_page_is_reused_when_its_etag_is_unchanged(database: Any, monkey
 
     monkeypatch.setattr(comment_cache, "ask", ask)
     monkeypatch.setattr(comment_cache, "_cache", LRUCache(1))
+    # Must not alter the cache.
     found = [comment_cache.fetch_page("comments", None, {})["items"][0].pop("content") for _ in pages]
     assert (found, sent) == (["one", "one", "two", "two"], [None, "a", "a", "b"])
 
@@ -122,12 +136,12 @@ def test_hidden_post_read_by_its_author_or_staff_is_not_cached_while_read_view_l
         post = services.article(writer_id=minji.id)
         services.hold()
         post["hidden_reason"] = "spam"
-        assert guest.get(crowd(reader, services, post)).status == 403
+        assert guest.get(make_hot(reader, services, post)).status == 403
 
 
 @pytest.mark.full
 def test_responses_cached_for_staff_serve_staff_only(join: Join, guest: Visitor, services: BoardServices) -> None:
     boss = join("boss", is_staff=True)
-    path = crowd(boss, services, services.article())
+    path = make_hot(boss, services, services.article())
     assert boss.get(path).status == 200 and services.asked == []
     assert guest.get(path).status == 200 and len(services.asked) == 2

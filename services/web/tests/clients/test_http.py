@@ -1,4 +1,7 @@
-"""Tests of the circuit breaker in web's HTTP client, which stops calling a service that does not answer."""
+"""Tests of the circuit breaker in web's HTTP client, which stops calling a service that does not answer.
+
+The breaker opens after FAILURES_MAX failures, and then lets one request through every OPEN_SECONDS.
+"""
 
 from types import SimpleNamespace
 from typing import Any
@@ -34,9 +37,10 @@ def service(monkeypatch: pytest.MonkeyPatch) -> Service:
     return service
 
 
-def unanswered(questions: int, method: str = "GET") -> int:
+def failures_among(request_count: int, method: str = "GET") -> int:
+    """Send this many requests, and return how many raised Unavailable, by a timeout or by the open breaker."""
     count = 0
-    for _ in range(questions):
+    for _ in range(request_count):
         try:
             http.ask(method, URL)
         except Unavailable:
@@ -50,22 +54,22 @@ def test_open_breaker_lets_one_probe_through_per_interval_until_the_service_reco
     clock = SimpleNamespace(monotonic=lambda: now)
     monkeypatch.setattr(circuit_breaker, "time", clock)
     now = 100.0
-    assert unanswered(20) == 20 and service.asked == http.FAILURES_MAX
+    assert failures_among(20) == 20 and service.asked == http.FAILURES_MAX
     now += http.OPEN_SECONDS
-    assert unanswered(20) == 20 and service.asked == http.FAILURES_MAX + 1
+    assert failures_among(20) == 20 and service.asked == http.FAILURES_MAX + 1
     service.hangs = False
-    assert unanswered(1) == 1
+    assert failures_among(1) == 1
     now += http.OPEN_SECONDS
-    assert unanswered(20) == 0
+    assert failures_among(20) == 0
 
 
 def test_writes_are_sent_while_the_breaker_is_open_and_close_it(service: Service) -> None:
-    unanswered(20)
+    failures_among(20)
     service.hangs = False
-    assert unanswered(1) == 1 and unanswered(1, "POST") == 0 and unanswered(1) == 0
+    assert failures_among(1) == 1 and failures_among(1, "POST") == 0 and failures_among(1) == 0
 
 
 def test_single_failure_does_not_open_the_breaker(service: Service) -> None:
-    unanswered(1)
+    failures_among(1)
     service.hangs = False
-    assert unanswered(1) == 0
+    assert failures_among(1) == 0

@@ -1,4 +1,7 @@
-"""The decorators that guard the console's pages."""
+"""Who may open the console (the pages that show the Kafka cluster), and who may start drills (failure experiments).
+
+`access.readable` is the decorator that guards a console page.
+"""
 
 from typing import Any
 from unittest.mock import Mock
@@ -11,6 +14,7 @@ from django.test import RequestFactory
 
 @pytest.fixture(autouse=True)
 def public_console(settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Make the console public, with no proxy in front of it, and make every request a guest's."""
     settings.CONSOLE_IS_PUBLIC, settings.CONSOLE_IS_LOCAL, settings.KAFKA_IS_FOR_STAFF, settings.PROXIES = True, False, False, 0
     monkeypatch.setattr(access, "reader", Mock())
     monkeypatch.setattr(access, "user_of", lambda request: None)

@@ -1,4 +1,9 @@
-"""Tests of the sentences and times with which the console describes changes of the Kafka cluster."""
+"""Tests of the sentences and times with which the console describes changes of the Kafka cluster.
+
+The console is the part of the site that shows the Kafka cluster. `next_snapshot(previous, time in ms, cluster)` records what has
+changed, with None for a cluster that did not respond. A `TimedChange(time in ms, change, count)` stands for `count` similar
+changes. Times are shown in Seoul's zone, so 14,200 ms is 09:00:14.2 KST.
+"""
 
 from typing import Any
 
@@ -25,8 +30,10 @@ from tinykraft_cluster.values import Broker, Cluster, Member, Partition
     [
         (BrokerStopped(2), 1, "브로커 2 꺼짐", "Broker 2 is down"),
         (BrokerStopped(2, hangs=True), 1, "브로커 2 응답 없음", "Broker 2 does not answer"),
+        # Topic, partition, old and new leader, old and new epoch.
         (LeaderChanged("orders", 1, 2, 3, 5, 6), 1, "orders·1 리더 2 → 3, 에포크 5 → 6", "orders·1 leader 2 → 3, epoch 5 → 6"),
         (LeaderChanged("orders", 1, 0, None, 5, 6), 9, "리더 0 → – (파티션 9개)", "leader 0 → – (9 partitions)"),
+        # Topic, partition, the brokers that left, and those that joined.
         (IsrChanged("orders", 1, (2,), ()), 6, "ISR에서 빠짐: 2 (파티션 6개)", "left the ISR: 2 (6 partitions)"),
         (PartitionCreated("orders", 0), 3, "생김: orders (파티션 3개)", "new: orders (3 partitions)"),
         (MemberLeft("readers", Member("1", "x", "/")), 2, "readers: 컨슈머 2개 나감", "readers: consumers left: 2"),
@@ -45,13 +52,14 @@ def test_first_change_of_a_burst_shows_its_time_and_later_ones_the_delay(setting
         found = lines(Snapshot(50_000, Cluster(), recent_changes=happenings))
         assert [line.time for line in found] == ["09:00:14.2 KST", "+0.3 s", "09:00:40.0 KST"]
         assert found[1].at == "1970-01-01T09:00:14.500+09:00"
-        # Also when others before it have gone.
+        # When the first change of a burst no longer fits, the first one that is shown has the time.
         many = tuple(TimedChange(14_200 + 400 * number, stopped) for number in range(LINES_MAX + 1))
         found = lines(Snapshot(50_000, Cluster(), recent_changes=many))
         assert [line.time for line in found[:3]] == ["09:00:14.6 KST", "+0.4 s", "+0.8 s"] and len(found) == LINES_MAX
 
 
 def test_elections_are_listed_newest_first(settings: Any) -> None:
+    # Old and new node, old and new epoch.
     changes = BrokerStopped(2), ControllerChanged(1, 3, 4, 5), ControllerChanged(3, 2, 5, 7)
     happenings = tuple(TimedChange(14_200 + 1000 * place, change) for place, change in enumerate(changes))
     with override("en"):
@@ -66,6 +74,7 @@ def test_status_line_names_the_down_broker_and_how_fast_leaders_moved() -> None:
         brokers = {
             broker_id: Broker(broker_id, "localhost", broker_id, fenced=False, answers=broker_id in alive) for broker_id in (1, 2)
         }
+        # Topic, index, leader, leader epoch, replicas, ISR.
         partitions = {("orders", index): Partition("orders", index, leader, leader or 1, (1, 2), alive) for index in range(4)}
         return Cluster("id", brokers, None, partitions)
 

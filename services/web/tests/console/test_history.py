@@ -1,4 +1,13 @@
-"""Tests of `next_snapshot`, which compares successive snapshots of the cluster to record changes and the lag of groups."""
+"""Tests of `next_snapshot`, which compares successive snapshots of the cluster to record changes and the lag of groups.
+
+`next_snapshot(previous, time in ms, cluster)` takes None for a cluster that did not respond. Snapshots more than GAP_MS apart are
+not compared, and changes are kept for CHANGES_MS. A `TimedChange(time in ms, change, count)` stands for `count` similar changes.
+`has_changed` says whether two snapshots differ in more than routine progress.
+
+The snapshot's values are `Broker(id, host, port)`, `Partition(topic, index, leader, epoch, replicas, ISR, eligible replicas,
+start, end)`, `Group(id, state, coordinator, members, positions)` and `Position(group, topic, partition, committed, end)`. The
+controllers are `Quorum(leader, epoch, voters)` with `Voter(id, log end, lag)`.
+"""
 
 from dataclasses import replace
 
@@ -37,7 +46,7 @@ def test_similar_changes_are_merged_into_one_entry_with_a_count() -> None:
         (IsrChanged, 1500, 9),
     ]
     few = next_snapshot(next_snapshot(None, 1000, cluster(partitions=1)), 1500, cluster(alive=(1, 3), partitions=1))
-    assert few.recent_changes[1] == TimedChange(1500, LeaderChanged("orders", 0, 2, 3, 2, 3))
+    assert few.recent_changes[1] == TimedChange(1500, LeaderChanged("orders", 0, 2, 3, 2, 3))  # Leader 2 to 3, epoch 2 to 3.
 
 
 def test_controller_change_is_recorded_after_a_gap_without_a_leader() -> None:
@@ -58,7 +67,7 @@ def test_replicas_that_return_one_after_another_are_counted_together() -> None:
     for number in range(3):
         returned = {key: replace(partition, isr=(1, 2, 3)) for key, partition in short.partitions.items() if key[1] <= number}
         snapshot = next_snapshot(snapshot, 2000 + number, replace(short, partitions={**short.partitions, **returned}))
-    assert snapshot.recent_changes == (TimedChange(2000, IsrChanged("orders", 0, (), (2,)), 3),)
+    assert snapshot.recent_changes == (TimedChange(2000, IsrChanged("orders", 0, (), (2,)), 3),)  # None left, and 2 joined.
 
 
 def test_change_during_a_gap_between_snapshots_is_not_recorded() -> None:
@@ -104,7 +113,7 @@ def test_lag_history_keeps_the_maximum_of_each_interval() -> None:
     snapshot = next_snapshot(None, span, cluster(lag=1))
     for at_ms, lag in ((span + 1, 7), (span + 2, 2), (2 * span, 3), (5 * span, 4)):
         snapshot = next_snapshot(snapshot, at_ms, cluster(lag=lag))
-    assert snapshot.lags == {"readers": (7, 3, None, None, 4)}
+    assert snapshot.lags == {"readers": (7, 3, None, None, 4)}  # None is an interval without a sample.
     assert len(next_snapshot(snapshot, span * 10_000, cluster()).lags["readers"]) == LAGS_MAX
 
 

@@ -1,4 +1,12 @@
-"""Tests of the console's cluster map: a table with a row for each partition and a tile for each replica."""
+"""Tests of the console's cluster map: a table with a row for each partition and a tile for each replica.
+
+The console is the part of the site that shows the Kafka cluster. Topics without room for their rows are folded (collapsed) into a
+summary, `Folded(topic, partitions, under-replicated partitions)`. `matching` returns the topics that a filter finds, and `listed`
+the summaries that are shown.
+
+The snapshot's values are `Broker(id, host, port)`, `Partition(topic, index, leader, epoch, replicas, ISR, eligible replicas,
+start, end)`, `Group(id, state, coordinator, members, positions)` and `Position(group, topic, partition, committed, end)`.
+"""
 
 import pytest
 from board_web.console.maps import FOUND_PARTITIONS_MAX, PARTITIONS_MAX, Folded, draw, matching
@@ -7,7 +15,7 @@ from tinykraft_cluster.values import Broker, Cluster, Group, Partition, Position
 
 
 def cluster(topics: dict[str, int], groups: int = 0) -> Cluster:
-    """Broker 2 hangs and 3 is down; both have left the ISR, and 4 has no replica."""
+    """`topics` has partition counts. Broker 1 leads, 2 hangs, 3 is down, 4 has no replica, and 5 is out of sync."""
     brokers = {
         1: Broker(1, "localhost", 1, fenced=False, answers=True),
         2: Broker(2, "localhost", 2, fenced=False, hangs=True),
@@ -25,7 +33,7 @@ def cluster(topics: dict[str, int], groups: int = 0) -> Cluster:
 def test_each_replica_gets_a_tile_with_its_state() -> None:
     (row,) = draw(cluster({"orders": 1}, groups=1)).rows
     states = [None if tile is None else (tile.state, tile.end) for tile in row.tiles]
-    assert states == [("leader", 7), ("silent", None), ("off", None), None, ("behind", None)]
+    assert states == [("leader", 7), ("silent", None), ("off", None), None, ("behind", None)]  # One for each broker.
     assert [(reader.committed, reader.lag) for reader in row.readers if reader] == [(5, 2)]
 
 

@@ -1,4 +1,19 @@
-"""Tests of the console's pages (records, topics, groups, quorum, outbox, dead letters, access) against a real broker."""
+"""Tests of the console's pages (records, topics, groups, quorum, outbox, dead letters, access) against a real broker.
+
+The console is the part of the site that shows the Kafka cluster. The fixture `log` writes records (`log.write`, which returns the
+offset) and commits offsets (`log.commit`) in partition 0 of a real broker. Pages are drawn from a snapshot of the cluster, and
+`?at=-1000` selects the one of a second ago. A post's journey is the page that follows its event from the outbox to the consumer
+groups. `History(id).create()` builds that event.
+
+The fixture `guest` is a browser that is not logged in, and `join(name)` creates an account and returns a logged-in one. Their
+`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at` (by default `path`). A response has
+`status`, `html`, the visible `text`, and a redirect's `location`. Pages are in Korean by default. `services` fakes the other
+services, including their outboxes (`unsent`, `events`).
+
+The snapshot's values are `Broker(id, host, port)`, `Partition(topic, index, leader, epoch, replicas, ISR, eligible replicas,
+start, end)`, `Group(id, state, coordinator, members, positions)` and `Position(group, topic, partition, committed, end)`. The
+controllers are `Quorum(leader, epoch, voters)` with `Voter(id, log end, lag)`.
+"""
 
 import gzip
 import itertools
@@ -25,13 +40,13 @@ from tinykraft_cluster.settings import topic_settings
 from tinykraft_cluster.values import Broker, Cluster, Group, Member, Partition, Position, Quorum, Voter
 
 RECORDS = "/console/topics/read_view-jobs/0"
-See = Callable[..., None]
+Override = Callable[..., None]
 # The tests share a log, and a post's journey begins at its first record, so each test needs unused post ids.
 UNUSED_IDS = itertools.count(5001)
 
 
 @pytest.fixture
-def seen(log: Any, monkeypatch: pytest.MonkeyPatch) -> See:
+def override_cluster(log: Any, monkeypatch: pytest.MonkeyPatch) -> Override:
     """Return a function that makes the pages see the present snapshot with some fields replaced."""
     snapshot = snapshots.shown(HttpRequest())
     return lambda **changes: monkeypatch.setattr(
@@ -73,8 +88,8 @@ def test_records_are_paginated(log: Any, written: range, guest: Visitor) -> None
 def test_an_offset_without_a_record_leads_to_the_nearest(log: Any, written: range, guest: Visitor) -> None:
     page = guest.get(f"{RECORDS}?offset=999999")
     assert offsets(page)[0] == written.stop - 1
-    assert f"가장 가까운 오프셋은 {written.stop - 1}입니다" in page.text
-    assert "가장 가까운" not in guest.get(f"{RECORDS}?offset={written[3]}").text
+    assert f"가장 가까운 오프셋은 {written.stop - 1}입니다" in page.text  # Korean: "the nearest offset is"
+    assert "가장 가까운" not in guest.get(f"{RECORDS}?offset={written[3]}").text  # Korean: "nearest"
 
 
 def test_a_deleted_offset_leads_to_the_first_that_is_left(log: Any, guest: Visitor) -> None:
@@ -83,7 +98,7 @@ def test_a_deleted_offset_leads_to_the_first_that_is_left(log: Any, guest: Visit
     for deleted in admin.delete_records([TopicPartition("user-topic", 0, offset)]).values():
         deleted.result(30)
     page = guest.get("/console/topics/user-topic/0?offset=0")
-    assert offsets(page) == [offset] and f"가장 가까운 오프셋은 {offset}입니다" in page.text
+    assert offsets(page) == [offset] and f"가장 가까운 오프셋은 {offset}입니다" in page.text  # Korean: "the nearest offset is"
 
 
 @pytest.mark.full
@@ -91,16 +106,17 @@ def test_a_time_leads_to_its_first_record(log: Any, written: range, guest: Visit
     for time in ("2020-01-01T00:00", "1970-01-01T00:00"):
         assert offsets(guest.get(f"{RECORDS}?time={time}")) == [0]
     later = guest.get(f"{RECORDS}?time=2100-01-01T00:00")
+    # Korean: "no record was written after that"
     assert offsets(later)[0] == written.stop - 1 and "그 뒤로 기록된 레코드가 없습니다" in later.text
 
 
-def test_live_records_page_says_when_the_partition_has_no_leader(log: Any, seen: See, guest: Visitor) -> None:
+def test_live_records_page_says_when_the_partition_has_no_leader(log: Any, override_cluster: Override, guest: Visitor) -> None:
     """The live element must exist even then, because an open page updates only the elements that it was rendered with."""
-    seen(partitions={("read_view-jobs", 0): Partition("read_view-jobs", 0, None, 1, (1,), ())})
+    override_cluster(partitions={("read_view-jobs", 0): Partition("read_view-jobs", 0, None, 1, (1,), ())})
     page = guest.get(f"{RECORDS}?live")
     live = re.search(r'data-live="records">(.*?)</div>', page.html, re.DOTALL)
-    assert live is not None and "지금 이 파티션에는 리더가 없습니다" in live[1]
-    # There the page says that it is disconnected.
+    assert live is not None and "지금 이 파티션에는 리더가 없습니다" in live[1]  # Korean: "this partition has no leader now"
+    # Only a live page has the element in which it reports a lost connection.
     assert 'id="moment"' in page.html and 'id="moment"' not in guest.get(RECORDS).html
 
 
@@ -128,46 +144,52 @@ def test_group_page_shows_its_lag(log: Any, guest: Visitor) -> None:
     end = log.write("user-topic", b"x") + 1
     log.commit("behind", "user-topic", end - 1)
     page = guest.get("/console/groups/behind")
+    # The columns are partition, committed offset, end and lag.
+    # Korean: "no consumer is reading now"
     assert f"user-topic·0 {end - 1} {end} 1" in page.text and "지금은 읽는 컨슈머가 없습니다" in page.text
     assert "behind" in guest.get("/console/groups").text
 
 
-def test_group_with_undescribed_members_shows_dashes(log: Any, seen: See, guest: Visitor) -> None:
-    """It reads a topic that the console may not see; a partition without a leader has an unknown lag."""
+def test_group_with_undescribed_members_shows_dashes(log: Any, override_cluster: Override, guest: Visitor) -> None:
+    """The group is stable but lists no members, as when it reads a topic that the console may not see. Its lag is unknown too."""
     unknown = Position("newer", "user-topic", 0, 5, None)
-    seen(groups={"newer": Group("newer", "Stable", 1, (), (unknown,))})
+    override_cluster(groups={"newer": Group("newer", "Stable", 1, (), (unknown,))})
     page = guest.get("/console/groups/newer")
+    # Korean: "consumers –", "no consumer is reading now"
     assert "컨슈머 –" in page.text and "지금은 읽는 컨슈머가 없습니다" not in page.text
+    # The columns are group, type, epoch, state, consumers, lag in records, lag in time and dead letters.
     assert "newer classic – Stable – – – 0" in guest.get("/console/groups").text
 
 
 @pytest.mark.full
-def test_groups_have_their_type_and_epoch(log: Any, seen: See, guest: Visitor) -> None:
+def test_groups_have_their_type_and_epoch(log: Any, override_cluster: Override, guest: Visitor) -> None:
     member = Member("worker-1", "worker", "/127.0.0.1", (("user-topic", 0),))
-    seen(
+    override_cluster(
         groups={"newer": Group("newer", "Reconciling", 1, (member,), (), "consumer", 1234)},
         share_groups={"shared": Group("shared", "Stable", 1, (member,), (), "share", 7)},
     )
     listed = guest.get("/console/groups").text
     assert "newer consumer 1234 Reconciling 1" in listed and "shared share 7 Stable 1 – – –" in listed
     newer, shared = (guest.get(f"/console/groups/{name}").text for name in ("newer", "shared"))
+    # Korean: "group type", "epoch", "without stopping"
     assert "그룹 유형 consumer · 에포크 1234" in newer and "멈추지 않고" in newer
     assert "그룹 유형 share · 에포크 7" in shared and "worker-1 /127.0.0.1 user-topic·0" in shared
 
 
-def test_group_is_503_while_its_coordinator_moves(log: Any, seen: See, guest: Visitor) -> None:
-    assert "마지막으로 확인한" not in guest.get("/console/groups").text
-    seen(groups={}, groups_complete=False)
+def test_group_is_503_while_its_coordinator_moves(log: Any, override_cluster: Override, guest: Visitor) -> None:
+    assert "마지막으로 확인한" not in guest.get("/console/groups").text  # Korean: "last seen"
+    override_cluster(groups={}, groups_complete=False)
     assert guest.get("/console/groups/read-view").status == 503
     assert "마지막으로 확인한" in guest.get("/console/groups").text
 
 
 def test_quorum_page_names_the_leader(log: Any, guest: Visitor) -> None:
-    assert "리더는 컨트롤러 1입니다" in guest.get("/console/quorum").text
+    assert "리더는 컨트롤러 1입니다" in guest.get("/console/quorum").text  # Korean: "the leader is controller 1"
 
 
-def test_quorum_page_says_when_the_leader_is_unknown(log: Any, seen: See, guest: Visitor) -> None:
-    seen(quorum=None)
+def test_quorum_page_says_when_the_leader_is_unknown(log: Any, override_cluster: Override, guest: Visitor) -> None:
+    override_cluster(quorum=None)
+    # Korean: "the leading controller is unknown now"
     assert "지금은 어느 컨트롤러가 리더인지 알 수 없습니다" in guest.get("/console/quorum").text
 
 
@@ -207,7 +229,8 @@ def test_journey_follows_a_post_from_the_outbox_to_the_consumer_groups(log: Any,
     behind = guest.get(path)
     log.commit("a-reader", "article-topic", offset + 1)
     read = guest.get(path)
-    assert f"article-topic·0 @{offset}" in behind.text and "다시 돌아오면" not in read.text
+    assert f"article-topic·0 @{offset}" in behind.text and "다시 돌아오면" not in read.text  # Korean: "when it returns"
+    # Korean: "the group has no consumer", "has read it"
     assert "그룹에는 읽는 컨슈머가 없습니다" in behind.text and "읽었습니다" not in behind.text
     assert "읽었습니다" in read.text
     assert f"@{offset}" not in waiting.text
@@ -216,6 +239,7 @@ def test_journey_follows_a_post_from_the_outbox_to_the_consumer_groups(log: Any,
 @pytest.mark.parametrize(
     ("age", "event_age", "is_sent", "expected"),
     [
+        # Ages are in hours. The texts mean "waits in the outbox until the broker acknowledges" and "not looked up in the log".
         (1, 1, False, "브로커가 받았다고 답할 때까지 아웃박스에서 기다립니다"),
         (1, 1, True, "로그에서 찾지 않았습니다"),
         # The outbox has forgotten the post, and a like of today waits.
@@ -233,50 +257,53 @@ def test_journey_explains_why_a_posts_record_is_not_found(
 
 
 def test_journey_says_when_the_records_partition_has_no_leader(
-    log: Any, seen: See, guest: Visitor, services: BoardServices
+    log: Any, override_cluster: Override, guest: Visitor, services: BoardServices
 ) -> None:
     now = datetime.now(UTC)
     services.events = [{"created_at": format_time(now), "sent_at": format_time(now)}]
-    seen(partitions={("article-topic", 0): Partition("article-topic", 0, None, 1, (1,), ())})
+    override_cluster(partitions={("article-topic", 0): Partition("article-topic", 0, None, 1, (1,), ())})
     page = guest.get(f"/console/journey/{services.article(at=now, id=str(next(UNUSED_IDS)))['id']}")
+    # Korean: "readable once there is a leader", "not looked up"
     assert "리더가 생기면 레코드를 읽을 수 있습니다" in page.text and "찾지 않았습니다" not in page.text
 
 
 def test_journey_at_an_earlier_time_reads_the_record_from_the_present_leader(
-    log: Any, seen: See, guest: Visitor, services: BoardServices, monkeypatch: pytest.MonkeyPatch
+    log: Any, override_cluster: Override, guest: Visitor, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     article = services.article(at=datetime.now(UTC), id=str(next(UNUSED_IDS)))
     offset = log.write("article-topic", History(article["id"]).create())
     present = snapshots.shown(HttpRequest())
     monkeypatch.setattr(snapshots, "past", lambda at_ms: present)
-    seen(partitions={("article-topic", 0): Partition("article-topic", 0, None, 1, (1,), ())})
+    override_cluster(partitions={("article-topic", 0): Partition("article-topic", 0, None, 1, (1,), ())})
     path = f"/console/journey/{article['id']}"
     assert f"@{offset}" in guest.get(f"{path}?at=-1000").text
     assert f"@{offset}" not in guest.get(path).text
 
 
 def test_outbox_page_shows_unsent_events_and_unavailable_services(log: Any, guest: Visitor, services: BoardServices) -> None:
-    assert "이벤트를 모두 보냈습니다" in guest.get("/console/outbox").text
+    assert "이벤트를 모두 보냈습니다" in guest.get("/console/outbox").text  # Korean: "all events were sent"
     services.unsent = 1204
     assert "1,204" in guest.get("/console/outbox").text
     services.down = {"comment"}
     page = guest.get("/console/outbox")
+    # Korean: "this service does not respond", "all were sent"
     assert "지금은 이 서비스가 응답하지 않습니다" in page.text and "모두 보냈습니다" not in page.text
 
 
 def test_the_outbox_names_a_database_that_the_log_does_not_agree_with(log: Any, guest: Visitor) -> None:
     position_table.notice(position_table.standing(), Fault.LOST_LOG, "evidence")
     page = guest.get("/console/outbox").text
+    # Korean: "does not match the database", "all were sent"
     assert "데이터베이스와 맞지 않습니다: web." in page and "모두 보냈습니다" not in page
 
 
 @pytest.mark.full
-def test_map_is_rendered_again_when_the_snapshot_or_language_changes(seen: See, guest: Visitor) -> None:
+def test_map_is_rendered_again_when_the_snapshot_or_language_changes(override_cluster: Override, guest: Visitor) -> None:
     """Parts of the map are cached."""
     before = guest.get("/console").text
-    assert "브로커 1/1" in before and "꺼짐" not in before
+    assert "브로커 1/1" in before and "꺼짐" not in before  # Korean: "brokers 1/1", "down"
     keys = ("article-topic", 0), ("other", 0)
-    seen(
+    override_cluster(
         brokers={
             broker_id: Broker(broker_id, "localhost", broker_id, fenced=False, answers=broker_id == 1) for broker_id in (1, 2)
         },
@@ -284,6 +311,7 @@ def test_map_is_rendered_again_when_the_snapshot_or_language_changes(seen: See, 
         groups={"slow": Group("slow", "Empty", 1, (), (Position("slow", *keys[0], 1230, 1234),))},
     )
     after = guest.get("/console").text
+    # Korean: 브로커 is "brokers", 꺼짐 "down" and 리더 "leader". The third text is a partition's row, with a lag of 4.
     for text in ("브로커 1/2", "2 ✕ 꺼짐", "리더 1,234 꺼짐 1,234 1,230 −4", "other"):
         assert text in after
     guest.client.cookies["language"] = "en"
@@ -292,11 +320,11 @@ def test_map_is_rendered_again_when_the_snapshot_or_language_changes(seen: See, 
 
 
 @pytest.mark.full
-def test_pages_stay_small_with_a_thousand_partitions_and_a_hundred_groups(seen: See, guest: Visitor) -> None:
+def test_pages_stay_small_with_a_thousand_partitions_and_a_hundred_groups(override_cluster: Override, guest: Visitor) -> None:
     partitions = {("large", index): Partition("large", index, None, 1, (1,), (), (), 0, index) for index in range(1000)}
     groups = {name: Group(name, "Empty", 1) for name in (f"group-{number:02}" for number in range(99))}
     groups["all"] = Group("all", "Empty", 1, (), tuple(Position("all", *key, 0, key[1]) for key in partitions))
-    seen(partitions=partitions, groups=groups)
+    override_cluster(partitions=partitions, groups=groups)
     for path in ("", "?topic=large", "/topics", "/topics/large", "/groups", "/groups/all"):
         page = guest.get(f"/console{path}")
         assert page.status == 200 and page.html.count('scope="row"') <= 100, path
@@ -309,14 +337,15 @@ def test_pages_stay_small_with_a_thousand_partitions_and_a_hundred_groups(seen: 
 @pytest.mark.full
 def test_a_filter_that_finds_nothing_says_so_and_keeps_the_moment(path: str, log: Any, guest: Visitor) -> None:
     page = guest.get(f"/console{path}%22%3E%3Cem%3E&at=-1000")
+    # Korean: "no name matches"
     assert "일치하는 이름이 없습니다" in page.text and 'name="at"' in page.html and "<em>" not in page.html
     assert "일치하는 이름이 없습니다" not in guest.get(f"/console{path}").text
 
 
 @pytest.mark.full
-def test_group_name_with_special_characters_is_escaped_in_links(seen: See, guest: Visitor) -> None:
+def test_group_name_with_special_characters_is_escaped_in_links(override_cluster: Override, guest: Visitor) -> None:
     name, path = "team/a?b#c", "/console/groups/team%2Fa%3Fb%23c"
-    seen(groups={name: Group(name, "Empty", 1, (), (Position(name, "article-topic", 0, 0, 0),))})
+    override_cluster(groups={name: Group(name, "Empty", 1, (), (Position(name, "article-topic", 0, 0, 0),))})
     for page in ("", "/groups", "/topics/article-topic"):
         assert set(re.findall('href="(/console/groups/[^"]+)', guest.get(f"/console{page}").html)) == {path}
     assert name in guest.get(path).text
@@ -324,26 +353,26 @@ def test_group_name_with_special_characters_is_escaped_in_links(seen: See, guest
 
 @pytest.mark.parametrize("path", ["/topics", "/topics/article-topic", "/groups?at=-1000"])
 @pytest.mark.full
-def test_outdated_snapshot_is_shown_with_its_time(path: str, seen: See, guest: Visitor) -> None:
-    assert " 기준" not in guest.get(f"/console{path}").text
-    seen(brokers={})
+def test_outdated_snapshot_is_shown_with_its_time(path: str, override_cluster: Override, guest: Visitor) -> None:
+    assert " 기준" not in guest.get(f"/console{path}").text  # Korean: "as of"
+    override_cluster(brokers={})
     assert re.search(r"\d\d:\d\d:\d\d KST 기준", guest.get(f"/console{path}").text)
     assert re.search(r'<time datetime="[^"]+">\d\d:\d\d:\d\d KST</time>', guest.get("/console?at=-1000").html)
 
 
-def test_voter_with_an_unknown_offset_shows_dashes(seen: See, guest: Visitor) -> None:
-    seen(quorum=Quorum(1, 2, (Voter(1, 50, 0), Voter(2, -1, 51))))
-    assert "2 팔로워 (컨트롤러 전용) – –" in guest.get("/console/quorum").text
+def test_voter_with_an_unknown_offset_shows_dashes(override_cluster: Override, guest: Visitor) -> None:
+    override_cluster(quorum=Quorum(1, 2, (Voter(1, 50, 0), Voter(2, -1, 51))))
+    assert "2 팔로워 (컨트롤러 전용) – –" in guest.get("/console/quorum").text  # Korean: "controller only", "follower"
 
 
 # Dead letters.
 
 
-def test_dead_letter_page_does_not_claim_to_be_empty_without_a_leader(seen: See, guest: Visitor) -> None:
+def test_dead_letter_page_does_not_claim_to_be_empty_without_a_leader(override_cluster: Override, guest: Visitor) -> None:
     key = "article-topic.read-view.dlt", 0
-    seen(partitions={key: Partition(*key, 1, 1, (1,), (1,), (), 0, 0)})
-    assert "데드 레터가 없습니다" in guest.get("/console/dead-letters").text
-    seen(partitions={key: Partition(*key, None, 1, (1,), ())})
+    override_cluster(partitions={key: Partition(*key, 1, 1, (1,), (1,), (), 0, 0)})
+    assert "데드 레터가 없습니다" in guest.get("/console/dead-letters").text  # Korean: "there are no dead letters"
+    override_cluster(partitions={key: Partition(*key, None, 1, (1,), ())})
     assert "데드 레터가 없습니다" not in guest.get("/console/dead-letters").text
 
 
@@ -380,7 +409,7 @@ def test_dead_letter_stays_listed_when_its_replay_fails(
     assert page.status == 409 and "the effect failed: ValueError()" in page.text and letter in page.html
     services.down = {"read-view"}
     silent = staff.post(letter, "/console/dead-letters", action="replay")
-    assert silent.status == 503 and "다시 실패해서" not in silent.text and letter in silent.html
+    assert silent.status == 503 and "다시 실패해서" not in silent.text and letter in silent.html  # Korean: "failed again"
     assert Decision.objects.count() == 0
     staff.post(letter, "/console/dead-letters", action="drop")
     assert letter not in staff.get("/console/dead-letters").html
@@ -389,13 +418,15 @@ def test_dead_letter_stays_listed_when_its_replay_fails(
 
 @pytest.mark.full
 def test_decisions_do_not_apply_to_dead_letters_of_a_recreated_topic(
-    letter: str, seen: See, join: Callable[..., Visitor]
+    letter: str, override_cluster: Override, join: Callable[..., Visitor]
 ) -> None:
     staff = join("cheolsu", is_staff=True)
     staff.post(letter, "/console/dead-letters", action="drop")
     assert letter not in staff.get("/console/dead-letters").html
     partitions = snapshots.shown(HttpRequest()).cluster.partitions
-    seen(partitions={key: replace(partition, topic_id=f"new {partition.topic}") for key, partition in partitions.items()})
+    override_cluster(
+        partitions={key: replace(partition, topic_id=f"new {partition.topic}") for key, partition in partitions.items()}
+    )
     assert letter in staff.get("/console/dead-letters").html
 
 
@@ -421,7 +452,7 @@ def test_only_staff_can_replay_or_drop_dead_letters(
     assert join("younghee").post(letter, "/settings", action="drop").status == 403
     assert guest.post(letter, "/login", action="drop").status == 403
     staff = join("cheolsu", is_staff=True)
-    # Without the token of a form.
+    # Without a CSRF token.
     assert staff.client.post(letter, {"action": "drop"}).status_code == 403
     assert staff.get(letter).status == 405
     assert staff.post(letter, "/settings", action="other").status == 404
@@ -467,6 +498,7 @@ def test_post_links_to_its_record_only_if_the_console_is_public(
     log: Any, settings: Any, guest: Visitor, services: BoardServices
 ) -> None:
     article = services.article()
+    # The fake reports this partition and offset for every post.
     path = "/console/topics/article-topic/1?offset=4211"
     assert path in guest.get(f"/a/{article['id']}").html
     settings.CONSOLE_IS_PUBLIC = False
@@ -497,8 +529,8 @@ def test_broker_that_hung_in_the_last_snapshot_is_not_queried() -> None:
             silent.accept()
 
 
-def test_controllers_racks_and_moving_replicas_are_shown(seen: See, guest: Visitor) -> None:
-    seen(
+def test_controllers_racks_and_moving_replicas_are_shown(override_cluster: Override, guest: Visitor) -> None:
+    override_cluster(
         brokers={
             broker_id: Broker(broker_id, "host", 9092, fenced=False, answers=True, rack=f"<zone-{broker_id}>")
             for broker_id in (1, 2, 3)
@@ -507,7 +539,9 @@ def test_controllers_racks_and_moving_replicas_are_shown(seen: See, guest: Visit
         partitions={("article-topic", 0): Partition("article-topic", 0, 1, 0, (3, 1, 2), (1, 2), adding=(3,), removing=(1, 2))},
     )
     page = guest.get("/console")
-    assert "컨트롤러: 1, 100 ★ (컨트롤러 전용), 101 ✕ (컨트롤러 전용)" in page.text
+    assert "컨트롤러: 1, 100 ★ (컨트롤러 전용), 101 ✕ (컨트롤러 전용)" in page.text  # Korean: "controller only", "controllers"
+    # Korean: "1 partition is being reassigned"
     assert "&lt;zone-2&gt;" in page.html and "파티션 1개를 재할당하고 있습니다." in page.text
+    # Korean: "leader →", "leaving", "arriving"
     assert re.findall(r'class="tile [^"]*"><b>([^<]*)', page.html) == ["리더 →", "가는 중", "오는 중"]
     assert guest.get("/console/quorum").text.count("컨트롤러 전용") == 2

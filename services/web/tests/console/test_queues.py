@@ -1,4 +1,9 @@
-"""The page of the Celery queues, on a real broker."""
+"""The console's page of the Celery queues, on a real broker. The console is the part of the site that shows the Kafka cluster.
+
+A queue has three topics: `<project>.queue.<name>`, `.delayed.` and `.dead.`. The fixture `log` writes records to the broker.
+`guest` is a browser that is not logged in, and `join(name)` returns one that is logged in to a new account. Pages are in Korean
+by default.
+"""
 
 import json
 import time
@@ -37,12 +42,15 @@ def test_each_queue_has_its_counts_and_no_argument_is_shown(
     mail: None, log: Any, guest: Visitor, join: Callable[..., Any]
 ) -> None:
     page = guest.get(PAGE)
+    # The columns are the waiting, held, retried, scheduled and dead tasks, and the workers.
     assert "board.queue.mail 2 0 1 3 0 –" in page.text and "shop" not in page.text
+    # A worker reports that it holds one task, and one task is dead.
     log.write("board.delayed.mail", b"", "held:worker", held="1", due=str(int(time.time() + 86_400) * 1000))
     log.write("board.dead.mail", ARGUMENT.encode(), "one", reason=ARGUMENT)
     assert "board.queue.mail 1 1 1 3 1 –" in guest.get(PAGE).text
     staff = join("cheolsu", is_staff=True)
     for kind in ("queue", "delayed", "dead"):
+        # Korean: "the contents of tasks are not shown"
         assert "태스크의 내용은 보여 주지 않습니다" in (records := staff.get(f"/console/topics/board.{kind}.mail/0")).text
         assert ARGUMENT not in records.html
     assert "board." not in staff.get("/console/dead-letters").text
@@ -54,4 +62,4 @@ def test_a_queue_that_cannot_be_counted_is_named(mail: None, log: Any, guest: Vi
 
     monkeypatch.setattr(Queue, "counts", fail)
     page = guest.get(PAGE)
-    assert "board.queue.mail – –" in page.text and "셀 수 없는 큐" in page.text
+    assert "board.queue.mail – –" in page.text and "셀 수 없는 큐" in page.text  # Korean: "queues that cannot be counted"

@@ -1,4 +1,13 @@
-"""Checks that the console shows deleted or hidden texts, which the Kafka log still contains, only to staff."""
+"""Checks that the console shows deleted or hidden texts, which the Kafka log still contains, only to staff.
+
+The console is the part of the site that shows the Kafka cluster. It shows a record's text to the public only if the article or
+comment service still shows that text.
+
+The fixture `log` writes records to a real broker, and a `History` builds one article's events. `services` fakes the other
+services. `services.article()` and `services.comment()` add data and return it as a dict that a test may change, and
+`services.now` has all data. `services.down` names the services that fail. `guest` is a browser that is not logged in, and
+`join(name)` returns one that is logged in to a new account.
+"""
 
 import dataclasses
 import json
@@ -19,12 +28,12 @@ def secret() -> str:
     return f"secret-{secrets.token_hex(4)}"
 
 
-def saying(event: Envelope, **data: Any) -> Envelope:
+def with_data(event: Envelope, **data: Any) -> Envelope:
     """The event with other data."""
     return dataclasses.replace(event, data=event.data | data)
 
 
-def found(page: Any) -> set[str]:
+def secrets_in(page: Any) -> set[str]:
     return set(SECRET.findall(page.html))
 
 
@@ -35,9 +44,10 @@ class Story:
         self.services, self.log = services, log
         self.row = services.article(title=secret(), content=secret())
         self.history = History(self.row["id"])
-        self.tell(saying(self.history.create(), title=self.row["title"], content=self.row["content"]))
+        self.tell(with_data(self.history.create(), title=self.row["title"], content=self.row["content"]))
 
     def tell(self, event: Envelope) -> None:
+        """Write the event to its topic."""
         self.log.write("article-topic" if event.type.startswith("article") else "comment-topic", event)
 
     @property
@@ -46,7 +56,7 @@ class Story:
 
     def comment(self) -> dict[str, Any]:
         comment = self.services.comment(self.row["id"], content=secret())
-        self.tell(saying(self.history.comment(), comment_id=comment["id"], content=comment["content"]))
+        self.tell(with_data(self.history.comment(), comment_id=comment["id"], content=comment["content"]))
         return comment
 
 
@@ -62,8 +72,8 @@ def newest(guest: Any) -> Callable[[str], set[str]]:
     def read(topic: str) -> set[str]:
         page, live = guest.get(f"/console/topics/{topic}/0"), guest.get(f"/console/topics/{topic}/0?live")
         assert page.status == live.status == 200
-        assert found(page) == found(live)
-        return found(page)
+        assert secrets_in(page) == secrets_in(live)
+        return secrets_in(page)
 
     return read
 
@@ -87,11 +97,11 @@ def test_deleted_post_and_its_comments_are_shown_only_to_staff(
     # The comment service still has it.
     assert comment["content"] not in newest("comment-topic")
     staff = join("cheolsu", is_staff=True)
-    assert post.texts <= found(staff.get("/console/topics/article-topic/0"))
-    assert comment["content"] in found(staff.get("/console/topics/comment-topic/0"))
+    assert post.texts <= secrets_in(staff.get("/console/topics/article-topic/0"))
+    assert comment["content"] in secrets_in(staff.get("/console/topics/comment-topic/0"))
     # The live view is the same for everybody, so it withholds the texts from staff too.
-    assert not post.texts & found(staff.get("/console/topics/article-topic/0?live"))
-    assert not post.texts & found(join("younghee").get("/console/topics/article-topic/0"))
+    assert not post.texts & secrets_in(staff.get("/console/topics/article-topic/0?live"))
+    assert not post.texts & secrets_in(join("younghee").get("/console/topics/article-topic/0"))
 
 
 def test_hidden_post_and_the_reason_are_withheld(
@@ -100,10 +110,10 @@ def test_hidden_post_and_the_reason_are_withheld(
     post = story()
     reason = secret()
     post.row["hidden_reason"] = reason
-    post.tell(saying(post.history.hide(), reason=reason))
+    post.tell(with_data(post.history.hide(), reason=reason))
     assert not newest("article-topic") & {*post.texts, reason}
     journey = guest.get(f"/console/journey/{post.row['id']}")
-    assert journey.status == 403 and not found(journey)
+    assert journey.status == 403 and not secrets_in(journey)
     # The post is visible again, but the reason stays withheld.
     post.row["hidden_reason"] = ""
     assert post.texts <= newest("article-topic") and reason not in newest("article-topic")
@@ -114,14 +124,14 @@ def test_earlier_version_of_an_edited_text_is_withheld(story: Callable[[], Story
     comment = post.comment()
     before, content = post.texts, comment["content"]
     post.row |= {"content": secret()}
-    post.tell(saying(post.history.update(), title=post.row["title"], content=post.row["content"]))
+    post.tell(with_data(post.history.update(), title=post.row["title"], content=post.row["content"]))
     comment["content"] = secret()
     assert newest("article-topic") & {*before, *post.texts} == post.texts
     assert not newest("comment-topic") & {content}
 
 
 def test_deleted_comment_is_withheld(story: Callable[[], Story], newest: Callable[[str], set[str]]) -> None:
-    """This holds even while the comment's tombstone exists."""
+    """This holds even while the comment service keeps a placeholder for the comment."""
     post = story()
     comment = post.comment()
     content = comment["content"]
@@ -136,7 +146,7 @@ def test_hidden_comment_is_shown_only_to_staff(
     comment = story().comment()
     comment["hidden_reason"] = "욕설"
     assert comment["content"] not in newest("comment-topic")
-    assert comment["content"] in found(join("cheolsu", is_staff=True).get("/console/topics/comment-topic/0"))
+    assert comment["content"] in secrets_in(join("cheolsu", is_staff=True).get("/console/topics/comment-topic/0"))
     comment["hidden_reason"] = ""
     assert comment["content"] in newest("comment-topic")
 
@@ -153,12 +163,12 @@ def test_records_that_are_not_board_events_are_shown_only_to_staff(
         log.write(topic, other, written[3], trace=written[4], **{written[5]: "1"})
         log.write(topic, written[6].encode(), "100")
         log.write(topic, f"\0{written[7]}".encode(), "100")
-        # An event below the key of another post.
+        # A valid event, but with a key that is not its post's id.
         log.write(topic, event, written[8])
         assert newest(topic) & set(written) == set()
     staff = join("cheolsu", is_staff=True)
     # Bytes that are no text are shown as numbers.
-    assert found(staff.get("/console/topics/read_view-jobs/0")) == set(written) - {written[7]}
+    assert secrets_in(staff.get("/console/topics/read_view-jobs/0")) == set(written) - {written[7]}
 
 
 def test_account_names_and_the_ids_of_likers_are_withheld(
@@ -197,5 +207,5 @@ def test_dead_letter_reason_is_shown_only_to_staff(log: Any, guest: Any, join: C
     }
     log.write("article-topic.read-view.dlt", secret().encode(), "100", **headers)
     page = guest.get("/console/dead-letters")
-    assert "read-view" in page.text and not found(page)
-    assert found(join("cheolsu", is_staff=True).get("/console/dead-letters")) == {reason}
+    assert "read-view" in page.text and not secrets_in(page)
+    assert secrets_in(join("cheolsu", is_staff=True).get("/console/dead-letters")) == {reason}

@@ -1,4 +1,9 @@
-"""Tests of the cluster snapshots in a real Valkey, and of the sampler, which takes them only while a page asks for them."""
+"""Tests of the cluster snapshots in a real Valkey, and of the sampler, which takes them only while a page asks for them.
+
+The sampler is the worker's thread that polls the Kafka cluster for the console's pages. In Valkey, the stream `kept` has the
+snapshots, the key `wanted` says that a page is asking, and `working` that the sampler is active. Stored data and messages call a
+snapshot a "look".
+"""
 
 import threading
 import time
@@ -22,10 +27,12 @@ from waiting import TIMEOUT_SECONDS, wait_until
 
 
 def cluster(end: int = 0) -> Cluster:
+    """Return a cluster whose id is this number, so that tests can tell snapshots apart."""
     return Cluster(str(end), {1: Broker(1, "localhost", 1, fenced=False, answers=True)})
 
 
 def ask(query: str = "") -> Snapshot:
+    """Return the snapshot that a page with this query gets. `at` is a Unix time in ms, or relative to now if it is negative."""
     return shown(RequestFactory().get(f"/console{query}"))
 
 
@@ -92,9 +99,9 @@ def test_sampler_takes_snapshots_only_while_pages_ask_for_them(client: Redis, mo
         wait_until(lambda: (news.get_message() or {}).get("type") == "message", "news")
     assert FakeWatch.looks == 0
     assert ask().cluster.brokers == cluster().brokers
-    wait_until(lambda: FakeWatch.looks > 2, "more looks")
+    wait_until(lambda: FakeWatch.looks > 2, "more snapshots")
     client.delete(f"{snapshot_store.PREFIX}wanted")
-    wait_until(lambda: not client.exists(f"{snapshot_store.PREFIX}working"), "rest")
+    wait_until(lambda: not client.exists(f"{snapshot_store.PREFIX}working"), "the sampler to become idle")
     looked = FakeWatch.looks
     assert int(ask().cluster.cluster_id) > looked
 
@@ -104,7 +111,7 @@ def test_sampler_takes_snapshots_only_while_pages_ask_for_them(client: Redis, mo
 def test_last_snapshot_is_served_when_no_broker_answers() -> None:
     assert ask().is_current
     FakeWatch.answers = False
-    wait_until(lambda: not ask().cluster.alive, "a look without an answer")
+    wait_until(lambda: not ask().cluster.alive, "a snapshot in which no broker answers")
     found = ask()
     assert not found.is_current and found.cluster.brokers[1].host == "localhost"
 
@@ -137,4 +144,4 @@ def test_missing_or_unreadable_snapshot_raises_unavailable(client: Redis, monkey
     client.xadd(f"{snapshot_store.PREFIX}kept", {"look": b"what another release wrote"})
     with pytest.raises(Unavailable, match="this is no look"):
         ask()
-    assert snapshots.LAGS_MAX * snapshots.LAG_SECONDS == 600
+    assert snapshots.LAGS_MAX * snapshots.LAG_SECONDS == 600  # The lag history covers ten minutes.

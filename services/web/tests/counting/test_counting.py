@@ -1,4 +1,9 @@
-"""Tests of view counting: once per reader in ten minutes, and exactly once in rows and events even if the worker is killed."""
+"""Tests of view counting: once per reader in ten minutes, and exactly once in rows and events even if the worker is killed.
+
+`valkey.see(client, article id, reader)` buffers a view in Valkey. The worker's `counter.write_batch()` moves one batch of views
+into the database and the outbox of events, and returns whether there was one. A crash point is a hook in the code at which a test
+can interrupt it.
+"""
 
 import io
 import json
@@ -39,6 +44,7 @@ def counter(database: Any, client: Redis) -> writing.ViewCounter:
 
 
 def counts() -> dict[int, tuple[int, int]]:
+    """Return (view count, version) by article id."""
     return {row.article_id: (row.view_count, row.view_version) for row in Views.objects.all()}
 
 
@@ -96,6 +102,7 @@ def test_nothing_counts_twice_when_valkey_loses_its_last_writes(
     monkeypatch.setattr(valkey, "BATCH_ARTICLES", 2)
     for article_id in range(1, articles + 1):
         valkey.see(client, article_id, "a")
+    # Valkey later returns to this state, as after a power cut, and so offers batches that were already written.
     on_disk = {key: client.dump(key) for key in client.keys("board_web:views:*")}
     while counter.write_batch():
         pass
@@ -109,7 +116,7 @@ def test_nothing_counts_twice_when_valkey_loses_its_last_writes(
 
 
 def test_views_that_an_earlier_release_has_left_are_counted(client: Redis, counter: writing.ViewCounter) -> None:
-    client.hset("board_web:views:new", str(ARTICLE), "3")
+    client.hset("board_web:views:new", str(ARTICLE), "3")  # Earlier releases stored no batch id.
     assert counter.write_batch()
     assert counts() == {ARTICLE: (3, 1)}
 
@@ -160,7 +167,7 @@ def test_bots_and_prefetches_are_not_counted(client: Redis, counter: writing.Vie
     for agent in ("Googlebot/2.1", "my-crawler", "Baiduspider"):
         readers.reads(request(agent=agent), ARTICLE)
     readers.reads(request(**{"Sec-Purpose": "prefetch"}), ARTICLE)
-    readers.reads(request(address="10.0.0.2", **{"Sec-Fetch-Dest": "empty"}), ARTICLE)
+    readers.reads(request(address="10.0.0.2", **{"Sec-Fetch-Dest": "empty"}), ARTICLE)  # A script's fetch.
     readers.reads(request(), ARTICLE)
     wait_until(counter.write_batch, "the view to arrive")
     assert counts() == {ARTICLE: (1, 1)}

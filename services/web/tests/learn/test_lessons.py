@@ -1,6 +1,16 @@
 """Tests of the interactive lessons: a visitor predicts a result, starts a drill (a failure experiment), and sees the verdict.
 
-The verdict must come from what the drill measured, and must be compared with the prediction made before it started.
+The verdict must come from what the drill measured, and must be compared with the prediction made before it started. Most tests
+use lesson 12, whose drill kills a partition's leader. A lesson page also has a map of the Kafka cluster.
+
+The fixture `control` fakes the supervisor, the process that runs drills. `control.orders` lists the start requests, and
+`control.begin(drill, member)` starts somebody else's run. `control.end(answer, holds=..., **measurements)` finishes a run, with
+the index of the answer that proved right and whether the lesson's claim held. Without `control`, as under Docker Compose, a page
+shows commands to type instead. `looked(*ids)` sets which brokers are alive.
+
+`guest` is a browser that is not logged in, and `join(name)` returns one that is logged in to a new account. Pages are in Korean
+by default. A drill's texts have `.ko` and `.en`: `why` explains the expected result, `otherwise` any other, and `single` a run
+with one replica.
 """
 
 import re
@@ -17,11 +27,11 @@ from .conftest import ControlPort
 
 __all__ = ["reading"]
 LEADER_DIES = DRILLS["leader-dies"]
-PUBLISHED = "127.0.0.1:7001,127.0.0.1:7005,127.0.0.1:7003"
-STOPS, HARDLY_STOPS, LOSES = "0", "1", "2"
+PUBLISHED = "127.0.0.1:7001,127.0.0.1:7005,127.0.0.1:7003"  # The brokers' addresses under Docker Compose.
+STOPS, HARDLY_STOPS, LOSES = "0", "1", "2"  # The indexes of lesson 12's answers.
 
 
-def press(visitor: Any, answer: str = HARDLY_STOPS, **fields: str) -> Any:
+def predict_and_start(visitor: Any, answer: str = HARDLY_STOPS, **fields: str) -> Any:
     return visitor.post("/learn/12", answer=answer, **fields)
 
 
@@ -34,7 +44,7 @@ def at_the_machine(visitor: Any) -> Any:
 @pytest.mark.full
 def test_index_links_to_all_nineteen_lessons(guest: Any, control: ControlPort) -> None:
     page = guest.get("/learn")
-    assert "0/19" in page.text and page.text.count("아직") == 19
+    assert "0/19" in page.text and page.text.count("아직") == 19  # Korean: "not yet"
     for lesson in LESSONS:
         assert f'href="/learn/{lesson.number}"' in page.html and lesson.sentence.ko in page.text
         found = guest.get(f"/learn/{lesson.number}")
@@ -52,21 +62,24 @@ def test_every_drill_has_a_page_of_its_own(guest: Any, control: ControlPort) -> 
 
 @pytest.mark.full
 def test_first_visitor_predicts_signs_up_runs_the_drill_and_sees_the_explanation(guest: Any, control: ControlPort) -> None:
-    assert "먼저 가입하기" in at_the_machine(guest).get("/learn/12").text
-    answer = press(guest)
+    # A guest's prediction is kept during the sign-up.
+    assert "먼저 가입하기" in at_the_machine(guest).get("/learn/12").text  # Korean: "sign up first"
+    answer = predict_and_start(guest)
     assert answer.location == "/signup?next=%2Flearn%2F12" and control.orders == []
     assert guest.post("/signup", name="minji", password="outbox before broker", next="/learn/12").location == "/learn/12"
     assert 'value="1" required checked' in guest.get("/learn/12").html and control.orders == []
-    assert press(guest).location == "/learn/12#run"
+    assert predict_and_start(guest).location == "/learn/12#run"
     assert control.orders == [{"name": "leader-dies", "replicas": 3, "by": "minji"}]
+    # While the drill runs, the page shows its steps and refreshes itself, but has no explanation yet.
     running = guest.get("/learn/12")
-    assert "브로커 2를 끕니다" in running.text and LEADER_DIES.why.ko not in running.text
+    assert "브로커 2를 끕니다" in running.text and LEADER_DIES.why.ko not in running.text  # Korean: "broker 2 is killed"
     assert "url=/learn/12?seen=" in running.html and "data-follow" in running.html
     control.end(1, holds=True, taken=128, refused=0, silence_seconds=0.3)
     seen = guest.get("/learn/12")
+    # Korean: "as you expected", "128 accepted", "longest delay"
     assert "예상과 같았습니다" in seen.text and "저장 128개" in seen.text and "최대 전달 지연 0.3초" in seen.text
     assert LEADER_DIES.why.ko in seen.text and "changes_without" in seen.text and "data-follow" not in seen.html
-    assert "예상과 같음" in guest.get("/learn").text and "1/19" in guest.get("/learn").text
+    assert "예상과 같음" in guest.get("/learn").text and "1/19" in guest.get("/learn").text  # Korean: "as expected"
 
 
 @pytest.mark.full
@@ -81,7 +94,7 @@ def test_results_follow_the_drills_order_and_exclude_the_clean_up(
     join: Any, control: ControlPort, language: str, listed: list[str], cleaned: str
 ) -> None:
     staff = join("minji", is_staff=True, language=language)
-    press(staff)
+    predict_and_start(staff)
     control.end(1, holds=True, old_leader=2, new_leader=3, lost=0, deleted_posts=7)
     measured, _, below = staff.get("/learn/12").html.partition('<ul class="measured">')[2].partition("</ul>")
     assert re.findall("<li>(.*)</li>", measured) == listed and cleaned in below
@@ -89,7 +102,7 @@ def test_results_follow_the_drills_order_and_exclude_the_clean_up(
 
 def test_drills_source_code_is_shown_only_with_the_result(join: Any, control: ControlPort) -> None:
     staff = join("minji", is_staff=True)
-    press(staff)
+    predict_and_start(staff)
     assert "def changes_without(" not in staff.get("/learn/12").text
     control.end(1, holds=True)
     assert "def changes_without(" in staff.get("/learn/12").text
@@ -98,47 +111,52 @@ def test_drills_source_code_is_shown_only_with_the_result(join: Any, control: Co
 @pytest.mark.full
 def test_the_verdict_is_what_was_measured_not_what_the_text_claims(join: Any, control: ControlPort) -> None:
     staff = join("minji", is_staff=True)
-    press(staff, HARDLY_STOPS)
+    predict_and_start(staff, HARDLY_STOPS)
     control.end(0, holds=False, taken=3)
     page = staff.get("/learn/12")
+    # Korean: "not as you expected", "it stops for about 9 s", "the claim did not hold this time"
     assert "예상과 달랐습니다" in page.text and "9초쯤 멈춘다" in page.text and "이번에는 문장대로 되지 않았습니다" in page.text
     assert LEADER_DIES.otherwise.ko in page.text and LEADER_DIES.why.ko not in page.text
-    press(staff, STOPS)
+    predict_and_start(staff, STOPS)
     control.end(None, holds=False)
     page = staff.get("/learn/12")
+    # Korean: "none of the three answers was right", "as expected"
     assert "세 답 모두 맞지 않았습니다" in page.text and "예상과 같" not in page.text
 
 
 @pytest.mark.full
 def test_a_run_with_one_replica_has_no_grade_and_an_explanation_of_its_own(join: Any, control: ControlPort) -> None:
     staff = join("minji", is_staff=True)
-    press(staff, HARDLY_STOPS)
+    predict_and_start(staff, HARDLY_STOPS)
     control.end(1, holds=True, taken=128)
-    assert "복제본이 하나일 때는?" in staff.get("/learn/12").text
+    assert "복제본이 하나일 때는?" in staff.get("/learn/12").text  # Korean: "and with one replica?"
     # The prediction would be right, and then wrong, if this run counted.
     for answer in (HARDLY_STOPS, STOPS):
-        press(staff, answer, replicas="1")
+        predict_and_start(staff, answer, replicas="1")
         assert control.orders[-1]["replicas"] == 1
         control.end(1, holds=False, taken=3, silence_seconds=15.2)
         page = staff.get("/learn/12")
+        # Korean: "on a topic with one replica", "longest delay", "3 accepted"
         assert "복제본이 하나인 토픽에서 · 저장 3개 · 최대 전달 지연 15.2초" in page.text
-        assert "예상과" not in page.text
+        assert "예상과" not in page.text  # Korean: "(not) as expected"
+        # Korean: "the claim did not hold this time"
         assert "이번에는 문장대로 되지 않았습니다" in page.text and "복제본이 하나일 때는?" in page.text
         assert LEADER_DIES.single is not None and LEADER_DIES.single.ko in page.text
         assert LEADER_DIES.otherwise.ko not in page.text
-        assert "✓ 예상과 같음" in staff.get("/learn").text and "1/19" in staff.get("/learn").text
-    press(staff, STOPS)
+        assert "✓ 예상과 같음" in staff.get("/learn").text and "1/19" in staff.get("/learn").text  # Korean: "as expected"
+    predict_and_start(staff, STOPS)
     control.end(1, holds=True)
+    # Korean: "not as you expected"
     assert "예상과 달랐습니다" in staff.get("/learn/12").text and "1/19" in staff.get("/learn").text
 
 
 def test_prediction_cannot_be_changed_once_the_run_has_started(join: Any, control: ControlPort) -> None:
     staff = join("minji", is_staff=True)
-    press(staff, STOPS)
+    predict_and_start(staff, STOPS)
     # Too late: the run has begun.
-    press(staff, HARDLY_STOPS)
+    predict_and_start(staff, HARDLY_STOPS)
     control.end(1, holds=True)
-    assert "예상과 달랐습니다" in staff.get("/learn/12").text and len(control.orders) == 1
+    assert "예상과 달랐습니다" in staff.get("/learn/12").text and len(control.orders) == 1  # Korean: "not as you expected"
     # The next run replaces the report; the result stays.
     control.begin("acks", "jun")
     assert "예상과 달랐습니다" in staff.get("/learn/12").text
@@ -154,27 +172,28 @@ def test_run_is_graded_although_the_start_request_timed_out(
         raise Unavailable("no answer within 2.5 s")
 
     monkeypatch.setattr(module, "start", late)
-    assert press(staff).location == "/learn/12#run"
+    assert predict_and_start(staff).location == "/learn/12#run"
     control.end(1, holds=True)
-    assert "예상과 같았습니다" in staff.get("/learn/12").text
+    assert "예상과 같았습니다" in staff.get("/learn/12").text  # Korean: "as you expected"
 
 
 def test_a_run_that_failed_has_no_verdict(join: Any, control: ControlPort) -> None:
     staff = join("minji", is_staff=True)
-    press(staff)
+    predict_and_start(staff)
     control.fail("broker-2 is not ready after 90 s")
     page = staff.get("/learn/12")
-    assert "결과가 없습니다" in page.text and "broker-2 is not ready" in page.text
-    assert "예상과" not in page.text and LEADER_DIES.why.ko not in page.text
+    assert "결과가 없습니다" in page.text and "broker-2 is not ready" in page.text  # Korean: "there is no result"
+    assert "예상과" not in page.text and LEADER_DIES.why.ko not in page.text  # Korean: "(not) as expected"
     assert "예상과" not in staff.get("/learn").text
 
 
 def test_page_says_when_an_unseen_result_was_replaced_by_another_run(join: Any, control: ControlPort) -> None:
     staff = join("minji", is_staff=True)
-    press(staff)
+    predict_and_start(staff)
     control.begin("acks", "jun")
     control.end(1, holds=True)
     page = staff.get("/learn/12")
+    # Korean: "the result is no longer kept", "(not) as expected"
     assert "결과가 남아 있지 않습니다" in page.text and "예상과" not in page.text
 
 
@@ -182,11 +201,13 @@ def test_run_of_another_member_blocks_a_new_one_and_is_not_graded(join: Any, con
     staff = join("minji", is_staff=True)
     control.begin("acks", "jun")
     page = staff.get("/learn/12")
+    # Korean: "another drill is running", "drill started by"
     assert "다른 훈련이 실행 중입니다" in page.text and "jun 님이 시작한 훈련: acks 0, 1, all" in page.text
     assert LEADER_DIES.button.ko not in page.text
-    assert press(staff).status == 303 and control.orders == []
+    assert predict_and_start(staff).status == 303 and control.orders == []
     control.end(1, holds=True)
     page = staff.get("/learn/13")
+    # Korean: "last run by", "(not) as expected"
     assert "jun 님의 지난 실행" in page.text and "예상과" not in page.text and DRILLS["acks"].why.ko not in page.text
 
 
@@ -194,6 +215,7 @@ def test_degraded_cluster_must_be_restored_before_a_drill(join: Any, control: Co
     staff = join("minji", is_staff=True)
     looked(1, 3)
     page = staff.get("/learn/12")
+    # Korean: "restore first", "broker 2: down", "1 under-replicated partition"
     assert "먼저 되돌리기" in page.text and "브로커 2: 꺼짐" in page.text and "복제본이 모자란 파티션 1개" in page.text
     assert LEADER_DIES.button.ko not in page.text
 
@@ -205,8 +227,8 @@ def test_every_member_on_the_local_machine_may_start_drills(join: Any, control: 
     member = join("jun_h")
     member.client.defaults["HTTP_HOST"] = host
     page = member.get("/learn/12")
-    assert LEADER_DIES.button.ko in page.text and "운영진만" not in page.text
-    assert press(member).location == "/learn/12#run"
+    assert LEADER_DIES.button.ko in page.text and "운영진만" not in page.text  # Korean: "staff only"
+    assert predict_and_start(member).location == "/learn/12#run"
     assert control.orders == [{"name": "leader-dies", "replicas": 3, "by": "jun_h"}]
 
 
@@ -228,11 +250,12 @@ def test_remote_visitors_are_told_that_drills_are_for_staff(
     for visitor in (guest, member, staff):
         at_the_machine(visitor).client.defaults.update(way)
     page = guest.get("/learn/12")
+    # Korean: "only staff can start drills", "sign up first"
     assert "훈련은 운영진만 시작할 수 있습니다" in page.text and "먼저 가입하기" not in page.text
-    assert '<a href="/login?next=%2Flearn%2F12">운영진으로 로그인' in page.html
+    assert '<a href="/login?next=%2Flearn%2F12">운영진으로 로그인' in page.html  # Korean: "log in as staff"
     assert "Only staff can start drills." in member.get("/learn/12").text
-    assert press(guest).location == press(member).location == "/learn/12#run" and control.orders == []
-    press(staff)
+    assert predict_and_start(guest).location == predict_and_start(member).location == "/learn/12#run" and control.orders == []
+    predict_and_start(staff)
     assert [order["by"] for order in control.orders] == ["minji"]
     # They may watch, and are not promised a turn.
     page = member.get("/learn/12")
@@ -242,14 +265,14 @@ def test_remote_visitors_are_told_that_drills_are_for_staff(
 def test_remote_member_is_told_how_to_become_staff(join: Any, control: ControlPort) -> None:
     member = join("jun_h")
     assert "./board staff jun_h" in member.get("/learn/12").text
-    assert press(member).location == "/learn/12#run" and control.orders == []
+    assert predict_and_start(member).location == "/learn/12#run" and control.orders == []
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("answer", ["", "3", "-1", "x"])
 def test_drill_does_not_start_without_a_prediction(join: Any, control: ControlPort, answer: str) -> None:
-    page = press(join("minji", is_staff=True), answer)
-    assert page.status == 422 and "먼저 답을 하나 골라" in page.text and control.orders == []
+    page = predict_and_start(join("minji", is_staff=True), answer)
+    assert page.status == 422 and "먼저 답을 하나 골라" in page.text and control.orders == []  # Korean: "choose an answer first"
 
 
 def test_starting_a_drill_requires_the_csrf_token(join: Any, control: ControlPort) -> None:
@@ -259,30 +282,31 @@ def test_starting_a_drill_requires_the_csrf_token(join: Any, control: ControlPor
 
 def test_a_drill_that_the_board_cannot_run_says_why(join: Any, control: ControlPort) -> None:
     control.refusal = "name: there is no Java"
-    page = press(join("minji", is_staff=True))
-    assert page.status == 422 and "there is no Java" in page.text and "예상과" not in page.text
+    page = predict_and_start(join("minji", is_staff=True))
+    assert page.status == 422 and "there is no Java" in page.text and "예상과" not in page.text  # Korean: "(not) as expected"
 
 
 def test_drills_cannot_be_started_while_the_supervisor_is_down(join: Any, control: ControlPort) -> None:
     staff = join("minji", is_staff=True)
     control.stop()
-    assert "지금은 훈련을 시작할 수 없습니다" in staff.get("/learn/12").text
+    assert "지금은 훈련을 시작할 수 없습니다" in staff.get("/learn/12").text  # Korean: "drills cannot be started now"
     assert staff.get("/learn").status == 200
 
 
 def test_under_compose_the_page_shows_commands_instead_of_a_verdict(guest: Any, looked: Any, settings: Any) -> None:
     settings.COMPOSE_BROKERS = PUBLISHED
     assert "docker compose" not in guest.get("/learn/12").text
-    assert press(guest).location == "/learn/12#run"
+    assert predict_and_start(guest).location == "/learn/12#run"
     page = guest.get("/learn/12")
+    # Korean: "if you saw this", "if you saw something else"
     assert "docker compose kill broker-$id" in page.text and "이렇게 보였다면" in page.text and "다르게 보였다면" in page.text
-    assert "예상과 같" not in page.text and "예상과 달" not in page.text
+    assert "예상과 같" not in page.text and "예상과 달" not in page.text  # Korean: "as expected", "not as expected"
     assert "PATH" in page.text and "./board drill leader-dies" in page.text and "changes_without" in page.text
 
 
 def test_commands_come_with_their_prerequisites_and_the_published_addresses(guest: Any, looked: Any, settings: Any) -> None:
     settings.COMPOSE_BROKERS = PUBLISHED
-    press(guest)
+    predict_and_start(guest)
     text = guest.get("/learn/12").text
     assert text.index("PATH") < text.index(f"--bootstrap-server {PUBLISHED}")
     assert "9092" not in text and "TimeoutException" not in text
@@ -292,6 +316,8 @@ def test_commands_come_with_their_prerequisites_and_the_published_addresses(gues
 
 def test_beside_commands_the_map_shows_their_topics(guest: Any, looked: Any) -> None:
     text = guest.get("/learn/12").text
+    # "article -topic ·0" is the map's row for partition 0 of article-topic, without its markup.
+    # Korean: "this page's commands create the topic"
     assert "my-posts 토픽은 이 페이지의 명령으로 만듭니다" in text and "article -topic ·0" not in text
     assert "article -topic ·0" in guest.get("/learn/15").text
 
@@ -299,7 +325,7 @@ def test_beside_commands_the_map_shows_their_topics(guest: Any, looked: Any) -> 
 def test_in_compose_a_member_finds_the_way_to_the_map(join: Any, looked: Any, settings: Any) -> None:
     settings.COMPOSE_BROKERS, settings.CONSOLE_IS_PUBLIC = PUBLISHED, False
     member = join("jun_h")
-    assert '<a href="/console">운영진' in member.get("/learn/12").html
+    assert '<a href="/console">운영진' in member.get("/learn/12").html  # Korean: "staff"
     page = member.get("/console")
     assert page.status == 403 and "docker compose run --rm board staff jun_h" in page.text
 
@@ -307,25 +333,26 @@ def test_in_compose_a_member_finds_the_way_to_the_map(join: Any, looked: Any, se
 def test_lesson_that_this_board_cannot_run_explains_how_to_start_a_second_board(guest: Any, control: ControlPort) -> None:
     control.offered = ["one-post"]
     at_the_machine(guest)
+    # Korean: "sign up first"
     assert "먼저 가입하기" in guest.get("/learn/1").text and "먼저 가입하기" not in guest.get("/learn/12").text
-    assert press(guest).location == "/learn/12#run" and control.orders == []
+    assert predict_and_start(guest).location == "/learn/12#run" and control.orders == []
     page = guest.get("/learn/12")
     assert "./board drill leader-dies --data data/lessons --language ko" in page.text and LEADER_DIES.why.ko in page.text
-    # What listens on the port of somebody else's broker is not ours to kill.
-    assert "lsof" not in page.text and "예상과 같" not in page.text
+    # The page must not suggest killing a broker by its port, because this board did not start the brokers.
+    assert "lsof" not in page.text and "예상과 같" not in page.text  # Korean: "as expected"
 
 
 def test_starting_another_lesson_keeps_an_unseen_result(join: Any, control: ControlPort) -> None:
     staff = join("minji", is_staff=True)
-    press(staff)
+    predict_and_start(staff)
     control.end(1, holds=True)
     staff.post("/learn/13", answer="1")
-    assert "예상과 같았습니다" in staff.get("/learn/12").text
+    assert "예상과 같았습니다" in staff.get("/learn/12").text  # Korean: "as you expected"
 
 
 def test_result_is_also_shown_in_english(join: Any, control: ControlPort) -> None:
     staff = join("minji", is_staff=True, language="en")
-    press(staff)
+    predict_and_start(staff)
     control.end(1, holds=True, taken=128)
     page = staff.get("/learn/12")
     assert "As you expected." in page.text and "128 accepted" in page.text and "broker 2 is killed" in page.text
@@ -334,8 +361,9 @@ def test_result_is_also_shown_in_english(join: Any, control: ControlPort) -> Non
 def test_the_map_shows_the_topic_that_the_run_is_about(join: Any, control: ControlPort) -> None:
     staff = join("minji", is_staff=True)
     assert "article -topic ·0" in staff.get("/learn/12").text
-    press(staff, replicas="1")
+    predict_and_start(staff, replicas="1")
     page = staff.get("/learn/12")
+    # Korean: "the topic is created by the first run"
     assert "playground-single 토픽은 처음 누를 때 만들어집니다" in page.text and "article -topic ·0" not in page.text
 
 
@@ -353,7 +381,7 @@ def test_staff_take_lessons_while_something_is_private(
     staff = join("olga", is_staff=True)
     reading.set(site, {1: board})
     assert [staff.get(path).status for path in ("/learn", "/learn/12", "/console/drills")] == [200] * 3
-    assert press(staff).status == 303
+    assert predict_and_start(staff).status == 303
     assert [order["name"] for order in control.orders] == ["leader-dies"]
 
 

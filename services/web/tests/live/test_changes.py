@@ -1,4 +1,9 @@
-"""Tests of `Changes`, the bounded record of recently changed articles from which reconnecting pages catch up."""
+"""Tests of `Changes`, the bounded record of recently changed articles from which reconnecting pages catch up.
+
+`Changes(now)` starts recording at that time, in seconds. `take(article id, fields, time)` records a change, and returns whether
+anything was new. `since(time)` returns the changes by article id, or None if the record does not reach back that far. `of(ids)`
+returns what is known about these articles.
+"""
 
 from typing import Any
 

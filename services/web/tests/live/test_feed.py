@@ -1,4 +1,9 @@
-"""Tests of the live feed, which fans one Valkey subscription out to many viewers: batching, catching up, and limits."""
+"""Tests of the live feed, which fans one Valkey subscription out to many viewers: batching, catching up, and limits.
+
+A viewer is an open page that receives server-sent events. `feed.viewer(age)` connects one whose page is that many seconds old,
+and its first message has what it has missed. A message has the changed fields by article id (None means "reload"), and whether
+each Kafka broker is up.
+"""
 
 import asyncio
 import json
@@ -11,7 +16,7 @@ from board_web.live.feed import CHANNELS, Feed, TooMany, Viewer
 from peers.valkey import ValkeyServer
 from redis import Redis
 
-READ_VIEW, COUNTING, BROKERS = CHANNELS
+READ_VIEW, COUNTING, BROKERS = CHANNELS  # The channels for changed articles, view counts and broker states.
 Scenario = Callable[[Feed, Redis], Awaitable[None]]
 
 
@@ -24,9 +29,9 @@ def play(server: ValkeyServer, settings: Any) -> Callable[[Scenario], None]:
         feed = Feed(viewers_max=2)
         with feed.viewer(0) as early:
             following = asyncio.create_task(feed.run())
-            assert await told(early) == {"brokers": {}, "articles": {}}
+            assert await next_message(early) == {"brokers": {}, "articles": {}}
             # A viewer who joined before the subscription was established is disconnected, and must reconnect.
-            assert await told(early) is None
+            assert await next_message(early) is None
         with Redis.from_url(server.url) as client:
             await scenario(feed, client)
         following.cancel()
@@ -34,7 +39,8 @@ def play(server: ValkeyServer, settings: Any) -> Callable[[Scenario], None]:
     return lambda scenario: asyncio.run(asyncio.wait_for(run(scenario), 30))
 
 
-async def told(viewer: Viewer) -> dict[str, Any] | None:
+async def next_message(viewer: Viewer) -> dict[str, Any] | None:
+    """Return the viewer's next message, or None once it is disconnected."""
     message = await viewer.next()
     if message is None:
         return None
@@ -43,7 +49,7 @@ async def told(viewer: Viewer) -> dict[str, Any] | None:
     return found
 
 
-def say(client: Redis, channel: str, **news: Any) -> None:
+def send_update(client: Redis, channel: str, **news: Any) -> None:
     client.publish(channel, json.dumps(news))
 
 
@@ -53,16 +59,16 @@ def test_changes_within_an_interval_are_sent_as_one_message(play: Callable[[Scen
 
     async def scenario(feed: Feed, client: Redis) -> None:
         with feed.viewer(0) as viewer, feed.viewer(0) as other:
-            assert await told(viewer) == await told(other) == {"brokers": {}, "articles": {}}
-            say(client, READ_VIEW, id="7", like_count=1)
-            first = await told(viewer)
-            assert first == await told(other) == {"brokers": {}, "articles": {"7": {"like_count": 1}}}
-            say(client, READ_VIEW, id="7", like_count=1)
-            say(client, READ_VIEW, id="7", like_count=2)
-            say(client, COUNTING, id="8", view_count=5)
-            say(client, BROKERS, brokers={"1": True, "2": False})
+            assert await next_message(viewer) == await next_message(other) == {"brokers": {}, "articles": {}}
+            send_update(client, READ_VIEW, id="7", like_count=1)
+            first = await next_message(viewer)
+            assert first == await next_message(other) == {"brokers": {}, "articles": {"7": {"like_count": 1}}}
+            send_update(client, READ_VIEW, id="7", like_count=1)
+            send_update(client, READ_VIEW, id="7", like_count=2)
+            send_update(client, COUNTING, id="8", view_count=5)
+            send_update(client, BROKERS, brokers={"1": True, "2": False})
             articles = {"7": {"like_count": 2}, "8": {"view_count": 5}}
-            assert await told(viewer) == {"brokers": {"1": True, "2": False}, "articles": articles}
+            assert await next_message(viewer) == {"brokers": {"1": True, "2": False}, "articles": articles}
 
     play(scenario)
 
@@ -73,14 +79,14 @@ def test_many_changes_are_split_over_several_messages(play: Callable[[Scenario],
 
     async def scenario(feed: Feed, client: Redis) -> None:
         with feed.viewer(0) as viewer:
-            await told(viewer)
+            await next_message(viewer)
             with client.pipeline() as pipe:
                 for number in range(5):
                     pipe.publish(READ_VIEW, json.dumps({"id": str(number), "like_count": 1}))
                 pipe.execute()
             heard: list[str] = []
             while len(heard) < 5:
-                message = await told(viewer)
+                message = await next_message(viewer)
                 assert message is not None and 0 < len(message["articles"]) <= 2
                 heard += message["articles"]
             assert heard == ["0", "1", "2", "3", "4"]
@@ -93,9 +99,9 @@ def test_broker_states_expire_without_updates(play: Callable[[Scenario], None], 
 
     async def scenario(feed: Feed, client: Redis) -> None:
         with feed.viewer(0) as viewer:
-            await told(viewer)
-            say(client, BROKERS, brokers={"1": True})
-            while (message := await told(viewer)) and message["brokers"]:
+            await next_message(viewer)
+            send_update(client, BROKERS, brokers={"1": True})
+            while (message := await next_message(viewer)) and message["brokers"]:
                 pass
             assert message == {"brokers": {}, "articles": {}}
 
@@ -105,12 +111,12 @@ def test_broker_states_expire_without_updates(play: Callable[[Scenario], None], 
 def test_page_older_than_the_known_changes_is_told_to_reload(play: Callable[[Scenario], None]) -> None:
     async def scenario(feed: Feed, client: Redis) -> None:
         with feed.viewer(0) as viewer:
-            await told(viewer)
-            say(client, READ_VIEW, id="7", like_count=1)
-            await told(viewer)
+            await next_message(viewer)
+            send_update(client, READ_VIEW, id="7", like_count=1)
+            await next_message(viewer)
         with feed.viewer(0) as fresh, feed.viewer(3600) as old:
-            assert await told(fresh) == {"brokers": {}, "articles": {}}
-            assert await told(old) == {"brokers": {}, "articles": None}
+            assert await next_message(fresh) == {"brokers": {}, "articles": {}}
+            assert await next_message(old) == {"brokers": {}, "articles": None}
 
     play(scenario)
 
@@ -123,11 +129,11 @@ def test_viewers_are_limited_and_one_that_does_not_read_is_dropped(play: Callabl
         with feed.viewer(0) as viewer, feed.viewer(0) as deaf:
             with pytest.raises(TooMany), feed.viewer(0):
                 pass
-            await told(viewer)
+            await next_message(viewer)
             for count in range(1, 4):
-                say(client, READ_VIEW, id="7", like_count=count)
-                assert await told(viewer) == {"brokers": {}, "articles": {"7": {"like_count": count}}}
-            assert await told(deaf) is None
+                send_update(client, READ_VIEW, id="7", like_count=count)
+                assert await next_message(viewer) == {"brokers": {}, "articles": {"7": {"like_count": count}}}
+            assert await next_message(deaf) is None
 
     play(scenario)
 
@@ -137,13 +143,13 @@ def test_malformed_message_restarts_the_subscription(play: Callable[[Scenario], 
 
     async def scenario(feed: Feed, client: Redis) -> None:
         with feed.viewer(0) as viewer:
-            await told(viewer)
+            await next_message(viewer)
             client.publish(READ_VIEW, "{")
             # The subscription restarts, and all viewers must reconnect.
-            assert await told(viewer) is None
+            assert await next_message(viewer) is None
         with feed.viewer(0) as again:
-            await told(again)
-            say(client, READ_VIEW, id="7", like_count=1)
-            assert await told(again) == {"brokers": {}, "articles": {"7": {"like_count": 1}}}
+            await next_message(again)
+            send_update(client, READ_VIEW, id="7", like_count=1)
+            assert await next_message(again) == {"brokers": {}, "articles": {"7": {"like_count": 1}}}
 
     play(scenario)

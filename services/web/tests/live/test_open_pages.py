@@ -1,4 +1,8 @@
-"""Tests of live console pages: a page is rendered once for all of its viewers, who receive only the parts that changed."""
+"""Tests of live console pages: a page is rendered once for all of its viewers, who receive only the parts that changed.
+
+The console is the part of the site that shows the Kafka cluster. `pages.viewer(request)` connects an open browser page, and
+`pages.wake_up()` makes all pages render again. A message maps the names of a page's parts to their HTML.
+"""
 
 import asyncio
 import json
@@ -15,7 +19,11 @@ from board_web.live.stream import PAGE_PATH, Streams
 
 
 class Site:
-    """A fake renderer that holds the pages' present content and records for whom they were rendered."""
+    """A fake renderer that holds the pages' present content, and records in `rendered` for whom they were rendered.
+
+    A reader in `refused` gets that status. For a reader in `slow`, it notifies `stuck` and waits for the reader's event. The path
+    /plain has no live parts.
+    """
 
     def __init__(self) -> None:
         self.html = {"map": "one", "lines": "nothing"}
@@ -43,12 +51,15 @@ def request(reader: str, path: str = "/console", **more: Any) -> dict[str, Any]:
     return {"PATH_INFO": path, "QUERY_STRING": "", "REMOTE_ADDR": "192.0.2.1", "reader": reader, **more}
 
 
-async def told(viewer: Viewer) -> Any:
+async def next_message(viewer: Viewer) -> Any:
+    """Return the viewer's next message, or None once it is disconnected."""
     message = await viewer.next()
     return None if message is None else json.loads(message.removeprefix(b"data: "))
 
 
 def play(scenario: Callable[[Site, Pages], Awaitable[None]], viewers_max: int = 9) -> None:
+    """Run an async scenario with a fake site and a running `Pages`."""
+
     async def run() -> None:
         site = Site()
         pages = Pages(site.render, viewers_max)
@@ -62,12 +73,12 @@ def play(scenario: Callable[[Site, Pages], Awaitable[None]], viewers_max: int = 
 def test_page_is_rendered_once_for_all_viewers_and_only_changes_are_sent() -> None:
     async def scenario(site: Site, pages: Pages) -> None:
         async with pages.viewer(request("a")) as viewer, pages.viewer(request("b")) as other:
-            assert await told(viewer) == await told(other) == {"map": "one", "lines": "nothing"}
+            assert await next_message(viewer) == await next_message(other) == {"map": "one", "lines": "nothing"}
             site.rendered.clear()
             for number in range(4):
                 site.html["map"] = f"{number}"
                 pages.wake_up()
-                assert await told(viewer) == await told(other) == {"map": f"{number}"}
+                assert await next_message(viewer) == await next_message(other) == {"map": f"{number}"}
             # The viewers take turns at rendering, so that each one's access is checked.
             assert site.rendered == ["a", "b", "a", "b"]
 
@@ -82,11 +93,11 @@ def test_page_is_rendered_separately_per_language_and_access_level() -> None:
             pages.viewer(request("d", may_read_console=False)),
             pages.viewer(request("c", is_staff=True)) as last,
         ):
-            await told(last)
+            await next_message(last)
             site.rendered.clear()
             site.html["map"] = "two"
             pages.wake_up()
-            assert await told(last) == {"map": "two"}
+            assert await next_message(last) == {"map": "two"}
             assert sorted(site.rendered) == ["a", "b", "c", "d"]
 
     play(scenario)
@@ -95,13 +106,13 @@ def test_page_is_rendered_separately_per_language_and_access_level() -> None:
 def test_viewer_who_loses_access_is_disconnected() -> None:
     async def scenario(site: Site, pages: Pages) -> None:
         async with pages.viewer(request("a")) as viewer, pages.viewer(request("b")) as other:
-            await told(viewer)
-            await told(other)
+            await next_message(viewer)
+            await next_message(other)
             site.refused["a"] = 403
             site.html["map"] = "two"
             pages.wake_up()
-            assert await told(other) == {"map": "two"}
-            assert await told(viewer) is None
+            assert await next_message(other) == {"map": "two"}
+            assert await next_message(viewer) is None
 
     play(scenario)
 
@@ -109,8 +120,8 @@ def test_viewer_who_loses_access_is_disconnected() -> None:
 def test_temporary_failure_is_retried_and_a_slow_page_delays_no_other() -> None:
     async def scenario(site: Site, pages: Pages) -> None:
         async with pages.viewer(request("a")) as viewer, pages.viewer(request("b", "/slow")) as slow:
-            await told(viewer)
-            await told(slow)
+            await next_message(viewer)
+            await next_message(slow)
             site.refused["a"], site.slow["b"] = 503, asyncio.Event()
             pages.wake_up()
             async with site.stuck:
@@ -118,9 +129,9 @@ def test_temporary_failure_is_retried_and_a_slow_page_delays_no_other() -> None:
             site.refused.clear()
             site.html["map"] = "two"
             pages.wake_up()
-            assert await told(viewer) == {"map": "two"}
+            assert await next_message(viewer) == {"map": "two"}
             site.slow.pop("b").set()
-            assert await told(slow) == {"map": "two"}
+            assert await next_message(slow) == {"map": "two"}
 
     play(scenario)
 
@@ -132,9 +143,9 @@ def test_viewers_are_disconnected_from_a_page_that_keeps_failing(lasts: bool, mo
 
     async def scenario(site: Site, pages: Pages) -> None:
         async with pages.viewer(request("a")) as viewer:
-            await told(viewer)
+            await next_message(viewer)
             site.refused["a"], site.slow["a"] = 503, asyncio.Event()
-            site.slow["a"].set()
+            site.slow["a"].set()  # Nothing blocks, but `stuck` now signals each rendering.
             for _ in range(2):
                 pages.wake_up()
                 async with site.stuck:
@@ -143,7 +154,7 @@ def test_viewers_are_disconnected_from_a_page_that_keeps_failing(lasts: bool, mo
                 site.refused.clear()
                 site.html["map"] = "two"
                 pages.wake_up()
-            assert await told(viewer) == (None if lasts else {"map": "two"})
+            assert await next_message(viewer) == (None if lasts else {"map": "two"})
 
     play(scenario)
 
@@ -179,7 +190,7 @@ def test_rendered_page_has_the_path_and_query_that_the_browser_sent() -> None:
         await streams(scope | more, nothing, nothing)
 
     asyncio.run(run("/console/groups/%ED%95%9C%20x?topic=a%26b"))
-    assert asked[0]["PATH_INFO"].encode("latin-1").decode() == "/console/groups/한 x"
+    assert asked[0]["PATH_INFO"].encode("latin-1").decode() == "/console/groups/한 x"  # WSGI's encoding of paths.
     assert asked[0]["QUERY_STRING"] == "topic=a%26b"
 
 

@@ -1,4 +1,8 @@
-"""Checks that the worker polls the Kafka cluster frequently only while a live page is open."""
+"""Checks that the worker polls the Kafka cluster frequently only while a live page is open.
+
+A live page connects as a viewer of the `Feed`, and `Presence` then sets a key in Valkey. The worker's `Sampler` checks that key
+in each idle round (`_idle`). Without the key, it polls only every UNSEEN_SECONDS.
+"""
 
 import asyncio
 from typing import Any
@@ -37,7 +41,7 @@ def test_sampler_polls_the_cluster_when_a_page_is_open(
             await worker._idle(watch)
         assert watch.asked == 1
         with feed.viewer(0):
-            await asyncio.to_thread(wait_until, lambda: snapshot_store.has_viewers(client), "the key")
+            await asyncio.to_thread(wait_until, lambda: snapshot_store.has_viewers(client), "the presence key")
             await worker._idle(watch)
             assert watch.asked == 2 and client.ttl(presence.KEY) > 0
         assert not feed.has_viewers.is_set()

@@ -1,4 +1,9 @@
-"""Tests of the Markdown renderer for users' texts: Korean emphasis, links, excerpts, plain text, and protection against XSS."""
+"""Tests of the Markdown renderer for users' texts: Korean emphasis, links, excerpts, plain text, and protection against XSS.
+
+`render` returns HTML, `excerpt` one line for lists, and `as_text` plain text. The renderer departs from CommonMark in two ways.
+Korean attaches particles (은, 에서, 을, 로) directly to a word, so emphasis and URLs must end before them. And many writers do
+not know Markdown, so what only looks like it stays as typed. 가, 나, 다 and 라 are filler, like a, b, c and d.
+"""
 
 import re
 import unicodedata
@@ -73,6 +78,7 @@ ATTACKS = [
     "| <script> |\n|---|\n| <img src=x onerror=alert(1)> |",
     "&lt;script&gt;alert(1)&lt;/script&gt;",
 ]
+# The only tags that may appear: plain formatting, and links to http, https or mailto addresses.
 ALLOWED = re.compile(
     r'<(/?(p|strong|em|s|code|blockquote|ul|ol|li|h[2-6]|table|thead|tbody|tr|th|td|a)|br|hr|/?pre|(pre|table) tabindex="0"'
     r'|a href="(https?://|mailto:)[^"<>]*"( title="[^"<>]*")? rel="nofollow noopener ugc"|a rel="nofollow noopener ugc")>'
@@ -85,6 +91,7 @@ def test_html_and_script_injection_is_escaped(text: str) -> None:
     assert "<" not in ALLOWED.sub("", render(text)).replace("&lt;", "")
 
 
+# Dates, emoticons, arithmetic, masked names, identifiers, paths, brackets, apostrophes and sums that only look like Markdown.
 AS_TYPED = [
     *(
         "2026. 12. 25. 모임",
@@ -207,6 +214,7 @@ def test_an_excerpt_has_the_numbers_of_lists_as_typed() -> None:
 
 
 def compact(text: str) -> str:
+    """Render the text without newlines and without the attributes `rel` and `tabindex`."""
     return re.sub(r'\n| rel="[^"]*"| tabindex="0"', "", render(text))
 
 
@@ -321,11 +329,13 @@ def test_block_markup_and_deliberate_marks_are_rendered(text: str, html: str) ->
     ],
 )
 def test_bare_url_ends_before_trailing_punctuation_and_particles(marked: str) -> None:
+    """Braces mark the part that must become a link. They are removed before rendering."""
     html = compact(re.sub("[{}]", "", marked))
     assert unescape(re.sub(r'(?i)<a href="https?://[^"]+">(.*?)</a>', r"{\1}", html)) == f"<p>{marked}</p>"
 
 
 def test_a_second_list_begins_at_one_again() -> None:
+    # An item has a `value` only where the numbering jumps.
     assert re.findall(r'<li(?: value="(\d+)")?>', render("1. 가\n2. 나\n\n1. 다\n2. 라")) == ["", "", "1", ""]
 
 
@@ -391,4 +401,5 @@ def test_plain_text_has_tables_link_targets_and_pictures(settings) -> None:
     ],
 )
 def test_excerpt_ends_the_same_whether_or_not_a_service_shortened_the_text(text: str, end: str) -> None:
+    """Services send lists with texts that `excerpts.excerpt` has already shortened."""
     assert excerpt(text).endswith(end) and excerpt(excerpts.excerpt(text)).endswith(end)

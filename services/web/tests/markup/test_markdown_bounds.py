@@ -1,4 +1,8 @@
-"""Property tests of the Markdown renderer: no word is lost, and both the work and the HTML grow linearly with the text."""
+"""Property tests of the Markdown renderer: no word is lost, and both the work and the HTML grow linearly with the text.
+
+`soak_after(n, seeds)` leaves all seeds but the first n to the soak tier. A text that would take more than its budget of work is
+shown as plain text. The last test covers `memoized`, the renderer's cache.
+"""
 
 import random
 import re
@@ -14,6 +18,7 @@ from repeats import soak_after
 
 # Without the cache.
 render: Any = markdown.render.__wrapped__  # type: ignore[attr-defined]
+# The pieces of Markdown syntax from which random texts are built.
 MARKS = [
     *(
         "\n",
@@ -68,7 +73,7 @@ MARKS = [
 
 @pytest.mark.parametrize("seed", soak_after(1, range(4)))
 def test_no_word_disappears(seed: int) -> None:
-    """A word that became part of a link's address or title is there as well."""
+    """The words are W0W, W1W and so on. One that became part of a link's address or title counts as present."""
     draw = random.Random(seed)
     for _ in range(150):
         marks = draw.sample(MARKS, 8)
@@ -96,6 +101,7 @@ def work(text: str) -> int:
     return lines
 
 
+# Inputs that are slow or huge in a naive renderer. Each function builds one of about n characters.
 COSTLY = {
     "a long address, used often": lambda n: f"[a]: http://e.example/{'가' * (n // 2)}\n\n" + "[a] " * (n // 8),
     "a wide table of short rows": lambda n: "a|" * (n // 8) + "\n" + "-|" * (n // 8) + "\n" + "a|\n" * (n // 6),

@@ -1,4 +1,10 @@
-"""Tests of members through the pages and the REST API: names, invitations, the member list, profiles and mentions."""
+"""Tests of members through the pages and the REST API: names, invitations, the member list, profiles and mentions.
+
+The fixture `guest` is a browser that is not logged in, and `join(name)` creates an account and returns a logged-in one. Their
+`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at` (by default `path`). A response has
+`status`, `html`, the visible `text`, and a redirect's `location`. `/mod` has the staff's pages. `/v1/accounts` signs up, and
+`/v1/tokens` logs in. "님" is a Korean honorific that may follow a mentioned name.
+"""
 
 import io
 import json
@@ -42,6 +48,7 @@ def create(*names: str) -> None:
 
 
 def links(html: str) -> list[str]:
+    """Return the names that are linked as mentions."""
     return re.findall('<a class="mention" href="[^"]+">@(.*?)</a>', html)
 
 
@@ -54,6 +61,7 @@ def test_real_world_names_can_sign_up_log_in_and_be_mentioned(guest: Visitor) ->
         assert guest.get(re.findall('href="(.*?)"', html)[0]).status == 200
     for code, names in {
         "name_similar": ["JohnSmith", "Josè", "OBrien", "John Smıth", "홍길동 (총무)"],
+        # The Korean names mean "operator" (twice) and "former member".
         "name_reserved": ["ádmin", "운 영 자", "김(운영자)", "Former Member", "탈퇴한 회원"],
     }.items():
         assert {send("/v1/accounts", name).json()["errors"][0]["code"] for name in names} == {code}
@@ -81,6 +89,7 @@ def test_names_that_look_different_coexist_and_each_logs_in(guest: Visitor) -> N
 
 
 def test_accounts_of_release_0_12_keep_their_names_and_their_protection(guest: Visitor) -> None:
+    # Names, each with the skeleton (a key that look-alike names share) that release 0.12 stored for it.
     released = {"Lan": "lan", "Marnie": "mamie", "Lisa Lée": "lisalee", "Kjær": "kjær", "Kjaer": "kjaer"}
     for number, (name, shape) in enumerate(released.items(), 1):
         User.objects.create(id=number, name=name, folded_name=name.lower(), skeleton=shape, created_at=now())
@@ -106,6 +115,7 @@ def test_login_by_email_shares_the_rate_limit_of_the_account_name(guest: Visitor
 def test_one_link_admits_several_who_wait_for_approval(join: Join, guest: Visitor) -> None:
     staff, member = join("olga", is_staff=True, language="en"), join("minji")
     staff.post("/mod/sign-up", mode="invitation", approval="on")
+    # The link admits two people (202: waiting for approval), and refuses a third.
     made = staff.post("/mod/sign-up/invitations", "/mod/sign-up", note="Spring hike", days=7, uses=2)
     (link,) = re.findall(r"/signup\?invitation=\w+", made.html)
     assert guest.post(link, name="sora", password=PASSWORD, invitation=link).status == 202
@@ -113,11 +123,13 @@ def test_one_link_admits_several_who_wait_for_approval(join: Join, guest: Visito
     assert second.status_code == 202 and "token" not in second.json()
     assert send("/v1/accounts", "third", invitation=link).status_code == 403
 
+    # A waiting account cannot log in, and only staff see it.
     assert send("/v1/tokens", "jun").status_code == 403 and guest.get("/settings/profile").status == 302
-    assert "승인" in guest.post("/login", name="sora", password=PASSWORD).text
+    assert "승인" in guest.post("/login", name="sora", password=PASSWORD).text  # Korean: "approval"
     assert "sora" not in member.get("/members?show=waiting").text and member.get("/u/sora").status == 404
     assert "Waiting for approval: 2" in staff.get("/mod").text and "sora" in staff.get("/members?q=spring").text
     assert "Waiting for approval: </span>2" in staff.get("/").html
+    # Only staff may approve, and only they see the invitation's note.
     approve = f"/members/{second.json()['id']}/approve"
     assert member.post(approve, "/members").status == 403
     assert staff.post(approve, "/members").status == 303 and send("/v1/tokens", "jun").status_code == 201
@@ -131,6 +143,8 @@ def test_member_list_is_paginated_searchable_and_completes_names(guest: Visitor,
     monkeypatch.setattr(views, "PAGE_SIZE", 4)
     assert [guest.get(f"/members?page={page}").html.count('class="profile"') for page in (1, 2, "x")] == [4, 2, 4]
     assert "José" in guest.get("/members?q=jose%00").text
+    # Korean is typed letter by letter, so a query may be an initial consonant or end in an unfinished syllable: 짛 and 지후 are
+    # steps on the way to 지훈.
     both = ["지훈", "김지훈"]
     expected = {"ㅁ": ["민지", "홍길동(총무)"], "짛": both, "지후": both, "민ㅈ": ["민지"], "믽": ["민지"], "고": ["광수"]}
     for typed, names in (expected | {"동(": ["홍길동(총무)"], "[\\": []}).items():
@@ -175,6 +189,7 @@ def test_login_with_another_spelling_shares_the_rate_limit_of_the_account(guest:
     for name, typed in {"박 영희": "박영희", "Nguyễn Văn An": "Nguyen Van An", "j.kim": "JKIM"}.items():
         account_create(name=name, password=PASSWORD)
         assert send("/v1/tokens", typed).json()["name"] == name
+    # With this look-alike account, the loose spelling is ambiguous, and only the exact name logs in.
     account_create(name="j.klm", password=PASSWORD)
     assert send("/v1/tokens", "JKIM").status_code == 401 and send("/v1/tokens", "J.KIM").json()["name"] == "j.kim"
     for _ in range(limits.PER_NAME_AND_NETWORK):

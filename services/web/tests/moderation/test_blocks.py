@@ -1,4 +1,13 @@
-"""Tests of blocking: a member no longer sees what a blocked person writes, while everybody else still does."""
+"""Tests of blocking: a member no longer sees what a blocked person writes, while everybody else still does.
+
+The fixture `guest` is a browser that is not logged in, and `join(name)` creates an account and returns a logged-in one. Their
+`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at` (by default `path`). A response has
+`status`, `html`, the visible `text`, and a redirect's `location`.
+
+`services` fakes the other services. `services.article()` and `services.comment()` add data and return it as a dict that a test
+may change, and `services.now` has all data. `services.asked` lists the requests as (service, method, path). `/a/<id>` is a post,
+`/c/<id>` a comment, `/b/<slug>` a board and `/u/<name>` a member.
+"""
 
 from collections.abc import Callable
 
@@ -24,7 +33,7 @@ def test_posts_and_comments_of_a_blocked_person_are_left_out(guest: Visitor, joi
     assert member.post("/u/pest/block", form_at="/u/pest").location == "/u/pest"
 
     for path in ("/", "/b/free", "/popular", f"/a/{post}"):
-        forget_names()
+        forget_names()  # Empty the cache of names, so that its queries are counted.
         services.asked.clear()
         with CaptureQueriesContext(connection) as queries:
             page = member.get(path)
@@ -36,6 +45,7 @@ def test_posts_and_comments_of_a_blocked_person_are_left_out(guest: Visitor, joi
     for path in ("/u/pest", "/u/pest/comments"):
         page = member.get(path)
         assert "Noise" not in page.html and "Unblock" in page.text
+    # A list that has only blocked posts left says so.
     del services.now.articles[post]
     assert "by people you have blocked" in member.get("/b/free").text
 

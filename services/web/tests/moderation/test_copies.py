@@ -1,4 +1,15 @@
-"""Tests of the copy of a reported text, which survives edits and deletion until 30 days after staff have closed the report."""
+"""Tests of the copy of a reported text, which survives edits and deletion until 30 days after staff have closed the report.
+
+The fixture `guest` is a browser that is not logged in, and `join(name)` creates an account and returns a logged-in one. Their
+`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at` (by default `path`). A response has
+`status`, `html`, the visible `text`, and a redirect's `location`. `services` fakes the other services. `services.article()` and
+`services.comment()` add data and return it as a dict that a test may change, and `services.now` has all data. `services.down`
+names the services that fail.
+
+`/mod` is the staff's queue of reports. The report form's field `shown` is a signed copy of the text that the reporter saw. The
+staff's field `up_to` names the newest report on their page, so that a decision closes no later one. A purge erases deleted data
+from the database's files: its step "needed" asks whether there is any, and "after" erases it.
+"""
 
 import io
 import json
@@ -43,18 +54,19 @@ def member(join: Join) -> Visitor:
     return join("mina", language="en")
 
 
-def hidden(html: str, name: str) -> str:
+def hidden_field(html: str, name: str) -> str:
     return str(re.findall(rf'name="{name}" value="(.*?)"', html)[0])
 
 
 def report(member: Visitor, subject: dict[str, Any]) -> None:
     path = f"/report/{'article' if 'title' in subject else 'comment'}/{subject['id']}"
-    sent = member.post(path, reason="abuse", note="look", shown=hidden(member.get(path).html, "shown"))
+    sent = member.post(path, reason="abuse", note="look", shown=hidden_field(member.get(path).html, "shown"))
     assert "Your report has been sent" in member.get(sent.location).text
 
 
 def dismiss(staff: Visitor, post: dict[str, Any], queue: str | None = None) -> None:
-    up_to = hidden(queue or staff.get("/mod").html, "up_to")
+    """Dismiss the post's reports from the present queue page, or from the HTML of an earlier one."""
+    up_to = hidden_field(queue or staff.get("/mod").html, "up_to")
     assert staff.post(f"/mod/article/{post['id']}/dismiss", form_at="/", up_to=up_to).location == "/mod"
 
 
@@ -64,6 +76,7 @@ def upload(owner: Visitor) -> Picture:
 
 
 def time_passes(days: int) -> None:
+    """Make all reports this many days older."""
     Report.objects.update(closed_at=F("closed_at") - timedelta(days=days), created_at=F("created_at") - timedelta(days=days))
 
 
@@ -115,7 +128,7 @@ def test_report_keeps_the_text_that_its_form_showed(
 ) -> None:
     post, other = services.article(writer_id=author.id, content=INSULT), services.article(content="harmless")
     path = f"/report/article/{post['id']}"
-    signed = hidden(member.get(path).html, "shown")
+    signed = hidden_field(member.get(path).html, "shown")
     del services.now.articles[post["id"]]
     # The signed copy is rejected if it is altered, expired, or used by another member or for another text.
     assert member.post(path, form_at="/", reason="abuse", shown=f"{signed}x").status == 404
@@ -127,7 +140,7 @@ def test_report_keeps_the_text_that_its_form_showed(
     assert INSULT not in staff.get("/mod").text
 
     refused = member.post(path, form_at="/", reason="other", shown=signed)
-    assert refused.status == 422 and INSULT in refused.text and hidden(refused.html, "shown") == signed
+    assert refused.status == 422 and INSULT in refused.text and hidden_field(refused.html, "shown") == signed
     sent = member.post(path, form_at="/", reason="abuse", shown=signed)
     assert "Your report has been sent" in member.get(sent.location).text and INSULT in staff.get("/mod").text
 
@@ -165,13 +178,13 @@ def test_a_decision_that_is_tried_again_leaves_a_later_report_open(
     post = services.article(content="first wording")
     report(member, post)
     path = f"/mod/article/{post['id']}"
-    up_to = hidden(staff.get(path).html, "up_to")
+    up_to = hidden_field(staff.get(path).html, "up_to")
     services.down.add("article")
     again = staff.post(path, form_at="/", action="lock", up_to=up_to)
     services.down.clear()
     post["content"] = INSULT
     report(member, post)
-    assert staff.post(path, form_at="/", action="lock", up_to=hidden(again.html, "up_to")).status == 303
+    assert staff.post(path, form_at="/", action="lock", up_to=hidden_field(again.html, "up_to")).status == 303
     assert [open_report.text.content for open_report in Report.objects.filter(is_open=True)] == [INSULT]
 
 
@@ -213,12 +226,14 @@ def test_staff_see_the_reported_pictures_until_the_copy_is_erased(
     staff: Visitor, author: Visitor, member: Visitor, services: BoardServices, settings: Any, tmp_path: Path
 ) -> None:
     settings.MEDIA_ROOT = tmp_path / "uploads"
+    # The author later deletes the first picture, and leaves the second behind with the account. The last is another member's.
     deleted, left, unreported, private = map(upload, (author, author, author, member))
     content = "\n".join(picture.address.markdown("x") for picture in (deleted, left, private))
     post = services.article(writer_id=author.id, content=content)
     report(member, post)
 
     def seen_by(visitor: Visitor) -> list[Picture]:
+        """Return the pictures for which this visitor gets a JPEG file."""
         answers = [(picture, visitor.client.get(picture.address.path)) for picture in (deleted, left, unreported, private)]
         return [picture for picture, answer in answers if answer.getvalue().startswith(b"\xff\xd8")]
 
@@ -254,6 +269,7 @@ def test_a_picture_that_is_still_in_use_outlasts_the_copy(
 
 @pytest.mark.full
 def test_reports_of_earlier_releases_open(staff: Visitor, member: Visitor, services: BoardServices) -> None:
+    """Reports from before copies were kept can still be shown and dismissed after the migration."""
     post, earlier = services.article(content=INSULT), [("moderation", "0002_was_delayed")]
     old = MigrationExecutor(connection).migrate(earlier).apps.get_model("moderation", "Report")
     try:

@@ -1,4 +1,14 @@
-"""Tests of staff decisions (hide, lock, pin, move) as staff, authors and others see them, and of the public moderation log."""
+"""Tests of staff decisions (hide, lock, pin, move) as staff, authors and others see them, and of the public moderation log.
+
+The fixture `guest` is a browser that is not logged in, and `join(name)` creates an account and returns a logged-in one. Their
+`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at` (by default `path`). A response has
+`status`, `html`, the visible `text`, and a redirect's `location`.
+
+`services` fakes the other services. `services.article()` and `services.comment()` add data and return it as a dict that a test
+may change, and `services.now` has all data. `services.hold()` freezes read-view, the service that serves posts from a copy, as if
+its Kafka consumer lagged. `services.down` names the services that fail. `services.asked` lists the requests as (service, method,
+path). `/a/<id>` is a post, `/c/<id>` a comment, `/b/<slug>` a board and `/u/<name>` a member.
+"""
 
 import re
 from collections.abc import Callable
@@ -41,6 +51,7 @@ def test_staff_see_their_decisions_before_the_events_are_processed(guest: Visito
     ):
         assert staff.post(f"/mod/article/{spam}", **wrong).status == 422
     decide(old, "pin"), decide(spam, "hide", reason="Advertising"), decide(astray, "move", board="2")
+    # Guests still get the frozen list, while staff see their own changes applied to it.
     assert rows(guest, "/b/free") == [astray, spam, old]
     assert (rows(staff, "/b/free"), rows(staff, "/b/questions"), rows(staff, "/u/olga")) == ([f"{old}*"], [astray], [])
     assert "Advertising" in staff.get(f"/a/{spam}").text
@@ -62,7 +73,7 @@ def test_a_post_that_staff_have_changed_leaves_their_lists_when_another_deletes_
     staff.post(f"/mod/article/{pinned}", action="pin")
     staff.post(f"/mod/article/{locked}", action="lock")
     services.now.articles.clear()
-    monkeypatch.setattr("board_web.ui.own_writes.LATE_SECONDS", -1)
+    monkeypatch.setattr("board_web.ui.own_writes.LATE_SECONDS", -1)  # The staff's own changes count as old.
     assert rows(staff, "/b/free") == rows(staff, "/") == []
 
 
@@ -111,6 +122,7 @@ def test_moderation_log_merges_the_decisions_of_all_services(
     staff, pest, reader = join("olga", is_staff=True), join("pest"), Visitor("en")
     assert "No decisions yet" in reader.get("/modlog").text
     post = services.article(title="Secret title")["id"]
+    # Decisions 1 to 4 come from the article service, the comment service and web's own table. The last has an unknown action.
     services.decision("article", "hide", post, id="1", staff_id=staff.id, reason="<first>")
     services.decision("comment", "delete", "9", id="2", reason="second")
     Decision.objects.create(id=3, action="suspend", kind="user", subject_id=pest.id, reason="third", created_at=timezone.now())
@@ -123,6 +135,7 @@ def test_moderation_log_merges_the_decisions_of_all_services(
     assert "Account suspended · pest the operator" in first.text and "Post hidden olga" in second.text
     assert "Secret" not in second.html and reader.get("/modlog?before=x").status == 404
 
+    # Now the suspended account is deleted, and the article service is down.
     User.objects.filter(id=pest.id).delete()
     Departure.objects.create(user_id=pest.id, left_at=timezone.now(), due_at=timezone.now())
     forget_names()

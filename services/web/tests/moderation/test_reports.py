@@ -1,4 +1,13 @@
-"""Tests of reports: members report posts and comments, and staff work through the queue."""
+"""Tests of reports: members report posts and comments, and staff work through the queue.
+
+The fixture `guest` is a browser that is not logged in, and `join(name)` creates an account and returns a logged-in one. Their
+`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at` (by default `path`). A response has
+`status`, `html`, the visible `text`, and a redirect's `location`.
+
+`services` fakes the other services. `services.article()` and `services.comment()` add data and return it as a dict that a test
+may change, and `services.now` has all data. `services.down` names the services that fail. `services.asked` lists the requests as
+(service, method, path). `/mod` is the queue, in which all reports about one text form one case.
+"""
 
 from collections.abc import Callable
 from datetime import timedelta
@@ -24,6 +33,7 @@ def test_member_reports_a_text_once_and_is_rate_limited(
     member = join("minji", language="en")
     first, second, own = (f"/report/article/{services.article(writer_id=writer_id)['id']}" for writer_id in (7, 7, member.id))
     assert first in member.get(first.replace("/report/article", "/a")).html
+    # Invalid forms: no reason, "other" without a note, an unknown reason, and a NUL in the note.
     for wrong in ({}, {"reason": "other", "note": " \n"}, {"reason": "x"}, {"reason": "spam", "note": "a\0"}):
         assert member.post(first, **wrong).status == 422
     assert "Your report has been sent" in member.get(member.post(first, reason="spam", note="a\r\nb").location).text
@@ -32,6 +42,7 @@ def test_member_reports_a_text_once_and_is_rate_limited(
     assert "You wrote this yourself" in member.post(own, reason="spam").text
     assert list(Report.objects.values_list("reason", "note")) == [("spam", "a b")]
 
+    # The limit is one report a day here.
     refused = member.post(second, reason="spam", note="kept")
     assert refused.status == 429 and "kept</textarea>" in refused.html and int(refused.response["Retry-After"]) > 86_000
     Report.objects.update(created_at=F("created_at") - timedelta(days=1))
@@ -45,6 +56,7 @@ def test_queue_lists_reports_until_staff_dismiss_them_or_delete_the_text(
 ) -> None:
     staff, minji, jun = join("olga", is_staff=True, language="en"), join("minji"), join("jun")
     assert "No reports are waiting" in staff.get("/mod").text
+    # Four reports make three cases: a comment (twice), a post that is then edited, and one that is then deleted.
     post, gone = services.article(title="<Cheap> pills"), services.article()["id"]
     comment = services.comment(post["id"], content="You fool")["id"]
     for member, path in ((minji, f"comment/{comment}"), (minji, f"article/{post['id']}"), (jun, f"comment/{comment}")):
@@ -59,6 +71,7 @@ def test_queue_lists_reports_until_staff_dismiss_them_or_delete_the_text(
     places = [page.text.index(text) for text in ("You fool", "jun", "&lt;Cheap&gt; pills edited since", "deleted or hidden")]
     assert places == sorted(places) and page.text.count("You fool") == 1 and "Reports 3" in page.text
 
+    # With one case on each page and the comment service down, the queue still works, and a failed decision closes nothing.
     monkeypatch.setattr(staff_views, "CASES", 1)
     monkeypatch.setattr(reports, "SHOWN_MAX", 1)
     services.down.add("comment")
@@ -68,6 +81,7 @@ def test_queue_lists_reports_until_staff_dismiss_them_or_delete_the_text(
     assert (staff.get("/mod?page=9").location, staff.get("/mod?page=0").status) == ("/mod", 404)
     failed = staff.post(f"/mod/comment/{comment}", form_at="/", action="hide", reason="Be kind")
     assert "Be kind</textarea>" in failed.html and "not responding" in failed.text and reports.count_cases() == 3
+    # Hiding, dismissing (logged once, though sent twice) and deleting each close a case.
     services.down.clear()
 
     assert staff.post(f"/mod/comment/{comment}?queue=1", action="hide", reason="Be kind").location == "/mod"
@@ -91,7 +105,7 @@ def test_moderation_pages_require_staff_and_a_csrf_token(guest: Visitor, join: J
     changes = {f"/mod/article/{post['id']}": "hide", f"/mod/article/{post['id']}/dismiss": "", "/mod/u/minji": "grant_staff"}
     for path, action in changes.items():
         assert member.post(path, form_at="/settings", action=action, reason="why").status == 403
-        # Without the form's token.
+        # Neither a POST without a CSRF token nor a GET changes anything.
         assert staff.client.post(path, {"action": action, "reason": "why"}).status_code == 403
         staff.get(f"{path}?action={action}&reason=why")
     assert not post["hidden_reason"] and member.get("/mod").status == 403

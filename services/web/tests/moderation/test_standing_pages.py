@@ -1,4 +1,15 @@
-"""Tests of the staff page of an account: suspending it, removing all that it wrote, and making it staff."""
+"""Tests of the staff page of an account: suspending it, removing all that it wrote, and making it staff.
+
+The fixture `guest` is a browser that is not logged in, and `join(name)` creates an account and returns a logged-in one. Their
+`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at` (by default `path`). A response has
+`status`, `html`, the visible `text`, and a redirect's `location`. `services` fakes the other services. `services.article()` and
+`services.comment()` add data and return it as a dict that a test may change, and `services.now` has all data. `services.down`
+names the services that fail. `services.hold()` freezes read-view, the service that serves posts from a copy, as if its Kafka
+consumer lagged.
+
+A `Removal` row is the job that removes a member's texts in batches. The staff's request works on it for ROUND_SECONDS, and the
+worker continues it with `removals.resume_all()`, which returns whether more remains.
+"""
 
 from collections.abc import Callable
 from datetime import timedelta
@@ -13,11 +24,12 @@ from django.utils import timezone
 from page_visitor import Visitor
 
 Join = Callable[..., Visitor]
-REMOVE = {"action": "suspend", "days": "0", "reason": "Spam", "remove": "on"}
+REMOVE = {"action": "suspend", "days": "0", "reason": "Spam", "remove": "on"}  # 0 days means permanently.
 
 
 @pytest.fixture(autouse=True)
 def _no_head_start(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let the worker take a job over at once, instead of leaving it to the staff's request for a few seconds."""
     monkeypatch.setattr(removals, "HEAD_START", timedelta(0))
 
 
@@ -55,7 +67,7 @@ def test_one_action_suspends_a_spammer_and_removes_all_their_texts(
     assert "Suspended permanently" in page.text and "A service is not responding" in page.text
     assert "Pills" not in staff.get("/b/free").text and reports.count_cases() == 0
 
-    # The worker goes on, also when who decided is no longer staff.
+    # The worker continues the job, even if the person who started it is no longer staff.
     services.down.clear()
     User.objects.filter(id=staff.id).update(is_staff=False)
     while removals.resume_all():
@@ -65,7 +77,7 @@ def test_one_action_suspends_a_spammer_and_removes_all_their_texts(
     page = staff.get("/mod/u/spammer")
     assert "Posts removed: 5. Comments: 1. Likes: 0. Nothing was left" in page.text and "may be too low" in page.text
 
-    # A token stays valid while Valkey is down, as it is here, and a little longer.
+    # The job keeps watching for new posts until the tokens' revocation has reached Valkey. First that fails, then it succeeds.
     for announce, is_watching in ((revoking.announce, True), (lambda: None, False)):
         monkeypatch.setattr(revoking, "announce", announce)
         Removal.objects.update(watch_until=timezone.now())

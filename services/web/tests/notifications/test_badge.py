@@ -1,4 +1,9 @@
-"""Tests of the badge with the count of unseen notifications: rendered from memory, and streamed only to its own member."""
+"""Tests of the badge with the count of unseen notifications: rendered from memory, and streamed only to its own member.
+
+The notification service writes the counts to the Valkey hash COUNTS, and publishes each change as "<member id> <count>". `badges`
+is this process's copy, and `Feed` sends updates to open pages as server-sent events. `guest` is a browser that is not logged in,
+and `join(name)` returns one that is logged in to a new account. `services.asked` lists the requests to the (fake) other services.
+"""
 
 import asyncio
 import json
@@ -21,7 +26,7 @@ Join = Callable[..., Visitor]
 
 
 @pytest.fixture(autouse=True)
-def _forgotten() -> Iterator[None]:
+def _reset_badges() -> Iterator[None]:
     yield
     badges.replace({})
     module._threads.submit(connections.close_all).result()
@@ -50,7 +55,7 @@ class Stream:
         """Return the member-specific part of the next message, or None at the end of the stream."""
         while (sent := await self._sent.get())["type"] != "http.response.body":
             pass
-        message = json.loads(sent["body"][6:]) if "body" in sent else None
+        message = json.loads(sent["body"][6:]) if "body" in sent else None  # Without "data: ".
         return message and {name: message[name] for name in message.keys() - {"brokers", "articles"}}
 
 
@@ -69,6 +74,7 @@ def test_stream_sends_a_count_only_to_its_member_and_ends_on_logout(
     async def scenario(valkey: Redis) -> None:
         valkey.hset(module.COUNTS, minji.id, "2")
         feed = Feed(5)
+        # The feed disconnects its viewers once it has subscribed to Valkey, so this waits for the subscription.
         with feed.viewer(0) as early:
             following = asyncio.create_task(feed.run())
             while await early.next() is not None:
@@ -84,7 +90,7 @@ def test_stream_sends_a_count_only_to_its_member_and_ends_on_logout(
         await asyncio.to_thread(log_out)
         valkey.publish(module.CHANNEL, f"{minji.id} 4")
         assert await hers.next() is None
-        # The next messages of the others: they have had none meanwhile.
+        # The other two streams have received none of minji's counts: their next messages are jun's own count, and the end.
         valkey.publish(module.CHANNEL, f"{jun.id} 1")
         assert await his.next() == {"member": jun.id, "unseen": 1}
         feed.end()

@@ -1,4 +1,9 @@
-"""A post page asks the notification service only if the member has unread notifications about that post."""
+"""A post page asks the notification service only if the member has unread notifications about that post.
+
+Opening a post marks its notifications as read, by `service.read_thread`. To save that request, `unread_threads` has a bit filter
+for each member, in which a post with unread notifications sets bit `id % FILTER_BITS`. `join` returns a logged-in browser, and
+`services` fakes the other services.
+"""
 
 from collections.abc import Callable
 
@@ -16,8 +21,10 @@ def test_only_a_thread_with_notifications_costs_a_request(
     monkeypatch.setattr(service, "read_thread", lambda user, article_id, comment_ids: asked.append(article_id) or {"unseen": 7})
     monkeypatch.setattr(badges, "unread_threads", badges.Badges(badges.THREADS))
     monkeypatch.setattr("board_web.notifications.clearing.WAIT_SECONDS", 60)
+    # Only another post's bit is set.
     badges.unread_threads.apply(f"{minji.id} {1 << (post + 1) % badges.FILTER_BITS}".encode())
     minji.get(f"/a/{post}")
+    # Now this post's bit is set, but a browser's prefetch does not count as reading.
     badges.unread_threads.apply(f"{minji.id} {1 << post % badges.FILTER_BITS}".encode())
     minji.client.get(f"/a/{post}", headers={"Sec-Purpose": "prefetch"})
     assert asked == []

@@ -1,4 +1,12 @@
-"""Tests of the marks for comments that are new since a member's last visit, in lists and in a thread."""
+"""Tests of the marks for comments that are new since a member's last visit, in lists and in a thread.
+
+The fixture `guest` is a browser that is not logged in, and `join(name)` creates an account and returns a logged-in one. Their
+`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at` (by default `path`). A response has
+`status`, `html`, the visible `text`, and a redirect's `location`. `services` fakes the other services. `services.article()` and
+`services.comment()` add data and return it as a dict that a test may change, and `services.now` has all data. `services.asked`
+lists the requests as (service, method, path). `/a/<id>` is a post's page, and `/b/free` its board's list. Visits are buffered in
+memory: `visits.write()` stores them as `Visit` rows, and `visits.waiting` returns those still buffered.
+"""
 
 import re
 from collections.abc import Callable
@@ -34,10 +42,12 @@ def write(services: BoardServices, post: str) -> Write:
 
 
 def marks(visitor: Visitor, path: str = "/b/free") -> list[str]:
+    """Return the numbers of the "+N" marks in a list of posts."""
     return re.findall(r'class="plus">\+(\d+)', visitor.get(path).html)
 
 
 def new_ones(html: str) -> list[str]:
+    """Return the ids of the comments that a post's page marks as new."""
     return re.findall(r'<li id="c(\d+)" class="new"', html)
 
 
@@ -141,4 +151,4 @@ def test_list_does_not_count_new_comments_of_blocked_people(join: Join, services
     write(), write()
     assert [marks(minji, path) for path in lists] == [["2"]] * 3
     services.down.add("comment")
-    assert marks(minji) == ["3"]
+    assert marks(minji) == ["3"]  # Without the comment service, the blocked person's comment cannot be left out.

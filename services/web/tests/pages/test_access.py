@@ -1,4 +1,10 @@
-"""Tests of the pages for restricted users: sign-up modes, invitations, suspensions, and rate limits on posting."""
+"""Tests of the pages for restricted users: sign-up modes, invitations, suspensions, and rate limits on posting.
+
+The fixture `guest` is a browser that is not logged in, and `join(name)` creates an account and returns a logged-in one. Their
+`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at` (by default `path`). A response has
+`status`, `html`, the visible `text`, and a redirect's `location`. `Visitor("en")` is a new guest who reads English. `by=None`
+means the operator, who acts from the command line.
+"""
 
 import re
 from collections.abc import Callable
@@ -17,6 +23,7 @@ PAGE = "/mod/sign-up"
 
 
 def invite(staff: Visitor) -> str:
+    """Create an invitation through the staff's page, and return the path of its link."""
     page = staff.post(f"{PAGE}/invitations", PAGE, note="for <sora>", days=3)
     assert "for &lt;sora&gt;" in page.html and page.response["Cache-Control"] == "no-store"
     (path,) = re.findall(r'value="http://testserver(/signup\?invitation=\w+)"', page.html)
@@ -30,6 +37,7 @@ def test_staff_choose_who_signs_up_and_invite(join: Join) -> None:
     assert "You need an invitation" in guest.get("/signup").text
     assert guest.post("/signup", "/login", name="sora", password=PASSWORD).status == 403
 
+    # A revoked link says so. A valid link survives a rejected form (the name is taken), and works once.
     revoked = invite(mina)
     assert mina.post(f"{PAGE}/invitations/{Invitation.objects.get().id}/revoke", PAGE).status == 303
     assert "was revoked" in guest.get(revoked).text

@@ -1,4 +1,11 @@
-"""Tests of the sign-up, login and logout pages: sessions, redirects, and forms whose session or CSRF token has expired."""
+"""Tests of the sign-up, login and logout pages: sessions, redirects, and forms whose session or CSRF token has expired.
+
+The fixture `guest` is a browser that is not logged in, and `join(name)` creates an account and returns a logged-in one. Their
+`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at` (by default `path`). A response has
+`status`, `html`, the visible `text`, and a redirect's `location`. `visitor.client.post` sends no token. `services.now.articles`
+has the posts in a fake of the other services. Pages are in Korean by default. The sample post has the title "제목" and the text
+"긴 글".
+"""
 
 import re
 from collections.abc import Callable
@@ -18,7 +25,7 @@ def test_visitor_can_sign_up_log_out_and_log_in(guest: Any) -> None:
     assert guest.post("/signup", name="소나무", password=PASSWORD, next="/b/free").location == "/b/free"
     assert "소나무" in guest.get("/").text
     assert guest.post("/logout", form_at="/").status == 303
-    assert "로그인" in guest.get("/").text
+    assert "로그인" in guest.get("/").text  # Korean: "log in"
     assert guest.post("/login", name="소나무", password=PASSWORD).status == 303
     assert "소나무" in guest.get("/").text
 
@@ -26,22 +33,25 @@ def test_visitor_can_sign_up_log_out_and_log_in(guest: Any) -> None:
 def test_form_errors_are_shown_and_keep_the_name_but_not_the_password(guest: Any, join: Join) -> None:
     join("minji")
     page = guest.post("/signup", name="ＭＩＮＪＩ", password="12345678")
-    assert page.status == 422 and "이미 사용 중인 닉네임입니다" in page.text
+    assert page.status == 422 and "이미 사용 중인 닉네임입니다" in page.text  # Korean: "this name is taken"
     page = guest.post("/signup", name="jun_h", password="12345678")
+    # Korean: "password"
     assert page.status == 422 and "비밀번호" in page.text and 'value="jun_h"' in page.html and "12345678" not in page.html
     page = guest.post("/login", name="minji", password="wrong")
+    # Korean: "wrong name or password"
     assert page.status == 422 and "닉네임이나 비밀번호가 올바르지 않습니다" in page.text and 'value="minji"' in page.html
 
 
 @pytest.mark.full
 @pytest.mark.parametrize(
     ("name", "expected"),
+    # Korean: "enter a name", "must begin with", "already taken", "cannot be used".
     [("", "닉네임을 입력해"), ("7up", "시작해야 합니다"), ("Minji", "이미 사용 중인"), ("admin", "사용할 수 없는")],
 )
 def test_sign_up_shows_all_errors_at_once(name: str, expected: str, guest: Any, join: Join) -> None:
     join("minji")
     page = guest.post("/signup", name=name, password="short")
-    assert page.status == 422 and expected in page.text and "8자 이상이어야" in page.text
+    assert page.status == 422 and expected in page.text and "8자 이상이어야" in page.text  # Korean: "at least 8 characters"
 
 
 def test_errors_of_a_field_share_one_element_id(guest: Any) -> None:
@@ -53,9 +63,10 @@ def test_errors_of_a_field_share_one_element_id(guest: Any) -> None:
 def test_login_page_says_which_action_needs_it(guest: Any, services: BoardServices) -> None:
     article = services.article()
     heart, comment = re.findall(r'href="(/login[^"]+(?:like|composer))"', guest.get(f"/a/{article['id']}").html)
+    # Korean: "to like", "to comment"
     assert "좋아요를 누르려면" in guest.get(heart).text and "댓글을 쓰려면" in guest.get(comment).text
-    assert "글을 쓰려면" in guest.get(guest.get("/b/free/new").location).text
-    assert "려면" not in guest.get("/login?next=/b/free").text
+    assert "글을 쓰려면" in guest.get(guest.get("/b/free/new").location).text  # Korean: "to write a post"
+    assert "려면" not in guest.get("/login?next=/b/free").text  # Korean: "in order to"
 
 
 def test_editor_page_carries_the_user_id_for_drafts(join: Join) -> None:
@@ -68,9 +79,9 @@ def test_editor_page_carries_the_user_id_for_drafts(join: Join) -> None:
 def test_login_is_blocked_after_ten_wrong_passwords(guest: Any, join: Join) -> None:
     join("minji")
     for _ in range(10):
-        assert "올바르지 않습니다" in guest.post("/login", name="Minji", password="guess").text
+        assert "올바르지 않습니다" in guest.post("/login", name="Minji", password="guess").text  # Korean: "is wrong"
     page = guest.post("/login", name="minji", password=PASSWORD)
-    assert page.status == 422 and "분 후에 다시" in page.text
+    assert page.status == 422 and "분 후에 다시" in page.text  # Korean: "again in ... minutes"
 
 
 @pytest.mark.full
@@ -79,13 +90,14 @@ def test_a_new_password_ends_other_sessions(join: Join, guest: Any) -> None:
     guest.post("/login", name="minji", password=PASSWORD)
     assert "/settings/password" in minji.get("/settings").html
     wrong = minji.post("/settings/password", password="guess", new_password=new)
-    assert wrong.status == 422 and "현재 비밀번호가 올바르지 않습니다" in wrong.text
+    assert wrong.status == 422 and "현재 비밀번호가 올바르지 않습니다" in wrong.text  # Korean: "the current password is wrong"
+    # Korean: "at least 8 characters"
     assert "8자 이상" in minji.post("/settings/password", password="guess", new_password="short").text
     common = minji.post("/settings/password", password=PASSWORD, new_password="password")
     assert common.status == 422 and 'id="id_new_password_error"' in common.html
     assert minji.post("/settings/password", password=PASSWORD, new_password=new).location == "/settings?password=changed"
-    assert "비밀번호를 변경했습니다" in minji.get("/settings?password=changed").text
-    assert "minji" in minji.get("/").text and "로그인" in guest.get("/").text
+    assert "비밀번호를 변경했습니다" in minji.get("/settings?password=changed").text  # Korean: "the password was changed"
+    assert "minji" in minji.get("/").text and "로그인" in guest.get("/").text  # Korean: "log in"
     assert guest.post("/login", name="minji", password=PASSWORD).status == 422
     assert guest.post("/login", name="minji", password=new).status == 303
 
@@ -113,10 +125,11 @@ def test_login_replaces_the_session_key(guest: Any, join: Join) -> None:
 
 
 def test_a_form_without_its_token_is_shown_again_with_its_text(join: Join, services: BoardServices) -> None:
-    """As after a log-in in another tab. Nothing has happened until it is sent again."""
+    """A login in another tab replaces the CSRF token. Nothing is saved until the form is sent again."""
     minji = join("minji")
     answer = minji.client.post("/b/free/new", {"board": "free", "title": "제목", "content": "긴 글"}, headers=FROM_THE_BOARD)
     page = answer.content.decode()
+    # Korean: "has expired"
     assert answer.status_code == 403 and "만료되었습니다" in page and "긴 글</textarea>" in page and 'value="제목"' in page
     assert services.now.articles == {}
 
@@ -134,9 +147,9 @@ def test_form_sent_without_any_cookie_is_shown_again_with_login_fields(join: Joi
 def test_login_without_a_csrf_token_is_shown_again(guest: Any, join: Join) -> None:
     join("minji")
     page = Page(guest.client.post("/login", {"name": "minji", "password": PASSWORD, "next": "/b/free"}, headers=FROM_THE_BOARD))
-    assert page.status == 422 and "쿠키" in page.text and PASSWORD not in page.html
+    assert page.status == 422 and "쿠키" in page.text and PASSWORD not in page.html  # Korean: "cookie"
     assert 'value="minji"' in page.html and 'name="next" value="/b/free"' in page.html
-    assert "로그인" in guest.get("/").text
+    assert "로그인" in guest.get("/").text  # Korean: "log in"
 
 
 def test_csrf_failure_behind_an_unconfigured_proxy_logs_the_missing_setting(guest: Any, caplog: pytest.LogCaptureFixture) -> None:
@@ -150,10 +163,11 @@ def test_form_sent_after_the_session_ended_can_be_resent_with_a_login(join: Join
     minji = join("minji")
     minji.client.cookies.pop(settings.SESSION_COOKIE_NAME)
     page = minji.post("/b/free/new", form_at="/login", board="free", title="제목", content="긴 글")
+    # Korean: "you were logged out"
     assert page.status == 403 and "로그인이 풀렸습니다" in page.text and "긴 글</textarea>" in page.html
     fields = {"board": "free", "title": "제목", "content": "긴 글", "login-name": "minji"}
     page = minji.post("/b/free/new", form_at="/login", **fields, **{"login-password": "wrong"})
-    assert page.status == 403 and "긴 글</textarea>" in page.html and "올바르지 않습니다" in page.text
+    assert page.status == 403 and "긴 글</textarea>" in page.html and "올바르지 않습니다" in page.text  # Korean: "is wrong"
     assert minji.post("/b/free/new", form_at="/login", **fields, **{"login-password": PASSWORD}).status == 303
     assert len(services.now.articles) == 1
 

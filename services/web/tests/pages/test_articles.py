@@ -1,4 +1,17 @@
-"""Tests of the pages for reading, writing, editing, deleting and liking an article, against fakes of the other services."""
+"""Tests of the pages for reading, writing, editing, deleting and liking an article, against fakes of the other services.
+
+The fixture `guest` is a browser that is not logged in, and `join(name)` creates an account and returns a logged-in one. Their
+`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at` (by default `path`). A response has
+`status`, `html`, the visible `text`, and a redirect's `location`.
+
+`services` fakes the other services. `services.article()` and `services.comment()` add data and return it as a dict that a test
+may change, and `services.now` has all data. `services.down` names the services that fail. `services.asked` lists the requests as
+(service, method, path). `services.hold()` freezes read-view, the service that serves posts from a copy, as if its Kafka consumer
+lagged. `/a/<id>` is a post, `/c/<id>` a comment, `/b/<slug>` a board and `/u/<name>` a member.
+
+A post is an article. Pages are in Korean by default. Comments translate the site's own messages; other Korean strings are sample
+texts that a test writes and then looks for, such as "제목" (title) and "긴 글" (long text).
+"""
 
 import gzip
 import re
@@ -22,9 +35,12 @@ def test_article_page_shows_the_escaped_text_its_comments_and_its_kafka_record(g
     page = guest.get(f"/a/{article['id']}")
     assert "<h1>&lt;오프셋&gt;</h1>" in page.html
     assert "<strong>굵게(bold)</strong>은 &lt;script&gt;" in page.html
+    # Korean: "2 comments", "deleted comment"
     assert "댓글 2" in page.text and "삭제된 댓글입니다" in page.text and "지워질 댓글" not in page.text
     thread = re.sub(r">\s+<", "><", page.html)
+    # The reply is nested in its parent's list item.
     assert re.search(rf'<li id="c{first["id"]}">.*<ol><li id="c\d+">.*답글.*</li></ol></details></li>', thread, re.DOTALL)
+    # Korean: "topic, partition, offset", "this post's journey"
     assert "토픽 article-topic 파티션 1 오프셋 4211" in page.text and "이 글의 경로" in page.text
     # An event that is still in flight has no offset yet, but it has a journey page.
     services.now.asked_for.add(article["id"])
@@ -37,6 +53,7 @@ def test_article_page_shows_the_escaped_text_its_comments_and_its_kafka_record(g
 
 
 def test_a_long_page_is_compressed_with_padding_and_revalidated(guest, services):
+    """Random padding varies the compressed length, which protects against the BREACH attack."""
     path = f"/a/{services.article(content='한글 ' * 20_000)['id']}"
     responses = [guest.client.get(path, headers={"Accept-Encoding": "gzip, br"}) for _ in range(6)]
     last = responses[-1]
@@ -83,7 +100,7 @@ def test_member_can_write_read_edit_and_delete_a_post(join: Join, services: Boar
     written = minji.post("/b/questions/new", board="questions", title="질문 있습니다", content="오프셋이 뭔가요?")
     assert written.status == 303
     page = minji.get(written.location)
-    assert "질문 있습니다" in page.text and "minji" in page.text and "수정" in page.text
+    assert "질문 있습니다" in page.text and "minji" in page.text and "수정" in page.text  # Korean: "edit"
     (article,) = services.now.articles.values()
     assert (article["board_id"], article["writer_id"]) == ("2", minji.id)
 
@@ -91,11 +108,11 @@ def test_member_can_write_read_edit_and_delete_a_post(join: Join, services: Boar
     assert edited.location == written.location
     assert "해결했습니다" in minji.get(written.location).text
 
-    assert "되돌릴 수 없습니다" in minji.get(f"{written.location}/delete").text
+    assert "되돌릴 수 없습니다" in minji.get(f"{written.location}/delete").text  # Korean: "cannot be undone"
     there = minji.post(f"{written.location}/delete").location
-    assert there == "/b/questions?deleted=1" and "글을 삭제했습니다." in minji.get(there).text
+    assert there == "/b/questions?deleted=1" and "글을 삭제했습니다." in minji.get(there).text  # Korean: "the post was deleted"
     gone = minji.get(written.location)
-    assert gone.status == 410 and "삭제된 글입니다" in gone.text
+    assert gone.status == 410 and "삭제된 글입니다" in gone.text  # Korean: "deleted post"
 
 
 @pytest.mark.full
@@ -116,6 +133,7 @@ def test_deleting_a_post_keeps_the_comments_of_others(
     assert f"{path}/edit" not in minji.get(path).html
     services.release()
     thread = guest.get(path)
+    # Korean: "post deleted by its author"
     assert "작성자가 삭제한 글" in thread.text and (hidden_reason or "an answer") in thread.text and "secret" not in thread.html
 
     # When nobody else's comment is left, the empty post can go too.
@@ -129,6 +147,7 @@ def test_deleting_a_post_keeps_the_comments_of_others(
 def test_all_pages_of_a_thread_decide_whether_a_post_is_kept(
     join: Join, guest: Any, services: BoardServices, monkeypatch: pytest.MonkeyPatch, is_answered: bool
 ) -> None:
+    """A deleted post stays as an empty placeholder if somebody else has commented, even on the last page of comments."""
     monkeypatch.setattr("board_web.pages.views.articles.COMMENTS", 2)
     minji = join("minji")
     article = services.article(writer_id=minji.id)
@@ -174,11 +193,11 @@ def test_a_preview_saves_nothing(join: Join, services: BoardServices) -> None:
 
 @pytest.mark.full
 def test_form_submitted_twice_creates_one_post(join: Join, services: BoardServices) -> None:
-    key = "0b5f1f64-6d0c-4a4e-9d3b-0f2f4c0e7a11"
+    key = "0b5f1f64-6d0c-4a4e-9d3b-0f2f4c0e7a11"  # The form's idempotency key.
     minji = join("minji")
     sent = [minji.post("/b/free/new", board="free", title="한 번", content="글", key=key).location for _ in range(2)]
     assert sent[0] == sent[1] and len(services.now.articles) == 1
-    # Back to the form that was sent, and another text.
+    # After the back button, the same key with another text makes a second post.
     sent = [minji.post("/b/free/new", board="free", title="두 번째", content="다른 글", key=key).location for _ in range(2)]
     assert sent[0] == sent[1] and len(services.now.articles) == 2
 
@@ -187,9 +206,11 @@ def test_a_refused_form_keeps_its_text(join: Join, services: BoardServices) -> N
     """The form is rejected by validation and by an outage. The error is shown in the reader's language."""
     minji = join("minji")
     empty = minji.post("/b/free/new", board="free", title="", content="긴 글")
+    # Korean: "enter a title"
     assert empty.status == 422 and "긴 글</textarea>" in empty.html and "제목을 입력해 주세요" in empty.text
     services.down = {"article"}
     down = minji.post("/b/free/new", board="free", title="제목", content="긴 글")
+    # Korean: "cannot be saved now"
     assert down.status == 422 and "긴 글</textarea>" in down.html and "지금은 저장할 수 없습니다" in down.text
     services.down = set()
     assert minji.post("/b/free/new", board="free", title="제목", content="긴 글").status == 303
@@ -198,7 +219,7 @@ def test_a_refused_form_keeps_its_text(join: Join, services: BoardServices) -> N
 def test_typed_post_is_kept_when_boards_are_unknown_or_the_database_is_locked(
     join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """As when the web service has started, and the article service not yet."""
+    """The boards are unknown when the web service has started before the article service."""
     from board_web.clients import board
     from django.contrib.auth.models import AnonymousUser
     from django.db import OperationalError
@@ -229,6 +250,7 @@ def test_validation_error_of_a_service_is_shown_beside_its_field(
 
     monkeypatch.setattr(ArticleForm.base_fields["title"], "validators", [])
     page = join("minji").post("/b/free/new", board="free", title="가" * 201, content="글")
+    # Korean: "too long"
     assert page.status == 422 and re.search(
         r'id="id_title"[^>]*>\s*<div id="id_title_error"><p class="wrong">너무 깁니다', page.html
     )
@@ -237,7 +259,7 @@ def test_validation_error_of_a_service_is_shown_beside_its_field(
 def test_somebody_else_may_not_edit_or_delete(join: Join, services: BoardServices) -> None:
     article = services.article(writer_id=join("minji").id)
     other, path = join("jun_h"), f"/a/{article['id']}"
-    assert "수정" not in other.get(path).text
+    assert "수정" not in other.get(path).text  # Korean: "edit"
     assert other.get(f"{path}/edit").status == other.get(f"{path}/delete").status == 403
     assert other.post(f"{path}/edit", form_at="/b/free/new", board="free", title="x", content="x", version=1).status == 422
     assert other.post(f"{path}/delete", form_at="/b/free/new").status == 403
@@ -271,7 +293,7 @@ def test_hidden_post_can_be_edited_by_its_author_but_not_read_by_others(join: Jo
     assert "숨긴 글" in minji.get(f"{path}/edit").text
     services.down = {"read-view"}
     page = other.get(path)
-    assert page.status == 403 and "운영진이 숨긴 글입니다" in page.text
+    assert page.status == 403 and "운영진이 숨긴 글입니다" in page.text  # Korean: "hidden by staff"
     assert staff.post(f"{path}/delete").status == 303
 
 
@@ -280,21 +302,24 @@ def test_like_can_be_given_and_withdrawn(join: Join, services: BoardServices) ->
     path = f"/a/{article['id']}"
     assert minji.post(f"{path}/like", form_at=path, liked="1").location == f"{path}#like"
     page = minji.get(path)
+    # Korean: "1 like"
     assert "좋아요 1" in page.text and 'aria-pressed="true">' in page.html and 'name="liked" value="0"' in page.html
     minji.post(f"{path}/like", form_at=path, liked="0")
-    assert "좋아요 0" in minji.get(path).text
+    assert "좋아요 0" in minji.get(path).text  # Korean: "0 likes"
 
 
 def test_article_is_shown_while_the_comment_service_is_down(guest: Any, services: BoardServices) -> None:
     article = services.article(content="읽을 수 있는 글")
     services.down = {"comment"}
     page = guest.get(f"/a/{article['id']}")
+    # Korean: "comments cannot be loaded now"
     assert page.status == 200 and "읽을 수 있는 글" in page.text and "지금은 댓글을 불러올 수 없습니다" in page.text
 
 
 def test_article_page_is_503_while_its_services_are_down(guest: Any, services: BoardServices) -> None:
     services.down = {"read-view", "article"}
     page = guest.get(f"/a/{services.article()['id']}")
+    # Korean: "try again shortly"
     assert page.status == 503 and "잠시 후 다시" in page.text and page.response["Retry-After"] == "1"
 
 
@@ -313,4 +338,4 @@ def test_like_is_applied_after_the_login_that_it_required(guest: Any, join: Join
     join("minji")
     path = f"/a/{services.article()['id']}"
     assert guest.post("/login", name="minji", password=PASSWORD, next=f"{path}/like").location == f"{path}/like"
-    assert "좋아요 1" in guest.get(path).text
+    assert "좋아요 1" in guest.get(path).text  # Korean: "1 like"

@@ -1,4 +1,15 @@
-"""Tests of who can read what a member writes: the editor's warnings, the choice of a board, and the advertised feeds."""
+"""Tests of who can read what a member writes: the editor's warnings, the choice of a board, and the advertised feeds.
+
+The fixture `guest` is a browser that is not logged in, and `join(name)` creates an account and returns a logged-in one. Their
+`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at` (by default `path`). A response has
+`status`, `html`, the visible `text`, and a redirect's `location`. `services` fakes the other services. `services.article()` and
+`services.comment()` add data and return it as a dict that a test may change, and `services.now` has all data. The fixture
+`reading` fakes the reading policy: `reading.set` gives the site or boards an audience (everybody, members or staff), and says
+which board each post is on.
+
+The editor warns if a text mentions somebody who cannot read it, or links to an upload that its readers cannot open. An upload has
+the readers of the posts in which its owner has used it. The `Picture` model also holds attachments.
+"""
 
 import re
 from collections.abc import Callable
@@ -19,7 +30,7 @@ from servicekit.outbox.publishing import now
 __all__ = ["reading"]
 pytestmark = pytest.mark.full
 Join = Callable[..., Visitor]
-PUBLIC, LOUNGE, COMMITTEE = "free", "kafka", "django"
+PUBLIC, LOUNGE, COMMITTEE = "free", "kafka", "django"  # The slugs of the boards for everybody, members and staff.
 EXCLUDED = "These members cannot read this post, and are not notified: Mina."
 
 
@@ -68,10 +79,12 @@ def warnings(page: Page) -> list[str]:
 
 
 def digest(page: Page) -> str:
+    """Return the form's digest of its warnings. Sending it back as `warned` confirms that the writer has seen them."""
     return re.findall(r'name="warned" value="(\w+)"', page.html)[0]
 
 
-def check(writer: Visitor, slug: str, content: str) -> list[str]:
+def warnings_for(writer: Visitor, slug: str, content: str) -> list[str]:
+    """Return the warnings that the editor shows for this text on this board."""
     return warnings(writer.post("/b/free/new", board=slug, title="", content=content, preview="warnings"))
 
 
@@ -102,12 +115,14 @@ def test_a_new_warning_holds_the_form_back_again(club: Club, olga: Visitor) -> N
 
 
 def test_warning_appears_only_for_mentioned_members_who_cannot_read_the_post(club: Club, olga: Visitor, join: Join) -> None:
-    assert check(olga, COMMITTEE, "@mina님") == [EXCLUDED]
-    assert check(olga, COMMITTEE, "@Colleague @olga @nobody `@Mina`\n\n> @Mina") == check(olga, LOUNGE, "@Mina") == []
+    assert warnings_for(olga, COMMITTEE, "@mina님") == [EXCLUDED]
+    assert (
+        warnings_for(olga, COMMITTEE, "@Colleague @olga @nobody `@Mina`\n\n> @Mina") == warnings_for(olga, LOUNGE, "@Mina") == []
+    )
     standing.suspend(User.objects.get(name="Mina"), by=None, reason="spam")
-    assert check(olga, LOUNGE, "@Mina") == [EXCLUDED]
+    assert warnings_for(olga, LOUNGE, "@Mina") == [EXCLUDED]
     # Members may not learn who is suspended.
-    assert check(join("jun"), LOUNGE, "@Mina") == check(olga, PUBLIC, "@Mina") == []
+    assert warnings_for(join("jun"), LOUNGE, "@Mina") == warnings_for(olga, PUBLIC, "@Mina") == []
 
 
 @pytest.mark.parametrize("side", [0, 100], ids=["attachment", "picture"])
@@ -115,30 +130,30 @@ def test_warning_appears_for_a_colleagues_file_on_a_board_with_more_readers(club
     boards = PUBLIC, LOUNGE, COMMITTEE
     for rank, source in enumerate(boards):
         link = club.shared_on(source, side)
-        assert [bool(check(olga, target, link)) for target in boards] == [at < rank for at in range(3)], source
-    assert check(olga, LOUNGE, link)[0].startswith("Readers cannot open: budget. Upload")
-    assert check(olga, PUBLIC, club.upload(olga.id, side).address.markdown("mine")) == []
+        assert [bool(warnings_for(olga, target, link)) for target in boards] == [at < rank for at in range(3)], source
+    assert warnings_for(olga, LOUNGE, link)[0].startswith("Readers cannot open: budget. Upload")
+    assert warnings_for(olga, PUBLIC, club.upload(olga.id, side).address.markdown("mine")) == []
 
 
 def test_links_count_in_every_spelling_but_not_in_code_or_to_other_sites(club: Club, olga: Visitor) -> None:
     path = club.upload().address.path
     for text in (f"http://testserver{path}", f"[**bold**]({path}#page=2)", f"[a][b]\n\n[b]: {path}"):
-        assert len(check(olga, LOUNGE, text)) == 1, text
-    assert check(olga, LOUNGE, f"`[a]({path})` https://example.org{path}") == []
+        assert len(warnings_for(olga, LOUNGE, text)) == 1, text
+    assert warnings_for(olga, LOUNGE, f"`[a]({path})` https://example.org{path}") == []
 
 
 def test_a_file_in_a_comment_has_the_readers_of_its_post(club: Club, olga: Visitor, services: BoardServices) -> None:
     link, post = club.upload().address.markdown("a"), club.post(LOUNGE)
     services.comment(post["id"], writer_id=club.colleague.id, content=link)
-    assert check(olga, PUBLIC, link) and not check(olga, LOUNGE, link)
+    assert warnings_for(olga, PUBLIC, link) and not warnings_for(olga, LOUNGE, link)
     post["hidden_reason"] = "spam"
-    assert check(olga, LOUNGE, link)
+    assert warnings_for(olga, LOUNGE, link)
 
 
 def test_a_warning_does_not_tell_whether_a_private_file_or_post_exists(club: Club, join: Join) -> None:
     member = join("jun", language="en")
     links = club.shared_on(COMMITTEE), club.shared_on(PUBLIC, hidden_reason="spam"), f"[budget](/files/{'f' * 24}.pdf)"
-    assert len({tuple(check(member, LOUNGE, link)) for link in links}) == 1 and check(member, LOUNGE, links[0])
+    assert len({tuple(warnings_for(member, LOUNGE, link)) for link in links}) == 1 and warnings_for(member, LOUNGE, links[0])
     for post in (club.post(COMMITTEE)["id"], 5):
         page = member.post(f"/a/{post}/comments", "/", content=f"@Mina {links[0]}", preview="1")
         assert not warnings(page) and 'data-audience=""' in page.html
@@ -149,7 +164,7 @@ def test_many_pictures_need_one_lookup_and_an_outage_does_not_block_posting(
 ) -> None:
     album = "\n".join(club.upload(side=100).address.markdown("a") for _ in range(uses.LOOKUPS_MAX + 5))
     club.post(LOUNGE, writer_id=club.colleague.id, content=album)
-    assert check(olga, LOUNGE, album) == [] and "(+5)" in check(olga, PUBLIC, album)[0]
+    assert warnings_for(olga, LOUNGE, album) == [] and "(+5)" in warnings_for(olga, PUBLIC, album)[0]
     services.down.add("comment")
     assert olga.post("/b/free/new", board=PUBLIC, title="t", content=album).status == 303
 

@@ -1,4 +1,11 @@
-"""Staff create boards, change them and put them in order; lists and menus follow at once."""
+"""Staff create boards, change them and put them in order; lists and menus follow at once.
+
+The fixture `guest` is a browser that is not logged in, and `join(name)` creates an account and returns a logged-in one. Their
+`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at` (by default `path`). A response has
+`status`, `html`, the visible `text`, and a redirect's `location`. `services` fakes the article service, which owns the boards. A
+board's slug is its address, as in `/b/free`. The slug "load" is reserved for the load generator's board, which no menu shows. The
+Korean board names are "산행" (hikes), "자유" (free talk) and "수다" (chat).
+"""
 
 import re
 from collections.abc import Callable, Iterator
@@ -13,6 +20,7 @@ Join = Callable[..., Visitor]
 
 @pytest.fixture(autouse=True)
 def _guests_share_lists() -> Iterator[None]:
+    """Switch on the cache of guests' pages, which works only while live updates are connected."""
     updates.increment()
     yield
     updates.disconnect()
@@ -42,12 +50,14 @@ def test_staff_rename_a_board_close_it_and_remove_it_from_the_menu(join: Join, g
     assert 'value="자유"' in staff.get("/mod/boards/free").html and "수다" not in guest.get("/b/free").text
     assert staff.post("/mod/boards/free", name_ko="수다", name_en="Chat", staff_only="on").status == 303
     assert "수다" in guest.get("/b/free").text and "free" not in menu(guest)
+    # Korean: "not in the menu"
     assert "/b/free/new" not in member.get("/b/free").html and "메뉴에 없음" in staff.get("/mod/boards").text
 
 
 def test_staff_reorder_boards(join: Join, guest: Visitor, services: BoardServices) -> None:
     services.boards.insert(1, services.boards[0] | {"id": "99", "slug": "load"})
     staff, (first, second, *others) = join("olga", is_staff=True), menu(guest)
+    # The position that the first board's "move down" button sends.
     (down,) = re.findall(r'name="position" value="(\d+)"', staff.get("/mod/boards").html.partition("</li>")[0])
     assert staff.post(f"/mod/boards/{first}/position", "/mod/boards", position=down).status == 303
     assert menu(guest) == [second, first, *others]

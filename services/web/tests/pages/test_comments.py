@@ -1,4 +1,16 @@
-"""Tests of the pages for writing, finding, editing and deleting comments and replies, against fakes of the other services."""
+"""Tests of the pages for writing, finding, editing and deleting comments and replies, against fakes of the other services.
+
+The fixture `guest` is a browser that is not logged in, and `join(name)` creates an account and returns a logged-in one. Their
+`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at` (by default `path`). A response has
+`status`, `html`, the visible `text`, and a redirect's `location`.
+
+`services` fakes the other services. `services.article()` and `services.comment()` add data and return it as a dict that a test
+may change, and `services.now` has all data. `services.down` names the services that fail. `/a/<id>` is an article's page, with
+100 comments on each page, and `/c/<id>` redirects to a comment's place there. A form's `key` is its idempotency key.
+
+Pages are in Korean by default. Comments translate the site's own messages; other Korean strings are sample texts that a test
+writes and then looks for, such as "댓글" (comment) and "답글" (reply).
+"""
 
 import re
 from collections.abc import Callable
@@ -30,7 +42,7 @@ def test_a_comment_is_found_on_a_later_page(guest: Any, services: BoardServices)
         last = services.comment(article["id"], content=f"댓글 {number}.")
     place = guest.get(f"/c/{last['id']}").location
     assert place.startswith(f"/a/{article['id']}?after=") and place.endswith(f"#c{last['id']}")
-    assert "댓글 249." in guest.get(place).text
+    assert "댓글 249." in guest.get(place).text  # Korean: "comment 249"
 
 
 def test_a_refused_comment_keeps_its_text(join: Join, services: BoardServices) -> None:
@@ -38,6 +50,7 @@ def test_a_refused_comment_keeps_its_text(join: Join, services: BoardServices) -
     path = f"/a/{article['id']}"
     services.down = {"comment"}
     page = minji.post(f"{path}/comments", form_at=path, content="긴 댓글", parent_id="")
+    # Korean: "cannot be saved now"
     assert page.status == 422 and "긴 댓글</textarea>" in page.html and "지금은 저장할 수 없습니다" in page.text
     services.down = set()
     empty = minji.post(f"{path}/comments", form_at=path, content="  ", parent_id="")
@@ -48,6 +61,7 @@ def test_reply_to_a_missing_comment_is_offered_again_as_a_comment(join: Join, se
     minji, article = join("minji"), services.article()
     path = f"/a/{article['id']}"
     page = minji.post(f"{path}/comments", form_at=path, content="긴 답글", parent_id="99")
+    # Korean: "this comment takes no more replies"
     assert page.status == 422 and "긴 답글</textarea>" in page.html and "답글을 더 달 수 없는 댓글" in page.text
     assert 'name="parent_id" value=""' in page.html
 
@@ -57,8 +71,8 @@ def test_comment_on_a_deleted_article_is_rejected_and_its_text_kept(join: Join, 
     path = f"/a/{article['id']}"
     del services.now.articles[article["id"]]
     page = minji.post(f"{path}/comments", form_at="/settings", content="긴 댓글", parent_id="")
-    assert page.status == 410 and "삭제된 글입니다" in page.text and "긴 댓글</textarea>" in page.html
-    assert "다시 등록" not in page.text and services.now.comments == {}
+    assert page.status == 410 and "삭제된 글입니다" in page.text and "긴 댓글</textarea>" in page.html  # Korean: "deleted post"
+    assert "다시 등록" not in page.text and services.now.comments == {}  # Korean: "submit again"
 
 
 def test_comments_are_accepted_while_the_article_service_is_down(join: Join, services: BoardServices) -> None:
@@ -86,7 +100,7 @@ def follow(visitor: Any, place: str) -> str:
 
 
 def test_reply_is_shown_together_with_its_parent(guest: Any, services: BoardServices) -> None:
-    """Also where a page of comments ends between the two."""
+    """This holds even if a page of comments would end between the two."""
     article = services.article()
     for number in range(100):
         last = services.comment(article["id"], content=f"댓글 {number}.")
@@ -99,7 +113,7 @@ def test_reply_is_shown_together_with_its_parent(guest: Any, services: BoardServ
         newest = services.comment(article["id"], parent_id=last["id"])
     page = guest.get(follow(guest, f"/c/{newest['id']}"))
     assert f'id="c{newest["id"]}"' in page.html
-    assert f'<a href="/c/{last["id"]}">이전 댓글에 대한 답글</a>' in page.html
+    assert f'<a href="/c/{last["id"]}">이전 댓글에 대한 답글</a>' in page.html  # Korean: "reply to an earlier comment"
 
 
 def test_member_can_delete_only_their_own_comment(join: Join, services: BoardServices) -> None:
@@ -107,11 +121,11 @@ def test_member_can_delete_only_their_own_comment(join: Join, services: BoardSer
     comment = services.comment(article["id"], writer_id=minji.id, content="실수")
     path = f"/c/{comment['id']}/delete"
     assert join("jun_h").get(path).status == 403
-    assert "이 댓글을 삭제할까요?" in minji.get(path).text
+    assert "이 댓글을 삭제할까요?" in minji.get(path).text  # Korean: "delete this comment?"
     there = minji.post(path).location
     assert there == f"/a/{article['id']}?deleted=1#deleted"
     page = minji.get(there)
-    assert "댓글을 삭제했습니다." in page.text and "실수" not in page.text
+    assert "댓글을 삭제했습니다." in page.text and "실수" not in page.text  # Korean: "the comment was deleted"
 
 
 def test_deleting_a_comment_returns_to_its_place_in_the_thread(join: Join, services: BoardServices) -> None:
@@ -124,7 +138,7 @@ def test_deleting_a_comment_returns_to_its_place_in_the_thread(join: Join, servi
     assert places == sorted(places)
     # A comment with a reply stays as a placeholder, which itself says that it was deleted.
     there = minji.post(f"/c/{answered['id']}/delete").location
-    assert there.endswith(f"#c{answered['id']}") and "삭제된 댓글입니다" in minji.get(there).text
+    assert there.endswith(f"#c{answered['id']}") and "삭제된 댓글입니다" in minji.get(there).text  # Korean: "deleted comment"
     page = minji.get(minji.post(f"/c/{last['id']}/delete").location)
     assert page.html.index('id="deleted"') > page.html.index(f'id="c{last["id"]}"')
 
@@ -172,7 +186,7 @@ def test_only_the_author_can_edit_a_comment(join: Join, services: BoardServices)
     services.down = set()
     assert minji.post(path, content="고친 댓글", version=1).location == f"/c/{comment['id']}"
     page = minji.get(article_path)
-    assert "고친 댓글" in page.text and "수정됨" in page.text and "실수" not in page.text
+    assert "고친 댓글" in page.text and "수정됨" in page.text and "실수" not in page.text  # Korean: "edited"
     minji.post(f"/c/{comment['id']}/delete")
     assert minji.get(path).status == 404
 
@@ -189,7 +203,7 @@ def test_concurrent_edits_of_a_comment_do_not_overwrite_each_other(join: Join, s
     assert page.status == 422 and "노트북에서 고침</textarea>" in page.html and "휴대폰에서 고침" in page.text
     assert 'name="version" value="2"' in page.html
     assert minji.post(f"{path}/edit", content="노트북에서 고침", version=2).location == path
-    # From a page of the release before.
+    # A form of the previous release sends no version.
     assert minji.post(f"{path}/edit", content="옛 화면에서 고침", version="").location == path
 
 

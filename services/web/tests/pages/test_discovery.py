@@ -1,4 +1,9 @@
-"""Tests of what crawlers and feed readers fetch: Atom feeds, the sitemap, robots.txt, and link previews."""
+"""Tests of what crawlers and feed readers fetch: Atom feeds, the sitemap, robots.txt, and link previews.
+
+`guest` is a browser that is not logged in, and `join(name)` returns one that is logged in to a new account. `services` fakes the
+other services. `services.article()` and `services.comment()` add data and return it as a dict that a test may change, and
+`services.now` has all data. `/a/<id>` is a post's page, and a like puts a post on the popular list.
+"""
 
 import re
 import time
@@ -24,6 +29,7 @@ DOCUMENTS = ("/feed.atom", "/b/free.atom", "/popular.atom", "/sitemap.xml")
 
 @pytest.fixture(autouse=True)
 def _no_earlier_answers() -> None:
+    """Forget the Last-Modified dates that earlier tests' documents were given."""
     documents._dates.clear()
 
 
@@ -41,6 +47,7 @@ def titles(visitor: Visitor, path: str) -> list[str | None]:
 
 
 def preview(visitor: Visitor, path: str) -> dict[str, str]:
+    """Return a page's Open Graph properties, from which other sites build link previews."""
     return {name: unescape(text) for name, text in re.findall('property="og:([^"]+)" content="([^"]*)"', visitor.get(path).html)}
 
 
@@ -125,11 +132,13 @@ def test_the_sitemap_is_bounded_and_crawlers_may_read_all_of_it(
         assert root.tag == SITEMAP + kind
         return [element.text or "" for element in root.iter(f"{SITEMAP}loc")]
 
+    # A sitemap has 200 posts here (two pages of 100), so 201 posts need an index and two parts.
     parts = places("/sitemap.xml", "sitemapindex")
     newest, older = (places(part, "urlset") for part in parts)
     assert [url for url in newest if "/a/" in url] == posts[:0:-1] and "http://testserver/b/free" in newest
     assert older == posts[-2::-1]
     listed = parts + newest + older
+    # With room for all posts, there is a single sitemap.
     monkeypatch.setattr(crawlers, "SITEMAP_PAGES", 3)
     assert set(posts) < set(places("/sitemap.xml?again", "urlset"))
     robots = RobotFileParser()

@@ -1,4 +1,12 @@
-"""Checks that web keeps no deleted text or account name in its sessions, its login attempts or its log."""
+"""Checks that web keeps no deleted text or account name in its sessions, its login attempts or its log.
+
+A session keeps what its member has just written, so that pages can show it before its event has been processed. A purge is the
+command that erases deleted data; its step "after" removes what was written before the purge began.
+
+The fixture `guest` is a browser that is not logged in, and `join(name)` creates an account and returns a logged-in one. Their
+`post(path, form_at, **fields)` submits a form with the CSRF token of the page `form_at` (by default `path`). A response has
+`status`, `html`, the visible `text`, and a redirect's `location`. The phone number in a title stands for private data.
+"""
 
 import logging
 from collections.abc import Callable
@@ -19,6 +27,7 @@ def purge(ago: timedelta = timedelta()) -> None:
 
 
 def sessions() -> str:
+    """Return the decoded contents of all sessions as one string."""
     return repr([session.get_decoded() for session in Session.objects.all()])
 
 
@@ -46,6 +55,7 @@ def test_sessions_forget_what_was_written_before_the_clock_was_set_back(
 
 
 def test_expired_sessions_and_those_of_an_earlier_key_lose_their_contents(database: Any) -> None:
+    """A session that was signed with an earlier secret key cannot be decoded, so it is emptied as a whole."""
     for key, days in (("expired", -1), ("of another key", 1)):
         Session.objects.create(session_key=key, session_data="secret:1:2", expire_date=timezone.now() + timedelta(days=days))
     purge()

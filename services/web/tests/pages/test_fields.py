@@ -1,4 +1,12 @@
-"""Every field that `board_events.fields` declares for a post or a comment is in the forms, the pages and the export."""
+"""Every field that `board_events.fields` declares for a post or a comment is in the forms, the pages and the export.
+
+A "text" is a field that the writer types, and a "heading" is a text that lists show too. These tests fail when a field is
+declared but not handled everywhere. The export is a member's download of their data, and the console shows Kafka records.
+
+`guest` is a browser that is not logged in, and `join(name)` returns one that is logged in to a new account. `services` fakes the
+other services. `services.article()` and `services.comment()` add data and return it as a dict that a test may change, and
+`services.now` has all data.
+"""
 
 from collections.abc import Callable
 from typing import Any
@@ -34,8 +42,8 @@ def test_the_forms_have_every_text() -> None:
 
 
 def test_the_export_has_every_field_or_leaves_it_out_on_purpose() -> None:
-    about_others = {"writer_id", "version", "like_version", "locked", "pinned", "moderation_version"}
-    assert set(Post.__annotations__) - set(export.POST) == about_others, "POST in personal/export.py lacks a field"
+    left_out = {"writer_id", "version", "like_version", "locked", "pinned", "moderation_version"}
+    assert set(Post.__annotations__) - set(export.POST) == left_out, "POST in personal/export.py lacks a field"
     assert set(Comment.__annotations__) - set(export.COMMENT) == {"writer_id", "version", "depth", "deleted"}
 
 
