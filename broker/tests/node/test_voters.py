@@ -1,4 +1,14 @@
-"""Tests of dynamic quorums (KIP-853) with whole simulated nodes: adding and removing voters, lost disks and new addresses."""
+"""Tests of dynamic quorums (KIP-853) with whole simulated nodes: adding and removing voters, lost disks and new addresses.
+
+A voter is identified by its node id and the id of its data directory, so a node that has lost its disk is no longer the same
+voter. In a static quorum (`kraft.version` 0) the voters come from the settings, in a dynamic one from the metadata log. To
+"found" a cluster is to start a new one on an empty directory. A "copy" is a data directory that was copied to run elsewhere.
+
+`Nodes(1, 2, 3)` starts these voters. Its `start` waits until the given nodes serve, `run(ms)` lets time pass, `ask(node_id,
+request)` returns a response, and `controller` is the id of the quorum's leader. `nodes[id]` is a machine, whose disk survives
+`kill`; its `fatal` lists the errors that stopped the node, and `broker.driver` is its Raft node. The fixture `machine` is a
+single such machine.
+"""
 
 import contextlib
 import json
@@ -33,6 +43,7 @@ FIRST_SNAPSHOT = f"{METADATA}/{0:020}-{0:010}.checkpoint"
 ALL = range(1, 7)
 DYNAMIC = {"controller.quorum.voters": "", "controller.quorum.bootstrap.servers": ",".join(f"b{node_id}:9093" for node_id in ALL)}
 AUTO_JOIN = {"controller.quorum.auto.join.enable": "true"}
+# Settings for a snapshot every second, after which the log before it is deleted.
 SNAPSHOTS = {"metadata.log.max.snapshot.interval.ms": "1000", "metadata.max.retention.bytes": "1"}
 # What `kafka-storage.sh format --standalone` of Apache Kafka 4.3.1 wrote for node 1 at 127.0.0.1:41193.
 KAFKA_SNAPSHOT = b64decode(
@@ -46,6 +57,7 @@ pytestmark = pytest.mark.full
 
 
 def first_voters(*ids: int) -> VoterSet:
+    """Build the voter set with which the directories of a new quorum are formatted."""
     return VoterSet.of(
         Voter(node_id, UUID(int=1000 + node_id), (Endpoint("CONTROLLER", f"b{node_id}", 9093),)) for node_id in ids
     )
@@ -85,6 +97,7 @@ class Nodes(Machines):
         return ErrorCode(self.ask(self.up[-1].node_id, self.removal(node_id, directory)).error_code)
 
     def set_level(self, level: int, *, validate_only: bool = False) -> str | None:
+        """Request this level of the feature `kraft.version`, and return the error message or None."""
         kind = UpgradeType.UPGRADE if level else UpgradeType.SAFE_DOWNGRADE
         update = FeatureUpdateKey(feature="kraft.version", max_version_level=level, upgrade_type=kind)
         return self.ask(
@@ -92,6 +105,7 @@ class Nodes(Machines):
         ).error_message
 
     def wipe(self, node_id: int) -> None:
+        """Kill a node and give it an empty disk."""
         self[node_id].kill()
         self[node_id].storage = SimulatedStorage(self[node_id].clock)
 
@@ -242,9 +256,10 @@ def test_a_voter_that_lost_its_disk_counts_only_after_it_is_added_again() -> Non
     nodes.start(3)
     leader = nodes.controller
     driver = nodes[leader].broker.driver
-    nodes[3 - leader].kill()
+    nodes[3 - leader].kill()  # the other one of nodes 1 and 2
     end_offset = driver.log.log_end_offset
     nodes.run(10_000)
+    # Node 3 runs but does not count, so the leader had no majority: it committed nothing and resigned.
     assert not driver.is_leader
     assert driver.high_watermark <= end_offset < driver.log.log_end_offset
     nodes.start(3 - leader)
@@ -267,7 +282,7 @@ def test_auto_join_adds_and_replaces_but_does_not_undo_a_removal() -> None:
 def test_a_leader_that_restarts_before_its_removal_is_replicated_completes_it() -> None:
     nodes = Nodes(1, 2)
     leader = nodes.controller
-    nodes[3 - leader].kill()
+    nodes[3 - leader].kill()  # the other one of nodes 1 and 2
     driver, responses = nodes[leader].broker.driver, []
     driver.voter_changes.submit(nodes.removal(leader), responses.append)
     nodes.until(lambda: bool(responses))
@@ -287,10 +302,12 @@ def test_truncation_undoes_a_change_and_no_snapshot_has_it() -> None:
     driver = nodes[leader].broker.driver
     driver.voter_changes.submit(nodes.removal(others[0]), lambda response: None)
     nodes.run(2000)
+    # The removal is in the leader's log but not committed, so the snapshot must still have all three voters.
     ((_, in_snapshot),) = voter_sets(driver.quorum_log.snapshots.header(driver.quorum_log.newest))
     assert driver.quorum_log.newest.end_offset > 0
     assert (len(driver.voters), in_snapshot.ids) == (2, (1, 2, 3))
     nodes[leader].kill()
+    # The others elect a leader that lacks the removal, and the old leader truncates it when it returns.
     nodes.settings.clear()
     nodes.start(*others)
     nodes.start(leader)
@@ -350,7 +367,7 @@ def test_a_copy_at_another_address_does_not_contact_the_recorded_voters() -> Non
 
 
 def without_its_first_voter(*others: int) -> Nodes:
-    """Node 1 has lost its disk, and its settings still name only itself."""
+    """Return a quorum that grew from node 1, after node 1 has lost its disk. Node 1's settings still name only itself."""
     nodes = Nodes(1)
     nodes.start(*others)
     assert all(nodes.add(node_id) is ErrorCode.NONE for node_id in others)
@@ -376,7 +393,7 @@ def test_a_wiped_first_voter_refuses_to_start_until_its_settings_name_the_others
     ("server", "cluster_id", "may_found"),
     [("localhost", None, True), ("localhost", CLUSTER_ID, False), ("b1", None, False), ("b1", CLUSTER_ID, False)],
 )
-def test_only_kafkas_shipped_settings_found_a_cluster_unformatted(server: str, cluster_id: str | None, may_found: bool) -> None:
+def test_only_kafkas_shipped_settings_may_start_unformatted(server: str, cluster_id: str | None, may_found: bool) -> None:
     settings = {"controller.quorum.voters": "", "controller.quorum.bootstrap.servers": f"{server}:9093"}
     config = BrokerConfig(SHIPPED | settings | {"listeners": "PLAINTEXT://b1:9092,CONTROLLER://b1:9093"})
     with contextlib.nullcontext() if may_found else pytest.raises(DirectoryError, match="names only this node"):
@@ -395,7 +412,7 @@ def test_a_first_voter_that_is_formatted_again_stops_before_it_serves(
     nodes[1].storage.write_atomically("/data/meta.properties", MetaProperties(CLUSTER_ID, 1, voter.directory_id).render())
     if standalone:
         write_initial_voters(nodes[1].storage, "/data", VoterSet.of([voter]))
-    # A supervisor restarts it, at any point of the other voters' retries.
+    # A supervisor restarts node 1, each time at another point of the other voters' retries.
     for attempt in range(1, starts + 1):
         nodes[1].start()
         nodes.run(5000)
@@ -407,7 +424,7 @@ def test_a_first_voter_that_is_formatted_again_stops_before_it_serves(
 
 @pytest.mark.parametrize("is_ahead", [False, True], ids=["a-removed-voter", "a-voter-of-the-real-cluster"])
 def test_a_candidate_that_knows_another_directory_stops_the_only_voter_only_if_its_log_is_ahead(is_ahead: bool) -> None:
-    """A voter that was down while it was removed, and node 1's disk was replaced, still asks the old directory for votes."""
+    """A voter that missed its own removal and the replacement of node 1's disk still asks node 1's old directory for votes."""
     nodes, context = Nodes(1), Mock(api_version=2)
     driver = nodes[1].broker.driver
     ballot = vote.PartitionData(
@@ -437,7 +454,7 @@ def test_a_voter_warns_while_its_settings_name_no_other_voter(caplog: pytest.Log
 
 
 def with_a_static_first_voter() -> Nodes:
-    """Node 1 has lost its disk, and has the settings of a static quorum of one, which found a cluster at once."""
+    """Like `without_its_first_voter`, but node 1 is set up as a static quorum of one, so it starts a new cluster at once."""
     nodes = without_its_first_voter(2, 3)
     nodes[1].settings = {"controller.quorum.voters": "1@b1:9093"}
     return nodes
@@ -464,6 +481,7 @@ def test_a_voter_that_founds_a_second_cluster_does_not_mix_the_two_logs() -> Non
 
 
 def test_leftover_static_voters_do_not_replace_addresses_that_changed_one_by_one() -> None:
+    """The last start fails with a timeout if the nodes use the old addresses in `controller.quorum.voters`."""
     nodes = Nodes()
     nodes.run(1000)
     assert nodes.set_level(1) is None
@@ -550,6 +568,7 @@ def test_an_observer_without_a_quorum_asks_slowly_and_writes_nothing(monkeypatch
     ask, written_ms = peers.ask, nodes[4].storage.modified_ms(f"{METADATA}/quorum-state")
     monkeypatch.setattr(peers, "ask", lambda peer, *rest: (asked.append(peer), ask(peer, *rest)))
     nodes.run(5000)
+    # In these 5 seconds, no peer was asked more than about twice a second.
     assert 0 < max(map(asked.count, asked)) <= 11
     assert nodes[4].storage.modified_ms(f"{METADATA}/quorum-state") == written_ms
     nodes.start(leader)
@@ -600,7 +619,7 @@ def test_an_unknown_level_is_refused_from_a_leader_and_in_a_directory() -> None:
 
 @pytest.mark.parametrize("seed", soak_after(1, range(10)))
 def test_voters_converge_despite_crashes_during_changes(seed: int) -> None:
-    """A node stops if it meets a second leader of an epoch, or a leader that lacks committed records."""
+    """`wait_for_voters` also checks safety: a node stops fatally on a second leader of an epoch, or one that lacks commits."""
     rng, nodes = random.Random(seed), Nodes(1, 2, 3, seed=seed, **(SNAPSHOTS if seed % 2 else {}))
     nodes.start(4, 5)
     for _ in range(25):

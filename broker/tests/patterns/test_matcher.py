@@ -1,4 +1,8 @@
-"""Tests of the regex engine for RE2 syntax: what matches, which patterns are rejected, and that matching takes linear time."""
+"""Tests of the regex engine for RE2 syntax: what matches, which patterns are rejected, and that matching takes linear time.
+
+`Pattern.matches` is a generator that yields after each step of work, so that it does not block the event loop. `finish` runs it
+to its end and returns the result. The non-ASCII texts are only examples of Unicode classes.
+"""
 
 import itertools
 import random
@@ -23,11 +27,11 @@ def matches(pattern: str, text: str) -> bool:
         ("(?s)a.", ["a\n"], ["a"]),
         ("(?i)ab(?-i)c", ["ABc"], ["abC"]),
         ("((?i)a)a(?i:[^b])", ["Aac"], ["aAc", "aaB"]),
-        (r"(?P<first>\d{2,3})(?<second>\W)", ["12-", "123 "], ["1-", "1234-", "12a", "١٢-"]),
+        (r"(?P<first>\d{2,3})(?<second>\W)", ["12-", "123 "], ["1-", "1234-", "12a", "١٢-"]),  # the last has Arabic digits
         ("[]a-c-]+[^]]", ["]-bx"], ["d-", "a]"]),
         ("[[:upper:][:^ascii:]_]+", ["A_é"], ["a"]),
-        (r"\pL\p{Nd}\PL\p{^Lu}\p{Any}", ["한1-a\n"], ["11-aa", "a1-Aa"]),
-        (r"\x41\x{D55C}\101\0\t\.", ["A한A\0\t."], ["A한A\0\tx"]),
+        (r"\pL\p{Nd}\PL\p{^Lu}\p{Any}", ["한1-a\n"], ["11-aa", "a1-Aa"]),  # 한 is a Korean letter
+        (r"\x41\x{D55C}\101\0\t\.", ["A한A\0\t."], ["A한A\0\tx"]),  # 한 is U+D55C
         (r"\Qa.*\E+\Q(", ["a.**("], ["ab("]),
         ("a{,2}{x}a{01}", ["a{,2}{x}a{01}"], ["aa{x}a"]),
         ("^a$\n?", ["a"], ["a\n"]),
@@ -48,7 +52,7 @@ def random_pattern(rng: random.Random, depth: int) -> str:
 
 @pytest.mark.full
 def test_results_match_the_re_module_for_random_patterns(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(matcher, "REMEMBERED_MAX", 50)
+    monkeypatch.setattr(matcher, "REMEMBERED_MAX", 50)  # a tiny cache, so that it overflows
     rng = random.Random(1)
     texts = ["".join(letters) for length in range(5) for letters in itertools.product("ab-", repeat=length)]
     for _ in range(300):
@@ -88,11 +92,11 @@ def test_invalid_pattern_is_rejected_with_the_reason(pattern: str, why: str) -> 
 
 
 def test_pattern_prone_to_backtracking_takes_a_linear_number_of_steps() -> None:
-    steps = [sum(1 for _ in Pattern("(a+)+b").matches("a" * length)) for length in (20_000, 40_000)]
+    steps = [sum(1 for _ in Pattern("(a+)+b").matches("a" * length)) for length in (20_000, 40_000)]  # counts the yields
     assert steps == [10, 20]
     assert not matches("(a+)+b", "a" * 20_000)
 
 
 def test_large_character_class_yields_after_few_characters() -> None:
-    text = "".join(map(chr, range(0x4E00, 0x4E00 + 40)))
+    text = "".join(map(chr, range(0x4E00, 0x4E00 + 40)))  # 40 different CJK characters
     assert sum(1 for _ in Pattern(f"[^{'a' * 1900}]*").matches(text)) >= len(text) // 2

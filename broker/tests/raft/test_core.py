@@ -1,6 +1,16 @@
 """Tests of `RaftCore`, the Raft state machine without I/O: votes, epochs, commits, and the behaviour of followers.
 
 Each test feeds one core with events and inspects its effects. Exchanges between several cores are scenario files in `testdata`.
+
+The effects are `Send` (a request to a peer), `Reply` (to the request with that token) and `OpenEpoch` (append the leader's first
+record). The core gets events through `observe_*(token or peer, message, now)` and `persisted(epoch, log end offset, now)`. A
+"prospective" node asks for pre-votes (KIP-996), which do not raise the epoch.
+
+By default the core is node 1 of three, in epoch 4, with a log that ends at offset 10; an election takes it to epoch 5. The fields
+of the messages, in which an id of -1 means nobody, are: Vote(candidate, epoch, last epoch, last offset, pre-vote),
+VoteResponse(error, epoch, leader, granted), BeginEpoch(leader, epoch), EndEpoch(leader, epoch, successors), EpochResponse(error,
+epoch, leader), Fetch(replica, epoch, offset, last epoch), FetchResponse(error, epoch, leader, high watermark), EpochEnd(epoch,
+end offset), and ElectionState(epoch, voted for, leader).
 """
 
 from dataclasses import dataclass, field
@@ -94,6 +104,7 @@ class Stage:
         self.core.persisted(self.core.epoch, self.log.end_offset, self.now)
 
     def lead(self) -> None:
+        """Win an election, append the epoch's first record (the log then ends at 11), and discard the effects."""
         self.run()
         for effect in self.take()[1]:
             if isinstance(effect, Send) and effect.peer == 2:
@@ -252,7 +263,7 @@ def test_follower_grants_pre_votes_only_while_it_has_no_contact_with_its_leader(
 
 
 def test_leaders_response_to_a_pre_vote_restores_contact() -> None:
-    """A fetch waits for an update, and may be answered much later."""
+    """The follower cannot rely on its fetch for that, because the leader holds a fetch until there is an update."""
     stage = Stage()
     stage.follow()
     stage.core.node_down(2, stage.now)
@@ -270,6 +281,7 @@ def test_of_two_simultaneous_pre_votes_only_one_is_granted() -> None:
     for stage in (first, second):
         stage.stand()
         stage.take()
+    # With equal logs the lower node id wins; a longer log wins regardless.
     assert not vote(first, Vote(2, 4, 4, 10, True))[0].granted
     assert vote(second, Vote(1, 4, 4, 10, True))[0].granted
     better = Vote(2, 4, 4, 11, True)
@@ -367,7 +379,7 @@ def test_commit_needs_a_majority_to_persist_a_record_of_the_current_epoch() -> N
 
 
 def test_new_leader_reports_no_high_watermark_before_its_first_commit() -> None:
-    """A follower may know of more that is committed, and Apache Kafka ends a process whose high watermark would go back."""
+    """A follower may know a higher one, and an Apache Kafka follower exits if its high watermark would go back."""
     stage = Stage(committed=7)
     stage.lead()
     responses = [fetched(stage, 2, 10)[0].answer]
@@ -379,15 +391,20 @@ def test_new_leader_reports_no_high_watermark_before_its_first_commit() -> None:
 def test_a_waiting_fetch_is_answered_by_an_update_and_by_time() -> None:
     stage = Stage()
     stage.lead()
+    # A new high watermark ends the wait. An Apache Kafka follower that has just started sends NOT_TOLD.
     assert fetched(stage, 2, 11, max_wait_ms=500, high_watermark=0) == []
     stage.core.persisted(5, 11, stage.now)
     (reply,) = [e for e in stage.take()[0] if isinstance(e, Reply)]
     assert isinstance(reply.answer, FetchResponse) and reply.answer.high_watermark == 11
     assert fetched(stage, 2, 11, max_wait_ms=500, high_watermark=11) == []
-    assert fetched(stage, 3, 11, max_wait_ms=500, high_watermark=NOT_TOLD), "Apache Kafka's knows none when it has just started"
+    assert fetched(stage, 3, 11, max_wait_ms=500, high_watermark=NOT_TOLD), (
+        "a follower without a high watermark is answered at once"
+    )
+    # So does a new record.
     stage.log.end_offset = 12
     stage.core.observe_appended(stage.now)
     assert [e.read_from for e in stage.take()[0] if isinstance(e, Reply)] == [11]
+    # So does the end of `max_wait_ms`. The token 102 is that of replica 2's fetch.
     assert fetched(stage, 2, 12, max_wait_ms=500, high_watermark=11) == []
     began = stage.now
     stage.run_to(began + 499)

@@ -1,4 +1,8 @@
-"""Fuzz test of `RaftCore` with arbitrary events: epoch and high watermark never decrease, and it votes once per epoch."""
+"""Fuzz test of `RaftCore` with arbitrary events: epoch and high watermark never decrease, and it votes once per epoch.
+
+`Stage` holds one core (in a quorum of the voters 1 to 3) and the current time, and `Disk` is an in-memory log. Each step gives
+the core one random event, performs the effects that it asks for, and checks the invariants. Node 4 is an observer.
+"""
 
 from typing import Any
 
@@ -54,7 +58,7 @@ def test_no_message_breaks_the_core(data: st.DataObject, node_id: int) -> None:
     disk = Disk(entries=[Entry(1, "a"), Entry(3, "b")])
     disk.sync(list(disk.entries))
     stage = Stage(node_id=node_id, log=disk)  # type: ignore[arg-type]
-    core, asked, votes = stage.core, [], {}
+    core, asked, votes = stage.core, [], {}  # `asked`: its unanswered requests; `votes`: its vote in each epoch
     core.start(0)
     for step in range(data.draw(st.integers(5, 40))):
         before = core.epoch, core.high_watermark
@@ -68,7 +72,7 @@ def test_no_message_breaks_the_core(data: st.DataObject, node_id: int) -> None:
             peer, request = asked.pop(data.draw(st.integers(0, len(asked) - 1)))
             try:
                 change = core.observe_response(peer, request, data.draw(st.none() | answers[type(request)]), stage.now)
-            except RaftError:
+            except RaftError:  # the core may stop when a random response contradicts what is committed
                 return
             if isinstance(change, Truncate):
                 disk.truncate(change.offset)

@@ -1,4 +1,10 @@
-"""Tests of finding where a follower's log diverges from the leader's, and where the follower must truncate."""
+"""Tests of finding where a follower's log diverges from the leader's, and where the follower must truncate.
+
+The leader calls `compare(epochs, log start, log end, snapshots, follower's end)`. It returns (the end of the last epoch that may
+be shared, the snapshot to load), or (None, None) if the follower can simply go on. The follower then calls
+`truncation_offset(epochs, log end, that epoch's end)`. `LeaderEpochs` lists (epoch, first offset), and an `EpochEnd` is (epoch,
+end offset).
+"""
 
 import pytest
 from hypothesis import given
@@ -47,8 +53,8 @@ def test_repeated_truncation_leaves_a_prefix_of_the_leaders_log(both: tuple[list
         if diverging is None:
             break
         offset = truncation_offset(epochs_of(follower), len(follower), diverging)
-        assert offset < len(follower), "every answer takes something away"
-        assert offset >= same, "what both have stays"
+        assert offset < len(follower), "each round must shorten the follower's log"
+        assert offset >= same, "the common prefix must be kept"
         del follower[offset:]
     assert follower == leader[: len(follower)]
 

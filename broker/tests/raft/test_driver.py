@@ -1,4 +1,11 @@
-"""Tests of `RaftDriver` with a single voter on a simulated disk: it responds only after the fsync, and loses nothing after."""
+"""Tests of `RaftDriver` with a single voter on a simulated disk: it acknowledges records only once they are durable.
+
+A `Voter` is one Raft node (a `RaftDriver` with its log) on a simulated clock and disk (`storage`). Its `lead()` starts it as the
+only voter and waits until it leads, `settle(ms)` lets time pass, `crash` kills and reopens it, and `open` prepares a restart on
+the same disk. `answers` maps each appended value to the error code of its response, `listener.values` has the committed values,
+`listener.heard` describes each callback (a commit as "values @last offset"), and `failures` has the disk errors that would stop
+the node. The crash mode "torn" is a power cut, which may lose what was not fsynced.
+"""
 
 import errno
 import random
@@ -29,7 +36,7 @@ def test_epoch_begins_with_a_leader_change_record() -> None:
     message = codec.decode(LeaderChangeMessage, 0, record.value or b"", 0)
     assert (message.leader_id, [listed.voter_id for listed in message.voters]) == (1, [1])
     assert [listed.voter_id for listed in message.granting_voters] == [1]
-    assert voter.log.epochs.entries == [(1, 0)]
+    assert voter.log.epochs.entries == [(1, 0)]  # (epoch, first offset)
 
 
 def test_vote_is_durable_before_the_node_leads() -> None:
@@ -39,7 +46,7 @@ def test_vote_is_durable_before_the_node_leads() -> None:
     voter.quorum.clock.step()
     assert voter.log.log_end_offset == 0
     voter.settle()
-    assert voter.store.read() == ElectionState(1, 1, 1)
+    assert voter.store.read() == ElectionState(1, 1, 1)  # epoch, voted for, leader
     assert voter.listener.heard == ["nobody leads epoch 1", "1 leads epoch 1"]
 
 
@@ -152,7 +159,7 @@ def test_acknowledged_records_survive_crashes(mode: str) -> None:
             assert values == appended[: len(values)], f"seed {seed}"
             assert len(values) >= (len(responded) if mode == "torn" else len(appended)), f"seed {seed}"
             assert voter.driver.epoch > incarnation + 1
-            # What is there and was never answered is committed now, as any leader would do with it.
+            # The new epoch has also committed the records that survived without having been acknowledged.
             appended = values
             voter.answers = dict.fromkeys(values, ErrorCode.NONE)
         assert voter.failures == []
@@ -249,7 +256,7 @@ def test_append_is_rejected_when_too_many_are_pending() -> None:
     voter = Voter()
     voter.lead()
     for _ in range(PENDING_MAX):
-        voter.driver._publication.wait(99, lambda code: None)
+        voter.driver._publication.wait(99, lambda code: None)  # waits for an offset that is never committed
     with pytest.raises(KafkaError, match="waiting for the disk") as caught:
         voter.append("a")
     assert caught.value.code is ErrorCode.REQUEST_TIMED_OUT
@@ -267,7 +274,7 @@ def test_a_log_that_cannot_be_read_ends_the_start_with_a_message() -> None:
     path = f"{DIRECTORY}/{0:020d}.log"
     data = bytearray(voter.storage.read(path))
     second = next(header.size for header, _ in iter_batches(data))
-    data[second + 16] = 9
+    data[second + 16] = 9  # an invalid magic byte in the second batch
     file = voter.storage.open(path)
     file.truncate(0)
     file.append([data])
@@ -278,7 +285,7 @@ def test_a_log_that_cannot_be_read_ends_the_start_with_a_message() -> None:
 
 
 def test_read_error_in_a_listener_stops_the_node() -> None:
-    """The error is not the metadata log's, and retrying the read would skip what this listener has missed."""
+    """The listener failed to read another file. Retrying as for the metadata log would skip the records that it has missed."""
     voter = Voter()
     voter.lead()
 
@@ -330,5 +337,5 @@ def test_listeners_learn_that_an_epoch_has_ended_before_the_same_node_leads_the_
     publication = Publication(1, voter.driver.quorum_log)
     publication.register(voter.listener)
     for epoch in (1, 1, 2):
-        publication.announce(1, epoch, epoch_start_offset=0)
+        publication.announce(1, epoch, epoch_start_offset=0)  # node 1 leads this epoch
     assert voter.listener.heard == ["1 leads epoch 1", "nobody leads epoch 2", "1 leads epoch 2"]

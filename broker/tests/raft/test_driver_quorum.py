@@ -1,4 +1,16 @@
-"""Tests of several Raft voters on a simulated network, with the real server and client: elections, failover and snapshots."""
+"""Tests of several Raft voters on a simulated network, with the real server and client: elections, failover and snapshots.
+
+`Quorum(size, seed)` has that many voters. Reading its `leader` runs the simulation until all running nodes agree on one, `up`
+lists the running nodes, and `wires.part(a, b)` cuts the network from a to b. `node_down(id)` is the failure detector's report
+that a node is dead.
+
+A `Voter` is one Raft node (a `RaftDriver` with its log) on a simulated clock and disk (`storage`). Its `lead()` starts it as the
+only voter and waits until it leads, `settle(ms)` lets time pass, `kill` ends its process, `crash` kills and reopens it, and
+`open` prepares a restart on the same disk. `answers` maps each appended value to the error code of its response,
+`listener.values` has the committed values, `listener.heard` describes each callback (a commit as "values @last offset"), and
+`failures` has the disk errors that would stop the node. The crash mode "torn" is a power cut, which may lose what was not
+fsynced.
+"""
 
 import errno
 import logging
@@ -227,6 +239,7 @@ def test_an_observer_follows_and_has_no_vote() -> None:
     assert observer.listener.values == [b"a", b"b"]
 
 
+# Settings for frequent snapshots, after which the log before them is deleted.
 SMALL = QuorumSettings(snapshot_bytes=2000, retention_bytes=0)
 
 
@@ -249,7 +262,7 @@ def test_snapshots_are_made_and_a_node_starts_from_one() -> None:
 
 
 def test_old_metadata_that_cannot_be_dropped_now_is_dropped_later(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A full disk may have no room for another name."""
+    """Deleting a segment begins with a rename, which can fail on a full disk."""
     quorum = Quorum(1, settings=SMALL)
     (node,) = quorum.nodes.values()
     refused: list[str] = []
@@ -333,6 +346,7 @@ def test_describe_quorum_reports_voters_and_observers() -> None:
 def test_vote_with_a_wrong_cluster_voter_or_epoch_is_rejected(
     cluster: str | None, voter: int, candidate: int, code: ErrorCode, place: str
 ) -> None:
+    # `voter` is the addressee's id (-1 for any), and `place` is where the response carries the error.
     quorum = Quorum(3)
     quorum.start()
     target = quorum.nodes[1]
@@ -415,14 +429,14 @@ def test_cluster_id_mismatch_is_logged_with_advice(caplog: pytest.LogCaptureFixt
     texts = [record.getMessage() for record in caplog.records if record.levelname == "ERROR"]
     wrong = [text for text in texts if "INCONSISTENT_CLUSTER_ID: it belongs to another cluster" in text]
     assert any(text.startswith("node 3 at node-3:9093") for text in wrong)
-    assert len(wrong) <= 4, "it is said once, not with every request"
+    assert len(wrong) <= 4, "the error must be logged once per peer, not for every request"
 
 
 def test_voter_with_a_wrong_node_id_is_logged(caplog: pytest.LogCaptureFixture) -> None:
-    for seed in range(4):  # In some of them the others lead, and tell it so.
+    for seed in range(4):  # With some seeds another node becomes the leader, and contacts node 1.
         quorum = Quorum(3, seed)
         wire = quorum.nodes[1].driver.wire
-        wire._node_id, wire._addresses = 9, {**wire._addresses, 9: ("node-1", PORT)}
+        wire._node_id, wire._addresses = 9, {**wire._addresses, 9: ("node-1", PORT)}  # node 1 now takes itself for node 9
         quorum.start()
         quorum.settle(2000)
     assert any("INVALID_VOTER_KEY: it has another node.id" in record.getMessage() for record in caplog.records)

@@ -5,7 +5,7 @@ from tinykraft.raft.election import Tally
 
 def test_a_majority_wins_and_every_voter_counts_once() -> None:
     tally = Tally((1, 2, 3, 4, 5))
-    for voter in (1, 1, 2, 9):
+    for voter in (1, 1, 2, 9):  # 1 votes twice, and 9 is not a voter
         tally.record(voter, granted=True)
     assert not tally.won
     tally.record(5, granted=True)
@@ -29,6 +29,6 @@ def test_election_is_lost_when_a_majority_is_out_of_reach() -> None:
     tally.record(1, granted=True)
     tally.record(2, granted=False)
     assert not tally.lost()
-    assert tally.lost({3: None})
+    assert tally.lost({3: None})  # voter 3 is presumed dead, so its vote is not expected
     tally.record(3, granted=False)
     assert tally.lost()

@@ -1,10 +1,15 @@
-"""Tests of the address that a controller reports to the quorum when its listener is bound to all interfaces."""
+"""Tests of the address that a controller reports to the quorum when its listener is bound to all interfaces.
+
+`SHIPPED` holds the default settings, in which node 1 listens on all interfaces, with the controller on port 9093. `known_as` is
+the host that the quorum has recorded for this node. 777 is the port that was bound, which is used if the settings say 0.
+"""
 
 import pytest
 from tinykraft.config.broker import BrokerConfig, Endpoint
 from tinykraft.config.sources import SHIPPED
 from tinykraft.raft.endpoints import own_endpoints
 
+# The settings of a node that joins a dynamic quorum: they list no voters, and so no address of its own.
 JOINING = {"controller.quorum.voters": "", "controller.quorum.bootstrap.servers": "a:1,b:2"}
 
 

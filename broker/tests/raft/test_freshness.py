@@ -1,4 +1,9 @@
-"""Tests of `Freshness`, which tracks how long a node's metadata has been continuously confirmed as up to date by a leader."""
+"""Tests of `Freshness`, which tracks how long a node's metadata has been continuously confirmed as up to date by a leader.
+
+`confirm(epoch, at_ms)` notes that the node has applied all that this epoch's leader had committed. `has_lasted(duration_ms,
+now_ms)` says whether the metadata has been up to date for that long. More than `STALE_AFTER_MS` (2000) without a confirmation is
+a gap.
+"""
 
 from tinykraft.raft.freshness import STALE_AFTER_MS, Freshness
 

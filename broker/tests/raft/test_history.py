@@ -1,4 +1,11 @@
-"""Tests of `CommittedHistory`: the committed offset survives a restart, and no leader may make a node truncate below it."""
+"""Tests of `CommittedHistory`: the committed offset survives a restart, and no leader may make a node truncate below it.
+
+`advance(offset)` records that the log is committed up to that offset. `check_change(leader_id, change)` raises if a truncation,
+or loading the snapshot `EpochEnd(epoch, end offset)`, would remove committed records.
+
+A `Voter` is one Raft node (a `RaftDriver` with its log) on a simulated clock and disk (`storage`). Its `lead()` starts it as the
+only voter and waits until it leads, `settle(ms)` lets time pass, and `crash` kills and reopens it.
+"""
 
 import pytest
 from tinykraft.raft.core import RaftError
@@ -12,7 +19,7 @@ END = 150
 
 @pytest.fixture
 def voter() -> Voter:
-    """Its log is durable up to END, and each offset before that was noted as committed."""
+    """A voter whose log is durable up to END, and whose history says that it is committed up to END - 1."""
     made = Voter()
     made.lead()
     for _ in range(END - 1):

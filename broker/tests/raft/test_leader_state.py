@@ -1,4 +1,9 @@
-"""Tests of `QuorumLeader`, a Raft leader's view of its followers: the high watermark, liveness and preferred successors."""
+"""Tests of `QuorumLeader`, a Raft leader's view of its followers: the high watermark, liveness and preferred successors.
+
+`observe_fetch(replica, offset, leader's end offset, now_ms)` notes that a follower has the log up to `offset`, and
+`observe_persisted` notes the same of the leader. `heard_of(replica, now_ms)` notes only that it is alive. `committed(current)`
+returns the new high watermark. A replica that is not a voter is an observer.
+"""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -6,6 +11,7 @@ from tinykraft.raft.leader_state import OBSERVER_SESSION_MS, OBSERVERS_MAX, Quor
 
 
 def leader(voters: tuple[int, ...] = (1, 2, 3), start: int = 10) -> QuorumLeader:
+    """Return the state of the leader, node 1, whose epoch begins at the offset `start`."""
     return QuorumLeader(1, voters, start, 0)
 
 
@@ -20,7 +26,7 @@ def test_high_watermark_is_the_majoritys_offset_and_never_decreases(reports: lis
         else:
             state.observe_fetch(voter, end, 50, 0)
         best[voter] = max(best[voter], end)
-        by_two = sorted(best.values())[1]
+        by_two = sorted(best.values())[1]  # the offset that two of the three voters have
         before, committed = committed, state.committed(committed)
         assert committed == (max(before, by_two) if by_two > 10 else before)
 

@@ -1,4 +1,10 @@
-"""Tests of `Misfits`, which logs misconfigured quorums (wrong cluster id, duplicate node id) once each, with advice."""
+"""Tests of `Misfits`, which logs misconfigured quorums (wrong cluster id, duplicate node id) once each, with advice.
+
+`Misfits` belongs to node 1. `observe_response(peer, error)` gives it a peer's response; a negative peer id is a bootstrap server.
+`told_of_leader(peer, leader_id)` says whom a peer names as the leader, and `leads` whether node 1 really leads.
+`withholds_vote(awaited, now_ms)` says that node 1, which started on an empty disk, cannot vote until it knows the logs of those
+voters.
+"""
 
 import pytest
 from tinykraft.raft.misfits import TAKEN_FOR_LEADER_MS, Misfits
@@ -92,6 +98,7 @@ def test_the_advice_fits_the_kind_of_quorum(
 def test_a_withheld_vote_is_logged_after_three_seconds_and_again_for_other_voters(
     misfits: Misfits, caplog: pytest.LogCaptureFixture
 ) -> None:
+    # `lines` is the number of log lines so far.
     for awaited, now_ms, lines in (
         ([2], 100, 0),
         ([2], 3099, 0),

@@ -1,4 +1,12 @@
-"""Tests of `QuorumLog`, the metadata log with its snapshots: reconciling the two at startup, and deleting old data."""
+"""Tests of `QuorumLog`, the metadata log with its snapshots: reconciling the two at startup, and deleting old data.
+
+A snapshot is identified by its `EpochEnd(epoch, end offset)`. `clean(now_ms, retention_bytes, retention_ms)` applies retention,
+where -1 means no limit. `compare(offset, epoch)` checks a follower's log end, and returns (where it diverges, the snapshot that
+it must load).
+
+A `Voter` is one Raft node (a `RaftDriver` with its log) on a simulated clock and disk (`storage`). Its `settle(ms)` lets time
+pass, and `crash` kills and reopens it. The crash mode "torn" is a power cut, which may lose what was not fsynced.
+"""
 
 import pytest
 from tinykraft.log.properties import DirectoryError
@@ -11,7 +19,7 @@ from .quorum import DIRECTORY, Voter
 
 
 def snapshot(voter: Voter, epoch: int, end_offset: int) -> EpochEnd:
-    """An empty snapshot."""
+    """Write a snapshot file with dummy content, and return its id."""
     store, made = SnapshotStore(voter.storage, DIRECTORY), EpochEnd(epoch, end_offset)
     file = store.begin(made)
     file.append([b"x" * 100])
@@ -20,12 +28,13 @@ def snapshot(voter: Voter, epoch: int, end_offset: int) -> EpochEnd:
     return made
 
 
-def fill(voter: Voter, count: int, epoch: int) -> None:
+def append_records(voter: Voter, count: int, epoch: int) -> None:
     for _ in range(count):
         voter.log.append_own(build_batch([(None, b"x" * 100)], 1000), epoch, voter.clock.wall_ms())
 
 
 def opened(voter: Voter) -> QuorumLog:
+    """Open the voter's log and snapshots, as a starting node does."""
     return QuorumLog(voter.log, SnapshotStore(voter.storage, DIRECTORY))
 
 
@@ -36,23 +45,23 @@ def test_empty_log_has_offset_and_epoch_zero() -> None:
 
 def test_log_that_ends_before_its_snapshot_restarts_at_the_snapshot() -> None:
     voter = Voter()
-    fill(voter, 5, 1)
+    append_records(voter, 5, 1)
     snapshot(voter, 3, 50)
     log = opened(voter)
     assert (log.start_offset, log.end_offset, log.last_epoch) == (50, 50, 3)
 
 
 def test_log_that_contradicts_its_snapshot_restarts_at_the_snapshot() -> None:
-    """The snapshot came from a leader, and the node died before its own log, of another leader, was dropped."""
+    """The node loaded a leader's snapshot, and died before it dropped its own log, which is from an earlier epoch."""
     voter = Voter()
-    fill(voter, 60, 2)
+    append_records(voter, 60, 2)
     snapshot(voter, 3, 50)
     assert opened(voter).start_offset == 50
 
 
 def test_log_that_continues_after_its_snapshot_is_kept() -> None:
     voter = Voter()
-    fill(voter, 60, 3)
+    append_records(voter, 60, 3)
     snapshot(voter, 3, 50)
     log = opened(voter)
     assert (log.start_offset, log.end_offset, log.last_epoch) == (0, 60, 3)
@@ -60,7 +69,7 @@ def test_log_that_continues_after_its_snapshot_is_kept() -> None:
 
 def test_the_epoch_of_an_empty_log_behind_a_snapshot_is_known_after_a_restart() -> None:
     voter = Voter()
-    fill(voter, 5, 1)
+    append_records(voter, 5, 1)
     snapshot(voter, 3, 50)
     opened(voter)
     voter.settle()
@@ -72,7 +81,7 @@ def test_the_epoch_of_an_empty_log_behind_a_snapshot_is_known_after_a_restart() 
 def test_log_truncated_to_its_snapshot_keeps_the_snapshots_epoch() -> None:
     """For a fetch without an epoch the leader would send a snapshot, perhaps older than what is committed here."""
     voter = Voter()
-    fill(voter, 60, 3)
+    append_records(voter, 60, 3)
     made = snapshot(voter, 3, 50)
     log = opened(voter)
     snapshot(voter, 3, 40)
@@ -88,7 +97,7 @@ def test_log_truncated_to_its_snapshot_keeps_the_snapshots_epoch() -> None:
 def test_log_that_restarts_at_a_snapshot_deletes_older_snapshots() -> None:
     """Otherwise a leader would send its newest snapshot again and again to followers that have just loaded it."""
     voter = Voter()
-    fill(voter, 60, 2)
+    append_records(voter, 60, 2)
     snapshot(voter, 2, 40)
     log = opened(voter)
     newest = snapshot(voter, 3, 80)
@@ -98,18 +107,18 @@ def test_log_that_restarts_at_a_snapshot_deletes_older_snapshots() -> None:
     snapshot(voter, 4, 120)
     log = opened(voter)
     assert (log.start_offset, log.snapshots.ids) == (120, [EpochEnd(4, 120)])
-    fill(voter, 5, 5)
+    append_records(voter, 5, 5)
     assert log.compare(120, 4) == (None, None)
 
 
 def test_older_snapshot_left_by_a_crash_is_deleted() -> None:
     voter = Voter()
-    voter.log.truncate_fully(80, 3)
+    voter.log.truncate_fully(80, 3)  # an empty log that starts at offset 80, in epoch 3
     snapshot(voter, 2, 40)
     newest = snapshot(voter, 3, 80)
     log = opened(voter)
     assert log.snapshots.ids == [newest]
-    fill(voter, 5, 4)
+    append_records(voter, 5, 4)
     assert log.compare(80, 3) == (None, None)
 
 
@@ -122,7 +131,7 @@ def test_a_log_without_its_beginning_needs_a_snapshot() -> None:
 
 def test_retention_deletes_the_log_up_to_the_next_snapshot() -> None:
     voter = Voter()
-    fill(voter, 60, 3)
+    append_records(voter, 60, 3)
     oldest, middle, newest = snapshot(voter, 3, 20), snapshot(voter, 3, 40), snapshot(voter, 3, 50)
     log = opened(voter)
     log.clean(voter.clock.wall_ms(), -1, -1)

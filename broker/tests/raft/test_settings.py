@@ -1,4 +1,8 @@
-"""Tests that `QuorumSettings` is read from the broker's settings, with Apache Kafka's names and defaults."""
+"""Tests that `QuorumSettings` is read from the broker's settings, with Apache Kafka's names and defaults.
+
+The fields of `Timing` are: election timeout, fetch timeout, retry backoff, fetch wait, bytes per fetch, and the longest election
+backoff. Times are in milliseconds.
+"""
 
 from tinykraft.config import BrokerConfig
 from tinykraft.raft.ports import Timing

@@ -1,4 +1,8 @@
-"""Runs the Raft simulation (`simulation.py`) with many seeds: its invariants must hold, and must detect planted bugs."""
+"""Runs the Raft simulation (`simulation.py`) with many seeds: its invariants must hold, and must detect planted bugs.
+
+`Simulation(seed, size, bug)` runs a quorum under random crashes and network faults, and raises `Violation` if a safety invariant
+of Raft breaks. `seen` counts the events of a run. Each of `BUGS` is a deliberate defect, to prove that the checks work.
+"""
 
 import re
 
@@ -33,10 +37,12 @@ def test_invariants_hold_under_random_faults(size: int, seeds: int) -> None:
 @pytest.mark.timeout(300)
 def test_invariants_detect_each_planted_bug(bug: str) -> None:
     found = next(filter(None, (violation_of(seed, bug) for seed in range(SEEDS_MAX))), "nothing")
+    # The messages of the safety violations. A quorum that merely makes no progress does not count as a detection.
     assert re.search(r"voted for|without the committed|committed at|lead in epoch|went back", found), f"{bug}: found {found}"
 
 
 def violation_of(seed: int, bug: str) -> str:
+    """Return the message of the violation that this seed finds, or an empty string."""
     try:
         Simulation(seed, 3, bug).run(RUN_MS)
     except Violation as violation:

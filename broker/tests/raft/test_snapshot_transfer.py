@@ -1,4 +1,10 @@
-"""Tests of FetchSnapshot: a follower that is far behind downloads a snapshot, despite bad responses and disk errors."""
+"""Tests of FetchSnapshot: a follower that is far behind downloads a snapshot, despite bad responses and disk errors.
+
+A `Voter` is one Raft node (a `RaftDriver` with its log) on a simulated clock and disk (`storage`). Its `settle(ms)` lets time
+pass, `kill` ends its process, and `open` prepares a restart on the same disk. `listener.values` has the committed values,
+`listener.heard` describes each callback (a commit as "values @last offset"), and `failures` has the disk errors that would stop
+the node.
+"""
 
 import errno
 import logging
@@ -19,16 +25,17 @@ VALUES = [b"a" * 1200, b"b" * 1200]
 
 
 class Behind(Quorum):
-    """Three voters. The leader has deleted the records that `far` lacks, which is down.
+    """Three voters. The follower `far` is down, and the leader (`source`) has deleted the records that `far` lacks.
 
     `change` may replace the leader's responses to FetchSnapshot. It gets each one with its number, from 1.
+    `positions` has the byte position of each request, so every 0 in it is the start of a download.
     """
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         super().__init__(3, settings=QuorumSettings(snapshot_bytes=1000, retention_bytes=0))
         self.change: Callable[[int, Any], Any] = lambda number, response: response
         self.positions: list[int] = []
-        self._give = snapshot_transfer.give
+        self._give = snapshot_transfer.give  # the leader's real FetchSnapshot handler
         monkeypatch.setattr(snapshot_transfer, "PIECE_BYTES", CHUNK_BYTES)
         monkeypatch.setattr(snapshot_transfer, "give", self._respond)
         self.start()
@@ -47,12 +54,13 @@ class Behind(Quorum):
         return self.change(len(self.positions), self._give(request, *arguments))
 
     def bring_back(self) -> None:
+        """Restart `far`, and give it time to download the snapshot."""
         self.far.open()
         self.far.driver.start()
         self.settle(2500)
 
     def on_response(self, wanted: int, act: Callable[[Any], object]) -> None:
-        """Calls `act` with the partition's data in that response."""
+        """Call `act` with the partition's data in the response number `wanted`, before the follower gets it."""
 
         def change(number: int, response: Any) -> Any:
             if number == wanted:
@@ -62,6 +70,7 @@ class Behind(Quorum):
         self.change = change
 
     def ask(self, node: Voter, **fields: Any) -> Any:
+        """Pass a FetchSnapshot with these fields changed to a node's handler, and return the partition's response."""
         request = node.driver.wire.snapshot_request(self.snapshot, node.driver.epoch, 0, fields.pop("max_bytes", 100))
         request.topics[0].name = fields.pop("topic", request.topics[0].name)
         for name, value in fields.items():

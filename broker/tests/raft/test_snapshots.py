@@ -1,4 +1,10 @@
-"""Tests of Raft snapshot files: Kafka's checkpoint format, atomic creation, reading, and rejection of damaged files."""
+"""Tests of Raft snapshot files: Kafka's checkpoint format, atomic creation, reading, and rejection of damaged files.
+
+A snapshot is identified by its `EpochEnd(epoch, end offset)`. It is written to a `.part` file, which is renamed after the fsync.
+
+A `Voter` is one Raft node (a `RaftDriver` with its log) on a simulated clock and disk (`storage`). Its `settle(ms)` lets time
+pass. The crash mode "torn" is a power cut, which may lose what was not fsynced.
+"""
 
 import random
 
@@ -18,6 +24,7 @@ SNAPSHOT = EpochEnd(7, 123)
 
 
 def written(voter: Voter, batches: list[list[bytes]], snapshot: EpochEnd = SNAPSHOT, *, settle: int = 100) -> SnapshotStore:
+    """Write a snapshot and let `settle` ms pass. The default is enough for its fsync; less may leave it unfinished."""
     store = SnapshotStore(voter.storage, DIRECTORY)
     file = store.begin(snapshot)
     writer = SnapshotWriter(file, snapshot, last_contained_ms=55, now_ms=66)
@@ -86,6 +93,7 @@ def test_snapshots_are_listed_oldest_first_after_a_restart() -> None:
     assert SnapshotStore(voter.storage, DIRECTORY).ids == [EpochEnd(2, 50), EpochEnd(3, 200)]
 
 
+# Positions of the byte to flip. 16 is the magic byte of the first batch, and the others are covered by a CRC.
 @pytest.mark.parametrize("position", [-3, 70, 100, 16])
 def test_damaged_snapshot_is_rejected_with_its_name(position: int) -> None:
     voter = Voter()
@@ -113,7 +121,7 @@ def test_abandoned_snapshot_leaves_no_file() -> None:
 
 
 def test_two_concurrent_writers_of_one_snapshot_do_not_interfere() -> None:
-    """A leader that was asked again sends it again, while the first one waits for its fsync."""
+    """A follower may download a snapshot again while its first download still waits for the fsync."""
     voter = Voter()
     store = SnapshotStore(voter.storage, DIRECTORY)
     results: list[OSError | None] = []

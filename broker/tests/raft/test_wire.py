@@ -1,4 +1,14 @@
-"""Tests of `Wire`, which converts the Raft core's messages to Kafka's requests and responses and back."""
+"""Tests of `Wire`, which converts the Raft core's messages to Kafka's requests and responses and back.
+
+`WIRE` belongs to node 1 and `OTHER` to node 2, both in the cluster "here". `request(peer, message)` and `response` convert to
+Kafka's format; `asked_by` and `response_of` convert back. `is_foreign` detects another cluster's id. `VERSIONS` is (oldest,
+newest).
+
+The fields of the core's messages are: Vote(candidate, epoch, last epoch, last offset, pre-vote), BeginEpoch(leader, epoch),
+EndEpoch(leader, epoch, successors), and Fetch(replica, epoch, offset, last epoch, high watermark, max wait, max bytes). Each
+response begins with (error, epoch, leader); a VoteResponse adds `granted`, and a FetchResponse the high watermark and the log
+start offset.
+"""
 
 import pytest
 from tinykraft.raft.messages import (
@@ -37,10 +47,12 @@ ASKED: list[Asked] = [
 
 
 def sent(request: Request, version: int) -> Request:
+    """Encode and decode a request, as sending it would."""
     return codec.decode(type(request), version, b"".join(map(bytes, codec.encode(request, version))), 0)
 
 
 def answered(response: Response, version: int) -> Response:
+    """Encode and decode a response, as sending it would."""
     return codec.decode(type(response), version, b"".join(map(bytes, codec.encode(response, version))), 0)
 
 

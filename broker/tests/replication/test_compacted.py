@@ -1,10 +1,15 @@
-"""Tests that an empty follower can replicate a compacted partition, whose offsets have gaps."""
+"""Tests that an empty follower can replicate a compacted partition, whose offsets have gaps.
+
+A `Cluster` has simulated brokers (`cluster[id]`) whose messages the test delivers. Its `agree` commits metadata records, and
+`catch_up(2)` repeats fetches and ISR changes until broker 2 is up to date.
+"""
 
 from tinykraft_wire.protocol.messages.metadata_records import ConfigRecord, PartitionRecord, TopicRecord
 
 from .cluster import Cluster
 from .node import batch, topic_id
 
+# The offsets that compaction has left. The last gap does not fit into 32 bits.
 OFFSETS = (3, 4, 9, 30, 31, 2**31 + 40)
 
 
@@ -24,6 +29,7 @@ def test_partition_with_offset_gaps_is_replicated_completely() -> None:
         ),
     )
     log = cluster[1].partition().log
+    # Fill the leader's log with `append_as_follower`, which keeps the offsets of the batches.
     for offset in OFFSETS:
         log.append_as_follower(batch(base_offset=offset, leader_epoch=0))
     cluster.catch_up(2)

@@ -1,4 +1,8 @@
-"""Tests of `ReplicaFetcher`, with which a follower fetches from one leader: fetch sessions, responses and back-off."""
+"""Tests of `ReplicaFetcher`, with which a follower fetches from one leader: fetch sessions, responses and back-off.
+
+A `Node` is broker 1's `ReplicaManager` (`replicas`) on a simulated clock and disk. Its `create` adds a topic (by default t, with
+one partition that this broker leads), `agree` commits metadata records, and `turn` runs one iteration of the event loop.
+"""
 
 from collections.abc import Callable
 from typing import Any
@@ -22,13 +26,16 @@ from tinykraft_wire.record.builder import build_batch
 from .node import NODE, Node, batch, topic_id
 
 LIMITS = FetchLimits(partition_max_bytes=100, response_max_bytes=1000, min_bytes=1, max_wait_ms=500, backoff_ms=1000)
-EPOCH = 33
+EPOCH = 33  # the follower's broker epoch
 SESSION = 5
-OF_A_LATER_RELEASE: Any = 30_000
+UNKNOWN_ERROR_CODE: Any = 30_000  # as a later Kafka release might send it
 
 
 class World:
-    """Node 1 follows node 2 in two partitions. Its fetches lie in `asked` until they are answered."""
+    """Node 1 follows node 2 in two partitions, in leader epoch 3.
+
+    This object is also the fetcher's connection: a fetch stays in `asked` until the test responds as the leader.
+    """
 
     def __init__(self) -> None:
         self.node = Node()
@@ -53,9 +60,11 @@ class World:
         self.turn()
 
     def turn(self, milliseconds: int = 0) -> None:
+        """Let this much time pass for the fetcher, and run what is due."""
         self.clock.run_until(self.clock.now_ms + milliseconds)
 
     def answer(self, *data: PartitionData, session_id: int = SESSION, code: ErrorCode = ErrorCode.NONE) -> None:
+        """Respond to the fetch in flight with these partitions. The fetcher then sends its next fetch, unless it backs off."""
         topics = [FetchableTopicResponse(topic_id=topic_id(1), partitions=list(data))] if data else []
         self.reply(FetchResponse(session_id=session_id, error_code=code, responses=topics))
 
@@ -74,6 +83,7 @@ class World:
         return [(p.partition, p.fetch_offset, p.last_fetched_epoch) for topic in self.request().topics for p in topic.partitions]
 
     def forgotten(self) -> list[int]:
+        """The partitions that the request removes from the fetch session."""
         return [index for topic in self.request().forgotten_topics_data for index in topic.partitions]
 
 
@@ -85,6 +95,7 @@ def world() -> World:
 
 
 def records(index: int, offset: int = 0, count: int = 1, epoch: int = 3, high_watermark: int = 0) -> PartitionData:
+    """Build a partition's response with one batch of `count` records."""
     data = build_batch([(b"k", b"v" * 20)] * count, 0, base_offset=offset, leader_epoch=epoch)
     return PartitionData(
         partition_index=index, high_watermark=high_watermark, last_stable_offset=high_watermark, log_start_offset=0, records=data
@@ -92,6 +103,7 @@ def records(index: int, offset: int = 0, count: int = 1, epoch: int = 3, high_wa
 
 
 def nothing(index: int, **settings: Any) -> PartitionData:
+    """Build a partition's response without records."""
     defaults: dict[str, Any] = {"high_watermark": 0, "log_start_offset": 0, "records": b""}
     return PartitionData(partition_index=index, **(defaults | settings))
 
@@ -171,6 +183,7 @@ def test_response_for_a_removed_partition_is_ignored(world: World) -> None:
 
 
 def ends(world: World) -> list[int]:
+    """Return the follower's log end offset in each partition."""
     return [partition.log.log_end_offset for partition in world.partitions]
 
 
@@ -193,7 +206,7 @@ def test_response_is_ignored_after_this_node_became_the_leader(world: World) -> 
 
 def test_the_high_watermark_and_the_start_follow_the_leader(world: World) -> None:
     world.answer(records(0, count=4, high_watermark=9), nothing(1))
-    assert world.partitions[0].high_watermark == 4, "not beyond its own log"
+    assert world.partitions[0].high_watermark == 4, "the high watermark must not exceed the follower's log end"
     world.answer(nothing(0, high_watermark=9, log_start_offset=3))
     assert (world.partitions[0].high_watermark, world.partitions[0].log.log_start_offset) == (4, 3)
 
@@ -213,7 +226,7 @@ def test_diverging_epoch_truncates_the_log_and_fetches_from_there(world: World) 
         ErrorCode.FENCED_LEADER_EPOCH,
         ErrorCode.UNKNOWN_TOPIC_ID,
         ErrorCode.CORRUPT_MESSAGE,
-        OF_A_LATER_RELEASE,
+        UNKNOWN_ERROR_CODE,
     ],
 )
 def test_only_the_partition_with_an_error_backs_off(world: World, code: ErrorCode) -> None:
@@ -231,19 +244,19 @@ def test_only_the_partition_with_an_error_backs_off(world: World, code: ErrorCod
 )
 def test_stale_metadata_errors_back_off_exponentially_from_10_ms(world: World, code: ErrorCode) -> None:
     """Metadata comes to a leader and its follower at different moments."""
-    rests = []
+    backoffs_ms = []
     for _ in range(9):
         world.answer(*(nothing(index, error_code=code) for index in (0, 1)))
         before = world.clock.now_ms
         while not world.asked:
             world.turn(1)
-        rests.append(world.clock.now_ms - before)
-    assert rests == [10, 20, 40, 80, 160, 320, 640, 1000, 1000]
+        backoffs_ms.append(world.clock.now_ms - before)
+    assert backoffs_ms == [10, 20, 40, 80, 160, 320, 640, 1000, 1000]
     world.answer(records(0), records(1))
     world.answer(nothing(0, error_code=code))
     world.turn(10)
     world.answer()
-    assert [index for index, _, _ in world.named()] == [0], "what went well begins again with the shortest"
+    assert [index for index, _, _ in world.named()] == [0], "a success must reset the back-off to 10 ms"
 
 
 def test_no_fetch_is_sent_while_all_partitions_back_off(world: World) -> None:
@@ -251,7 +264,7 @@ def test_no_fetch_is_sent_while_all_partitions_back_off(world: World) -> None:
     assert world.asked == []
     world.turn(LIMITS.backoff_ms)
     assert world.named() == []
-    assert world.forgotten() == [], "they are asked for again, as before"
+    assert world.forgotten() == [], "both partitions must stay in the session"
 
 
 def test_new_leader_epoch_ends_the_backoff(world: World) -> None:
@@ -315,7 +328,7 @@ def test_a_leader_may_begin_within_a_batch(world: World) -> None:
 
 
 def test_follower_ahead_of_the_leaders_log_end_restarts_there(world: World) -> None:
-    """The leader was elected although it lacked records. This log starts after its end, and has no epoch to compare."""
+    """The leader was elected although it lacked records. The follower's empty log starts after the leader's ends."""
     world.partitions[0].restart_at(8)
     world.answer()
     world.fetcher.remove(world.partitions[0])
@@ -373,7 +386,8 @@ def test_a_replica_manager_has_a_fetcher_for_each_leader() -> None:
     assert made == [(2, "b2", 9092)]
     assert [str(partition) for partition in followed[2]] == ["t1-0"]
     register(3, "b3")
-    assert made[1:] == [(3, "b3", 9092)], "as soon as it is known where the leader is"
+    assert made[1:] == [(3, "b3", 9092)], "the fetcher starts once the leader's address is known"
+    # A new address replaces the fetcher, and a fetcher without partitions is closed.
     register(2, "elsewhere")
     assert (made[2:], closed) == ([(2, "elsewhere", 9092)], [2])
     node.agree(PartitionChangeRecord(partition_id=0, topic_id=topic_id(2), leader=1, isr=[1]))
@@ -388,7 +402,7 @@ def test_a_partition_is_not_fetched_while_it_rebuilds_its_producers() -> None:
     log = world.partitions[0].log
     for sequence in range(300):
         log.append_as_leader(batch(producer_id=1, producer_epoch=0, base_sequence=sequence), 3, world.node.clock.wall_ms())
-    world.partitions[0].truncate_to(299)
+    world.partitions[0].truncate_to(299)  # the producer state must now be rebuilt from the log, in the background
     world.follow(0, 1)
     assert [partition.partition for partition in world.asked[-1][0].topics[0].partitions] == [1]
     world.node.turn()

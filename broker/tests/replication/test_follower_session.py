@@ -1,6 +1,16 @@
 """Tests of `FollowerSession`, a leader's record of which partitions have news for a follower.
 
 A fetch reads only changed partitions, and a follower of an idle partition still counts as caught up.
+
+A session's `unread` holds the partitions that the next fetch must read, as (topic id, topic name, index). A leader's
+`pending_isr` is the ISR that it has proposed, and `shrunk_isr` returns None if every follower is caught up.
+
+A `Cluster` has simulated brokers (`cluster[id]`) whose messages the test delivers. Its `agree` commits metadata records,
+`fetch(2)` carries broker 2's next fetch to its leader and the response back, `catch_up(2)` repeats fetches and ISR changes until
+broker 2 is up to date, `decide(1)` passes broker 1's pending ISR change to the controller, `tick(ms)` lets time pass, and `turn`
+runs one iteration of the event loop.
+
+A broker in `cluster.deaf` gets no metadata until `hear`.
 """
 
 import weakref
@@ -21,7 +31,7 @@ PARTITIONS = 20
 
 @pytest.fixture
 def cluster() -> Cluster:
-    """Two brokers; 1 leads all partitions of one topic, and 2 knows all about them."""
+    """Two brokers: 1 leads all partitions of the topic t, and 2 has caught up with them."""
     made = Cluster((1, 2), max_wait_ms=500, replica_lag_time_max_ms=str(LAG_MAX_MS))
     partitions = [
         PartitionRecord(
@@ -42,7 +52,7 @@ def cluster() -> Cluster:
 
 
 def rounds(cluster: Cluster, times: int) -> None:
-    """Whole rounds of fetches: each is answered, if only because its time is over."""
+    """Let broker 2 fetch this many times, each time with enough time for the leader's wait to end."""
     for _ in range(times):
         cluster.fetch(2)
         cluster.tick(500)
@@ -104,7 +114,7 @@ def test_many_appends_of_one_turn_wake_once(cluster: Cluster) -> None:
 
 
 def test_follower_of_an_idle_partition_stays_caught_up_while_it_fetches(cluster: Cluster) -> None:
-    """The partition is idle for long; the first record that comes then throws nobody out of the ISR."""
+    """The first record after a long idle time must not remove the follower from the ISR."""
     rounds(cluster, 10 * LAG_MAX_MS // 500)
     append(cluster)
     leader = cluster[1].partition().leader
@@ -138,7 +148,7 @@ def test_follower_that_fetches_only_other_partitions_falls_behind(cluster: Clust
 
 
 def test_partitions_that_exceed_the_response_limit_are_sent_later() -> None:
-    """Each response takes one batch; the others have their turn, none is lost."""
+    """Each response has room for only one batch, so the partitions must take turns."""
     made = Cluster((1, 2), replica_fetch_response_max_bytes="1")
     for number in (1, 2, 3):
         partition = PartitionRecord(
@@ -169,7 +179,7 @@ def test_new_log_start_offset_reaches_the_follower(cluster: Cluster) -> None:
 
 
 def test_partitions_of_a_follower_outside_the_isr_are_checked_on_every_fetch(cluster: Cluster) -> None:
-    """Whether it may join depends on what the metadata says of it, and on what else is asked of the controller."""
+    """Whether the follower may join depends on the metadata and on pending ISR changes, which can change without an append."""
     cluster.fence(2)
     rounds(cluster, 3)
     assert len(session(cluster).unread) == PARTITIONS
@@ -193,7 +203,7 @@ def test_new_leader_epoch_is_reported_to_the_follower(cluster: Cluster) -> None:
 
 
 def test_replaced_session_marks_all_its_partitions_as_changed(cluster: Cluster) -> None:
-    """A follower that lost its connection begins a new one; the old one hears of no change any more."""
+    """A follower that lost its connection starts a new session, and the old session is no longer notified of changes."""
     old = session(cluster)
     cluster.fetch(2, drop="request")
     cluster.tick(1000)
@@ -206,7 +216,7 @@ def test_replaced_session_marks_all_its_partitions_as_changed(cluster: Cluster) 
 
 
 def test_session_is_freed_when_its_fetch_stops_waiting(cluster: Cluster) -> None:
-    """Any client can claim to be a follower, under two billion ids."""
+    """Any client can claim to be a follower, under two billion ids, so sessions that stayed in memory would be a leak."""
     replicas, claimed = cluster[1].replicas, FollowerSession(77, by_id=True)
     replicas.follower_waits(claimed, lambda: None, lambda: None)
     replicas.follower_left(claimed)
@@ -216,6 +226,7 @@ def test_session_is_freed_when_its_fetch_stops_waiting(cluster: Cluster) -> None
 
 
 def test_all_partitions_are_rechecked_in_turn() -> None:
+    """`recheck` periodically marks a limited number of partitions as unread, in case a notification was missed."""
     keys = [(topic_id(1), "", index) for index in range(RECHECK_PARTITIONS + 1)]
     quiet = FollowerSession(2, by_id=True)
     counts = []
@@ -260,7 +271,7 @@ def append_to_new(cluster: Cluster) -> None:
 def test_waiting_fetch_is_answered_when_the_follower_gets_a_new_partition(cluster: Cluster) -> None:
     cluster.fetch(2)
     add_topic(cluster)
-    assert partitions_in(cluster.fetch(2))[0] == [0], "without waiting for the end of the fetch before"
+    assert partitions_in(cluster.fetch(2))[0] == [0], "the next fetch must not wait for the previous one's timeout"
 
 
 def test_first_record_of_a_new_partition_wakes_a_waiting_fetch(cluster: Cluster) -> None:

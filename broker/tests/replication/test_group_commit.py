@@ -1,6 +1,11 @@
 """Tests of group commit with flush.messages=1: a leader briefly holds appends back so that they share one fsync.
 
 It waits for as many appends as shared the previous fsync, for `LINGER_MS` at most.
+
+A partition's `writers` is that number of appends, and `held_from` is the first offset that it holds back, or `NEVER`.
+
+A `Cluster` has simulated brokers (`cluster[id]`) whose messages the test delivers. Its `agree` commits metadata records,
+`fetch(2)` carries broker 2's next fetch to its leader and the response back, and `tick(ms)` lets time pass.
 """
 
 import pytest
@@ -31,7 +36,10 @@ class Producers:
         self.acknowledged: list[ErrorCode] = []
 
     def write(self, count: int, size: int = 1) -> int:
-        """How many records are acknowledged once the follower has fetched what it can; no time passes."""
+        """Append `count` batches with acks=all, and let the follower fetch, without time passing.
+
+        Return how many batches have been acknowledged so far in total.
+        """
         replicas = self.cluster[1].replicas
         for _ in range(count):
             info = replicas.append(self.partition, build_batch([(None, bytes(size))], 0), ALL_REPLICAS)
@@ -90,6 +98,7 @@ def test_follower_that_lacks_only_held_records_is_caught_up(four: Producers) -> 
     four.write(1)
     four.cluster.tick(1)
     now_ms = four.cluster.clock.monotonic_ms()
+    # 4 is the fetch offset.
     four.cluster[1].replicas.observe_follower(four.partition, FollowerFetch(2, follower.broker_epoch, 4, 0, 0))
     assert (follower.leader_end_at_fetch, follower.caught_up_ms) == (4, now_ms)
 

@@ -1,6 +1,12 @@
 """Tests of `IsrUpdates`, which sends a leader's ISR changes to the controller (AlterPartition).
 
 Changes are batched, one request is in flight, and a change that may have been committed is never withdrawn.
+
+A proposed ISR is "pending" until its outcome is known. After an error in `WITHDRAWN` it was definitely not applied. After one in
+`ABANDONED` it may have been, so it stays pending until new metadata arrives. Any other error is retried.
+
+A `Node` is broker 1's `ReplicaManager` (`replicas`) on a simulated clock and disk. Its `create` adds a topic (by default t, with
+one partition that this broker leads).
 """
 
 from collections.abc import Callable
@@ -22,12 +28,16 @@ from tinykraft_wire.protocol.messages.alter_partition import (
 
 from .node import Node, topic_id
 
-EPOCH = 77
-OF_A_LATER_RELEASE: Any = 30_000
+EPOCH = 77  # the leader's broker epoch
+UNKNOWN_ERROR_CODE: Any = 30_000  # as a later Kafka release might send it
 
 
 class World:
-    """Two partitions that this node leads alone, with two more replicas; what the controller is asked lies in `asked`."""
+    """Node 1 leads two partitions with three replicas and an ISR of only itself.
+
+    This object is also the fake controller: `asked` has the request in flight, and `settled` the partitions whose proposal has
+    ended.
+    """
 
     def __init__(self) -> None:
         self.node = Node()
@@ -45,6 +55,7 @@ class World:
         self.updates.propose(self.partitions[index], isr)
 
     def turn(self, milliseconds: int = 0) -> None:
+        """Let this much time pass, and run what is due. Without an argument it is one iteration of the event loop."""
         self.clock.run_until(self.clock.now_ms + milliseconds)
 
     def answer(self, *answers: ResponsePartitionData, code: ErrorCode = ErrorCode.NONE) -> None:
@@ -71,6 +82,7 @@ def world() -> World:
 
 
 def decided(index: int, isr: tuple[int, ...] = (1, 2), partition_epoch: int = 9) -> ResponsePartitionData:
+    """Build the controller's response that accepts this ISR."""
     return ResponsePartitionData(
         partition_index=index, leader_id=1, leader_epoch=4, isr=list(isr), partition_epoch=partition_epoch
     )
@@ -83,7 +95,7 @@ def refused(index: int, code: ErrorCode) -> ResponsePartitionData:
 def test_changes_proposed_in_one_turn_share_a_request(world: World) -> None:
     leader = world.partitions[0].leader
     assert leader is not None
-    leader.followers[2].observe_fetch(0, 0, 55, 0, 1)
+    leader.followers[2].observe_fetch(0, 0, 55, 0, 1)  # follower 2 fetches with broker epoch 55
     world.propose(0)
     world.propose(1, (1, 3))
     assert world.asked == []
@@ -125,7 +137,7 @@ def test_definitely_rejected_change_is_withdrawn(world: World, code: ErrorCode) 
     world.turn()
     world.answer(refused(0, code))
     assert (world.isr(), world.pending()) == ((1,), None)
-    assert world.settled == [world.partitions[0]], "the high watermark waits for nobody outside any more"
+    assert world.settled == [world.partitions[0]], "the partition must learn that its proposal has ended"
 
 
 def test_rejected_hand_over_is_not_repeated_in_the_same_epoch(world: World) -> None:
@@ -134,6 +146,7 @@ def test_rejected_hand_over_is_not_repeated_in_the_same_epoch(world: World) -> N
     partition = world.partitions[0]
     assert partition.image is not None
     partition.lead(replace(partition.image, isr=(1, 2, 3), partition_epoch=9), 0)
+    # A leader that cannot read its log hands the partition over, by proposing an ISR without itself.
     world.node.logs.on_unreadable(("t", 0))
     world.turn()
     assert world.pending() == (2, 3)
@@ -144,6 +157,7 @@ def test_rejected_hand_over_is_not_repeated_in_the_same_epoch(world: World) -> N
     assert (world.asked, world.pending()) == ([], None)
     assert partition.leader is not None
     assert partition.leader.shrunk_isr(5, 10**9) == (1,)
+    # In a new leader epoch it tries again.
     partition.lead(replace(partition.image, leader_epoch=5, partition_epoch=10), 0)
     world.node.logs.on_unreadable(("t", 0))
     world.turn()
@@ -159,7 +173,7 @@ def test_possibly_committed_change_stays_pending(world: World, code: ErrorCode) 
     assert (world.isr(), world.pending(), world.asked, world.settled) == ((1,), (1, 2), [], [])
 
 
-@pytest.mark.parametrize("code", [ErrorCode.NOT_CONTROLLER, OF_A_LATER_RELEASE])
+@pytest.mark.parametrize("code", [ErrorCode.NOT_CONTROLLER, UNKNOWN_ERROR_CODE])
 @pytest.mark.parametrize("whole", [True, False])
 def test_undecided_change_is_retried_after_a_delay(world: World, whole: bool, code: ErrorCode) -> None:
     """An immediate retry would loop forever with a controller in the same process."""
@@ -210,7 +224,7 @@ def test_response_older_than_the_metadata_is_ignored(world: World) -> None:
 
 def test_former_leader_sends_no_pending_change(world: World) -> None:
     world.propose(0)
-    image = PartitionImage((1, 2, 3), (2,), 2, 5, 9)
+    image = PartitionImage((1, 2, 3), (2,), 2, 5, 9)  # replicas, ISR, leader, leader epoch, partition epoch
     world.partitions[0].follow(image)
     world.turn(10_000)
     assert world.asked == []

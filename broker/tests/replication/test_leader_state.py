@@ -1,4 +1,9 @@
-"""Tests of `PartitionLeader`: how a leader derives the in-sync replicas (ISR) and the high watermark from followers' fetches."""
+"""Tests of `PartitionLeader`: how a leader derives the in-sync replicas (ISR) and the high watermark from followers' fetches.
+
+The leader is broker 1. The methods under test are `next_high_watermark(current, log end, min.insync.replicas, now_ms)`,
+`expanded_isr(replica, high watermark)` and `shrunk_isr(log end, now_ms)`; the last two return the ISR to propose, or None.
+`pending_isr` is a proposal that the controller has not decided yet, and `settle` adopts the controller's new state.
+"""
 
 from dataclasses import replace
 
@@ -9,15 +14,18 @@ LAG_MAX_MS = 10_000
 
 
 def state(isr: tuple[int, ...] = (1, 2, 3), *, replicas: tuple[int, ...] = (1, 2, 3), eligible: bool = True) -> PartitionLeader:
+    """Return a new leader's state. `eligible` says whether the followers may join the ISR."""
     image = PartitionImage(replicas, isr, leader=1, leader_epoch=4, partition_epoch=7)
     return PartitionLeader.elected(1, image, 0, LAG_MAX_MS, lambda broker, epoch: eligible, now_ms=0)
 
 
 def fetched(leader: PartitionLeader, replica: int, offset: int, leader_end: int, now_ms: int = 1) -> None:
+    """Record a follower's fetch from `offset`, at a time when the leader's log ends at `leader_end`."""
     leader.followers[replica].observe_fetch(offset, 0, 5, leader_end, now_ms)
 
 
 def settled(leader: PartitionLeader, isr: tuple[int, ...]) -> PartitionImage:
+    """Return the partition's next state, with this ISR, as the controller would commit it."""
     before = leader.image
     return PartitionImage(before.replicas, isr, before.leader, before.leader_epoch, before.partition_epoch + 1)
 
@@ -135,13 +143,17 @@ def test_stale_partition_state_is_ignored() -> None:
 
 def test_tracked_followers_follow_the_replica_assignment() -> None:
     leader = state()
-    image = PartitionImage((1, 3, 4), (1, 3), 1, 4, 8)
+    image = PartitionImage((1, 3, 4), (1, 3), 1, 4, 8)  # replicas, ISR, leader, leader epoch, partition epoch
     assert leader.settle(image)
     assert sorted(leader.followers) == [3, 4]
 
 
 def test_the_high_watermark_never_passes_a_member_of_the_elr_during_a_move() -> None:
-    """A controller of Apache Kafka counts the new replicas for the minimum, and so may put one into the ELR."""
+    """The eligible leader replicas (ELR, KIP-966) must have every committed record.
+
+    In a reassignment, Apache Kafka's controller counts the new replicas for the minimum ISR, and so may put one of them into the
+    ELR.
+    """
     leader = state((1,))
     leader.image = replace(leader.image, adding=(2, 3), removing=(1,))
     assert not leader.is_under_minimum(2)

@@ -1,4 +1,14 @@
-"""Tests of `ReplicaManager`, which creates, changes and deletes a node's partitions as the metadata says, and wakes readers."""
+"""Tests of `ReplicaManager`, which creates, changes and deletes a node's partitions as the metadata says, and wakes readers.
+
+`agreed` is the committed metadata that a restart replays; tests edit it to simulate changes while the node was down. A
+partition's directory is renamed to `*-delete` before it is deleted, and to `*-stray` if it is unknown and kept. The last argument
+of `replicas.append` is acks. `partition.consumers` is an ordered set of callbacks, one for each waiting fetch.
+
+A `Node` is broker 1's `ReplicaManager` (`replicas`) on a simulated clock and disk. Its `create` adds a topic (by default t, with
+one partition that this broker leads), `agree` commits metadata records, `set` changes a topic setting, `remove` deletes a topic,
+`turn` runs one iteration of the event loop, `settle(ms)` lets time pass, `crash` kills and restarts it, and `names` lists its
+partition directories.
+"""
 
 import errno
 import random
@@ -27,6 +37,7 @@ from .node import ROOT, Node, batch, partition_record, topic_id
 
 
 def code(node: Node, topic: str = "t", index: int = 0) -> ErrorCode:
+    """Return the error code with which the lookup of a partition fails."""
     with pytest.raises(KafkaError) as caught:
         node.replicas.find(topic, index)
     return caught.value.code
@@ -55,7 +66,7 @@ MANY, AT_ONCE, DELETED_AT_ONCE = 15, 5, 10
 
 
 class SlowDisk(SimulatedStorage):
-    """Making a directory takes so long that a turn has time for five, deleting one half as long."""
+    """A disk on which the time budget of one turn is enough to create `AT_ONCE` directories, or delete `DELETED_AT_ONCE`."""
 
     def __init__(self, clock: SimulatedClock) -> None:
         super().__init__(clock)
@@ -72,7 +83,7 @@ class SlowDisk(SimulatedStorage):
 
 
 def many(topic: str) -> Node:
-    """A node that has just heard of more partitions than it makes at once."""
+    """Return a node that has just learned of a topic with `MANY` partitions, more than it can create in one turn."""
     node = Node(SlowDisk)
     node.create()
     node.turn()
@@ -83,7 +94,9 @@ def many(topic: str) -> Node:
 def test_many_partitions_are_created_over_several_turns() -> None:
     node = many("many")
     assert len(node.replicas.partitions) == 1 + AT_ONCE
-    assert code(node, "many", AT_ONCE) is ErrorCode.NOT_LEADER_OR_FOLLOWER, "its turn comes"
+    assert code(node, "many", AT_ONCE) is ErrorCode.NOT_LEADER_OR_FOLLOWER, (
+        "a partition not created yet must give a retriable error"
+    )
     assert node.clock.step()
     assert len(node.replicas.partitions) == 1 + 2 * AT_ONCE
     node.settle(100)
@@ -339,7 +352,7 @@ def test_waiters_are_woken_once_per_turn() -> None:
     assert woken == [3]
     node.replicas.append(partition, batch(), 1)
     node.turn()
-    assert woken == [3], "a waiter is told once"
+    assert woken == [3], "a waiter must be woken only once"
 
 
 def test_a_waiter_may_wait_again() -> None:
@@ -375,6 +388,7 @@ def test_high_watermarks_are_written_to_their_checkpoint() -> None:
     node.replicas.append(node.replicas.find("t", 0), batch(4), 1)
     node.replicas.checkpoint_high_watermarks()
     node.settle()
+    # Format version, entry count, "topic partition offset".
     assert node.storage.read(f"{ROOT}/replication-offset-checkpoint") == b"0\n1\nt 0 4\n"
 
 
@@ -393,7 +407,7 @@ def test_partition_is_created_once_a_full_disk_has_space() -> None:
     node.storage.capacity_bytes = node.storage.used_bytes
     node.create()
     assert code(node) is ErrorCode.KAFKA_STORAGE_ERROR
-    node.replicas.checkpoint_high_watermarks()
+    node.replicas.checkpoint_high_watermarks()  # this periodic task also retries missing partitions
     node.turn()
     assert code(node) is ErrorCode.KAFKA_STORAGE_ERROR
     node.storage.capacity_bytes = None
@@ -431,7 +445,7 @@ def test_reelected_leader_starts_a_new_epoch_in_its_log() -> None:
     node.agree(PartitionChangeRecord(partition_id=0, topic_id=topic_id(1), leader=1))
     node.replicas.append(partition, batch(2), 1)
     assert partition.leader_epoch == 1
-    assert partition.log.epochs.entries == [(0, 0), (1, 2)]
+    assert partition.log.epochs.entries == [(0, 0), (1, 2)]  # (epoch, first offset)
 
 
 @pytest.mark.full
@@ -443,10 +457,10 @@ def test_many_leader_changes_touch_no_file() -> None:
     node.settle()
     for partition in node.replicas.partitions.values():
         node.replicas.append(partition, batch(2), 1)
-    node.storage.die_after(0, random.Random(1))  # in the next operation that changes something
+    node.storage.die_after(0, random.Random(1))  # the next write to the disk would kill the process
     node.agree(*(PartitionChangeRecord(partition_id=index, topic_id=topic_id(1), leader=1) for index in range(count)))
     assert {partition.leader_epoch for partition in node.replicas.partitions.values()} == {1}
-    node.storage.live_on()
+    node.storage.live_on()  # cancels that
     for partition in node.replicas.partitions.values():
         node.replicas.append(partition, batch(3), 1)
     node.crash()

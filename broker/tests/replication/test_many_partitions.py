@@ -1,4 +1,11 @@
-"""Tests that changes of many partitions reach a follower over several responses, since it handles a response in one turn."""
+"""Tests that changes of many partitions reach a follower over several responses, since it handles a response in one turn.
+
+One response has changes of at most `FILLED_PER_TURN` partitions, so that the follower's event loop is not blocked for long.
+
+A `Cluster` has simulated brokers (`cluster[id]`) whose messages the test delivers. Its `agree` commits metadata records,
+`fetch(2)` carries broker 2's next fetch to its leader and the response back, `catch_up(2)` repeats fetches and ISR changes until
+broker 2 is up to date, and `tick(ms)` lets time pass.
+"""
 
 from itertools import pairwise
 
@@ -18,7 +25,7 @@ def cluster() -> Cluster:
 
 
 def with_partitions(count: int) -> Cluster:
-    """Broker 1 leads all partitions, and has a record in each that 2 lacks."""
+    """Return a cluster in which broker 1 leads `count` partitions, each with one record that broker 2 lacks."""
     made = Cluster((1, 2))
     roles = {"replicas": [1, 2], "isr": [1, 2], "leader": 1, "leader_epoch": 0, "partition_epoch": 0}
     partitions = [PartitionRecord(partition_id=index, topic_id=topic_id(1), **roles) for index in range(count)]
@@ -32,6 +39,7 @@ def with_partitions(count: int) -> Cluster:
 
 
 def after_each_fetch(cluster: Cluster, node_id: int, has) -> list[int]:
+    """Let broker 2 fetch four times, and after each fetch count the partitions on `node_id` for which `has` is true."""
     counts = []
     for _ in range(4):
         cluster.fetch(2)

@@ -1,4 +1,8 @@
-"""Tests of `PartitionMetrics`, the counters of records, bytes, elections and ISR changes of a node's partitions."""
+"""Tests of `PartitionMetrics`, the counters of records, bytes, elections and ISR changes of a node's partitions.
+
+`appended` takes an `AppendInfo(first offset, last offset, append time)` and the size in bytes. `led(before, after)` counts the
+changes between two states (`PartitionImage(replicas, ISR, ...)`) of a partition that this node leads.
+"""
 
 from dataclasses import replace
 

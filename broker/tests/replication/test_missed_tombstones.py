@@ -1,4 +1,11 @@
-"""Tests of when a follower must fetch a compacted log from the start, because the leader may have removed tombstones it lacks."""
+"""Tests of when a follower must fetch a compacted log from the start, because the leader may have removed tombstones it lacks.
+
+`may_have_missed_tombstones(partition, records, now_ms)` decides that for a follower that resumes an older copy of the log, and
+has just fetched `records`. A gap in their offsets shows that the leader has compacted.
+
+A `Node` is broker 1's `ReplicaManager` (`replicas`) on a simulated clock and disk. Its `create` adds a topic (by default t, with
+one partition that this broker leads), and `set` changes a topic setting.
+"""
 
 from dataclasses import replace
 
@@ -11,7 +18,7 @@ from .node import Node, batch
 
 RETENTION_MS = 1000
 EXPIRED_MS = WALL_START_MS + RETENTION_MS
-GAP = batch(base_offset=2)
+GAP = batch(base_offset=2)  # the copy ends at offset 1, so offset 1 is missing
 
 
 def copy_with_one_record(topic: str = "t", policy: str = "compact") -> Partition:
@@ -40,7 +47,8 @@ def test_no_tombstone_is_missed_within_its_retention_or_without_compaction() -> 
 
 def test_internal_topics_new_replicas_and_copies_of_unknown_age_are_always_refetched() -> None:
     added, unreadable = copy_with_one_record(), copy_with_one_record()
-    added.image = replace(added.image, adding=(1,))
+    added.image = replace(added.image, adding=(1,))  # a reassignment is adding this replica
+    # Without its segment file, the age of the copy cannot be read.
     unreadable.log.active.log.storage.remove(unreadable.log.active.log.path)
     for partition in (copy_with_one_record("__consumer_offsets"), added, unreadable):
         assert may_have_missed_tombstones(partition, GAP, WALL_START_MS)

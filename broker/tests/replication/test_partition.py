@@ -1,4 +1,13 @@
-"""Tests of `Partition`, mostly as the leader: appending, reading, checks of the leader epoch, and the high watermark."""
+"""Tests of `Partition`, mostly as the leader: appending, reading, checks of the leader epoch, and the high watermark.
+
+A `Node` is broker 1's `ReplicaManager` (`replicas`) on a simulated clock and disk. Its `create` adds a topic (by default t, with
+one partition that this broker leads), `agree` commits metadata records, `set` changes a topic setting, and `settle(ms)` lets time
+pass.
+
+`Partition.append` takes (batch, acks, monotonic time, wall time), where `ALL_REPLICAS` is acks=all; `append_own` is for batches
+that the broker builds itself. `read` takes (offset, max bytes). `batch(n)` has n records. A partition's `image` is its state in
+the metadata, which `lead` and `follow` apply.
+"""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -26,12 +35,14 @@ def partition(node: Node) -> Partition:
 
 
 def code(call: Callable[[], object]) -> ErrorCode:
+    """Return the error code with which the call fails."""
     with pytest.raises(KafkaError) as caught:
         call()
     return caught.value.code
 
 
 def change(node: Node, **what: object) -> None:
+    """Commit a change of the partition's leader or ISR."""
     node.agree(PartitionChangeRecord(partition_id=0, topic_id=topic_id(1), **what))
 
 
@@ -118,7 +129,7 @@ def test_isr_below_the_minimum_rejects_only_acks_all() -> None:
     assert partition.log.log_end_offset == 0
     assert partition.append(batch(), 1, 0, NOW).first_offset == 0
     assert partition.append(batch(), 0, 0, NOW).first_offset == 1
-    assert partition.high_watermark == 0, "under the minimum nothing is committed"
+    assert partition.high_watermark == 0, "nothing may be committed while the ISR is below the minimum"
 
 
 def test_the_topics_min_insync_replicas_counts() -> None:
@@ -141,7 +152,7 @@ def test_batches_carry_the_leader_epoch(node: Node, partition: Partition) -> Non
     partition.append(batch(), 1, 0, NOW)
     change(node, leader=1)
     partition.append(batch(), 1, 0, NOW)
-    assert partition.log.epochs.entries == [(5, 0), (6, 1)]
+    assert partition.log.epochs.entries == [(5, 0), (6, 1)]  # (epoch, first offset)
 
 
 def test_duplicate_batch_does_not_move_the_high_watermark(partition: Partition) -> None:
@@ -161,6 +172,7 @@ def test_follower_with_an_epoch_newer_than_the_leaders_log_gets_out_of_range(par
 
 
 def test_a_follower_knows_how_many_committed_records_it_lacks(partition: Partition) -> None:
+    """`continues_older_copy` means that it has records of an earlier leader epoch, and has not caught up in this one."""
     first = replace(partition.image, leader=2, leader_epoch=6)
     partition.follow(first)
     partition.take_from_leader(batch(3, leader_epoch=6), high_watermark=10, log_start_offset=0)

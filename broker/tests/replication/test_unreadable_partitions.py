@@ -1,4 +1,12 @@
-"""Tests of partitions that cannot be opened because of read errors: they can be deleted, and opening is retried until a stop."""
+"""Tests of partitions that cannot be opened because of read errors: they can be deleted, and opening is retried until a stop.
+
+The periodic task `checkpoint_high_watermarks` is also what retries the opening. `fail_reads` makes a file unreadable until
+`heal_reads`.
+
+A `Node` is broker 1's `ReplicaManager` (`replicas`) on a simulated clock and disk. Its `create` adds a topic (by default t, with
+one partition that this broker leads), `remove` deletes a topic, `settle(ms)` lets time pass, `crash` kills and restarts it, and
+`names` lists its partition directories.
+"""
 
 import pytest
 from tinykraft.log.file_names import PARTITION_METADATA
@@ -31,7 +39,7 @@ def test_the_files_of_a_deleted_topic_are_removed(name: str) -> None:
     assert node.names() == []
     node.logs.close(clean=True)
     node.start()
-    assert node.logs.clean, "nothing is left that was not opened"
+    assert node.logs.clean, "with the unopened partition deleted, the shutdown must count as clean"
 
 
 def test_stopped_node_does_not_retry_opening_the_partition() -> None:

@@ -1,10 +1,14 @@
-"""Tests of `ProduceWaiters`, the acks=all requests that wait for the high watermark: each is answered once, or times out."""
+"""Tests of `ProduceWaiters`, the acks=all requests that wait for the high watermark: each is answered once, or times out.
+
+`add(end offset, deadline_ms, callback)` registers a request. `advance(high watermark, code)` answers those that are committed,
+`expire(now_ms)` those that are overdue, and `fail(code)` all of them.
+"""
 
 import pytest
 from tinykraft.replication.waiting import ProduceWaiters
 from tinykraft_wire.protocol.errors import ErrorCode
 
-NONE, LATE, GONE = ErrorCode.NONE, ErrorCode.REQUEST_TIMED_OUT, ErrorCode.NOT_LEADER_OR_FOLLOWER
+NONE, TIMED_OUT, NOT_LEADER = ErrorCode.NONE, ErrorCode.REQUEST_TIMED_OUT, ErrorCode.NOT_LEADER_OR_FOLLOWER
 
 
 class WaitingRequests:
@@ -36,16 +40,16 @@ def test_requests_past_their_deadline_time_out() -> None:
     requests.waiters.expire(9)
     assert requests.heard == []
     requests.waiters.expire(20)
-    assert requests.heard == [("a", LATE), ("c", LATE)]
+    assert requests.heard == [("a", TIMED_OUT), ("c", TIMED_OUT)]
     requests.waiters.advance(4, NONE)
     assert requests.heard[2:] == [("b", NONE)]
 
 
 def test_failure_answers_every_request_once() -> None:
     requests = WaitingRequests()
-    requests.waiters.fail(GONE)
-    requests.waiters.fail(GONE)
-    assert requests.heard == [("a", GONE), ("b", GONE), ("c", GONE)]
+    requests.waiters.fail(NOT_LEADER)
+    requests.waiters.fail(NOT_LEADER)
+    assert requests.heard == [("a", NOT_LEADER), ("b", NOT_LEADER), ("c", NOT_LEADER)]
 
 
 @pytest.mark.parametrize("others", ["fail", "expire"])
@@ -56,12 +60,12 @@ def test_callback_may_fail_or_expire_the_other_requests(others: str) -> None:
 
     def first(code: ErrorCode) -> None:
         requests.heard.append(("first", code))
-        waiters.fail(GONE) if others == "fail" else waiters.expire(10)
+        waiters.fail(NOT_LEADER) if others == "fail" else waiters.expire(10)
 
     waiters.add(1, 99, first)
     waiters.add(1, 10, lambda code: requests.heard.append(("second", code)))
     waiters.advance(1, NONE)
-    assert requests.heard == [("first", NONE), ("second", GONE if others == "fail" else LATE)]
+    assert requests.heard == [("first", NONE), ("second", NOT_LEADER if others == "fail" else TIMED_OUT)]
     assert len(waiters) == 0
 
 
@@ -74,8 +78,8 @@ def test_callback_may_add_a_new_request() -> None:
     assert len(requests.waiters) == 1
     requests.waiters.add(6, 5, lambda code: requests.add("last", 8, 1))
     requests.waiters.expire(50)
-    assert len(requests.waiters) == 2, "what came meanwhile waits for the next call"
+    assert len(requests.waiters) == 2, "a request added by a callback must wait for the next call"
     requests.waiters.add(8, 99, lambda code: requests.add("after", 8, 99))
-    requests.waiters.fail(GONE)
+    requests.waiters.fail(NOT_LEADER)
     assert [name for name, _ in requests.heard] == ["a", "b", "c", "next", "last"]
     assert len(requests.waiters) == 1

@@ -1,4 +1,9 @@
-"""Tests of a listener's SASL set-up: when unsigned OAUTHBEARER tokens are accepted, and SCRAM logins that Kafka 4 rejects."""
+"""Tests of a listener's SASL set-up: when unsigned OAUTHBEARER tokens are accepted, and SCRAM logins that Kafka 4 rejects.
+
+A listener without a JWKS URL (the identity provider's public keys) accepts unsigned tokens, which is insecure, so a mistake in
+the settings must never lead there. Kafka 4 rejects SCRAM user names that are not ASCII; this broker does so only with
+`STRICT_SCRAM`. `IdentityProvider` is a fake provider with a JWKS file.
+"""
 
 import subprocess
 import sys
@@ -22,7 +27,7 @@ from tinykraft_wire.client.login import ScramLogin
 from tinykraft_wire.client.unsigned_tokens import UnsignedTokens
 
 SCRAM, ENTRY = "SCRAM-SHA-256", f"{MODULES['OAUTHBEARER']} required"
-OWN = "listener.name.a.oauthbearer."
+OWN = "listener.name.a.oauthbearer."  # the prefix of listener A's own settings
 JAAS, HANDLER = f"{OWN}sasl.jaas.config", f"{OWN}sasl.server.callback.handler.class"
 SETTINGS = {
     "listeners": "A://localhost:9092,B://localhost:9094,CONTROLLER://localhost:9093",
@@ -30,20 +35,24 @@ SETTINGS = {
     "sasl.enabled.mechanisms": f"OAUTHBEARER,{SCRAM}",
     JAAS: f"{ENTRY};",
 }
+# Stored credentials by (user, mechanism), where 1 is SCRAM-SHA-256. "민지" (Minji) is a Korean name.
 USERS = {(name, 1): record_of(upsertion(SCRAM, "password=right", name)) for name in ("alice", "민지", "zoë", "éva")}
 
 
 def offers(settings: dict[str, str], listener: str = "A") -> dict[str, Offer]:
+    """Return the SASL mechanisms that a listener offers with these settings, by name. `Offer.begin` starts a login."""
     config = load_config(None, [f"{name}={value}" for name, value in (SETTINGS | settings).items()])
     return offers_of(config, listener, SimulatedClock(), Randomness(1), lambda: SimpleNamespace(scram=USERS))
 
 
 def with_unsigned_token(offer: Offer, lifetime_s: int = 10**9):
+    """Log in as alice with an unsigned token. Return the successful login, or the error challenge as bytes."""
     tokens = UnsignedTokens({"sub": "alice"}, "sub", "scope", lifetime_s, {})
     return offer.begin().evaluate(next(tokens.login().tokens()))
 
 
 def with_password(offer: Offer, user: str, password: str = "right") -> str:
+    """Run both rounds of a SCRAM login, and return the authenticated user."""
     tokens, login = ScramLogin(SCRAM, user, password, lambda: "nonce").tokens(), offer.begin()
     return login.evaluate(tokens.send(login.evaluate(next(tokens)))).user
 
@@ -108,6 +117,7 @@ def test_unknown_variable_that_weakens_nothing_does_not_stop_the_listener(
 
 
 def test_an_expiry_in_milliseconds_is_refused_unless_sessions_are_limited() -> None:
+    """An expiry that was mistakenly given in milliseconds instead of seconds would make a session last practically forever."""
     assert with_unsigned_token(offers({})["OAUTHBEARER"], 10**12) == INVALID_TOKEN.encode()
     assert with_unsigned_token(offers({"connections.max.reauth.ms": "1000"})["OAUTHBEARER"], 10**12).user == "alice"
 

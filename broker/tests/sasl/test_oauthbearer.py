@@ -1,4 +1,9 @@
-"""Tests of OAUTHBEARER logins with signed JWTs: which tokens are accepted, and when the provider's keys (JWKS) are fetched."""
+"""Tests of OAUTHBEARER logins with signed JWTs: which tokens are accepted, and when the provider's keys (JWKS) are fetched.
+
+`IdentityProvider` is a fake provider. Its `token` signs a JWT (by default for alice), `rotate` replaces its key, `served` serves
+its JWKS over HTTP, and `requests` lists the requests that it got. A login's `evaluate` returns `Proven(user, reply, expiry in
+ms)` on success, an error challenge (`REFUSED`), or None while it waits for the keys.
+"""
 
 import base64
 from pathlib import Path
@@ -16,6 +21,8 @@ REFUSED = INVALID_TOKEN.encode()
 
 
 class Listener:
+    """The OAUTHBEARER side of a broker's listener, on a simulated clock. It allows 30 seconds of clock skew."""
+
     def __init__(self, url: str, user_claim: str = "sub") -> None:
         self.clock = SimulatedClock()
         self.expected = Expectations(KeySet(url, REFRESH_MS, self.clock), (AUDIENCE,), ISSUER, 30, user_claim)
@@ -27,7 +34,7 @@ class Listener:
         self.clock.run_until(self.clock.now_ms + duration_ms)
 
     def outcome(self, token: str) -> bytes | Proven | None:
-        """No time passes while it waits for the keys."""
+        """Log in with a token and return the result. Waiting for the keys takes real time, but no simulated time."""
         login = self.begin()
         outcomes = []
         wait_until(lambda: outcomes.append(login.evaluate(message(token))) or outcomes[-1] is not None, "the keys")
@@ -39,6 +46,7 @@ class Listener:
 
 
 def message(token: str, acts_as: str = "") -> bytes:
+    """Build the client's first OAUTHBEARER message (RFC 7628). `acts_as` is the optional authorization id."""
     return f"n,{acts_as},\x01host=h\x01auth=Bearer {token}\x01\x01".encode()
 
 
@@ -49,6 +57,7 @@ def provider(tmp_path: Path) -> IdentityProvider:
 
 def test_claim_names_the_user_and_expiry_ends_the_session(provider: IdentityProvider) -> None:
     listener = Listener(provider.jwks_file.as_uri(), "name")
+    # "Minji", a name that is not ASCII.
     assert listener.outcome(provider.token(name="민지", exp=4_000_000_000)) == Proven("민지", b"", 4_000_000_000_000)
     with pytest.raises(Rejected, match="act as another"):
         listener.begin().evaluate(message(provider.token(name="alice"), "a=bob"))
@@ -60,6 +69,7 @@ def test_a_token_without_the_providers_signature_is_refused_in_two_steps(provide
     head, body, signature = provider.token().split(".")
     claims = jwt.decode(provider.token("admin"), options={"verify_signature": False})
     (tmp_path / "other").mkdir()
+    # Unsigned, signed with a shared secret, signed by another provider, with swapped claims, and with a deeply nested header.
     for token in (
         jwt.encode(claims, None, "none", {"kid": "key-1"}),  # type: ignore[arg-type]
         jwt.encode(claims, "k" * 32, "HS256", {"kid": "key-1"}),
@@ -69,6 +79,7 @@ def test_a_token_without_the_providers_signature_is_refused_in_two_steps(provide
     ):
         login = listener.begin()
         assert login.evaluate(message(token)) == REFUSED
+        # After the error challenge, the next message fails the login even if its token is valid.
         with pytest.raises(Rejected):
             login.evaluate(message(provider.token()))
 
@@ -79,7 +90,7 @@ def test_rotated_key_is_fetched_on_demand_and_the_old_one_stops_working(provider
         assert [listener.user(old) for _ in range(3)] == ["alice"] * 3
         provider.rotate()
         assert listener.begin().evaluate(message(provider.token())) is None
-        assert provider.requests == ["GET"], "not more often than once a second"
+        assert provider.requests == ["GET"], "the keys must not be fetched more than once a second"
         listener.pass_time(READ_EVERY_MS)
         assert listener.user(provider.token("bob")) == "bob"
         listener.pass_time(READ_EVERY_MS + 1)
@@ -91,6 +102,7 @@ def test_a_provider_that_hangs_or_fails_leaves_the_keys_in_use(provider: Identit
     with provider.served() as url:
         listener, token = Listener(url), provider.token()
         assert listener.user(token) == "alice"
+        # The provider hangs until `answers.set()`, and then serves garbage. A login waits `WAIT_MS`, and then uses the old keys.
         provider.answers.clear()
         provider.jwks_file.write_text("<html>")
         listener.pass_time(REFRESH_MS)

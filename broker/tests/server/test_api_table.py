@@ -1,4 +1,8 @@
-"""Tests that the API table matches Apache Kafka, the message codecs and the handlers, and what a broker imports at startup."""
+"""Tests that the API table matches Apache Kafka, the message codecs and the handlers, and what a broker imports at startup.
+
+The table has one row (`Api`) for each API: its key, first and last version, handler module, and the listeners that serve it.
+Those are `CLIENTS` (broker listeners only), `NODES` (controller listeners only) or `BOTH`.
+"""
 
 import subprocess
 import sys
@@ -9,7 +13,7 @@ from tinykraft.server import handlers
 from tinykraft.server.api_table import ADVERTISED_FIRST, BOTH, BROKER, BY_KEY, CLIENTS, CONTROLLER, NODES, TABLE, Api, served_on
 from tinykraft_wire.protocol.api_keys import ApiKey
 
-# Kafka 4.3's ranges of what is served here (reference/kafka.md 2.1).
+# The first and last version in Kafka 4.3 of each API that is served here (reference/kafka.md 2.1).
 RANGES = {
     "PRODUCE": (3, 13),
     "FETCH": (4, 18),
@@ -66,7 +70,7 @@ RANGES = {
     "DESCRIBE_SHARE_GROUP_OFFSETS": (0, 1),
     "ALTER_SHARE_GROUP_OFFSETS": (0, 0),
     "DELETE_SHARE_GROUP_OFFSETS": (0, 0),
-    # Refused.
+    # APIs of features that this broker lacks (streams groups, telemetry, delegation tokens), which get an error.
     "STREAMS_GROUP_HEARTBEAT": (0, 0),
     "STREAMS_GROUP_DESCRIBE": (0, 0),
     "GET_TELEMETRY_SUBSCRIPTIONS": (0, 0),
@@ -75,6 +79,7 @@ RANGES = {
     "RENEW_DELEGATION_TOKEN": (1, 2),
     "EXPIRE_DELEGATION_TOKEN": (1, 2),
     "DESCRIBE_DELEGATION_TOKEN": (1, 3),
+    # Security and quotas.
     "SASL_HANDSHAKE": (0, 1),
     "SASL_AUTHENTICATE": (0, 2),
     "DESCRIBE_USER_SCRAM_CREDENTIALS": (0, 0),
@@ -103,7 +108,7 @@ RANGES = {
     "DESCRIBE_CLUSTER": (0, 2),
     "DESCRIBE_TOPIC_PARTITIONS": (0, 0),
 }
-# What Kafka 4.3's message files say of `listeners`: both, only the controller's; the rest is for clients of a broker.
+# From Kafka 4.3's message definitions: the APIs on both kinds of listener, and those only on the controller's.
 ON_BOTH = {
     "FETCH",
     "API_VERSIONS",
@@ -193,10 +198,10 @@ def test_served_on_filters_apis_by_listener() -> None:
     assert BY_KEY[ApiKey.PRODUCE].listeners == CLIENTS
     assert BY_KEY[ApiKey.FETCH].listeners == BOTH, "the metadata log is fetched from the controller"
     assert BY_KEY[ApiKey.VOTE].listeners == BY_KEY[ApiKey.ALTER_PARTITION].listeners == NODES
-    assert ADVERTISED_FIRST == {ApiKey.PRODUCE: 0}
+    assert ADVERTISED_FIRST == {ApiKey.PRODUCE: 0}  # librdkafka needs Produce to be advertised from version 0
 
 
-# What `tinykraft start` loads before the first request: parts and codecs of what a node does by itself, and no handler.
+# What `tinykraft start` imports before the first request: the message codecs, I/O modules and packages that a node needs itself.
 MESSAGES_AT_START = {
     "add_partitions_to_txn",
     "allocate_producer_ids",
@@ -240,7 +245,7 @@ MESSAGES_AT_START = {
     "update_raft_voter",
     "vote",
 }
-PARTS_AT_START = {
+IO_MODULES_AT_START = {
     "tinykraft.clock.port",
     "tinykraft.clock.randomness",
     "tinykraft.clock.real",
@@ -283,6 +288,7 @@ PARTS_AT_START = {
     "tinykraft_wire.client.retriable",
 }
 PACKAGES_AT_START = {"tinykraft", "tinykraft_wire", "crc32c", "cramjam", "uvloop"}
+# A script that starts a broker, prints the modules that it has imported once it is ready, and stops it.
 START = """
 import os, signal, sys
 before = {name.partition(".")[0] for name in sys.modules}
@@ -311,7 +317,7 @@ def test_starting_broker_imports_only_the_listed_modules(tmp_path: Path) -> None
     assert {name for name in loaded if name.startswith("tinykraft.server.handlers")} == set()
     prefix = "tinykraft_wire.protocol.messages."
     assert {name.removeprefix(prefix) for name in loaded if name.startswith(prefix)} == MESSAGES_AT_START
-    seam = (
+    io_prefixes = (
         "tinykraft.clock.",
         "tinykraft.network.",
         "tinykraft.storage.",
@@ -319,5 +325,5 @@ def test_starting_broker_imports_only_the_listed_modules(tmp_path: Path) -> None
         "tinykraft.client",
         "tinykraft_wire.client.",
     )
-    assert {name for name in loaded if name.startswith(seam)} == PARTS_AT_START
+    assert {name for name in loaded if name.startswith(io_prefixes)} == IO_MODULES_AT_START
     assert not {name for name in loaded if name.startswith("tinykraft.testing")}

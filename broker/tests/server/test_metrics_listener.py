@@ -1,4 +1,8 @@
-"""Tests the broker's HTTP endpoint for Prometheus on a simulated network: responses, caching, errors and connection limits."""
+"""Tests the broker's HTTP endpoint for Prometheus on a simulated network: responses, caching, errors and connection limits.
+
+An `End` is the client's end of a connection: `received` has its bytes, and `ended` says whether it is closed. The page is cached
+for `TEXT_MS`, and a connection may last `CONNECTION_MS`.
+"""
 
 import random
 from collections.abc import Iterator
@@ -21,7 +25,7 @@ GET = b"GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n"
 
 
 class World:
-    """A listener whose text counts how often it was made, and its clients."""
+    """A metrics listener and its clients. The page is "made N", where N counts its renderings, plus `size` bytes of padding."""
 
     def __init__(self) -> None:
         self.clock = SimulatedClock()
@@ -53,7 +57,10 @@ class World:
         self.clock.run_until(self.clock.now_ms + milliseconds)
 
     def ask(self, *pieces: bytes) -> str:
-        """The whole response; the connection has ended with it."""
+        """Send a request in these pieces on a new connection.
+
+        Return the whole response, after which the connection must be closed.
+        """
         client = self.connect()
         for piece in pieces:
             client.transport.write(piece)
@@ -86,7 +93,7 @@ def test_request_in_pieces_and_with_a_query_is_served(world: World) -> None:
 
 
 def test_page_is_cached_briefly(world: World) -> None:
-    assert [world.ask(GET)[-2] for _ in range(3)] == ["1", "1", "1"]
+    assert [world.ask(GET)[-2] for _ in range(3)] == ["1", "1", "1"]  # the digit in "made N"
     world.pass_time(TEXT_MS)
     assert world.ask(GET)[-2] == "2"
 
@@ -98,7 +105,7 @@ def test_page_is_cached_briefly(world: World) -> None:
         (b"POST /metrics HTTP/1.1", "405 Method Not Allowed", "only GET is allowed"),
         (b"GET /metrics", "400 Bad Request", "this is no HTTP/1 request"),
         (b"PRI * HTTP/2.0", "400 Bad Request", "this is no HTTP/1 request"),
-        (b"\x16\x03\x01\x00\xff\xfe", "400 Bad Request", "this is no HTTP/1 request"),
+        (b"\x16\x03\x01\x00\xff\xfe", "400 Bad Request", "this is no HTTP/1 request"),  # the start of a TLS handshake
         (b"", "400 Bad Request", "this is no HTTP/1 request"),
     ],
 )

@@ -1,4 +1,10 @@
-"""Tests that a request for a feature that this broker lacks gets an error, and is logged once for each client."""
+"""Tests that a request for a feature that this broker lacks gets an error, and is logged once for each client.
+
+The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
+version)` returns the handler's response. `codes(results)` lists the names of the results' error codes. A `Client` is one
+connection to the broker. Its `feed` passes raw bytes to the broker, and `transport.aborted` says whether the broker has dropped
+it.
+"""
 
 from collections.abc import Callable
 from typing import Any
@@ -25,15 +31,18 @@ Lines = Callable[[], list[str]]
 
 @pytest.fixture
 def lines(caplog: pytest.LogCaptureFixture) -> Lines:
+    """A function that returns the connection log's messages so far."""
     return lambda: [record.getMessage() for record in caplog.records if record.name == "tinykraft.connection"]
 
 
 def unserved(key: int, version: int) -> bytes:
+    """Encode a frame that has only a request header, with this API key and version."""
     header = bytes(encode_request_header(RequestHeader(key, version, 1, "tool"), flexible=False))
     return len(header).to_bytes(4, "big") + header
 
 
 @pytest.mark.parametrize(
+    # `results` names the response's list of results, or is None for a top-level error. `words` must be in the log line.
     ("asked", "results", "expected", "words"),
     [
         (CreateDelegationTokenRequest(), None, ["DELEGATION_TOKEN_REQUEST_NOT_ALLOWED"], "delegation tokens"),

@@ -1,4 +1,13 @@
-"""Tests of a node's `ShareCoordinator`: the keys that it accepts, closing it, and its reaction to deleted topics."""
+"""Tests of a node's `ShareCoordinator`: the keys that it accepts, closing it, and its reaction to deleted topics.
+
+The share coordinator stores the delivery state of each share partition (a topic partition as one share group consumes it).
+`Stage` runs one on an in-memory log. Its `ask(api, key, **fields)` returns the state in the response or the name of the error,
+`change` asserts that the request succeeds, and `run(ms)` lets time pass. `written` has a letter for each record in the log: S for
+a snapshot, U for an update, T for a tombstone. `KEY`, the default key, is partition 0 of a topic in the group g.
+
+FindCoordinator names a share partition by the text GROUP:TOPIC_ID:PARTITION, which `leader_of_text` maps to the coordinator's
+broker id. `follow(before, after)` tells the coordinator of a metadata change.
+"""
 
 from dataclasses import replace
 from unittest.mock import Mock
@@ -10,7 +19,7 @@ from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
 from .stage import INITIALIZE, KEY, SUMMARIZE, Stage
 
-TOPIC = str(KEY).split(":")[1]
+TOPIC = str(KEY).split(":")[1]  # the topic id as text
 
 
 @pytest.mark.parametrize("group_id", ["g", "with:colons"])

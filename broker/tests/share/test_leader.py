@@ -1,4 +1,13 @@
-"""Tests of `ShareLeader`, which loads a share partition's state, when its coordinator fails or its leadership ends midway."""
+"""Tests of `ShareLeader`, which loads a share partition's state, when its coordinator fails or its leadership ends midway.
+
+A share partition is a topic partition as one share group consumes it (KIP-932). Its leader reads the delivery state from the
+share coordinator through a persister, which is a mock here. A read fences all leaders of earlier epochs. So a leader in a later
+epoch first asks for a summary, which names the last leader's epoch, then reads in that epoch to check the state against its log,
+and only then reads in its own.
+
+A `Node` is broker 1's `ReplicaManager` (`replicas`) on a simulated clock and disk. Its `create` adds a topic (by default t, with
+one partition that this broker leads), and `settle(ms)` lets time pass.
+"""
 
 from dataclasses import replace
 from typing import Any
@@ -14,7 +23,7 @@ from ..replication.node import Node, batch
 from .stage import KEY
 
 STORED = ShareState(state_epoch=1, leader_epoch=0, start_offset=0, delivery_complete_count=0, batches=())
-LOST = ("NOT_LEADER_OR_FOLLOWER", "the share partition has another leader, or the group was moved")
+LOST = ("NOT_LEADER_OR_FOLLOWER", "the share partition has another leader, or the group was moved")  # (error name, message)
 
 
 class Loading:
@@ -40,12 +49,14 @@ class Loading:
         return tuple(arguments)
 
     def summarize(self, last_leader_epoch: int) -> None:
+        """Respond to the request for a summary, with the epoch of the last leader. `KEY[1:]` is (topic id, partition)."""
         self.respond("summarize", {KEY[1:]: (ErrorCode.NONE, STORED._replace(leader_epoch=last_leader_epoch))})
 
     def lose_leadership(self) -> None:
         self.partition.follow(replace(self.partition.image, leader=2, leader_epoch=9))
 
     def assert_closed(self, error: tuple[str, str] | None = None) -> None:
+        """Assert that the leader has closed once, with this (error name, message), and has no call to the persister open."""
         found = self.leader.error and (self.leader.error.code.name, self.leader.error.message)
         assert (self.closed, found, self.leader.is_ready, self.persister.method_calls) == ([self.leader], error, False, [])
 

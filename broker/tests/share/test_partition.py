@@ -1,6 +1,11 @@
 """Tests of `SharePartition` (KIP-932), which tracks the delivery of each record to the members of a share group.
 
 Examples come first. Then a Hypothesis state machine compares it with a model that tracks every offset separately.
+
+A member acquires (locks) records, and acknowledges each as accepted, released for redelivery, or rejected. An acknowledgement
+takes effect once it is written to the coordinator. A record is finished when it is acknowledged or archived (given up), and the
+start offset moves past finished records. `spans` are the ranges of offsets in flight. A stored batch is (first offset, last
+offset, state, delivery count), with the states 0 available, 2 acknowledged and 4 archived.
 """
 
 from collections.abc import Iterable
@@ -17,20 +22,23 @@ from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.share_acknowledge import AcknowledgementBatch, AcknowledgeType
 
 GAP, ACCEPT, RELEASE, REJECT, RENEW = AcknowledgeType
-Log = list[tuple[int, int]]
+Log = list[tuple[int, int]]  # the first and last offset of each record batch
 
 
 def fresh(start: int = 0, stored: Iterable[tuple[int, int, int, int]] = (), **rules: int) -> SharePartition:
+    """Build a partition from a stored start offset and stored batches, with these group settings."""
     return SharePartition(ShareState(1, 0, start, 0, [StoredBatch(*batch) for batch in stored]), Rules()._replace(**rules))
 
 
 def batches(count: int, size: int) -> Log:
+    """Build a log of `count` batches with `size` records each."""
     return [(first, first + size - 1) for first in range(0, count * size, size)]
 
 
 def fetch(
     partition: SharePartition, log: Log, max_records: int = 500, *, member: str = "a", batch_size: int = 500, exact: bool = False
 ) -> list[tuple[int, int, int]]:
+    """Acquire records for a member, and return them as (first offset, last offset, delivery count)."""
     offset = partition.next_offset
     if offset is None or not (read := [batch for batch in log if batch[1] >= offset]):
         return []
@@ -44,6 +52,7 @@ def ack(first: int, last: int, *types: int) -> AcknowledgementBatch:
 
 
 def settle(partition: SharePartition, *acks: AcknowledgementBatch, member: str = "a") -> ShareState:
+    """Acknowledge records, complete the write to the coordinator, and return the change that was written."""
     partition.acknowledge(member, acks, 0)
     change = partition.begin_write()
     partition.end_write(is_stored=True)
@@ -85,6 +94,7 @@ def test_records_that_fail_again_and_again_are_isolated_and_then_archived() -> N
     while acquired := fetch(partition, log):
         given += acquired
         partition.release("a")
+    # From the fourth delivery on the ranges shrink, and the last attempt is made alone, so a bad record takes no others with it.
     assert given[:8] == [(0, 7, 1), (0, 7, 2), (0, 7, 3), (0, 3, 4), (0, 1, 5), (0, 0, 6), (1, 1, 6), (2, 3, 5)]
     assert [first for first, _, count in given if count == 6] == list(range(8))
     assert partition.spans.start == 8
@@ -98,6 +108,7 @@ def test_records_in_flight_at_the_previous_leader_are_delivered_again() -> None:
 def test_gaps_of_compaction_are_archived_without_being_given_out() -> None:
     partition, far = fresh(), 10**12
     assert fetch(partition, [(5, 6), (9, 9), (far, far)]) == [(5, 6, 1), (9, 9, 1)]
+    # The huge gap counts as finished, capped at int32.
     assert settle(partition, ack(5, 6, ACCEPT)).delivery_complete_count == 2**31 - 1
     settle(partition, ack(9, 9, ACCEPT))
     assert fetch(partition, [(far, far)]) == [(far, far, 1)]
@@ -123,6 +134,8 @@ def test_a_refused_acknowledgement_changes_nothing(member: str, acks: list[Ackno
 
 @dataclass
 class Offset:
+    """The model of one record. `count` is its delivery count, and `outcome` the state that it gets once its write is stored."""
+
     state: RecordState = AVAILABLE
     count: int = 0
     member: str = ""
@@ -142,16 +155,18 @@ class Model(RuleBasedStateMachine):
         self.log_start = self.stored_start = 0
         # At the coordinator, by offset: delivery count and state.
         self.stored: dict[int, tuple[int, int]] = {}
-        self.writing: tuple[ShareState, list[int]] | None = None
-        self.confirmed: set[int] = set()
+        self.writing: tuple[ShareState, list[int]] | None = None  # the write in flight, and the offsets that it acknowledges
+        self.confirmed: set[int] = set()  # finished and stored, so never to be delivered again
 
     def has_record(self, offset: int) -> bool:
         return offset >= self.log_start and any(first <= offset <= last for first, last in self.log)
 
     def returned(self, record: Offset) -> RecordState:
+        """Return the state of a record whose lock ends without success: available, or archived at the delivery limit."""
         return AVAILABLE if record.count < self.partition.rules.delivery_count_limit else ARCHIVED
 
     def held(self, member: str) -> list[int]:
+        """Return the offsets that a member has acquired and not yet acknowledged."""
         return [
             at for at, record in self.offsets.items() if (record.state, record.member, record.outcome) == (ACQUIRED, member, None)
         ]
@@ -180,7 +195,7 @@ class Model(RuleBasedStateMachine):
     @rule(member=st.sampled_from("ab"), max_records=st.integers(1, 9), batch_size=st.integers(1, 9), exact=st.booleans())
     def acquire(self, member: str, max_records: int, batch_size: int, exact: bool) -> None:
         offset, spans, rules = self.partition.next_offset, self.partition.spans, self.partition.rules
-        reach, _ = self.partition.reach(max_records)
+        reach, _ = self.partition.reach(max_records)  # how far the log needs to be read
         if offset is None or not (rest := [batch for batch in self.log if batch[1] >= offset]):
             return
         read = [batch for batch in rest if batch[0] <= reach] or rest[:1]
@@ -189,10 +204,11 @@ class Model(RuleBasedStateMachine):
         given = [(at, span.delivery_count) for span in acquired for at in range(span.first_offset, span.last_offset + 1)]
         offsets = [at for at, _ in given]
         available = [at for at, record in self.offsets.items() if record.state is AVAILABLE and self.has_record(at)]
-        assert offsets == available[: len(offsets)], "the oldest available ones, in order"
+        assert offsets == available[: len(offsets)], "a fetch must get the oldest available records, in order"
         assert offsets or self.partition.next_offset != offset, "a fetch gets something, or skips a gap"
         assert len(offsets) <= max_records or not exact
         assert not self.confirmed.intersection(offsets)
+        # New records are acquired only from a batch that begins within the limit of record locks.
         if offsets and offsets[-1] >= end:
             assert next(first for first, last in read if last >= offsets[-1]) < max(end + 1, spans.start + rules.max_record_locks)
         for at, count in given:

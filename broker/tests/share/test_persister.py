@@ -1,4 +1,10 @@
-"""Tests of `StatePersister`, the client of the share coordinators: merging, limits and retries. The test acts as broker 2."""
+"""Tests of `StatePersister`, the client of the share coordinators: merging, limits and retries. The test acts as broker 2.
+
+A share coordinator stores the delivery state of share partitions (topic partitions as one share group consumes them). The
+persister, on broker 1, has one call in flight for each. `Stage` provides a simulated clock (`run(ms)`) and broker 1's own
+coordinator; `log.leaders[0]` is the broker that coordinates. `KEY` and `OTHER_KEY` are share partitions that exist, and
+`UNKNOWN_KEY` does not. `accepted(*offsets)` builds the stored ranges of acknowledged records.
+"""
 
 from typing import Any
 
@@ -114,6 +120,7 @@ def test_queued_calls_look_up_the_coordinator_again_after_a_failed_request(clien
     for key in (KEY, OTHER_KEY):
         client.read(key)
         client.run()
+    # Broker 1 becomes the coordinator. It has no state for these keys, so INVALID_REQUEST shows that the calls reached it.
     client.log.leaders[0] = 1
     client.sent.pop()[1](RequestFailed("no connection"))
     client.run(5)
@@ -132,11 +139,12 @@ def test_a_closed_persister_neither_sends_nor_calls_back(client: Client) -> None
 def test_find_missing_lists_deleted_states_and_an_empty_call_completes_asynchronously(client: Client) -> None:
     client.log.leaders[0] = 1
     found: list[Any] = []
-    places = [key[1:] for key in (KEY, OTHER_KEY)]
+    places = [key[1:] for key in (KEY, OTHER_KEY)]  # (topic id, partition)
     client.persister.delete("g", [], found.append)
     assert found == []
     client.persister.initialize("g", 1, dict.fromkeys(places, UNSET), found.append)
     client.persister.delete("g", places[1:], found.append)
     client.persister.find_missing("g", places, found.append)
     client.run()
+    # The results of the four calls. `find_missing` lists a partition without a state with the code NONE.
     assert found == [{}, dict.fromkeys(places, NONE), {places[1]: NONE}, {places[1]: NONE}]

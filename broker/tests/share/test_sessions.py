@@ -1,4 +1,9 @@
-"""Tests of `ShareSessions`, the fetch sessions of share consumers: their size limits, epochs and replacement."""
+"""Tests of `ShareSessions`, the fetch sessions of share consumers: their size limits, epochs and replacement.
+
+`ShareSessions(limit, ...)` is the cache. `open(group, member, on_close)` starts a session and registers it in its connection's
+close callbacks. `update(session, added, forgotten)` changes its partitions, and `resume(group, member, epoch)` continues it;
+epoch -1 is the final one. A session's `supersede` is the callback that ends its waiting fetch.
+"""
 
 from unittest.mock import Mock
 
@@ -9,7 +14,7 @@ from tinykraft_wire.protocol.errors import KafkaError
 
 from .stage import KEY
 
-KEYS = [KEY._replace(partition=index) for index in range(3)]
+KEYS = [KEY._replace(partition=index) for index in range(3)]  # three partitions of one topic in one share group
 
 
 def test_partitions_are_bounded_for_each_session_and_for_all(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,4 +1,8 @@
-"""Tests of merging the stored offset ranges of a share partition, compared with a model that tracks every offset separately."""
+"""Tests of merging the stored offset ranges of a share partition, compared with a model that tracks every offset separately.
+
+A `StoredBatch` is (first offset, last offset, state, delivery count), with the states 0 available, 2 acknowledged and 4 archived.
+`merge(batches, start)` resolves overlaps, and drops the offsets before `start`.
+"""
 
 from itertools import pairwise
 
@@ -13,6 +17,10 @@ BATCHES = st.lists(st.builds(StoredBatch, OFFSETS, OFFSETS, st.sampled_from((0, 
 
 
 def by_offset(batches: list[StoredBatch], start: int) -> dict[int, tuple[int, int]]:
+    """The model: map each offset to its (state, count).
+
+    A finished state wins over available, then the higher count, then state.
+    """
     ranked = sorted(batches, key=lambda batch: (batch.delivery_state != 0, batch.delivery_count, batch.delivery_state))
     return {offset: batch[2:] for batch in ranked for offset in range(max(batch.first_offset, start), batch.last_offset + 1)}
 
@@ -24,6 +32,7 @@ def test_each_offset_has_its_highest_count_and_state_in_the_fewest_batches(batch
     assert by_offset(merged, -1) == by_offset(batches, start)
     assert all(batch.first_offset <= batch.last_offset for batch in merged)
     for left, right in pairwise(merged):
+        # Ranges do not overlap, and two with the same state and count do not even touch, or they would have been joined.
         assert right.first_offset > left.last_offset + (left[2:] == right[2:])
 
 

@@ -1,4 +1,7 @@
-"""Tests that a record of `__share_group_state` with an unknown type or version is rejected with a clear message."""
+"""Tests that a record of `__share_group_state` with an unknown type or version is rejected with a clear message.
+
+`decode(key, value)` reads one record. A key begins with its type and a value with its version, each in two bytes.
+"""
 
 import pytest
 from tinykraft.share import state_records

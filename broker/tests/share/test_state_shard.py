@@ -1,4 +1,15 @@
-"""Tests of the share coordinator's state (KIP-932): fencing by epochs, snapshot and update records, and trimming its log."""
+"""Tests of the share coordinator's state (KIP-932): fencing by epochs, snapshot and update records, and trimming its log.
+
+The share coordinator stores the delivery state of each share partition (a topic partition as one share group consumes it).
+`Stage` runs one on an in-memory log. Its `ask(api, key, **fields)` returns the state in the response or the name of the error,
+`change` asserts that the request succeeds, and `run(ms)` lets time pass. `written` has a letter for each record in the log: S for
+a snapshot, U for an update, T for a tombstone. `KEY`, the default key, is partition 0 of a topic in the group g.
+
+`elect` reloads the state from the log, as a new coordinator does. `log.starts` has the offsets that the log was trimmed to,
+`log.refuse` fails an append, and `log.disk` is the outcome of each fsync. `accepted(*offsets)` builds the ranges of acknowledged
+records. A `ShareState` is (state epoch, leader epoch, start offset, delivery complete count, batches). `OTHER_KEY` is a second
+partition, and `UNKNOWN_KEY` does not exist.
+"""
 
 import pytest
 from tinykraft.share import state_records, state_shard
@@ -10,6 +21,7 @@ from .stage import DELETE, INITIALIZE, KEY, LEADER_EPOCH, OTHER_KEY, READ, SUMMA
 
 
 def initialized(**settings: int) -> Stage:
+    """Return a stage in which `KEY` has a state with state epoch 5 and start offset 10."""
     stage = Stage(**settings)
     stage.change(INITIALIZE, state_epoch=5, start_offset=10)
     return stage
@@ -51,7 +63,7 @@ def test_requests_for_unknown_states_or_partitions_are_rejected() -> None:
     assert [stage.ask(api, OTHER_KEY) for api in (READ, WRITE, SUMMARIZE, DELETE)] == ["INVALID_REQUEST"] * 2 + [NO_STATE] * 2
     assert stage.ask(SUMMARIZE, KEY._replace(partition=-1)) == "INVALID_REQUEST"
     assert stage.ask(INITIALIZE, UNKNOWN_KEY) == "UNKNOWN_TOPIC_OR_PARTITION"
-    stage.image = type(stage.image)()
+    stage.image = type(stage.image)()  # empty metadata, without the topic
     assert {stage.ask(api) for api in (INITIALIZE, READ, WRITE, SUMMARIZE, DELETE)} == {"UNKNOWN_TOPIC_OR_PARTITION"}
     assert stage.written == "S"
 
@@ -113,6 +125,7 @@ def test_too_many_needless_records_are_trimmed_without_waiting_for_the_interval(
 
 
 def test_cold_snapshots_are_renewed_so_that_the_log_can_be_trimmed() -> None:
+    """A snapshot is cold if it was not rewritten for the configured interval. The log cannot be trimmed past it."""
     stage = initialized(cold_partition_snapshot_interval_ms=1000, state_topic_prune_interval_ms=1100)
     stage.run(1)
     stage.change(INITIALIZE, OTHER_KEY, state_epoch=1)
@@ -156,5 +169,5 @@ def test_records_of_a_later_release_are_named_as_such(key: bytes, value: bytes |
 def test_keys_have_kafkas_types() -> None:
     stage = initialized()
     stage.change(WRITE)
-    fields = b"\0\1g" + KEY.topic_id.bytes + bytes(4)
-    assert [key for ((key, _),) in stage.log.batches] == [b"\0\0" + fields, b"\0\1" + fields]
+    fields = b"\0\1g" + KEY.topic_id.bytes + bytes(4)  # the group "g", the topic id and partition 0
+    assert [key for ((key, _),) in stage.log.batches] == [b"\0\0" + fields, b"\0\1" + fields]  # type 0 is a snapshot, 1 an update

@@ -1,4 +1,8 @@
-"""Contract tests of the `Storage` interface. Each runs on the real and on the simulated disk, which must behave alike."""
+"""Contract tests of the `Storage` interface. Each runs on the real and on the simulated disk, which must behave alike.
+
+Methods named `*_soon` work in the background, and later call back with an error or None. A `Lane` is a queue of such fsyncs;
+`fsyncs(lane)` returns (waiting, done). `pread` takes (length, position).
+"""
 
 import errno
 import os
@@ -16,14 +20,14 @@ DONE_TIMEOUT_S = 30
 
 
 class Implementation:
-    """A storage with a directory to work in, and a way to run until `fsync_soon` has answered."""
+    """A storage, a directory to work in, and `run_one`, which waits for the next background callback and runs it."""
 
     def __init__(self, storage: Storage, root: str, run_one: Callable[[], None]) -> None:
         self.storage = storage
         self.root = root
         self.run_one = run_one
 
-    def forget(self, file: File) -> None:
+    def evict(self, file: File) -> None:
         """Evict a file from the page cache."""
         file.fsync()
         if isinstance(self.storage, SimulatedStorage):
@@ -251,7 +255,10 @@ def test_only_files_of_this_storage_are_fsynced(implementation: Implementation) 
 
 
 def preadv_of_a_slow_disk(descriptor: int, buffers: list[bytearray], position: int, flags: int = 0) -> int:
-    """A read that does not wait still starts the disk, and a virtual one may have answered before the call returns."""
+    """Replace `os.preadv` with one that finds nothing cached.
+
+    A real non-blocking read starts the disk, and a fast virtual disk may deliver before the call returns.
+    """
     assert flags & os.RWF_NOWAIT, "this read would wait for the disk"
     raise BlockingIOError
 
@@ -266,7 +273,7 @@ def test_cached_data_is_read_without_waiting(implementation: Implementation, mon
     assert file.cached_bytes(10, len(content)) == file.cached_bytes(0, 0) == 0
     assert file.pread_cached(300, 1000) == content[1000:1300]
     assert file.pread_cached(300, len(content) - 10) == content[-10:]
-    implementation.forget(file)
+    implementation.evict(file)
     if file.cached_bytes(1, 0):
         pytest.skip("this file system is in memory itself")
     monkeypatch.setattr(os, "preadv", preadv_of_a_slow_disk)
@@ -285,7 +292,7 @@ def test_a_file_may_be_closed_while_it_is_read(implementation: Implementation) -
     responses: list[OSError | None] = []
     file = implementation.storage.open(implementation.path("log"))
     file.append([b"x" * 1000])
-    implementation.forget(file)
+    implementation.evict(file)
     implementation.storage.read_soon(file, 1000, 0, responses.append)
     file.close()
     implementation.run_one()

@@ -1,4 +1,8 @@
-"""Tests of `RealStorage` with patched system calls: partial writes, full disks, failed or hanging fsyncs, and file locks."""
+"""Tests of `RealStorage` with patched system calls: partial writes, full disks, failed or hanging fsyncs, and file locks.
+
+Methods named `*_soon` run in a worker thread, and then call back with an error or None. A `Lane` is a queue of fsyncs with its
+own thread; `fsyncs(lane)` returns (waiting, done).
+"""
 
 import errno
 import fcntl
@@ -23,6 +27,7 @@ TIMEOUT_S = 30
 
 @pytest.fixture
 def calls() -> "SimpleQueue[Callable[[], None]]":
+    """Stands in for the event loop: workers put their callbacks here, and `calls.get()()` waits for one and runs it."""
     return SimpleQueue()
 
 
@@ -123,7 +128,7 @@ def test_a_failed_fsync_is_reported(
         storage.fsync_all([file.path])
     with pytest.raises(OSError, match="refused") as caught:
         storage.write_atomically(str(tmp_path / "checkpoint"), b"x")
-    assert type(caught.value) is OSError, "the old file stands, and the next attempt writes all of the new one"
+    assert type(caught.value) is OSError, "no FsyncError: the old file is intact, so a retry is safe"
     assert storage.list_directory(str(tmp_path)) == ["log"]
     file.close()
 
@@ -282,6 +287,7 @@ def test_a_loop_that_is_closed_is_no_error(tmp_path: Path) -> None:
     file.close()
 
 
+# A script that locks a file until its standard input closes.
 HOLD = """
 import fcntl, os, sys
 descriptor = os.open(sys.argv[1], os.O_RDWR | os.O_CREAT)
@@ -292,7 +298,7 @@ sys.stdin.read()
 
 
 def test_lock_held_by_another_process_is_refused(storage: RealStorage, tmp_path: Path) -> None:
-    """Kafka takes a POSIX lock, too: two brokers, of whatever make, do not share a directory."""
+    """Apache Kafka also takes a POSIX lock, so no two brokers of either kind can share a directory."""
     path = str(tmp_path / ".lock")
     with subprocess.Popen([sys.executable, "-c", HOLD, path], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as other:
         assert other.stdout is not None
@@ -343,6 +349,7 @@ def test_a_read_that_fails_names_the_file(storage: RealStorage, tmp_path: Path, 
     file.close()
 
 
+# A script that uses up its file descriptors, and checks that the storage then calls `on_exhausted` to free one.
 FEW_DESCRIPTORS = """
 import errno, os, resource, sys
 from tinykraft.storage.real import RealStorage, descriptor_limit, raise_descriptor_limit
@@ -398,6 +405,7 @@ def test_fsync_all_syncs_many_paths_and_reports_a_missing_one(storage: RealStora
 def test_f_fullfsync_falls_back_to_fsync_only_where_it_is_unsupported(
     storage: RealStorage, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, number: int, expected: list[str]
 ) -> None:
+    """F_FULLFSYNC is macOS's fsync that also flushes the drive's cache. `number` is the errno that it fails with, or 0."""
     made = []
 
     def full_fsync(descriptor: int, command: int) -> None:

@@ -1,4 +1,11 @@
-"""Tests the acceptor of a broker without sockets: binding listeners, and rate-limiting the log of closed connections."""
+"""Tests the acceptor of a broker without sockets: binding listeners, and rate-limiting the log of closed connections.
+
+The acceptor owns the listeners and connections. Its periodic check (a "sweep") logs how many closings it has left out.
+
+The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. It is also the
+controller, and the only voter of its quorum. A `Client` is one connection to the broker. Its `feed` passes raw bytes to the
+broker.
+"""
 
 import logging
 
@@ -12,7 +19,7 @@ from ..world import Node
 def test_closings_beyond_the_log_limit_are_only_counted(node: Node, caplog: pytest.LogCaptureFixture) -> None:
     with caplog.at_level(logging.WARNING, "tinykraft.connection"):
         for _ in range(CLOSING_LINES_PER_SWEEP + 7):
-            Client(node).feed(b"\xff" * 8)
+            Client(node).feed(b"\xff" * 8)  # an invalid frame length, so the broker closes the connection
         assert caplog.text.count("closing the connection") == CLOSING_LINES_PER_SWEEP
         node.pass_time(SWEEP_MS)
         assert "closed 7 more connections" in caplog.text

@@ -1,6 +1,12 @@
 """Tests a broker's client connection: framing, the order of responses, timeouts, malformed requests, closing and metrics.
 
 `Client` feeds bytes into a `Connection` without a socket, and time is simulated.
+
+The fixture `node` (or `running(...)`, with other settings) is a started broker with id 1 that runs without sockets on a simulated
+clock and disk. It is also the controller, and the only voter of its quorum. The node's `until` runs the clock until a condition
+holds. A `Client` is one connection to the broker. Its `feed` passes raw bytes to the broker, `go` disconnects, `correlation_ids`
+lists the responses so far, `transport.reading` says whether the broker still reads from it, and `transport.aborted` says whether
+the broker has dropped it. `frame(request, version, correlation_id)` encodes a request with its length prefix.
 """
 
 import gc
@@ -48,14 +54,14 @@ def deferred(monkeypatch: pytest.MonkeyPatch) -> Iterator[list[RequestContext]]:
         contexts.append(context)
         return DEFERRED
 
-    use(monkeypatch, ApiKey.PRODUCE, handle)
+    replace_handler(monkeypatch, ApiKey.PRODUCE, handle)
     return contexts
 
 
-def use(monkeypatch: pytest.MonkeyPatch, key: ApiKey, handler: Handler) -> None:
+def replace_handler(monkeypatch: pytest.MonkeyPatch, key: ApiKey, handler: Handler) -> None:
     """Replace the handler of an API."""
     row = replace(BY_KEY[key])
-    row.__dict__["handler"] = handler
+    row.__dict__["handler"] = handler  # `handler` is a cached property
     monkeypatch.setitem(BY_KEY, key.value, row)
 
 
@@ -68,6 +74,7 @@ def produce(correlation_id: int = 1, value: bytes = b"v", acks: int = -1) -> byt
 
 
 def waiting_fetch(correlation_id: int = 1, max_wait_ms: int = 1000) -> bytes:
+    """Encode a Fetch that waits for `max_wait_ms`, because it asks for more bytes than there are."""
     topic = FetchTopic(topic="t", partitions=[FetchPartition(partition=0, partition_max_bytes=1000)])
     return frame(FetchRequest(max_wait_ms=max_wait_ms, min_bytes=10_000, topics=[topic]), 12, correlation_id)
 
@@ -167,7 +174,7 @@ def test_produce_waits_for_an_earlier_request_of_another_api(node: Node, client:
 
 def test_acks_0_gets_no_response_and_keeps_the_order(client: Client, deferred: list[RequestContext]) -> None:
     client.feed(produce(1))
-    BY_KEY[0].__dict__["handler"] = lambda request, context, broker: NO_RESPONSE
+    BY_KEY[0].__dict__["handler"] = lambda request, context, broker: NO_RESPONSE  # API key 0 is Produce
     client.feed(produce(2, acks=0) + metadata(3))
     assert client.correlation_ids == []
     deferred[0].respond(ProduceResponse())
@@ -195,7 +202,7 @@ def test_thousands_of_queued_requests_run_without_recursion(node: Node, client: 
     assert client.correlation_ids == list(range(3000))
 
 
-# Slow readers, slow senders, idle ones.
+# Clients that read slowly, send slowly, or are idle.
 
 
 def test_requests_do_not_run_while_writing_is_paused(node: Node, client: Client) -> None:
@@ -227,7 +234,7 @@ def test_client_with_an_unfinished_request_is_disconnected(node: Node, client: C
 
 
 def test_frame_timeout_does_not_count_while_reading_is_paused(node: Node, client: Client) -> None:
-    """The broker stops reading while a request waits for the one before it; the next one is half here."""
+    """Request 3 stays incomplete only because the broker stops reading while request 2 waits for request 1."""
     client.feed(waiting_fetch(1, max_wait_ms=4 * 60_000) + metadata(2) + metadata(3)[:10])
     assert not client.transport.reading
     node.pass_time(4 * 60_000)
@@ -267,6 +274,7 @@ def test_idle_connection_from_another_node_stays_open(request_of_a_node: Request
 @pytest.mark.parametrize(
     ("data", "why"),
     [
+        # A header is: API key (2 bytes), version (2), correlation id (4), and the length of the client id (2; -1 for null).
         (b"\0\x63\0\0\0\0\0\1\xff\xff", "API key 99 is not served on listener PLAINTEXT"),
         (b"\0\3\0\x63\0\0\0\1\xff\xff", "version 99 of METADATA is not supported; supported are 0 to 13"),
         (b"\0\0\0\2\0\0\0\1\xff\xff", "version 2 of PRODUCE is not supported; supported are 3 to 13"),
@@ -330,7 +338,7 @@ def test_a_handler_may_end_the_connection(
     def handle(request: Any, context: Any, broker: Any) -> Any:
         raise error
 
-    use(monkeypatch, ApiKey.METADATA, handle)
+    replace_handler(monkeypatch, ApiKey.METADATA, handle)
     client.feed(metadata(1) + metadata(2))
     assert client.transport.aborted
     assert "enough" in caplog.text
@@ -343,7 +351,7 @@ def test_handler_bug_is_logged_and_closes_only_its_connection(
         raise ZeroDivisionError("a defect")
 
     with monkeypatch.context() as patch:
-        use(patch, ApiKey.METADATA, handle)
+        replace_handler(patch, ApiKey.METADATA, handle)
         client.feed(metadata(1))
     assert client.transport.aborted
     assert "ZeroDivisionError: a defect" in caplog.text
@@ -366,6 +374,7 @@ def test_unencodable_response_closes_the_connection(
 
 
 def slots_alive() -> int:
+    """Count the `Slot` objects in memory. A connection has one for each request that it has not answered yet."""
     return sum(isinstance(tracked, Slot) for tracked in gc.get_objects())
 
 
@@ -374,7 +383,7 @@ def test_finished_requests_leave_no_reference_cycles(node: Node, client: Client)
     gc.collect()
     gc.disable()
     try:
-        # Those that other tests have left.
+        # The slots that other tests have left.
         others = slots_alive()
         client.feed(produce(1) + metadata(2) + waiting_fetch(3, max_wait_ms=500))
         assert slots_alive() == others + 1
@@ -421,8 +430,8 @@ def test_client_id_and_host_reach_the_handler(client: Client, monkeypatch: pytes
         seen.append(context)
         return DEFERRED
 
-    use(monkeypatch, ApiKey.FIND_COORDINATOR, handle)
-    client.feed(frame(FindCoordinatorRequest(key="g"), 3, 1, client_id="독자"))
+    replace_handler(monkeypatch, ApiKey.FIND_COORDINATOR, handle)
+    client.feed(frame(FindCoordinatorRequest(key="g"), 3, 1, client_id="독자"))  # "reader": a client id that is not ASCII
     context = seen[0]
     assert (context.client_id, context.client_host, context.listener_name, context.api_version) == (
         "독자",
@@ -441,7 +450,7 @@ def test_requests_are_counted_when_they_are_answered(client: Client, deferred: l
     requests.clear()
     client.feed(b"".join(frames))
     node.pass_time(40)
-    assert [of.total_ms.count for of in requests.values()] == [0]
+    assert [figures.total_ms.count for figures in requests.values()] == [0]
     deferred[0].respond(ProduceResponse(responses=[]))
     first, second = requests["Produce"], requests["Metadata"]
     assert (first.queued_ms.sum, first.total_ms.sum, first.bytes) == (0, 40, len(frames[0]) - 4)
@@ -455,7 +464,7 @@ def test_consumer_and_follower_fetches_have_separate_metrics(client: Client) -> 
     client.node.pass_time(100)
     client.send(FetchRequest(replica_id=2, max_wait_ms=0), 12)
     client.node.pass_time(100)
-    assert {api: (of.total_ms.count, of.total_ms.sum) for api, of in requests.items()} == {
+    assert {api: (figures.total_ms.count, figures.total_ms.sum) for api, figures in requests.items()} == {
         "FetchConsumer": (1, 30),
         "FetchFollower": (1, 0),
     }

@@ -1,6 +1,16 @@
 """Tests that requests which decode many records neither block other clients nor get reordered within their connection.
 
 Such requests (Produce to a compacted topic, ListOffsets by time) run in steps in a small pool of decoders.
+
+At most `DECODING_REQUESTS_MAX` run at once. `acceptor.budget` accounts for the memory of requests in progress. `batch(*values)`
+builds a record batch with the timestamps 1000, 1001, and so on. `list_offsets(*timestamps)` builds a request for the partitions
+0, 1, ... of t, and `found` returns the (timestamp, offset, leader epoch) of one lookup.
+
+The fixture `node` (or `running(...)`, with other settings) is a started broker with id 1 that runs without sockets on a simulated
+clock and disk. Its `ask(request, version)` returns the handler's response, `send` does not wait but collects the response in
+`answers`, and `until` runs the clock until a condition holds. A `Client` is one connection to the broker. Its `feed` passes raw
+bytes to the broker, `go` disconnects, `correlation_ids` lists the responses so far, and `transport.aborted` says whether the
+broker has dropped it. `frame(request, version, correlation_id)` encodes a request with its length prefix.
 """
 
 from typing import Any
@@ -42,6 +52,7 @@ def producer(node: Node, *batches: bytes, topic: str = "compacted", acks: int = 
 
 
 def answers(client: Client, count: int = 1) -> list[Any]:
+    """Wait for `count` Produce responses, and return the first partition's result of each."""
     client.node.until(lambda: len(client.correlation_ids) == count)
     return [response.responses[0].partition_responses[0] for response in client.answers(*[(ProduceResponse, 9)] * count)]
 
@@ -143,13 +154,13 @@ def test_searches_end_when_their_clients_leave(node: Node) -> None:
     responded: list[object] = []
     node.clock.call_soon(lambda: responded.extend(asked.answers))
     node.pass_time(1)
-    assert len(responded) == 1, "in the next turn"
+    assert len(responded) == 1, "the search must be answered in the next iteration of the event loop"
 
 
 def test_a_bug_in_a_search_fails_only_its_request(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     node.produce("t", b"v")
     with monkeypatch.context() as patched:
-        patched.setattr("tinykraft.log.reader.decoded", None)
+        patched.setattr("tinykraft.log.reader.decoded", None)  # calling it now raises a TypeError
         for _ in range(DECODING_REQUESTS_MAX):
             assert node.ask(list_offsets(0)).topics[0].partitions[0].error_code == ErrorCode.UNKNOWN_SERVER_ERROR
     assert found(node, 0) == (1000, 0, 0)

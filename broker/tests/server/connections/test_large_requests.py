@@ -1,6 +1,16 @@
 """Tests how connections reserve memory for large requests in the broker's budget (`queued.max.request.bytes`).
 
 `Client` feeds partial frames into a `Connection` without a socket, and time is simulated.
+
+A frame (a request after its 4-byte length) reserves memory as its bytes arrive, beginning with at most `FRAME_ROOM_BYTES`. Frames
+up to `SMALL_FRAME_BYTES` need no reservation to be read. One request at a time may exceed the budget, so that incomplete requests
+cannot deadlock.
+
+The fixture `node` (or `running(...)`, with other settings) is a started broker with id 1 that runs without sockets on a simulated
+clock and disk. A `Client` is one connection to the broker. Its `feed` passes raw bytes to the broker, `go` disconnects,
+`correlation_ids` lists the responses so far, `transport.reading` says whether the broker still reads from it, and
+`transport.aborted` says whether the broker has dropped it. `frame(request, version, correlation_id)` encodes a request with its
+length prefix.
 """
 
 import pytest
@@ -23,6 +33,7 @@ def produce(correlation_id: int = 1, value: bytes = b"v") -> bytes:
 
 
 def waiting_fetch(correlation_id: int = 1, max_wait_ms: int = 1000) -> bytes:
+    """Encode a Fetch that waits for `max_wait_ms`, so that later requests of its connection have to queue."""
     topic = FetchTopic(topic="t", partitions=[FetchPartition(partition=0, partition_max_bytes=1000)])
     return frame(FetchRequest(max_wait_ms=max_wait_ms, min_bytes=10_000, topics=[topic]), 12, correlation_id)
 
@@ -74,7 +85,7 @@ def test_connection_is_not_read_while_the_budget_is_exhausted() -> None:
         for client in clients:
             client.feed(data[:300_000])
         assert [client.transport.reading for client in clients] == [True, True, False]
-        assert clients[2].unread, "it stays with its sender"
+        assert clients[2].unread, "the third client's bytes must stay unread"
         clients[0].feed(data[300_000:])
         assert clients[2].transport.reading
         for client in clients[1:]:
@@ -129,7 +140,7 @@ def test_stalled_sender_is_disconnected_when_others_wait_for_memory(caplog: pyte
         for client in stalled[:2]:
             client.feed(data[:100_000])
         node.pass_time(2 * SLOW_AFTER_MS)
-        assert not any(client.transport.aborted for client in stalled), "while nobody waits, nobody is in the way"
+        assert not any(client.transport.aborted for client in stalled), "stalling is allowed while nobody waits for memory"
         for client in stalled[2:]:
             client.feed(data[:100_000])
         honest = Client(node)
@@ -137,14 +148,14 @@ def test_stalled_sender_is_disconnected_when_others_wait_for_memory(caplog: pyte
         assert honest.correlation_ids == []
         for _ in range(3):
             node.pass_time(SLOW_AFTER_MS + 2 * SWEEP_MS)
-            honest.feed(b"")
+            honest.feed(b"")  # delivers the bytes that the broker has not read yet
         assert honest.correlation_ids == [1]
         assert all(client.transport.aborted for client in stalled[:3])
         assert "queued.max.request.bytes" in caplog.text
 
 
 def test_paused_connection_is_not_disconnected_as_slow() -> None:
-    """Others wait for the room of its half request, while the broker answers the requests before it."""
+    """Others wait for the memory of its incomplete request, but the delay is the broker's, which has stopped reading."""
     with running(queued_max_request_bytes=str(2 * FRAME_ROOM_BYTES)) as node:
         node.topic("t")
         data = produce(3, b"x" * 900_000)

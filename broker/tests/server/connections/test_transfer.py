@@ -1,4 +1,9 @@
-"""Tests sending responses with file slices to clients that read slowly or not at all, on a simulated network and disk."""
+"""Tests sending responses with file slices to clients that read slowly or not at all, on a simulated network and disk.
+
+A `Transfer` sends one response, whose parts are bytes or `FileSlice`s (ranges of a log file that are read only when they are
+sent). Slices up to `COPIED_BYTES_MAX` are copied through memory. An `End` is one end of a connection, and collects bytes in
+`received`.
+"""
 
 import random
 from collections.abc import Callable
@@ -19,7 +24,10 @@ CONTENT = random.Random(1).randbytes(3 * PIECE_BYTES)
 
 
 class Stage:
-    """A file, and a connection to send it on."""
+    """A file, and a connection to send it on.
+
+    `ended` gets None when a transfer is complete, or the reason why it failed. `unreadable` gets the positions of read errors.
+    """
 
     def __init__(self) -> None:
         self.clock = SimulatedClock()

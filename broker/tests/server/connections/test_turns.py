@@ -1,4 +1,13 @@
-"""Tests that large requests, and many small ones, are spread over several event loop turns so that they block nobody."""
+"""Tests that large requests, and many small ones, are spread over several event loop turns so that they block nobody.
+
+A turn is one iteration of the event loop. The imported `*_PER_TURN` and `*_PER_STEP_*` constants limit the work in one.
+
+The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `send` does not wait
+but collects the response in `answers`, `until` runs the clock until a condition holds, `topic(name, partitions)` creates a topic,
+and `services.metadata.image` is the current cluster metadata. `codes(results)` lists the names of the results' error codes. A
+`Client` is one connection to the broker. Its `feed` passes raw bytes to the broker, and `correlation_ids` lists the responses so
+far. `frame(request, version, correlation_id)` encodes a request with its length prefix.
+"""
 
 import pytest
 from tinykraft.log.decoding import DECOMPRESSED_PER_STEP_BYTES
@@ -12,7 +21,7 @@ from tinykraft_wire.record.compression import GZIP, LZ4, SNAPPY, ZSTD
 from ..wire import Client, frame
 from ..world import Node, batch, codes, produce_request
 
-MANY = FILLED_PER_TURN + 50
+MANY = FILLED_PER_TURN + 50  # more partitions than a Fetch reads in one turn
 
 
 def test_many_requests_in_one_read_yield_to_the_event_loop(node: Node) -> None:
@@ -44,6 +53,7 @@ def test_many_partitions_are_written_and_read_in_turns(node: Node) -> None:
 def test_many_topics_are_created_in_parts_and_answered_together(node: Node) -> None:
     names = [f"t{number}" for number in range(MANY)]
     client = Client(node)
+    # "t0" is named twice, first and last, and the duplicate must be detected across the parts.
     topics = [CreatableTopic(name=name, num_partitions=1, replication_factor=1) for name in [*names, "t0"]]
     client.send(CreateTopicsRequest(topics=topics, timeout_ms=1000), 7)
     node.until(lambda: bool(node.services.metadata.image.topics))
@@ -56,7 +66,7 @@ def test_many_topics_are_created_in_parts_and_answered_together(node: Node) -> N
 
 @pytest.mark.parametrize("codec", [GZIP, SNAPPY, LZ4, ZSTD])
 def test_a_large_batch_is_not_decompressed_in_one_turn(node: Node, codec: int) -> None:
-    node.topic("t", cleanup_policy="compact")
+    node.topic("t", cleanup_policy="compact")  # the broker decompresses to check that every record has a key
     client = Client(node)
     client.send(produce_request("t", batch(bytes(2 * DECOMPRESSED_PER_STEP_BYTES), codec=codec)), 9)
     assert client.correlation_ids == []

@@ -1,4 +1,9 @@
-"""Tests that a bug in decoding a request closes only the connection that sent it. The decoder is patched to raise."""
+"""Tests that a bug in decoding a request closes only the connection that sent it. The decoder is patched to raise.
+
+The fixture `client` is a connection to a broker without sockets: `feed` passes it bytes, and `transport.aborted` says whether the
+broker has dropped it. `produce(id)` and `metadata(id)` encode requests. The fixture `deferred` holds each Produce until the test
+responds to it, so with `waits` the Metadata request is queued behind one.
+"""
 
 from typing import Any
 
@@ -10,7 +15,7 @@ from tinykraft_wire.protocol.messages.produce import ProduceResponse
 from ..wire import Client
 from .test_connection import client, deferred, metadata, produce
 
-__all__ = ["client", "deferred"]
+__all__ = ["client", "deferred"]  # imported fixtures
 
 
 @pytest.mark.parametrize("waits", [False, True])

@@ -1,4 +1,9 @@
-"""Unit tests of the cache of incremental fetch sessions (KIP-227): session ids, epochs and eviction."""
+"""Unit tests of the cache of incremental fetch sessions (KIP-227): session ids, epochs and eviction.
+
+`FetchSessions(slots, ...)` is the cache. `open(partitions, now_ms)` returns the new session's id, or 0 if there is no room.
+`resume(id, epoch, now_ms)` continues a session. `by_id` says whether the client names topics by id. A session may be evicted once
+it is unused for `EVICTION_MS`, or is that old and smaller than the new one.
+"""
 
 import uuid
 
@@ -12,10 +17,12 @@ ZERO = uuid.UUID(int=0)
 
 
 def partitions(count: int) -> dict[PartitionKey, Wanted]:
+    """Map (topic id, topic name, index) to the (fetch offset, max bytes, leader epoch) of each partition."""
     return {(ZERO, "t", index): Wanted(0, 1000, -1) for index in range(count)}
 
 
 def code_of(sessions: FetchSessions, session_id: int, epoch: int, *, by_id: bool = False) -> ErrorCode:
+    """Resume a session, and return the error code."""
     try:
         sessions.resume(session_id, epoch, 0, by_id=by_id)
     except KafkaError as error:
@@ -83,7 +90,7 @@ def test_old_session_is_evicted_for_a_larger_one() -> None:
     assert sessions.open(partitions(2), now, by_id=False) == 0
     assert sessions.open(partitions(3), now, by_id=False) > 0
     assert code_of(sessions, small, 2) is ErrorCode.FETCH_SESSION_ID_NOT_FOUND
-    # The newcomer is not old enough to go, and the other one is larger.
+    # The session of 3 partitions is too young to be evicted, and the one of 5 is larger than the new one.
     assert sessions.open(partitions(4), now, by_id=False) == 0
     assert code_of(sessions, large, 2) is ErrorCode.NONE
 

@@ -1,4 +1,11 @@
-"""Tests the AllocateProducerIds handler, which gives blocks of producer ids to registered brokers."""
+"""Tests the AllocateProducerIds handler, which gives blocks of producer ids to registered brokers.
+
+The fixture `node` is a started broker with id 1, with the log directory /data, that runs without sockets on a simulated clock and
+disk. It is also the controller, and the only voter of its quorum. The node's `ask(request, version)` returns the handler's
+response, `send` does not wait but collects the response in `answers`, `until` runs the clock until a condition holds, and
+`services.metadata.image` is the current cluster metadata. `codes(results)` lists the names of the results' error codes. `enter`
+registers and unfences another broker and returns its broker epoch.
+"""
 
 from typing import Any
 
@@ -44,8 +51,8 @@ def test_inactive_controller_returns_not_controller(node: Node) -> None:
 def test_full_disk_returns_a_storage_error_and_allocates_nothing(node: Node) -> None:
     epoch = enter(node, 2)
     storage = node.broker.world.storage
-    storage.remove(f"/data/{RESERVE_FILE}")
+    storage.remove(f"/data/{RESERVE_FILE}")  # the spare space that the broker would free on a full disk
     storage.capacity_bytes = storage.used_bytes
     assert codes([ask(node, 2, epoch)]) == ["KAFKA_STORAGE_ERROR"]
     storage.capacity_bytes = None
-    assert ask(node, 2, epoch).producer_id_start == 0, "nothing was given"
+    assert ask(node, 2, epoch).producer_id_start == 0, "the failed request must not have used up a block"

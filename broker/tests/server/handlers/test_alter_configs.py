@@ -1,4 +1,9 @@
-"""Tests the AlterConfigs handler, whose settings replace all earlier ones of a resource."""
+"""Tests the AlterConfigs handler, whose settings replace all earlier ones of a resource.
+
+The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
+version)` returns the handler's response, and `services.metadata.image` is the current cluster metadata. `codes(results)` lists
+the names of the results' error codes.
+"""
 
 import pytest
 from tinykraft.controller.manager import is_undecided, refuse
@@ -35,6 +40,7 @@ def test_invalid_or_validate_only_request_changes_nothing(node: Node) -> None:
 
 
 def test_not_controller_response_counts_as_undecided() -> None:
+    """`refuse` builds an error response. If that `is_undecided`, a broker sends the request to the controller again."""
     response = refuse(request("5"), ErrorCode.NOT_CONTROLLER)
     assert isinstance(response, AlterConfigsResponse)
     assert is_undecided(response)

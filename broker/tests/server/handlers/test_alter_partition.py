@@ -1,4 +1,10 @@
-"""Tests the AlterPartition handler, with which a partition's leader changes the in-sync replicas (ISR)."""
+"""Tests the AlterPartition handler, with which a partition's leader changes the in-sync replicas (ISR).
+
+The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. It is also the
+controller, and the only voter of its quorum. The node's `ask(request, version)` returns the handler's response, and
+`services.metadata.image` is the current cluster metadata. `codes(results)` lists the names of the results' error codes. `enter`
+registers and unfences another broker and returns its broker epoch.
+"""
 
 from typing import Any
 
@@ -15,7 +21,7 @@ LEADER = 2
 
 @pytest.fixture
 def led(node: Node) -> Node:
-    """The topic t has two partitions on three other brokers; 2 leads them."""
+    """The node as the controller of a topic t, with two partitions on the brokers 2, 3 and 4. Broker 2 leads both."""
     for broker_id in (2, 3, 4):
         enter(node, broker_id)
     assignments = [CreatableReplicaAssignment(partition_index=index, broker_ids=[LEADER, 3, 4]) for index in range(2)]
@@ -25,6 +31,7 @@ def led(node: Node) -> Node:
 
 
 def image(node: Node, index: int = 0) -> Any:
+    """Return a partition's state in the controller's metadata."""
     return node.services.metadata.image.topics["t"].partitions[index]
 
 
@@ -58,7 +65,7 @@ def test_every_version_shrinks_and_expands_the_isr(led: Node, version: int) -> N
     assert codes([response, shrunk, unknown]) == ["NONE", "NONE", "UNKNOWN_TOPIC_OR_PARTITION"]
     assert (shrunk.leader_id, shrunk.leader_epoch, shrunk.isr) == (LEADER, before.leader_epoch, [2, 3])
     assert shrunk.partition_epoch == before.partition_epoch + 1
-    assert (image(led).isr, image(led, 1).isr) == ((2, 3), (2, 3, 4)), "what is answered is committed"
+    assert (image(led).isr, image(led, 1).isr) == ((2, 3), (2, 3, 4)), "the change must be committed before the response"
     assert codes(ask(led, isr_change(led, 2, 3, 4, version=version), version=version).topics[0].partitions) == ["NONE"]
     assert image(led).isr == (2, 3, 4)
 
@@ -67,6 +74,7 @@ def test_every_version_shrinks_and_expands_the_isr(led: Node, version: int) -> N
     ("isr", "changes", "code"),
     [
         ((2, 3), {"leader_epoch": -1}, "FENCED_LEADER_EPOCH"),
+        # An epoch newer than the controller's own suggests that the controller is out of date, hence NOT_CONTROLLER.
         ((2, 3), {"leader_epoch": 9}, "NOT_CONTROLLER"),
         ((2, 3), {"partition_epoch": -1}, "INVALID_UPDATE_VERSION"),
         ((2, 3), {"partition_epoch": 9}, "NOT_CONTROLLER"),
@@ -89,7 +97,7 @@ def test_invalid_isr_change_is_rejected(led: Node, isr: tuple[int, ...], changes
 
 
 def test_leader_that_removes_itself_triggers_an_election(led: Node) -> None:
-    """Kafka refuses that (docs/adr/0017)."""
+    """A leader with an unreadable log hands its partition over this way. Apache Kafka rejects such a request (docs/adr/0017)."""
     before = image(led)
     response = ask(led, isr_change(led, 3, 4))
     assert codes(response.topics[0].partitions) == ["NEW_LEADER_ELECTED"]

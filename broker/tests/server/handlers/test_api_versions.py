@@ -1,4 +1,9 @@
-"""Tests the ApiVersions handler: the advertised APIs and features, and invalid versions and client names."""
+"""Tests the ApiVersions handler: the advertised APIs and features, and invalid versions and client names.
+
+The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. It is also the
+controller, and the only voter of its quorum. The node's `ask(request, version)` returns the handler's response, and
+`services.metadata.image` is the current cluster metadata.
+"""
 
 import pytest
 from tinykraft.server.api_table import BROKER, CONTROLLER, served_on
@@ -19,26 +24,27 @@ def test_advertised_apis_match_the_api_table(node: Node, version: int) -> None:
     assert response.error_code == ErrorCode.NONE
     advertised = {api.api_key: (api.min_version, api.max_version) for api in response.api_keys}
     served = {api.key.value: (api.first, api.last) for api in served_on(BROKER)}
+    # The telemetry APIs are in the table only to be refused, and are not advertised.
     del served[ApiKey.GET_TELEMETRY_SUBSCRIPTIONS], served[ApiKey.PUSH_TELEMETRY]
     # librdkafka wants to see Produce from 0 on (KAFKA-18659).
     assert advertised == served | {ApiKey.PRODUCE.value: (0, 13)}
 
 
 def test_supported_and_finalized_features_are_reported(node: Node) -> None:
-    """metadata.version is finalised at 4.3-IV0; unimplemented features are not advertised."""
+    """metadata.version is finalised at level 30 (4.3-IV0); unimplemented features are not advertised."""
     response = node.ask(ASKED, 4)
     supported = {feature.name: (feature.min_version, feature.max_version) for feature in response.supported_features}
-    switches = ("eligible.leader.replicas.version", "group.version", "share.version")
+    on_off_features = ("eligible.leader.replicas.version", "group.version", "share.version")
     assert supported == {
         "metadata.version": (7, 30),
         "kraft.version": (0, 1),
         "transaction.version": (0, 2),
-        **dict.fromkeys(switches, (0, 1)),
+        **dict.fromkeys(on_off_features, (0, 1)),
     }
     finalized = {feature.name: (feature.min_version_level, feature.max_version_level) for feature in response.finalized_features}
-    assert finalized == {"metadata.version": (30, 30), "transaction.version": (2, 2), **dict.fromkeys(switches, (1, 1))}
+    assert finalized == {"metadata.version": (30, 30), "transaction.version": (2, 2), **dict.fromkeys(on_off_features, (1, 1))}
     assert response.finalized_features_epoch == node.services.metadata.image.offset > 0
-    # Version 3 cannot say a minimum of 0.
+    # Version 3 of the response cannot express a minimum level of 0, so it omits such features.
     assert [feature.name for feature in node.ask(ASKED, 3).supported_features] == ["metadata.version"]
     assert node.ask(ApiVersionsRequest(), 2).finalized_features == []
 
@@ -48,7 +54,7 @@ def test_unknown_version_gets_the_supported_range(node: Node) -> None:
     response = handle(ApiVersionsRequest(), context, node.services)
     assert isinstance(response, ApiVersionsResponse)
     assert response.error_code == ErrorCode.UNSUPPORTED_VERSION
-    assert [(api.api_key, api.min_version, api.max_version) for api in response.api_keys] == [(18, 0, 4)]
+    assert [(api.api_key, api.min_version, api.max_version) for api in response.api_keys] == [(18, 0, 4)]  # ApiVersions itself
 
 
 @pytest.mark.parametrize("version", [3, 4])

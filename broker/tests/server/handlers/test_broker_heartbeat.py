@@ -1,4 +1,11 @@
-"""Tests the BrokerHeartbeat handler: fencing, unfencing and shutting down a broker, and rejecting unknown ones."""
+"""Tests the BrokerHeartbeat handler: fencing, unfencing and shutting down a broker, and rejecting unknown ones.
+
+The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. It is also the
+controller, and the only voter of its quorum. The node's `send` does not wait but collects the response in `answers`, and
+`services.metadata.image` is the current cluster metadata. `codes(results)` lists the names of the results' error codes.
+`register` registers another (fake) broker and returns its broker epoch, `enter` registers and unfences another broker and returns
+its broker epoch, and `heartbeat` sends a caught-up broker's heartbeat.
+"""
 
 from typing import Any
 
@@ -20,7 +27,9 @@ def test_every_version_fences_unfences_and_shuts_down(node: Node, version: int) 
     assert flags(heartbeat(node, 2, epoch, version, want_fence=True)) == (True, True, False)
     assert flags(heartbeat(node, 2, epoch, version)) == (True, False, False)
     assert not node.services.metadata.image.brokers[2].fenced
-    assert flags(heartbeat(node, 2, epoch, version, want_shut_down=True)) == (True, True, True), "it leads nothing"
+    assert flags(heartbeat(node, 2, epoch, version, want_shut_down=True)) == (True, True, True), (
+        "without partitions it may stop at once"
+    )
     assert node.services.metadata.image.brokers[2].fenced
 
 
@@ -46,6 +55,7 @@ def test_inactive_controller_returns_not_controller(node: Node) -> None:
 
 
 def test_heartbeat_marks_the_connection_as_a_peer(node: Node) -> None:
+    """A peer is another node of the cluster. The failure detector is alerted when a peer's connection closes."""
     peers: list[int] = []
     request = BrokerHeartbeatRequest(broker_id=2, broker_epoch=enter(node, 2))
     node.send(request, listener="CONTROLLER", peers=peers)

@@ -1,4 +1,12 @@
-"""Tests the BrokerRegistration handler: which registrations the controller stores, and which it rejects."""
+"""Tests the BrokerRegistration handler: which registrations the controller stores, and which it rejects.
+
+The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. It is also the
+controller, and the only voter of its quorum. The node's `ask(request, version)` returns the handler's response, `send` does not
+wait but collects the response in `answers`, `until` runs the clock until a condition holds, and `services.metadata.image` is the
+current cluster metadata. `codes(results)` lists the names of the results' error codes. `register` registers another (fake) broker
+and returns its broker epoch, `enter` registers and unfences another broker and returns its broker epoch, and `registration`
+builds a valid request.
+"""
 
 from typing import Any
 
@@ -37,12 +45,13 @@ def test_versions_without_log_directories_are_rejected(node: Node, version: int)
     [
         ({"cluster_id": "another"}, "INCONSISTENT_CLUSTER_ID"),
         ({"log_dirs": []}, "INVALID_REGISTRATION"),
-        ({"log_dirs": [UUID(int=1)]}, "INVALID_REGISTRATION"),
+        ({"log_dirs": [UUID(int=1)]}, "INVALID_REGISTRATION"),  # a reserved directory id
         ({"features": []}, "INVALID_REGISTRATION"),
         (
             {"features": [Feature(name="metadata.version", min_supported_version=1, max_supported_version=29)]},
             "UNSUPPORTED_VERSION",
         ),
+        # This broker supports the cluster's metadata.version (30), but none of its other features.
         ({"features": [Feature(name="metadata.version", max_supported_version=30)]}, "UNSUPPORTED_VERSION"),
     ],
 )

@@ -1,4 +1,10 @@
-"""Tests the ConsumerGroupHeartbeat and ConsumerGroupDescribe handlers (KIP-848): versions, validation and permissions."""
+"""Tests the ConsumerGroupHeartbeat and ConsumerGroupDescribe handlers (KIP-848): versions, validation and permissions.
+
+A `Node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request, version)`
+returns the handler's response, `until` runs the clock until a condition holds, `topic(name, partitions)` creates a topic, and
+`services.metadata.image` is the current cluster metadata. `codes(results)` lists the names of the results' error codes. The
+fixture `ready` is such a broker that already has `__consumer_offsets`, and so coordinates every group.
+"""
 
 from typing import Any
 from unittest.mock import Mock
@@ -20,6 +26,7 @@ SAFE_DOWNGRADE = 2
 
 
 def joining(**fields: Any) -> ConsumerGroupHeartbeatRequest:
+    """Build the first heartbeat of a member, with which it joins the group g."""
     usual = {
         "group_id": "g",
         "member_id": "m",
@@ -59,7 +66,7 @@ def test_every_version_joins_and_describes_a_group(ready: Node, version: int) ->
         ({"topic_partitions": [TopicPartitions()]}, "INVALID_REQUEST", "TopicPartitions must be empty"),
         ({"subscribed_topic_names": None}, "INVALID_REQUEST", "Either SubscribedTopicNames or"),
         ({"subscribed_topic_names": ["t"] * (SUBSCRIBED_TOPICS_MAX + 1)}, "INVALID_REQUEST", "at most 50000"),
-        ({"member_epoch": -2}, "INVALID_REQUEST", "InstanceId can't be null."),
+        ({"member_epoch": -2}, "INVALID_REQUEST", "InstanceId can't be null."),  # -2: a static member leaves
         ({"member_epoch": -3}, "INVALID_REQUEST", "MemberEpoch is invalid."),
         ({"server_assignor": "sticky"}, "UNSUPPORTED_ASSIGNOR", "Supported assignors: uniform, range."),
         ({"group_id": "g" * 32_767, "member_epoch": 1}, "GROUP_ID_NOT_FOUND", "Consumer group ggg"),
@@ -82,6 +89,7 @@ def test_a_topic_that_may_not_be_described_hides_the_group(ready: Node, monkeypa
 
 
 def test_many_groups_are_described_in_steps(ready: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The handler is a generator that yields between groups, so that it does not block the event loop. `finish` runs the rest."""
     seen: list[str] = []
     monkeypatch.setattr(Authorizer, "allows", lambda self, caller, permission, name: seen.append(name) or name != "c")
     steps = consumer_group_describe.handle(ConsumerGroupDescribeRequest(group_ids=["a", "b", "c"]), Mock(), ready.services)

@@ -1,4 +1,8 @@
-"""Tests the DeleteRecords handler, which advances the log start offset of partitions."""
+"""Tests the DeleteRecords handler, which advances the log start offset of partitions.
+
+The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
+version)` returns the handler's response, and `produce` appends one batch and returns its offset.
+"""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -29,8 +33,8 @@ def test_records_can_be_deleted_only_up_to_the_high_watermark(node: Node) -> Non
     node.produce(node.topic("t"), b"a", b"b", b"c")
     assert deleted(node, 4) == deleted(node, -2) == ("OFFSET_OUT_OF_RANGE", -1)
     assert deleted(node, 1) == ("NONE", 1)
-    assert deleted(node, 0) == ("NONE", 1), "it begins behind that already"
-    assert deleted(node, -1) == deleted(node, -1) == ("NONE", 3)
+    assert deleted(node, 0) == ("NONE", 1), "the log start offset must not move back"
+    assert deleted(node, -1) == deleted(node, -1) == ("NONE", 3)  # -1 means the high watermark
     assert node.produce("t", b"d") == 3
 
 

@@ -1,4 +1,9 @@
-"""Tests the DescribeCluster handler, which lists brokers on a broker listener and controllers on a controller listener."""
+"""Tests the DescribeCluster handler, which lists brokers on a broker listener and controllers on a controller listener.
+
+The fixture `node` is a started broker with id 1, advertised as broker.example:9092, that runs without sockets on a simulated
+clock and disk. It is also the controller, and the only voter of its quorum. The node's `ask(request, version)` returns the
+handler's response, and `services.metadata.image` is the current cluster metadata.
+"""
 
 import uuid
 from dataclasses import replace
@@ -11,7 +16,7 @@ from tinykraft_wire.protocol.messages.describe_cluster import DescribeClusterReq
 
 from ..world import Node
 
-BROKERS, CONTROLLERS = 1, 2
+BROKERS, CONTROLLERS = 1, 2  # endpoint types
 MISMATCH = "The request was sent to an endpoint of type {}, but we wanted an endpoint of type {}"
 
 
@@ -34,6 +39,7 @@ def test_controller_listener_lists_the_controllers(node: Node) -> None:
 
 
 def with_controllers(node: Node, *controllers: ControllerImage) -> None:
+    """Replace the registered controllers in the node's metadata."""
     image = node.services.metadata.image
     node.services.metadata.image = replace(
         image, controllers={controller.controller_id: controller for controller in controllers}
@@ -53,7 +59,7 @@ def test_only_controllers_with_the_same_listener_are_listed(node: Node) -> None:
 
 
 def test_a_controller_names_the_active_one(node: Node) -> None:
-    """Kafka's tools connect to it next. If each controller named itself, they would ask the same one forever."""
+    """Kafka's tools connect to that controller next. If each controller named itself, they would ask the same one forever."""
     here = (EndpointImage("CONTROLLER", "c", 9093),)
     with_controllers(node, ControllerImage(1, uuid.UUID(int=1), here), ControllerImage(3, uuid.UUID(int=3), here))
     core = node.broker.driver.core

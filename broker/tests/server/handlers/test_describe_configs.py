@@ -1,4 +1,8 @@
-"""Tests the DescribeConfigs handler: the values of topic and broker settings, their sources and their synonyms."""
+"""Tests the DescribeConfigs handler: the values of topic and broker settings, their sources and their synonyms.
+
+The fixture `node` is a started broker with id 1, with the log directory /data, that runs without sockets on a simulated clock and
+disk. Its `ask(request, version)` returns the handler's response.
+"""
 
 from typing import Any
 
@@ -15,8 +19,8 @@ from tinykraft_wire.protocol.messages.incremental_alter_configs import (
 
 from ..world import Node
 
-TOPIC, BROKER, LOGGER = 2, 4, 8
-OF_TOPIC, OF_BROKER, OF_ALL_BROKERS, STATIC, DEFAULT = 1, 2, 3, 4, 5
+TOPIC, BROKER, LOGGER = 2, 4, 8  # resource types
+OF_TOPIC, OF_BROKER, OF_ALL_BROKERS, STATIC, DEFAULT = 1, 2, 3, 4, 5  # config sources: where a value was set
 
 
 def described(node: Node, kind: int, name: str, keys: list[str] | None = None, version: int = 4, **options: bool) -> Any:
@@ -49,6 +53,7 @@ def test_a_topic_shows_every_setting(node: Node) -> None:
 def test_a_broker_shows_every_setting(node: Node) -> None:
     found = entries(described(node, BROKER, "1"))
     # As in Kafka, a throttle is shown only where it is set.
+    # `LATER` names Kafka's settings that this broker does not support yet. They are described all the same.
     described_by_kafka = {name for name in LATER if later_setting(name).type != "internal"}
     assert set(found) == {setting.name for setting in BROKER_SETTINGS} - set(THROTTLES) | described_by_kafka | {"broker.id"}
     assert (found["log.dirs"].value, found["log.dirs"].config_source, found["log.dirs"].read_only) == ("/data", STATIC, True)
@@ -56,7 +61,7 @@ def test_a_broker_shows_every_setting(node: Node) -> None:
 
 
 def test_dynamic_settings_take_precedence(node: Node) -> None:
-    alter(node, BROKER, "", log_retention_ms="3000")
+    alter(node, BROKER, "", log_retention_ms="3000")  # the empty name means all brokers
     alter(node, BROKER, "1", log_retention_ms="2000")
     config = entries(described(node, BROKER, "1", include_synonyms=True))["log.retention.ms"]
     assert (config.value, config.config_source) == ("2000", OF_BROKER)
@@ -65,10 +70,10 @@ def test_dynamic_settings_take_precedence(node: Node) -> None:
     cluster = entries(described(node, BROKER, ""))
     assert {name: (config.value, config.config_source) for name, config in cluster.items()} == {
         "log.retention.ms": ("3000", OF_ALL_BROKERS),
-        # Written down when the cluster began (KIP-966).
+        # The controller sets this default when the cluster is created (KIP-966).
         "min.insync.replicas": ("1", OF_ALL_BROKERS),
     }
-    # A topic takes what its broker has.
+    # A topic without its own value inherits its broker's.
     node.topic("t")
     topic = entries(described(node, TOPIC, "t", include_synonyms=True))["retention.ms"]
     assert (topic.value, topic.config_source) == ("2000", OF_BROKER)
@@ -81,7 +86,7 @@ def test_synonyms_and_documentation_are_included_only_on_request(node: Node) -> 
     full = entries(described(node, TOPIC, "t", include_synonyms=True, include_documentation=True))["segment.bytes"]
     assert [synonym.name for synonym in full.synonyms][-1] == "log.segment.bytes"
     assert full.documentation
-    assert full.config_type == 3
+    assert full.config_type == 3  # INT
 
 
 @pytest.mark.parametrize("version", [1, 2, 3, 4])

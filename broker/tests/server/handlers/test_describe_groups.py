@@ -1,4 +1,9 @@
-"""Tests the DescribeGroups handler for classic groups. The fixture `ready` is a broker that already has the offsets topic."""
+"""Tests the DescribeGroups handler for classic groups. The fixture `ready` is a broker that already has the offsets topic.
+
+The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
+version)` returns the handler's response. `stable` makes g a stable group of one member (subscribed to the topic t) and returns
+its JoinGroup response, and `waiting` adds a second member, whose pending join starts a rebalance.
+"""
 
 import pytest
 from tinykraft.server.security.authorized_operations import GROUP_OPERATIONS, NOT_ASKED
@@ -20,7 +25,7 @@ def test_every_version_describes_stable_and_missing_groups(ready: Node, version:
     (member,) = group.members
     assert (member.member_id, member.client_id, member.client_host) == (joined.member_id, "test", "/127.0.0.1")
     assert (member.member_metadata, member.member_assignment) == (SUBSCRIPTION, b"all")
-    # A group that is not there is dead; from version 6 on that is an error.
+    # A group that does not exist is reported as Dead, and from version 6 on also with an error.
     assert (missing.group_state, missing.members) == ("Dead", [])
     assert missing.error_code == (ErrorCode.GROUP_ID_NOT_FOUND if version >= 6 else 0)
     assert missing.error_message == ("Group none not found." if version >= 6 else None)

@@ -1,4 +1,9 @@
-"""Tests the DescribeTopicPartitions handler and its pagination with a cursor."""
+"""Tests the DescribeTopicPartitions handler and its pagination with a cursor.
+
+The fixture `node` (or `running(...)`, with other settings) is a started broker with id 1 that runs without sockets on a simulated
+clock and disk. Its `ask(request, version)` returns the handler's response, and `topic(name, partitions)` creates a topic.
+`codes(results)` lists the names of the results' error codes.
+"""
 
 import pytest
 from tinykraft.server.security.authorized_operations import TOPIC_OPERATIONS
@@ -16,6 +21,7 @@ def request(*names: str, limit: int = 2000, cursor: tuple[str, int] | None = Non
 
 
 def pages(node: Node, *names: str, limit: int) -> list[list[tuple[str, list[int]]]]:
+    """Follow the cursor to the end, and return each page as a list of (topic, partition indexes)."""
     found, cursor = [], None
     for _ in range(100):
         response = node.ask(request(*names, limit=limit, cursor=cursor))
@@ -63,10 +69,11 @@ def test_named_topics_are_sorted_and_get_individual_errors(topics: Node) -> None
 
 
 def test_invalid_cursor_is_rejected_but_a_deleted_topic_is_skipped(topics: Node) -> None:
+    # A cursor on a topic that was not requested, and one with a negative partition.
     for cursor in [("b", 0), ("a", -1)]:
         response = topics.ask(request("a", "c", cursor=cursor))
         assert set(codes(response.topics)) == {ErrorCode.INVALID_REQUEST.name}
-    # A topic that went since the last page: the next one goes on.
+    # If the cursor's topic was deleted since the last page, the listing continues with the next topic.
     assert [topic.name for topic in topics.ask(request(cursor=("aa", 0))).topics] == ["b", "c"]
 
 

@@ -1,4 +1,9 @@
-"""Tests the Envelope handler (KIP-590), through which a broker forwards a client's request to the controller."""
+"""Tests the Envelope handler (KIP-590), through which a broker forwards a client's request to the controller.
+
+The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. It is also the
+controller, and the only voter of its quorum. The node's `ask(request, version)` returns the handler's response, `send` does not
+wait but collects the response in `answers`, and `services.metadata.image` is the current cluster metadata.
+"""
 
 from typing import Any
 
@@ -28,6 +33,7 @@ from ..world import Node
 
 
 def enveloped(request: Request, version: int) -> EnvelopeRequest:
+    """Wrap a request, with the correlation id 77, as a broker forwards it for a client at 127.0.0.1."""
     cls = type(request)
     header = encode_request_header(RequestHeader(cls.API_KEY, version, 77, "client"), flexible=cls.is_flexible(version))
     body = b"".join(bytes(part) for part in codec.encode(request, version))
@@ -39,6 +45,7 @@ def ask(node: Node, envelope: EnvelopeRequest) -> Any:
 
 
 def opened(answer: Any, request: type[Request], response: Any, version: int) -> Any:
+    """Check an envelope's response, and decode the inner response from it."""
     assert answer.error_code == ErrorCode.NONE
     assert int.from_bytes(answer.response_data[:4], "big") == 77, "the correlation id of the client's request"
     start = response_header_size(request.API_KEY, flexible=request.is_flexible(version))
@@ -69,7 +76,7 @@ def test_error_of_the_inner_request_is_inside_the_envelope(node: Node) -> None:
 
 
 def test_forwarded_read_only_requests_are_answered(node: Node) -> None:
-    """`kafka-topics --describe` and `kafka-metadata-quorum` ask a broker, and Apache Kafka's forwards that."""
+    """`kafka-topics --describe` and `kafka-metadata-quorum` ask a broker, and an Apache Kafka broker forwards their requests."""
     response = ask(node, enveloped(ListPartitionReassignmentsRequest(topics=None), 0))
     assert opened(response, ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, 0).topics == []
     topic = TopicData(topic_name="__cluster_metadata", partitions=[PartitionData(partition_index=0)])
@@ -103,7 +110,7 @@ def test_request_that_is_not_for_the_controller_is_rejected(node: Node) -> None:
 def test_unsupported_inner_version_is_rejected(node: Node) -> None:
     envelope = enveloped(CreateTopicsRequest(), 7)
     data = bytearray(envelope.request_data)
-    data[2:4] = (99).to_bytes(2, "big")
+    data[2:4] = (99).to_bytes(2, "big")  # the API version in the inner header
     envelope.request_data = bytes(data)
     assert ask(node, envelope).error_code == ErrorCode.UNSUPPORTED_VERSION
 

@@ -1,4 +1,10 @@
-"""Tests the Fetch handler on a broker with a simulated clock: reading, size limits, long polling and fetch sessions."""
+"""Tests the Fetch handler on a broker with a simulated clock: reading, size limits, long polling and fetch sessions.
+
+The fixture `node` (or `running(...)`, with other settings) is a started broker with id 1, advertised as broker.example:9092, that
+runs without sockets on a simulated clock and disk. Its `ask(request, version)` returns the handler's response, `send` does not
+wait but collects the response in `answers`, `until` runs the clock until a condition holds, and `topic(name, partitions)` creates
+a topic.
+"""
 
 import uuid
 from dataclasses import replace
@@ -14,11 +20,11 @@ from tinykraft_wire.record.records import iter_records
 
 from ..world import Node, batch, running
 
-BY_NAME = 12
+BY_NAME = 12  # the last version of Fetch that names topics by name instead of by id
 
 
 def wanted(topic: str, *offsets: int, max_bytes: int = 1 << 20, epoch: int = -1) -> FetchTopic:
-    """Partitions 0, 1, … from these offsets on."""
+    """Build a topic's part of a request, which reads the partitions 0, 1, … from these offsets."""
     partitions = [
         FetchPartition(partition=index, fetch_offset=offset, partition_max_bytes=max_bytes, current_leader_epoch=epoch)
         for index, offset in enumerate(offsets)
@@ -36,6 +42,7 @@ def values(data: Any) -> list[bytes | None]:
 
 
 def parts(response: Any) -> dict[tuple[str, int], Any]:
+    """Map (topic, partition index) to that partition's part of a response."""
     return {(topic.topic, data.partition_index): data for topic in response.responses for data in topic.partitions}
 
 
@@ -75,7 +82,7 @@ def test_batch_that_contains_the_offset_is_returned_whole(node: Node) -> None:
     assert values(parts(node.ask(request(wanted("t", 2)), BY_NAME))["t", 0]) == [b"a", b"b", b"c", b"d"]
 
 
-@pytest.mark.parametrize(("offset", "code"), [(-1, 1), (4, 1), (3, 0)])
+@pytest.mark.parametrize(("offset", "code"), [(-1, 1), (4, 1), (3, 0)])  # code 1 is OFFSET_OUT_OF_RANGE
 def test_offset_outside_the_log_is_out_of_range(node: Node, offset: int, code: int) -> None:
     node.topic("t")
     node.produce("t", b"a", b"b", b"c")
@@ -142,7 +149,7 @@ def test_first_batch_is_returned_even_if_it_exceeds_the_limits(node: Node) -> No
         node.produce("t", b"y", index=index)
     found = parts(node.ask(request(wanted("t", 0, 0, max_bytes=10), max_bytes=10), BY_NAME))
     assert [len(values(found["t", index])) for index in (0, 1)] == [1, 0]
-    # Each partition has its own limit, all together have the request's; what was given counts.
+    # Each partition has its own limit, and the bytes returned for all of them count against the request's limit.
     found = parts(node.ask(request(wanted("t", 0, 0, max_bytes=1100), max_bytes=5000), BY_NAME))
     assert [len(values(found["t", index])) for index in (0, 1)] == [1, 1]
     found = parts(node.ask(request(wanted("t", 0, 0), max_bytes=1400), BY_NAME))
@@ -170,6 +177,7 @@ def test_fetch_max_bytes_limits_the_response() -> None:
 
 
 def waiters(node: Node, topic: str = "t", index: int = 0) -> int:
+    """Count the fetches that wait for records of a partition."""
     return len(node.partition(topic, index).consumers)
 
 
@@ -288,7 +296,7 @@ def test_disconnect_removes_the_waiter_and_its_timer(node: Node) -> None:
     asked = node.send(request(wanted("t", 0), max_wait_ms=1), BY_NAME)
     assert waiters(node) == 1
     assert asked.context.abandon is not None
-    asked.context.abandon()
+    asked.context.abandon()  # as the connection does when it closes
     assert (waiters(node), node.clock.next_ms()) == (0, timers)
     node.produce("t", b"a")
     node.pass_time(1000)
@@ -306,6 +314,7 @@ def test_wait_is_capped_at_five_minutes(node: Node) -> None:
 
 
 def opened(node: Node, *topics: FetchTopic, version: int = BY_NAME) -> int:
+    """Open a fetch session, and return its id."""
     response = node.ask(request(*topics, session_epoch=0), version)
     assert response.session_id > 0
     return int(response.session_id)
@@ -436,14 +445,16 @@ def test_incremental_fetch_waits_for_records(node: Node) -> None:
 
 
 def test_consumer_skips_batches_emptied_by_compaction(node: Node) -> None:
-    """kafkajs and kafka-go would repeat such a fetch for ever."""
+    """kafkajs and kafka-go would repeat a fetch forever if it returned only empty batches."""
     log = node.partition(node.topic("t", cleanup_policy="compact")).log
     last = 2 * SEGMENTS_AT_ONCE
     for number in range(last + 1):
         node.produce("t", b"%d" % number)
         log.roll(node.clock.wall_ms())
-    node.until(lambda: log.first_dirty_offset > last)
-    assert [header.records_count for header, _ in iter_batches(log.read(0, 1 << 20, last)[0])] == [0], "what a follower gets"
+    node.until(lambda: log.first_dirty_offset > last)  # until compaction has covered all records, which have the same key
+    assert [header.records_count for header, _ in iter_batches(log.read(0, 1 << 20, last)[0])] == [0], (
+        "the log must have an empty batch"
+    )
     for offset in range(last + 1):
         assert values(parts(node.ask(request(wanted("t", offset)), BY_NAME))["t", 0]) == [b"%d" % last]
     # When nothing follows, the last empty batch tells the consumer that it has reached the end.

@@ -1,4 +1,8 @@
-"""Tests the FetchSnapshot handler, which serves pieces of the metadata snapshot to other nodes."""
+"""Tests the FetchSnapshot handler, which serves pieces of the metadata snapshot to other nodes.
+
+The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. It is also the
+controller, and the only voter of its quorum. The node's `ask(request, version)` returns the handler's response.
+"""
 
 import pytest
 from tinykraft.raft.messages import EpochEnd
@@ -14,7 +18,7 @@ from tinykraft_wire.protocol.messages.fetch_snapshot import (
 from ..world import Node
 
 CONTENT = b"a snapshot of a few bytes"
-SNAPSHOT = EpochEnd(1, 5)
+SNAPSHOT = EpochEnd(1, 5)  # a snapshot's id: its epoch and end offset
 
 
 @pytest.fixture

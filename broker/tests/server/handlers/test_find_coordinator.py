@@ -1,4 +1,9 @@
-"""Tests the FindCoordinator handler, which names a group's coordinator and creates the offsets topic on first use."""
+"""Tests the FindCoordinator handler, which names a group's coordinator and creates the offsets topic on first use.
+
+The fixture `node` is a started broker with id 1, advertised as broker.example:9092, that runs without sockets on a simulated
+clock and disk. Its `ask(request, version)` returns the handler's response, `until` runs the clock until a condition holds, and
+`services.metadata.image` is the current cluster metadata. `codes(results)` lists the names of the results' error codes.
+"""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -25,7 +30,7 @@ def test_first_request_creates_the_offsets_topic(node: Node) -> None:
     response = node.ask(FindCoordinatorRequest(key="g"), 3)
     assert (response.error_code, response.node_id, response.host, response.port) == (0, 1, "broker.example", 9092)
     topic = node.services.metadata.image.topics[TOPIC]
-    assert len(topic.partitions) == 5
+    assert len(topic.partitions) == 5  # the test broker's `offsets.topic.num.partitions`
     assert node.services.replicas.topic_configs[TOPIC].cleanup_policy == "compact"
 
 
@@ -41,6 +46,7 @@ def test_every_version_returns_the_coordinator(ready: Node, version: int) -> Non
         assert (response.error_code, response.node_id, response.host) == (0, 1, "broker.example")
 
 
+# Key type 2 is for share partitions, for which these keys are malformed. Key type 9 does not exist.
 @pytest.mark.parametrize("kind", [2, 9])
 def test_unsupported_key_type_is_rejected(ready: Node, kind: int) -> None:
     single = ready.ask(FindCoordinatorRequest(key="x", key_type=kind), 3)

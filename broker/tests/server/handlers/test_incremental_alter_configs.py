@@ -1,4 +1,8 @@
-"""Tests that a setting changed through the IncrementalAlterConfigs handler takes effect at once."""
+"""Tests that a setting changed through the IncrementalAlterConfigs handler takes effect at once.
+
+The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
+version)` returns the handler's response. `codes(results)` lists the names of the results' error codes.
+"""
 
 import pytest
 from tinykraft_wire.protocol.messages.incremental_alter_configs import (
@@ -17,7 +21,7 @@ def test_every_version_applies_a_topic_setting_at_once(node: Node, version: int)
     node.topic("t")
     resources = [
         AlterConfigsResource(
-            resource_type=2,
+            resource_type=2,  # a topic
             resource_name=name,
             configs=[AlterableConfig(name="max.message.bytes", config_operation=SET, value="200")],
         )

@@ -1,4 +1,8 @@
-"""Tests the InitProducerId handler, which gives each idempotent producer a unique id."""
+"""Tests the InitProducerId handler, which gives each idempotent producer a unique id.
+
+The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
+version)` returns the handler's response.
+"""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode

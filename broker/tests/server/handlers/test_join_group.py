@@ -1,4 +1,10 @@
-"""Tests the JoinGroup handler of classic groups. The fixture `ready` is a broker that already has the offsets topic."""
+"""Tests the JoinGroup handler of classic groups. The fixture `ready` is a broker that already has the offsets topic.
+
+The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
+version)` returns the handler's response, and `send` does not wait but collects the response in `answers`. `join` joins the group
+g as its only member, `stable` makes g a stable group of one member (subscribed to the topic t) and returns its JoinGroup
+response, and `waiting` adds a second member, whose pending join starts a rebalance.
+"""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -17,7 +23,7 @@ def test_every_version_joins_a_group(ready: Node, version: int) -> None:
     first = ready.ask(join_request(version=version), version)
     if version >= 4:
         assert first.error_code == ErrorCode.MEMBER_ID_REQUIRED
-        # Before version 7 a name cannot be null.
+        # Before version 7 the protocol name cannot be null.
         assert first.protocol_name == (None if version >= 7 else "")
         first = ready.ask(join_request(first.member_id, version=version), version)
     assert (first.error_code, first.generation_id, first.protocol_name) == (0, 1, "range")
@@ -47,7 +53,7 @@ def test_disconnected_member_stays_until_its_session_expires(ready: Node) -> Non
     """As in Kafka, the coordinator does not notice that the client disconnected during its join."""
     leader = stable(ready)
     asked = waiting(ready)
-    assert asked.context.abandon is None
+    assert asked.context.abandon is None  # the handler has set no callback for a disconnect
     again = ready.send(join_request(leader.member_id, version=9), 9)
     ready.pass_time(0)
     assert len(again.answers[0].members) == 2  # type: ignore[attr-defined]

@@ -1,4 +1,8 @@
-"""Tests the ListConfigResources handler, which lists the topics (type 2), brokers (4) and broker loggers (8) with settings."""
+"""Tests the ListConfigResources handler, which lists the topics (type 2), brokers (4) and broker loggers (8) with settings.
+
+The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
+version)` returns the handler's response.
+"""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -8,6 +12,7 @@ from ..world import Node
 
 
 @pytest.mark.parametrize(
+    # Types 16 (client metrics) and 32 (groups) have no resources here. Version 0 lists only client metrics.
     ("version", "types", "listed"),
     [(1, [], [(8, "1"), (4, "1"), (2, "t")]), (1, [2, 2], [(2, "t")]), (1, [16, 32], []), (0, [], [])],
 )

@@ -1,4 +1,8 @@
-"""Tests the ListOffsets handler: lookups by timestamp, and the special timestamps for the log's start, end and maximum."""
+"""Tests the ListOffsets handler: lookups by timestamp, and the special timestamps for the log's start, end and maximum.
+
+The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
+version)` returns the handler's response. `codes(results)` lists the names of the results' error codes.
+"""
 
 from dataclasses import replace
 
@@ -8,6 +12,7 @@ from tinykraft_wire.protocol.messages.list_offsets import ListOffsetsPartition, 
 
 from ..world import Node, codes
 
+# Kafka's special timestamps. The last three are for tiered storage.
 LATEST, EARLIEST, MAX_TIMESTAMP, EARLIEST_LOCAL, LATEST_TIERED, EARLIEST_PENDING = -1, -2, -3, -4, -5, -6
 
 
@@ -20,7 +25,7 @@ def request(*timestamps: int, topic: str = "t", epoch: int = -1, index: int = 0)
 
 
 def found(node: Node, timestamp: int, version: int = 11) -> tuple[int, int, int]:
-    """(timestamp, offset, leader epoch)"""
+    """Look up a timestamp in partition 0 of t, and return (timestamp, offset, leader epoch), with -1 for none."""
     (response,) = node.ask(request(timestamp), version).topics[0].partitions
     assert response.error_code == ErrorCode.NONE
     return response.timestamp, response.offset, response.leader_epoch
@@ -28,7 +33,7 @@ def found(node: Node, timestamp: int, version: int = 11) -> tuple[int, int, int]
 
 @pytest.fixture
 def filled(node: Node) -> Node:
-    """Records at 1000, 1001, 5000, 3000."""
+    """The node with a topic t whose offsets 0 to 3 have the timestamps 1000, 1001, 5000 and 3000."""
     node.topic("t")
     node.produce("t", b"a", b"b", timestamp=1000)
     node.produce("t", b"c", timestamp=5000)

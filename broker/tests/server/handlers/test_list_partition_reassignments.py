@@ -1,4 +1,8 @@
-"""Tests the ListPartitionReassignments handler, which lists the partitions whose replicas are being moved."""
+"""Tests the ListPartitionReassignments handler, which lists the partitions whose replicas are being moved.
+
+The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
+version)` returns the handler's response, and `services.metadata.image` is the current cluster metadata.
+"""
 
 import pytest
 from tinykraft.metadata.image import MetadataImage
@@ -26,6 +30,10 @@ def test_list_is_empty_without_reassignments(node: Node) -> None:
     ("asked", "found"), [(None, [1]), (("t", [0, 1, 2]), [1]), (("t", [0]), []), (("t", []), []), (("unknown", [1]), [])]
 )
 def test_moving_partition_is_listed_if_it_matches_the_filter(asked: tuple[str, list[int]] | None, found: list[int]) -> None:
+    """`moving` is the handler's lookup.
+
+    `asked` is the filter (topic, indexes) or None for all, and `found` the expected indexes.
+    """
     still = PartitionRecord(partition_id=0, topic_id=TOPIC, replicas=[1, 2], isr=[1, 2], leader=1)
     moves = PartitionRecord(
         partition_id=1, topic_id=TOPIC, replicas=[3, 1, 2], isr=[1, 2], leader=1, adding_replicas=[3], removing_replicas=[2]

@@ -1,4 +1,11 @@
-"""Tests the Metadata handler: listing brokers and topics by name and by id, and creating topics automatically."""
+"""Tests the Metadata handler: listing brokers and topics by name and by id, and creating topics automatically.
+
+The fixture `node` (or `running(...)`, with other settings) is a started broker with id 1, advertised as broker.example:9092, that
+runs without sockets on a simulated clock and disk. Its `ask(request, version)` returns the handler's response, `until` runs the
+clock until a condition holds, `topic(name, partitions)` creates a topic, and `services.metadata.image` is the current cluster
+metadata. `register` registers another (fake) broker and returns its broker epoch, `enter` registers and unfences another broker
+and returns its broker epoch, and `heartbeat` sends a caught-up broker's heartbeat.
+"""
 
 import uuid
 from typing import Any
@@ -16,12 +23,14 @@ from .brokers import enter, heartbeat, register
 
 
 def asked(*names: str | None, ids: list[uuid.UUID] | None = None, **options: Any) -> MetadataRequest:
+    """Build a request for these topic names and ids, by default without automatic creation."""
     topics = [MetadataRequestTopic(name=name) for name in names]
     topics += [MetadataRequestTopic(name=None, topic_id=topic_id) for topic_id in ids or []]
     return MetadataRequest(**{"topics": topics, "allow_auto_topic_creation": False, **options})
 
 
 def everything(**options: Any) -> MetadataRequest:
+    """Build a request for all topics."""
     return MetadataRequest(**{"topics": None, "allow_auto_topic_creation": False, **options})
 
 
@@ -74,14 +83,14 @@ def test_missing_topic_is_created_if_the_request_allows_it(node: Node) -> None:
     assert missing.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     node.pass_time(1000)
     assert "new" not in node.services.metadata.image.topics
-    # It is asked for three times while it is made, and made once.
+    # Three requests arrive while the topic is being created, and it is created once.
     for _ in range(3):
         first = node.ask(asked("new", allow_auto_topic_creation=True)).topics[0]
         assert (first.error_code, first.partitions) == (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, [])
     node.until(lambda: "new" in node.services.metadata.image.topics)
     assert node.ask(asked("new")).topics[0].error_code == ErrorCode.NONE
     node.pass_time(1000)
-    assert node.services.creating == {}
+    assert node.services.creating == {}  # the automatic creations in progress
 
 
 def test_failed_auto_creation_is_logged_once(caplog: pytest.LogCaptureFixture) -> None:
@@ -141,8 +150,8 @@ def test_leaderless_partition_returns_leader_not_available(node: Node) -> None:
     node.topic("t")
     image = node.services.metadata.image
     topic = image.topics["t"]
-    alone = {0: replace(topic.partitions[0], leader=-1)}
-    node.services.metadata.image = replace(image, topics={"t": replace(topic, partitions=alone)})
+    leaderless = {0: replace(topic.partitions[0], leader=-1)}
+    node.services.metadata.image = replace(image, topics={"t": replace(topic, partitions=leaderless)})
     partition = node.ask(asked("t")).topics[0].partitions[0]
     assert (partition.error_code, partition.leader_id) == (ErrorCode.LEADER_NOT_AVAILABLE, -1)
 
@@ -155,7 +164,7 @@ def test_authorized_operations_are_included_only_on_request(node: Node, version:
     request = asked("t", "none", include_topic_authorized_operations=True)
     request.include_cluster_authorized_operations = version <= 10
     full = node.ask(request, version)
-    # Also of what does not exist, as in Kafka.
+    # As in Kafka, the operations are also reported for a topic that does not exist.
     assert [topic.topic_authorized_operations for topic in full.topics] == [TOPIC_OPERATIONS] * 2
     assert full.cluster_authorized_operations == (CLUSTER_OPERATIONS if version <= 10 else NOT_ASKED)
 
@@ -175,6 +184,12 @@ def test_replicas_of_a_fenced_broker_are_offline(node: Node) -> None:
 
 
 def test_producers_of_transactions_see_a_fenced_broker_for_one_more_session() -> None:
+    """librdkafka's transactional producer hangs if a dead coordinator vanishes from the metadata too soon (docs/adr/0014).
+
+    So once the cluster uses transactions, a fenced broker stays listed for one session timeout, in responses to requests that
+    look like a producer's.
+    """
+
     def listed(request: MetadataRequest) -> list[int]:
         response = node.ask(request)
         assert response.controller_id == 1
@@ -183,6 +198,7 @@ def test_producers_of_transactions_see_a_fenced_broker_for_one_more_session() ->
     with running(**{"transaction.state.log.num.partitions": "1"}) as node:
         node.topic("t")
         of_a_producer = asked("t", allow_auto_topic_creation=True)
+        # Broker 2 was never unfenced. Broker 0 was, and is now fenced again.
         register(node, 2)
         assert heartbeat(node, 0, enter(node, 0), want_fence=True).is_fenced
         assert listed(of_a_producer) == [1]

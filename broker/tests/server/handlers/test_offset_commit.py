@@ -1,4 +1,9 @@
-"""Tests the OffsetCommit handler, which rejects unknown partitions and passes the others to the group coordinator."""
+"""Tests the OffsetCommit handler, which rejects unknown partitions and passes the others to the group coordinator.
+
+The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
+version)` returns the handler's response, and `topic(name, partitions)` creates a topic. The fixture `ready` is such a broker that
+already has `__consumer_offsets`, and so coordinates every group.
+"""
 
 import uuid
 from typing import Any
@@ -18,7 +23,7 @@ __all__ = ["ready"]
 
 
 def request(topics: dict[Any, list[int]], group: str = "g", **options: Any) -> OffsetCommitRequest:
-    """Topics by name or id, each with its partitions; the offset is 10 + the partition."""
+    """Build a commit for {topic name or id: partition indexes}. Each partition's offset is 10 + its index."""
     named = [
         OffsetCommitRequestTopic(
             name=topic if isinstance(topic, str) else "",
@@ -44,6 +49,7 @@ def errors(response: Any) -> dict[tuple[Any, int], str]:
 
 
 def kept(node: Node, group: str = "g") -> dict[tuple[str, int], int]:
+    """Return the offsets that the coordinator has stored for a group, by (topic, partition)."""
     found = node.services.groups.offset_fetch(OffsetFetchRequestGroup(group_id=group, topics=None))
     return {
         (topic.name, result.partition_index): result.committed_offset for topic in found.topics for result in topic.partitions
@@ -60,7 +66,7 @@ def test_offsets_of_existing_partitions_are_stored(ready: Node, version: int) ->
         ("t", 2): "UNKNOWN_TOPIC_OR_PARTITION",
         ("none", 0): "UNKNOWN_TOPIC_OR_PARTITION",
     }
-    # One entry a topic, as clients expect it.
+    # Clients expect one entry for each topic, even if only some of its partitions were rejected.
     assert sorted(topic.name for topic in response.topics) == ["none", "t"]
     assert kept(ready) == {("t", 0): 10, ("t", 1): 11}
 
@@ -100,5 +106,6 @@ def test_missing_offsets_topic_returns_not_coordinator(node: Node) -> None:
 def test_a_commit_that_is_too_large_is_refused(ready: Node) -> None:
     ready.topic("t")
     asked = request({"t": [0]}, group="g" * 30_000)
+    # Each record's key has the long group id, so together they exceed the batch size limit of the offsets topic.
     asked.topics[0].partitions *= 40
     assert set(errors(ready.ask(asked, 9)).values()) == {"UNKNOWN_SERVER_ERROR"}

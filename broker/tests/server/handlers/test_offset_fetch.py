@@ -1,4 +1,11 @@
-"""Tests the OffsetFetch handler: one group or several, selected partitions or all, and topics by name or id."""
+"""Tests the OffsetFetch handler: one group or several, selected partitions or all, and topics by name or id.
+
+The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
+version)` returns the handler's response, `until` runs the clock until a condition holds, `topic(name, partitions)` creates a
+topic, and `services.metadata.image` is the current cluster metadata. The fixture `ready` is such a broker that already has
+`__consumer_offsets`, and so coordinates every group. `commit({topic: partitions})` builds an OffsetCommit of the offsets 10 +
+partition index.
+"""
 
 import uuid
 from typing import Any
@@ -101,7 +108,7 @@ def test_recreated_topic_has_no_offsets(filled: Node) -> None:
 def test_missing_offsets_topic_returns_not_coordinator(node: Node) -> None:
     topics = [OffsetFetchRequestTopic(name="t", partition_indexes=[0, 1])]
     first = node.ask(OffsetFetchRequest(group_id="g", topics=topics), 1)
-    # Version 1 has no error of its own.
+    # Version 1 has no top-level error code, so each partition carries the error.
     assert [result.error_code for result in first.topics[0].partitions] == [ErrorCode.NOT_COORDINATOR] * 2
     second = node.ask(OffsetFetchRequest(group_id="g", topics=topics), 2)
     assert (second.error_code, second.topics) == (ErrorCode.NOT_COORDINATOR, [])

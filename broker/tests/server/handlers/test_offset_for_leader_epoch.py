@@ -1,4 +1,8 @@
-"""Tests the OffsetForLeaderEpoch handler, which returns the offset at which a leader epoch ends."""
+"""Tests the OffsetForLeaderEpoch handler, which returns the offset at which a leader epoch ends.
+
+The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
+version)` returns the handler's response. `codes(results)` lists the names of the results' error codes.
+"""
 
 from dataclasses import replace
 
@@ -19,7 +23,7 @@ def request(epoch: int, *, current: int = -1, topic: str = "t") -> OffsetForLead
 
 @pytest.fixture
 def filled(node: Node) -> Node:
-    """Epoch 0 holds the offsets 0-1, epoch 3 holds 2-4."""
+    """The node with a topic t in which leader epoch 0 has the offsets 0-1, and epoch 3 has 2-4."""
     node.topic("t")
     node.produce("t", b"a", b"b")
     partition = node.partition("t")
@@ -35,6 +39,7 @@ def filled(node: Node) -> Node:
     ("epoch", "expected"), [(0, (0, 2)), (1, (0, 2)), (2, (0, 2)), (3, (3, 5)), (4, (-1, -1)), (-1, (-1, -1))]
 )
 def test_end_offset_of_the_epoch_is_returned(filled: Node, version: int, epoch: int, expected: tuple[int, int]) -> None:
+    """`expected` is the newest epoch up to the requested one and its end offset, or (-1, -1) if the epoch is unknown."""
     (response,) = filled.ask(request(epoch), version).topics[0].partitions
     assert (response.leader_epoch, response.end_offset) == expected
 

@@ -1,4 +1,13 @@
-"""Tests the Produce handler on a broker without sockets: appending, validation errors, acks and idempotence."""
+"""Tests the Produce handler on a broker without sockets: appending, validation errors, acks and idempotence.
+
+The fixture `node` (or `running(...)`, with other settings) is a started broker with id 1, advertised as broker.example:9092, that
+runs without sockets on a simulated clock and disk. Its `ask(request, version)` returns the handler's response, `send` does not
+wait but collects the response in `answers`, `until` runs the clock until a condition holds, `topic(name, partitions)` creates a
+topic, `produce` appends one batch and returns its offset, and `services.metadata.image` is the current cluster metadata.
+`codes(results)` lists the names of the results' error codes.
+
+`batch(*values)` builds a record batch, and `produce_batch` sends one and returns the partition's response.
+"""
 
 import uuid
 from dataclasses import replace
@@ -68,6 +77,7 @@ def damaged(records: bytes) -> bytes:
         (damaged(batch(b"v")), ErrorCode.CORRUPT_MESSAGE),
         (batch(b"v" * 2_000_000), ErrorCode.MESSAGE_TOO_LARGE),
         (batch(b"v", base_offset=5), ErrorCode.INVALID_RECORD),
+        # A transactional batch without a transactional id. None stands for TRANSACTIONAL_ID_AUTHORIZATION_FAILED.
         (batch(b"v", transactional=True, producer_id=5, producer_epoch=0, base_sequence=0), None),
     ],
 )
@@ -100,7 +110,7 @@ def test_rejected_records_are_listed_by_index(node: Node) -> None:
     assert response.error_code == ErrorCode.INVALID_TIMESTAMP
     assert [error.batch_index for error in response.record_errors] == [1]
     assert "out of range" in response.record_errors[0].batch_index_error_message
-    # Before version 8 there is no place for it.
+    # Before version 8 the response has no field for the errors of single records.
     assert node.produce_batch("t", records, version=7).record_errors == []
 
 
@@ -117,7 +127,7 @@ def test_zstd_needs_version_7(node: Node) -> None:
 def test_invalid_acks_value_is_rejected(node: Node, acks: int) -> None:
     node.topic("t")
     assert node.produce_batch("t", batch(b"v"), acks=acks).error_code == ErrorCode.INVALID_REQUIRED_ACKS
-    # What does not exist is said first, as in Kafka.
+    # As in Kafka, an unknown topic takes precedence over invalid acks.
     assert node.produce_batch("none", batch(b"v"), acks=acks).error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
 
@@ -164,7 +174,7 @@ def test_idempotent_producer_is_deduplicated_ordered_and_fenced(node: Node) -> N
     node.topic("t")
     assert node.produce_batch("t", idempotent(0, 2)).base_offset == 0
     assert node.produce_batch("t", idempotent(2, 3)).base_offset == 2
-    # Sent again: told where it is, and not appended.
+    # A duplicate gets the offset of the original, and is not appended.
     for sequence, count, offset in [(2, 3, 2), (0, 2, 0)]:
         again = node.produce_batch("t", idempotent(sequence, count))
         assert (again.error_code, again.base_offset) == (ErrorCode.NONE, offset)
@@ -176,7 +186,10 @@ def test_idempotent_producer_is_deduplicated_ordered_and_fenced(node: Node) -> N
 
 
 def test_produce_to_a_follower_returns_the_current_leader(node: Node) -> None:
-    """KIP-951; with one broker only a partition without this leader in its image shows it."""
+    """The response names the leader (KIP-951).
+
+    Only the partition is made a follower here, so the metadata still names broker 1.
+    """
     node.topic("t")
     partition = node.partition("t")
     assert partition.image is not None
@@ -193,7 +206,7 @@ def test_produce_to_a_follower_returns_the_current_leader(node: Node) -> None:
 def test_deleted_topic_gives_no_leader_hint_from_a_recreated_one(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     """A lagging node may learn at once of a topic's deletion and of a new topic with that name and another leader."""
     node.topic("t")
-    monkeypatch.setattr(Partition, "advance", lambda self, now_ms: False)
+    monkeypatch.setattr(Partition, "advance", lambda self, now_ms: False)  # the high watermark stands still, so the request waits
     waiting = node.send(produce_request("t", batch(b"v")), 12)
     metadata, successor = node.broker.metadata, uuid.UUID(int=9)
     values = [

@@ -1,6 +1,16 @@
 """Tests the ShareAcknowledge handler with a fake share coordinator whose writes can be delayed or made to fail.
 
 The conformance tests cover the rejection of invalid requests.
+
+The fixture `node` is a started broker with id 1, advertised as broker.example:9092, that runs without sockets on a simulated
+clock and disk. Its `until` runs the clock until a condition holds, and `topic(name, partitions)` creates a topic.
+`codes(results)` lists the names of the results' error codes. A `Member` consumes the topic t in the share group g (KIP-932) over
+its own connection. Its `fetch` and `acknowledge` take acknowledgements as (first offset, last offset, type), `wait` starts a
+fetch that finds nothing yet, `woken` returns that fetch's response, and `go` disconnects. `acquired` lists the records that a
+response locks for the member as (first offset, last offset, delivery count). `configure` sets the group's `share.*` settings. The
+fake `Coordinator` keeps the writes in `written` and the start offsets in `starts`.
+
+While the coordinator `is_slow`, its responses wait for `answer(error)`. A 2 after a request is its API version.
 """
 
 import pytest
@@ -23,12 +33,14 @@ def coordinator(node: Node) -> Coordinator:
 
 @pytest.fixture
 def holder(node: Node, coordinator: Coordinator) -> Member:
+    """A member that has acquired the three records."""
     member = Member(node)
     assert acquired(member.fetch()) == [(0, 2, 1)]
     return member
 
 
 def outcome(member: Member) -> list[str]:
+    """Wait for the member's ShareAcknowledge response, and return its partitions' error names."""
     return codes(partitions(member.answer(ShareAcknowledgeRequest(), 2)))
 
 
@@ -82,6 +94,7 @@ def test_renewal_restarts_the_lock_timeout_without_a_write(node: Node, coordinat
     node.pass_time(20_000)
     assert holder.acknowledge((1, 1, RENEW), is_renew_ack=True) == "NONE"
     assert len(coordinator.written) == written
+    # Locks last 30 seconds, so now only the renewed one is still held.
     node.pass_time(10_000)
     assert acquired(other.woken()) == [(0, 0, 2), (2, 2, 2)]
     other.wait()
@@ -107,6 +120,7 @@ def test_the_last_session_leaves_nothing_in_memory_and_everything_stored(
     node.pass_time(5)
     manager = node.services.share_partitions
     assert (list(manager.leaders()), manager.sessions.count, manager.sessions.partition_count) == ([], 0, 0)
+    # Stored ranges are (first offset, last offset, state, delivery count); state 2 is acknowledged and 0 available.
     assert [change.batches for change in coordinator.written[-2:]] == [[(0, 0, 2, 1)], [(1, 2, 0, 1)]]
 
 
@@ -149,6 +163,7 @@ def test_many_acknowledgements_are_taken_in_steps(node: Node, monkeypatch: pytes
     batches = topic.partitions[0].acknowledgement_batches
     topic.partitions = [AcknowledgePartition(partition_index=index, acknowledgement_batches=batches) for index in (0, 1)]
     manager, steps = node.services.share_partitions, []
+    # Hold back the request's remaining steps, which `slices` would run in the background, until `slices.add` below.
     with monkeypatch.context() as held:
         held.setattr(node.services.slices, "add", steps.append)
         member.send(request, 2)

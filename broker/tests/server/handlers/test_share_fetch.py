@@ -1,6 +1,19 @@
 """Tests the ShareFetch handler with a fake share coordinator: acquiring records, waiting, sessions, permissions and quotas.
 
 The conformance tests cover the rejection of invalid requests.
+
+The fixture `node` (or `running(...)`, with other settings) is a started broker with id 1 that runs without sockets on a simulated
+clock and disk. Its `ask(request, version)` returns the handler's response, `until` runs the clock until a condition holds,
+`topic(name, partitions)` creates a topic, and `services.metadata.image` is the current cluster metadata. `codes(results)` lists
+the names of the results' error codes. A `Member` consumes the topic t in the share group g (KIP-932) over its own connection. Its
+`fetch` and `acknowledge` take acknowledgements as (first offset, last offset, type), `wait` starts a fetch that finds nothing
+yet, `woken` returns that fetch's response, and `go` disconnects. `acquired` lists the records that a response locks for the
+member as (first offset, last offset, delivery count). `configure` sets the group's `share.*` settings. The fake `Coordinator`
+keeps the writes in `written` and the start offsets in `starts`.
+
+`partitions` lists the partitions of a response, `values` the record values of one, and `delete` deletes a topic. A 2 after a
+request is its API version, and `share_acquire_mode=1` makes `max_records` an exact limit. `GUARDED` turns ACLs on, and `grant`
+adds ACLs for the members' user, alice.
 """
 
 import pytest
@@ -110,7 +123,7 @@ def test_a_fetch_reads_on_past_any_number_of_aborted_batches(node: Node) -> None
 
 @pytest.mark.parametrize("isolation_level", ["read_uncommitted", "read_committed"])
 def test_a_marker_is_not_acquired(node: Node, isolation_level: str) -> None:
-    """librdkafka would never acknowledge a response that has nothing else."""
+    """librdkafka would never acknowledge a response that has only a transaction marker."""
     configure(node, isolation_level=isolation_level)
     replicas, partition, member = node.services.replicas, node.partition("t"), Member(node)
     member.fetch()
@@ -217,7 +230,7 @@ def test_a_deleted_topic_ends_the_wait(node: Node) -> None:
 
 
 def elect(node: Node, leader: int) -> None:
-    """As if the controller had decided it."""
+    """Make this broker (-1 for none) the leader of partition 0, as if the controller had decided it."""
     metadata = node.services.metadata
     change = PartitionChangeRecord(partition_id=0, topic_id=node.topic_id("t"), leader=leader)
     metadata.handle_commit([encode_record(change)], metadata.image.offset)
@@ -240,7 +253,7 @@ def test_a_lost_leadership_ends_the_wait_and_the_locks(node: Node) -> None:
 
 
 def test_records_of_a_closed_connection_are_released_at_once(node: Node) -> None:
-    """This includes a partition that its session has forgotten. Its own waiting fetch does not acquire them again."""
+    """That includes a partition that its session has forgotten. The closed member's waiting fetch must not acquire them again."""
     node.produce("t", b"v")
     first, second = Member(node, indexes=(0, 1)), Member(node, "b")
     assert acquired(first.fetch()) == [(0, 0, 1)]
@@ -268,6 +281,7 @@ def test_new_session_sees_reset_group_offsets(node: Node, coordinator: Coordinat
     lingering = Member(node)
     lingering.fetch()
     assert lingering.acknowledge((0, 0, ACCEPT)) == "NONE"
+    # An administrator resets the group's offsets to 0, which raises the state epoch.
     coordinator.state_epoch, coordinator.starts = 2, dict.fromkeys(coordinator.starts, 0)
     assert acquired(Member(node, "b").fetch()) == [(0, 0, 1)]
 

@@ -1,4 +1,10 @@
-"""Tests the transaction coordinator's handlers on a broker without sockets: versions, describing, listing and errors."""
+"""Tests the transaction coordinator's handlers on a broker without sockets: versions, describing, listing and errors.
+
+A `Node` is a started broker with id 1, advertised as broker.example:9092, that runs without sockets on a simulated clock and
+disk. Its `ask(request, version)` returns the handler's response, `until` runs the clock until a condition holds, `topic(name,
+partitions)` creates a topic, and `services.metadata.image` is the current cluster metadata. `codes(results)` lists the names of
+the results' error codes.
+"""
 
 from dataclasses import replace
 from typing import Any
@@ -32,12 +38,13 @@ def node() -> Node:
     node.topic("t", 2)
     first = node.ask(FindCoordinatorRequest(key="a", key_type=1), 3)
     assert first.error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE
+    # Wait until the coordinator has loaded all three partitions of its topic.
     node.until(lambda: len(node.services.transactions.runtime.machines) == 3)
     return node
 
 
 def init(node: Node, name: str, timeout_ms: int = 60_000) -> dict[str, Any]:
-    """The fields by which later requests name the producer."""
+    """Initialise a producer with this transactional id, and return the fields by which later requests name it."""
     response = node.ask(InitProducerIdRequest(transactional_id=name, transaction_timeout_ms=timeout_ms))
     assert response.error_code == ErrorCode.NONE
     return {"transactional_id": name, "producer_id": response.producer_id, "producer_epoch": response.producer_epoch}
@@ -52,6 +59,7 @@ def errors_of(results: list[Any]) -> list[str]:
 
 
 def add(node: Node, producer: dict[str, Any], version: int = 3, **partitions: list[int]) -> list[str]:
+    """Add partitions (`topic=[indexes]`) to the producer's transaction, and return their error names."""
     fields = {f"v3_and_below_{name}": value for name, value in (producer | {"topics": topics_of(partitions)}).items()}
     return errors_of(node.ask(AddPartitionsToTxnRequest(**fields), version).results_by_topic_v3_and_below)
 
@@ -69,7 +77,7 @@ def listed(node: Node, **filters: Any) -> list[str]:
 def test_transaction_state_topic_has_kafkas_settings(node: Node) -> None:
     found = node.ask(FindCoordinatorRequest(key="a", key_type=1), 3)
     assert (found.error_code, found.node_id, found.host) == (0, 1, "broker.example")
-    assert node.services.metadata.image.config(2, TOPIC) == {
+    assert node.services.metadata.image.config(2, TOPIC) == {  # resource type 2 is a topic
         "cleanup.policy": "compact",
         "compression.type": "uncompressed",
         "min.insync.replicas": "1",
@@ -190,5 +198,6 @@ def test_the_metrics_count_each_outcome(node: Node) -> None:
     node.ask(EndTxnRequest(committed=True, **committed))
     node.pass_time(11_000)
     metrics = ScrapedMetrics(Monitor(node.broker, ("127.0.0.1", 9404)).listener.text())
+    # These are the ends of metric names that begin with `tinykraft_transaction`, such as `tinykraft_transactional_ids`.
     names = ["al_ids", "s_open{state=ongoing}", "s_open{state=prepared}", "s_total{outcome=commit}", "s_total{outcome=abort}"]
     assert [metrics[f"tinykraft_transaction{name}"] for name in (*names, "_timeouts_total")] == [3, 1, 0, 1, 1, 1]

@@ -1,4 +1,12 @@
-"""Tests how the TxnOffsetCommit handler verifies the transaction. `group/testdata/transactions*.txt` covers the group's side."""
+"""Tests how the TxnOffsetCommit handler verifies the transaction. `group/testdata/transactions*.txt` covers the group's side.
+
+Before it stores offsets, the group coordinator asks the transaction coordinator whether its partition is part of the transaction
+(KIP-890). Tests replace that call, `verifier.verify`, whose last positional argument is the partitions and whose result is a
+`Verdict` for each. A guard is a token taken before the check, which a transaction marker invalidates.
+
+A `Node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request, version)`
+returns the handler's response. `codes(results)` lists the names of the results' error codes.
+"""
 
 from typing import Any
 
@@ -21,6 +29,7 @@ PRODUCER = 7
 
 
 def started(**settings: str) -> Node:
+    """Return a node with the topic t and the offsets topic."""
     node = Node(**settings)
     node.topic("t")
     node.services.groups.ensure_topic()
@@ -42,6 +51,7 @@ def errors(response: Any) -> list[str]:
 
 
 def stable(node: Node, *groups: str) -> list[str]:
+    """Fetch each group's offset with `require_stable`, and return the error names. NONE means that no commit is pending."""
     topics = [OffsetFetchRequestTopics(name="t", partition_indexes=[0])]
     asked = [OffsetFetchRequestGroup(group_id=group, topics=topics) for group in groups]
     response = node.ask(OffsetFetchRequest(groups=asked, require_stable=True), 9)

@@ -1,4 +1,8 @@
-"""Tests the UpdateFeatures handler on both listeners: changing a feature level, and the timeout without a controller."""
+"""Tests the UpdateFeatures handler on both listeners: changing a feature level, and the timeout without a controller.
+
+The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. It is also the
+controller, and the only voter of its quorum. The node's `ask(request, version)` returns the handler's response.
+"""
 
 import pytest
 from tinykraft.controller.manager import refuse
@@ -12,7 +16,7 @@ NAME = "transaction.version"
 ASKED = ApiVersionsRequest(client_software_name="tests", client_software_version="1")
 
 
-def to(level: int, kind: UpgradeType = UpgradeType.UPGRADE) -> UpdateFeaturesRequest:
+def request_for_level(level: int, kind: UpgradeType = UpgradeType.UPGRADE) -> UpdateFeaturesRequest:
     return UpdateFeaturesRequest(feature_updates=[FeatureUpdateKey(feature=NAME, max_version_level=level, upgrade_type=kind)])
 
 
@@ -23,11 +27,12 @@ def finalized(node: Node) -> int | None:
 @pytest.mark.parametrize("listener", ["PLAINTEXT", "CONTROLLER"])
 @pytest.mark.parametrize("version", [0, 1, 2])
 def test_api_versions_reports_the_new_level_with_a_later_epoch(node: Node, listener: str, version: int) -> None:
-    assert node.ask(to(0, UpgradeType.SAFE_DOWNGRADE)).error_code == ErrorCode.NONE
+    assert node.ask(request_for_level(0, UpgradeType.SAFE_DOWNGRADE)).error_code == ErrorCode.NONE
     assert finalized(node) is None
     epoch = node.ask(ASKED, 4).finalized_features_epoch
-    response = node.ask(to(1), version, listener=listener)
+    response = node.ask(request_for_level(1), version, listener=listener)
     assert (response.error_code, response.error_message) == (ErrorCode.NONE, None)
+    # Only versions 0 and 1 have a result for each feature.
     assert [(result.feature, result.error_code, result.error_message) for result in response.results] == [(NAME, 0, None)] * (
         version < 2
     )
@@ -44,14 +49,15 @@ def test_version_0_cannot_downgrade(node: Node) -> None:
 
 def test_request_times_out_without_an_active_controller(node: Node) -> None:
     node.broker.controller.stop()
-    request = to(1, UpgradeType.SAFE_DOWNGRADE)
+    request = request_for_level(1, UpgradeType.SAFE_DOWNGRADE)
     request.timeout_ms = 500
     assert node.ask(request).error_code == ErrorCode.REQUEST_TIMED_OUT
     assert finalized(node) == 2
 
 
 def test_error_from_an_older_controller_advises_an_upgrade() -> None:
-    assert "restart every node on this release" in refuse(to(2), ErrorCode.INVALID_REQUEST).error_message  # type: ignore[attr-defined]
+    """`refuse` builds the response that a broker gives when forwarding fails with this error."""
+    assert "restart every node on this release" in refuse(request_for_level(2), ErrorCode.INVALID_REQUEST).error_message  # type: ignore[attr-defined]
 
 
 def test_the_longest_name_gets_a_response(node: Node) -> None:

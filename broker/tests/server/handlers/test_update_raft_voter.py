@@ -1,4 +1,9 @@
-"""Tests the UpdateRaftVoter handler. Apache Kafka's voters retry this request until a new leader accepts it."""
+"""Tests the UpdateRaftVoter handler. Apache Kafka's voters retry this request until a new leader accepts it.
+
+The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. It is also the
+controller, and the only voter of its quorum. The node's `ask(request, version)` returns the handler's response. `codes(results)`
+lists the names of the results' error codes.
+"""
 
 from tinykraft_wire.protocol.messages.update_raft_voter import UpdateRaftVoterRequest
 

@@ -1,4 +1,13 @@
-"""Tests the WriteTxnMarkers handler, and what read_committed consumers see before and after a transaction's marker."""
+"""Tests the WriteTxnMarkers handler, and what read_committed consumers see before and after a transaction's marker.
+
+The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
+version)` returns the handler's response, `send` does not wait but collects the response in `answers`, `until` runs the clock
+until a condition holds, and `topic(name, partitions)` creates a topic. `codes(results)` lists the names of the results' error
+codes.
+
+From the Fetch tests: `request(wanted(topic, offset))` builds a Fetch, `BY_NAME` is a version that uses topic names, `parts` maps
+(topic, partition) to its response, and `values` lists the record values. Isolation level 1 is read_committed.
+"""
 
 from typing import Any
 
@@ -16,6 +25,7 @@ from .test_fetch import BY_NAME, parts, request, values, wanted
 
 
 def write(node: Node, value: bytes, producer_id: int = 7, sequence: int = 0, timestamp: int = 1000) -> None:
+    """Append a transactional record to partition 0 of t, without asking the transaction coordinator."""
     records = batch(
         value, timestamp=timestamp, producer_id=producer_id, producer_epoch=0, base_sequence=sequence, transactional=True
     )
@@ -23,11 +33,13 @@ def write(node: Node, value: bytes, producer_id: int = 7, sequence: int = 0, tim
 
 
 def marker(producer_id: int = 7, *indexes: int, topic: str = "t", **fields: Any) -> WritableTxnMarker:
+    """Build a marker for these partitions (by default 0). It aborts, unless `transaction_result` is true."""
     topics = [WritableTxnMarkerTopic(name=topic, partition_indexes=list(indexes or (0,)))]
     return WritableTxnMarker(producer_id=producer_id, topics=topics, **fields)
 
 
 def end(node: Node, *markers: WritableTxnMarker, version: int = 2) -> dict[int, list[str]]:
+    """Send the markers, and return the error names of the partitions by producer id."""
     response = node.ask(WriteTxnMarkersRequest(markers=list(markers)), version)
     return {
         result.producer_id: [code for topic in result.topics for code in codes(topic.partitions)] for result in response.markers
@@ -36,7 +48,7 @@ def end(node: Node, *markers: WritableTxnMarker, version: int = 2) -> dict[int, 
 
 @pytest.fixture
 def opened(node: Node) -> Node:
-    """A record without a transaction, one of an open transaction, and another without."""
+    """The node with three records in t-0. The one at offset 1 is in an open transaction of producer 7."""
     node.topic("t", 2)
     node.produce("t", b"before", timestamp=500)
     write(node, b"inside")
@@ -56,6 +68,10 @@ def test_each_partition_gets_its_own_error_code(opened: Node) -> None:
 
 @pytest.mark.parametrize(("version", "expected"), [(1, "NONE"), (2, "INVALID_PRODUCER_EPOCH")])
 def test_the_transaction_version_is_sent_from_version_2_on(opened: Node, version: int, expected: str) -> None:
+    """With transaction version 2 a marker must raise the producer's epoch.
+
+    This one does not, which shows whether the field arrived.
+    """
     assert end(opened, marker(transaction_version=2), version=version) == {7: [expected]}
 
 
@@ -122,7 +138,9 @@ def test_a_session_reports_a_new_last_stable_offset(opened: Node) -> None:
 
 
 @pytest.mark.parametrize(
-    ("timestamp", "uncommitted", "committed"), [(-1, 3, 1), (-2, 0, 0), (-3, 2, -1), (0, 0, 0), (600, 1, -1)]
+    # The timestamps -1, -2 and -3 mean latest, earliest and maximum. The other columns are the offsets found, or -1.
+    ("timestamp", "uncommitted", "committed"),
+    [(-1, 3, 1), (-2, 0, 0), (-3, 2, -1), (0, 0, 0), (600, 1, -1)],
 )
 def test_list_offsets_with_read_committed_ends_at_the_last_stable_offset(
     opened: Node, timestamp: int, uncommitted: int, committed: int

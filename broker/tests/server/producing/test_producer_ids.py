@@ -30,12 +30,14 @@ class Controller:
 
 
 def request_ids(ids: ProducerIds, answers: list[Answer], count: int) -> None:
+    """Ask for `count` ids. Each response is added to `answers` as (error name, producer id)."""
     for _ in range(count):
         ids.next_id(lambda code, producer_id: answers.append((code.name, producer_id)))
 
 
 def test_block_serves_waiting_and_later_requests() -> None:
     controller = Controller()
+    # The arguments after the controller are the broker's id and a function that returns its epoch.
     ids, responses = ProducerIds(controller, 1, lambda: 7), list[Answer]()
     request_ids(ids, responses, 2)
     assert (responses, len(controller.asked)) == ([], 1)

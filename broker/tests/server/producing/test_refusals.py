@@ -1,6 +1,11 @@
 """Tests the errors for gaps in a producer's sequence numbers.
 
 A gap that the broker caused by rejecting a batch with a transient error gets that same error. Any other gap is out of order.
+
+With pipelined batches, OUT_OF_ORDER_SEQUENCE_NUMBER would make librdkafka raise its epoch and resend batches that are already
+stored, which duplicates them. `Refusals` remembers the rejected batches, and its `error_to_report` chooses the error.
+
+The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk.
 """
 
 import pytest
@@ -14,11 +19,14 @@ OUT_OF_ORDER = ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
 
 
 def send(node: Node, sequence: int, producer_id: int = 7) -> ErrorCode:
+    """Produce one idempotent record with this sequence number, and return the error code."""
     records = batch(b"v", producer_id=producer_id, producer_epoch=0, base_sequence=sequence)
     return ErrorCode(node.produce_batch("t", records).error_code)
 
 
 def send_refused(node: Node, code: ErrorCode, *sequences: int) -> None:
+    """Send these sequence numbers while every append fails with `code`."""
+
     def refuse(*_: object) -> None:
         raise KafkaError(code, "for now")
 

@@ -1,6 +1,12 @@
 """Tests that a transactional Produce is verified with the coordinator before it is appended (KIP-890).
 
 A fake coordinator responds when and how the test chooses.
+
+The fixture `node` is a started broker with id 1 that runs without sockets on a simulated clock and disk. Its `ask(request,
+version)` returns the handler's response, and `topic(name, partitions)` creates a topic. `codes(results)` lists the names of the
+results' error codes. A `Client` is one connection to the broker. Its `feed` passes raw bytes to the broker, `go` disconnects,
+`correlation_ids` lists the responses so far, and `transport.reading` says whether the broker still reads from it. `frame(request,
+version, correlation_id)` encodes a request with its length prefix.
 """
 
 from collections.abc import Callable
@@ -28,11 +34,15 @@ from tinykraft_wire.protocol.messages.produce import PartitionProduceData, Produ
 from ..wire import Client, frame
 from ..world import Node, batch, codes, produce_request
 
+# Versions of Produce. With 11 the leader only verifies that the partition is in the transaction; with 12 it adds it.
 VERIFYING, ADDING = 11, 12
 
 
 class Coordinator:
-    """Stands in for `Peers.send`."""
+    """A fake transaction coordinator, in place of `Peers.send`.
+
+    `asked` has the transactions that it was asked about, and `waiting` the callbacks of the unanswered requests.
+    """
 
     def __init__(self, node: Node) -> None:
         self._node = node
@@ -48,7 +58,7 @@ class Coordinator:
         self._node.pass_time(1)
 
     def answer(self, *names: str) -> None:
-        """An error code for each partition of `t` that was asked about."""
+        """Respond to the oldest waiting request, with one error name for each partition of t that was asked about."""
         results = [
             AddPartitionsToTxnPartitionResult(partition_index=index, partition_error_code=ErrorCode[name])
             for index, name in zip(self.asked[-1].topics[0].partitions, names, strict=True)
@@ -71,6 +81,7 @@ def client(node: Node) -> Client:
 
 
 def records(sequence: int = 0, epoch: int = 0, value: bytes = b"v", producer_id: int = 7, **options: Any) -> bytes:
+    """Build a transactional batch of one record."""
     return batch(value, transactional=True, producer_id=producer_id, producer_epoch=epoch, base_sequence=sequence, **options)
 
 
@@ -88,6 +99,7 @@ def errors(client: Client, version: int = VERIFYING) -> list[str]:
 
 
 def end(node: Node, epoch: int, transaction_version: int = 0) -> None:
+    """Append an abort marker of producer 7 to partition 0."""
     node.services.replicas.append_marker(node.partition("t"), TxnMarker(7, epoch, 0, False, transaction_version))
 
 
@@ -121,6 +133,7 @@ def test_verification_blocks_only_its_own_connection(node: Node, client: Client,
 
 
 def test_waiting_for_verification_occupies_no_decoder(node: Node, coordinator: Coordinator) -> None:
+    """Batches for a compacted topic are checked in a small pool of decoders, which waiting requests must not exhaust."""
     node.topic("compacted", cleanup_policy="compact")
     for producer_id in range(10):
         Client(node).send(request(records(producer_id=producer_id), topic="compacted"), VERIFYING)
@@ -291,6 +304,7 @@ def test_control_batch_from_a_client_is_rejected(client: Client, coordinator: Co
 
 def test_disabling_verification_does_not_disable_adding_partitions(node: Node, client: Client, coordinator: Coordinator) -> None:
     off = AlterableConfig(name="transaction.partition.verification.enable", value="false")
+    # Without a name: all brokers.
     altered = node.ask(IncrementalAlterConfigsRequest(resources=[AlterConfigsResource(resource_type=4, configs=[off])]))
     assert codes(altered.responses) == ["NONE"]
     client.send(request(records()), VERIFYING)

@@ -1,4 +1,13 @@
-"""Tests byte-rate quotas on a broker with a simulated clock: which quota applies, who shares it, and the resulting rates."""
+"""Tests byte-rate quotas on a broker with a simulated clock: which quota applies, who shares it, and the resulting rates.
+
+`User(node, name)` is a connection of that user (by default alice) with the client id "c": `feed` passes it raw bytes, `ask` and
+`answer` wait for a response, and `go` disconnects. A "muted" connection is not read during its throttle time (KIP-219).
+
+A `Node` (or `running(...)`, with other settings) is a started broker with id 1 that runs without sockets on a simulated clock and
+disk. Its `ask(request, version)` returns the handler's response, and `services.metadata.image` is the current cluster metadata.
+`codes(results)` lists the names of the results' error codes. `frame(request, version, correlation_id)` encodes a request with its
+length prefix.
+"""
 
 from collections.abc import Iterator
 
@@ -15,6 +24,7 @@ from ..wire import frame
 from ..world import Node, batch, codes, produce_request, running
 
 Entity = dict[str, str | None]
+# From the most specific entity to the least. None is the default entity, which matches any name.
 PRECEDENCE: list[Entity] = [
     {"user": "alice", "client-id": "c"},
     {"user": "alice", "client-id": None},
@@ -35,6 +45,7 @@ def node() -> Iterator[Node]:
 
 
 def alter(node: Node, entity: Entity, value: float | None, key: str = PRODUCER_BYTE_RATE, *, validate_only: bool = False) -> str:
+    """Set an entity's quota, or remove it with None, and return the name of the error code."""
     parts = [EntityData(entity_type=kind, entity_name=name) for kind, name in entity.items()]
     entry = EntryData(entity=parts, ops=[OpData(key=key, value=value or 0, remove=value is None)])
     return codes(node.ask(AlterClientQuotasRequest(entries=[entry], validate_only=validate_only)).entries)[0]
@@ -73,6 +84,8 @@ def test_least_recently_used_rate_is_evicted_at_the_limit(node: Node, monkeypatc
 
 
 @pytest.mark.parametrize(
+    # A component is (entity type, match type, name); match type 0 is exact, 1 the default entity, and 2 any. `expected` has the
+    # positions in PRECEDENCE, from 1, or is None for an invalid filter.
     ("components", "strict", "expected"),
     [
         ([], False, range(1, 9)),
@@ -107,6 +120,7 @@ def test_throttled_producer_is_answered_at_once_and_then_muted(node: Node) -> No
     alice, request = User(node), produce_request("t", batch(bytes(15_000)), acks=1)
     size = len(frame(request, 12)) - 4
     alice.feed(frame(request, 12) * 2)
+    # At 1000 bytes per second, the 10-second window allows 10,000 bytes, and each further byte costs 1 ms.
     assert alice.answer(request, 12).throttle_time_ms == size - 10_000
     node.pass_time(size - 10_001)
     assert (node.partition("t").log.log_end_offset, alice.transport.reading) == (1, False)
@@ -123,6 +137,7 @@ def test_a_producer_that_ignores_its_throttle_time_gets_its_rate(node: Node, ack
     alice, data = User(node), frame(produce_request("t", batch(bytes(2000)), acks=acks), 12)
     alice.feed(data * 400)
     node.pass_time(60_000)
+    # The bytes that were appended, in seconds' worth of the quota.
     assert 55 < node.partition("t").log.log_end_offset * len(data) / 10_000 < 75
 
 

@@ -1,4 +1,13 @@
-"""Tests which connections are closed when a connection limit is exceeded, mostly with fake connections."""
+"""Tests which connections are closed when a connection limit is exceeded, mostly with fake connections.
+
+A new connection is never refused, because it may come from another node of the cluster (a "peer"). Instead `enforce(connections,
+now_ms)` closes the least recently used clients. Up to `NEWCOMERS_MAX` connections younger than `NEWCOMER_MS` may exceed the
+limit. `connected` is a dict used as an ordered set.
+
+A `Node` (or `running(...)`, with other settings) is a started broker with id 1 that runs without sockets on a simulated clock and
+disk. It is also the controller, and the only voter of its quorum. A `Client` is one connection to the broker. Its `feed` passes
+raw bytes to the broker, and `transport.aborted` says whether the broker has dropped it.
+"""
 
 from dataclasses import dataclass, field
 
@@ -10,7 +19,7 @@ from tinykraft.server.quotas.connection_quotas import NEWCOMER_MS, NEWCOMERS_MAX
 from ..wire import Client
 from ..world import running
 
-LATER_MS = 10 * NEWCOMER_MS
+LATER_MS = 10 * NEWCOMER_MS  # a time at which no connection opened at 0 is new any more
 
 
 @dataclass(eq=False)
@@ -36,6 +45,7 @@ class FakeClient:
 
 
 def quotas(open_max: int = 10_000, **settings: str) -> ConnectionQuotas:
+    """Build the limits from these settings (underscores for dots). `open_max` is what the file descriptors allow."""
     given = {name.replace("_", "."): value for name, value in settings.items()}
     return ConnectionQuotas(BrokerConfig(SHIPPED | given), open_max)
 

@@ -1,4 +1,8 @@
-"""Unit tests of the memory budget for large requests: it stays bounded, is fair, and never deadlocks."""
+"""Unit tests of the memory budget for large requests: it stays bounded, is fair, and never deadlocks.
+
+A request's `Share` is its reservation in the `Budget`. `grow(size)` enlarges it to that size, or returns False and queues the
+request; `give_back` releases it. One request at a time may exceed the limit, so that incomplete requests cannot deadlock.
+"""
 
 import random
 
@@ -24,7 +28,7 @@ def test_only_one_request_may_exceed_the_limit() -> None:
     assert first.share.grow(60)
     assert second.share.grow(40)
     assert not budget.is_contended
-    assert third.share.grow(500), "one may be larger than the budget: else it could never come"
+    assert third.share.grow(500), "one request may exceed the budget, or it could never be served"
     assert not fourth.share.grow(1)
     assert (budget.is_contended, fourth.share.is_waiting, fourth.granted) == (True, True, 0)
     third.share.give_back()
@@ -70,12 +74,12 @@ def test_random_interleavings_finish_within_the_bound(seed: int) -> None:
     left = list(requests)
     while left:
         able = [request for request in left if not request.share.is_waiting]
-        assert able, "all of them wait for each other"
+        assert able, "deadlock: every request is waiting"
         request = rng.choice(able)
         if request.share.held_bytes == request.size or rng.randrange(20) == 0:
             request.share.give_back()
             left.remove(request)
         else:
             request.share.grow(min(request.size, request.share.held_bytes + rng.randint(1, 300)))
-        assert budget.used_bytes <= 1000 + 700
+        assert budget.used_bytes <= 1000 + 700  # the limit plus the largest request
     assert budget.used_bytes == 0

@@ -1,6 +1,15 @@
 """Tests ACL checks across several requests: revocation during a session or a wait, peers, envelopes and large requests.
 
 The error of each single API is compared with Apache Kafka in tests/conformance/test_permissions.py.
+
+`GUARDED` turns ACLs on and makes ANONYMOUS, who sends the node's own `ask`, a super user. `User(node)` is a connection of alice,
+and `grant(node, acl(operation, resource type, name))` adds an ACL for her. A peer is a connection that counts as another node of
+the cluster, and an envelope is a client's request that a broker forwards to the controller (KIP-590).
+
+A `Node` (or `running(...)`, with other settings) is a started broker with id 1 that runs without sockets on a simulated clock and
+disk. It is also the controller, and the only voter of its quorum. The node's `ask(request, version)` returns the handler's
+response, and `services.metadata.image` is the current cluster metadata. `codes(results)` lists the names of the results' error
+codes.
 """
 
 from collections.abc import Iterator
@@ -25,7 +34,7 @@ from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataR
 from ..guarded import GUARDED, User, acl, fetch, grant
 from ..world import Node, batch, codes, produce_request, running
 
-ALICE = b"\0\0\x05User\x06alice\0\0"
+ALICE = b"\0\0\x05User\x06alice\0\0"  # the principal User:alice, serialised as in an envelope
 DENIED = "TOPIC_AUTHORIZATION_FAILED"
 
 
@@ -42,6 +51,7 @@ def fetched(response: Any) -> list[tuple[str, bool]]:
 
 
 def test_a_row_without_a_permission_is_for_nodes_only() -> None:
+    """A row of the API table that states no permission defaults to CLUSTER_ACTION, and no real row relies on that default."""
     assert Api(ApiKey.HEARTBEAT, 0, 4, 4).permission == CLUSTER_ACTION
     assert not [api.title for api in TABLE if api.permission is UNSTATED]
 
@@ -71,8 +81,10 @@ def test_a_session_follows_the_permissions(node: Node) -> None:
     ]
     assert node.clock.now_ms - began_ms >= 500
     assert node.services.authorizer.denials[ResourceType.TOPIC] == 1
+    # Another user gains nothing by taking over the session.
     assert fetched(User(node, "bob").ask(fetch(session_id=first.session_id, session_epoch=2), 12)) == [(DENIED, False)] * 2
     names = dict.fromkeys(("resource_name_filter", "principal_filter", "host_filter"))
+    # Delete all DENY rules. In a filter, 1 and None mean any.
     denials = DeleteAclsFilter(resource_type_filter=1, operation=1, permission_type=AclPermissionType.DENY, **names)
     node.ask(DeleteAclsRequest(filters=[denials]))
     assert fetched(alice.ask(fetch(session_id=first.session_id, session_epoch=3), 12)) == [("NONE", True), ("NONE", False)]
@@ -145,6 +157,7 @@ def test_envelope_checks_the_permissions_of_both_broker_and_client(node: Node) -
     assert forward(ALICE, there, sender="alice") == "CLUSTER_AUTHORIZATION_FAILED"
     assert {forward(wrong, there) for wrong in (b"", ALICE[:-3], b"\0\1" + ALICE[2:])} == {"PRINCIPAL_DESERIALIZATION_FAILURE"}
     assert forward(ALICE, b"\x01") == "INVALID_REQUEST"
+    # From another host the envelope is accepted, but the deletion inside it is denied.
     assert forward(ALICE, bytes([10, 0, 0, 8])) == "NONE"
     assert "t" in node.services.metadata.image.topics
     assert forward(ALICE, there) == "NONE"
@@ -157,6 +170,7 @@ def test_envelope_checks_the_permissions_of_both_broker_and_client(node: Node) -
 
 
 def test_split_request_is_authorized_in_every_part(node: Node) -> None:
+    """A request for many topics is handled in several parts."""
     grant(node, acl("CREATE", "TOPIC", "n249"))
     topics = [CreatableTopic(name=f"n{number}", num_partitions=1, replication_factor=1) for number in range(250)]
     assert codes(User(node).ask(CreateTopicsRequest(topics=topics, timeout_ms=1000), 7).topics) == [DENIED] * 249 + ["NONE"]
@@ -179,7 +193,7 @@ def test_many_acls_are_created_denials_first_and_answered_in_their_order(node: N
             principal_filter=None,
             host_filter=None,
             operation=1,
-            permission_type=1 + 2 * (number % 2),
+            permission_type=1 + 2 * (number % 2),  # alternately ANY and ALLOW
         )
         for number, name in enumerate(names)
     ]

@@ -1,4 +1,8 @@
-"""Unit tests of `ssl.principal.mapping.rules`, which map the subject of a certificate to a user name."""
+"""Unit tests of `ssl.principal.mapping.rules`, which map the subject of a certificate to a user name.
+
+A rule is `RULE:pattern/replacement/` with an optional L or U for lower or upper case, or `DEFAULT` for the whole subject.
+Patterns and replacements have Java's syntax, as in Kafka.
+"""
 
 import pytest
 from tinykraft.config import ConfigError
@@ -16,8 +20,8 @@ SUBJECT = "CN=Alice,OU=shop/web,O=Example"
         ("RULE:^CN=(.*?),OU=bank.*$/$1/U , RULE:^CN=(.*?),OU=(.*?),.*$/$1@$2/L,\n DEFAULT", "alice@shop/web"),
         (r"RULE:^CN=(\w{1,9}),OU=shop\/web,.*/web\/$1/U,", "WEB/ALICE"),
         ("RULE:CN=(?<user>[^,]+)(?<=e),.*/${user}/", "Alice"),
-        (r"RULE:CN=([^,]+)(x)?,.*/$10$2$3\$1/", "Alice0$3$1"),
-        ("RULE:CN=([^,]+)/$1/", None),
+        (r"RULE:CN=([^,]+)(x)?,.*/$10$2$3\$1/", "Alice0$3$1"),  # $10 is group 1 and a 0; there is no group 3
+        ("RULE:CN=([^,]+)/$1/", None),  # matches only a part of the subject
     ],
 )
 def test_the_first_rule_that_matches_the_whole_subject_applies(rules: str, name: str | None) -> None:
