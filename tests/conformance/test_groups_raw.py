@@ -1,4 +1,10 @@
-"""Conformance tests of the classic group protocol with raw requests, against tinykraft and Apache Kafka."""
+"""Conformance tests of the classic group protocol with raw requests, against tinykraft and Apache Kafka.
+
+The fixture `target` is a running broker: each test runs once against tinykraft (our broker) and once against Apache Kafka.
+`make_topic(partitions, **settings)` creates a topic and returns its name. `Raw` is one connection without retries: `ask(request,
+version)` sends a request, by default in its newest version, and returns the response. `send` and `receive` do the two halves
+separately, and `is_answered(seconds)` says whether a response arrives in that time.
+"""
 
 import time
 from collections.abc import Callable, Iterator
@@ -30,11 +36,16 @@ from .conftest import SESSION_TIMEOUT_MS, SHORT_SESSION_MS, Target
 from .raw import TIMEOUT_SECONDS, Raw
 
 MakeTopic = Callable[..., str]
+# An encoded consumer subscription: version 0, the single topic "t", and no user data.
 SUBSCRIPTION = b"\0\0\0\0\0\1\0\1t\xff\xff\xff\xff"
 
 
 class Member:
-    """A group member with its own connection, because a pending JoinGroup blocks the connection."""
+    """A group member with its own connection, because a pending JoinGroup blocks the connection.
+
+    `instance` makes it a static member, and `options` override request fields. `heartbeat`, `commit` and `leave` return the name
+    of the error code.
+    """
 
     def __init__(self, target: Target, group: str, *, instance: str | None = None, protocols: str = "range") -> None:
         self.raw = Raw(target)
@@ -117,7 +128,7 @@ NewMember = Callable[..., Member]
 
 
 def is_loaded(raw: Raw, group: str) -> bool:
-    """Whether the coordinator is known, and has loaded the partitions that keep this group and all others."""
+    """Whether the coordinator is known and has loaded all of `__consumer_offsets`, which 50 made-up group ids cover."""
     if raw.ask(FindCoordinatorRequest(coordinator_keys=[group])).coordinators[0].error_code:
         return False
     everywhere = DescribeGroupsRequest(groups=[f"somewhere-{number}" for number in range(50)])
@@ -153,7 +164,7 @@ def rebalances(member: Member) -> None:
         time.sleep(0.02)
 
 
-def stable(*members: Member) -> None:
+def make_stable(*members: Member) -> None:
     """Bring the group to the Stable state. The first member leads, and each member's assignment is its index."""
     first, *others = members
     first.join()
@@ -174,39 +185,39 @@ def stable(*members: Member) -> None:
 
 
 def test_members_join_sync_and_leave_through_successive_generations(member: NewMember) -> None:
-    alice, two = member(), member()
+    alice, bob = member(), member()
     alone = alice.join()
     assert (alone.generation_id, alone.protocol_type, alone.protocol_name) == (1, "consumer", "range")
     assert alone.leader == alone.member_id == alice.member_id
     assert [(found.member_id, found.metadata) for found in alone.members] == [(alice.member_id, SUBSCRIPTION)]
     synced = alice.sync({alice: b"alone"})
     assert (synced.assignment, synced.protocol_type, synced.protocol_name) == (b"alone", "consumer", "range")
-    two.ask_to_join()
-    assert not two.raw.is_answered(0.3)
+    bob.ask_to_join()
+    assert not bob.raw.is_answered(0.3)
     assert alice.heartbeat() == "REBALANCE_IN_PROGRESS"
     alice.ask_to_join()
-    leader, follower = alice.joined(), two.joined()
+    leader, follower = alice.joined(), bob.joined()
     assert (leader.generation_id, follower.generation_id) == (2, 2)
-    assert {found.member_id for found in leader.members} == {alice.member_id, two.member_id}
+    assert {found.member_id for found in leader.members} == {alice.member_id, bob.member_id}
     assert (follower.members, follower.leader) == ([], alice.member_id)
-    two.ask_to_sync()
-    assert not two.raw.is_answered(0.3)
+    bob.ask_to_sync()
+    assert not bob.raw.is_answered(0.3)
     assert alice.sync({alice: b"first"}).assignment == b"first"
-    assert two.raw.receive().assignment == b""
-    assert (alice.heartbeat(), two.heartbeat()) == ("NONE", "NONE")
+    assert bob.raw.receive().assignment == b""
+    assert (alice.heartbeat(), bob.heartbeat()) == ("NONE", "NONE")
     # A repeated join of a follower gets the same response, whereas that of the leader starts a rebalance.
-    assert two.join().generation_id == 2
-    assert two.sync().assignment == b""
+    assert bob.join().generation_id == 2
+    assert bob.sync().assignment == b""
     alice.ask_to_join()
-    rebalances(two)
-    assert two.leave() == "NONE"
+    rebalances(bob)
+    assert bob.leave() == "NONE"
     assert [found.member_id for found in alice.joined().members] == [alice.member_id]
 
 
 def test_unknown_members_and_stale_generations_are_rejected(member: NewMember, make_topic: MakeTopic) -> None:
     topic = make_topic()
     alice = member()
-    stable(alice)
+    make_stable(alice)
     assert alice.heartbeat(generation_id=5) == "ILLEGAL_GENERATION"
     assert alice.heartbeat(member_id="stranger") == "UNKNOWN_MEMBER_ID"
     assert alice.heartbeat(group_id="no-such-group") == "UNKNOWN_MEMBER_ID"
@@ -231,7 +242,7 @@ def test_commit_is_rejected_until_the_group_has_synced(member: NewMember, make_t
     alice = member()
     alice.join()
     assert alice.commit(topic, 1) == "REBALANCE_IN_PROGRESS"
-    # The same metadata again: the same generation.
+    # Joining again with the same metadata keeps the generation.
     assert alice.join().generation_id == alice.generation
     alice.sync({alice: b""})
     assert alice.commit(topic, 1) == "NONE"
@@ -239,16 +250,16 @@ def test_commit_is_rejected_until_the_group_has_synced(member: NewMember, make_t
 
 def test_offset_metadata_is_limited_to_4096_utf16_units(member: NewMember, make_topic: MakeTopic) -> None:
     topic, alice = make_topic(), member()
-    stable(alice)
-    assert alice.commit(topic, 1, metadata="글" * 4096) == "NONE"
+    make_stable(alice)
+    assert alice.commit(topic, 1, metadata="글" * 4096) == "NONE"  # Three bytes in UTF-8, but one UTF-16 unit.
     assert alice.commit(topic, 1, metadata="x" * 4097) == "OFFSET_METADATA_TOO_LARGE"
-    assert alice.commit(topic, 1, metadata="😀" * 2049) == "OFFSET_METADATA_TOO_LARGE"
+    assert alice.commit(topic, 1, metadata="😀" * 2049) == "OFFSET_METADATA_TOO_LARGE"  # An emoji is two UTF-16 units.
     assert alice.commit(topic, 1, metadata="😀" * 2048) == "NONE"
 
 
 def test_invalid_join_requests_are_rejected(member: NewMember) -> None:
-    alice, two = member(), member()
-    stable(alice)
+    alice, bob = member(), member()
+    make_stable(alice)
     for options, code in [
         ({"protocol_type": "connect"}, ErrorCode.INCONSISTENT_GROUP_PROTOCOL),
         ({"protocols": []}, ErrorCode.INCONSISTENT_GROUP_PROTOCOL),
@@ -260,26 +271,27 @@ def test_invalid_join_requests_are_rejected(member: NewMember) -> None:
         ({"member_id": "made-up", "group_id": "no-such-group"}, ErrorCode.UNKNOWN_MEMBER_ID),
         ({"member_id": "made-up", "group_instance_id": "i"}, ErrorCode.UNKNOWN_MEMBER_ID),
     ]:
-        response = two.raw.ask(two.request(**options))
+        response = bob.raw.ask(bob.request(**options))
         assert ErrorCode(response.error_code) is code, options
 
 
 def test_rejoining_static_member_fences_its_predecessor(member: NewMember, make_topic: MakeTopic) -> None:
     topic = make_topic()
-    alice, two = member(instance="one"), member(instance="two")
-    stable(alice, two)
+    alice, bob = member(instance="one"), member(instance="two")
+    make_stable(alice, bob)
     again = member(instance="two")
     back = again.join()
     assert (back.generation_id, back.leader, back.members, back.skip_assignment) == (2, alice.member_id, [], False)
-    assert again.member_id != two.member_id
+    assert again.member_id != bob.member_id
     assert again.sync().assignment == b"1"
     assert alice.heartbeat() == again.heartbeat() == "NONE"
-    assert two.heartbeat() == "FENCED_INSTANCE_ID"
-    assert two.commit(topic, 1) == "FENCED_INSTANCE_ID"
-    assert two.leave() == "FENCED_INSTANCE_ID"
-    assert two.sync().error_code == ErrorCode.FENCED_INSTANCE_ID
-    assert two.join().error_code == ErrorCode.FENCED_INSTANCE_ID
-    # The leader that comes again may skip the assignment; an old client is not told that it leads.
+    assert bob.heartbeat() == "FENCED_INSTANCE_ID"
+    assert bob.commit(topic, 1) == "FENCED_INSTANCE_ID"
+    assert bob.leave() == "FENCED_INSTANCE_ID"
+    assert bob.sync().error_code == ErrorCode.FENCED_INSTANCE_ID
+    assert bob.join().error_code == ErrorCode.FENCED_INSTANCE_ID
+    # A returning static leader is told to skip the assignment. Version 8 lacks that flag, so its response names the previous
+    # member id as the leader instead.
     leader = member(instance="one")
     old = leader.raw.ask(leader.request(), 8)
     assert (old.generation_id, old.leader, old.members) == (2, alice.member_id, [])
@@ -290,35 +302,35 @@ def test_rejoining_static_member_fences_its_predecessor(member: NewMember, make_
 
 
 def test_pending_join_of_a_replaced_static_member_is_fenced(member: NewMember) -> None:
-    alice, two = member(instance="one"), member(instance="two")
-    stable(alice)
-    two.ask_to_join()
-    assert not two.raw.is_answered(0.3)
+    alice, bob = member(instance="one"), member(instance="two")
+    make_stable(alice)
+    bob.ask_to_join()
+    assert not bob.raw.is_answered(0.3)
     other = member(instance="two")
     other.ask_to_join()
-    assert two.joined().error_code == ErrorCode.FENCED_INSTANCE_ID
+    assert bob.joined().error_code == ErrorCode.FENCED_INSTANCE_ID
     alice.ask_to_join()
     assert alice.joined().generation_id == other.joined().generation_id == 2
 
 
 def test_protocol_with_the_most_votes_is_chosen(member: NewMember) -> None:
-    alice, two, three = (member(protocols=names) for names in ("a,b", "c,b,a", "b,a"))
+    alice, bob, carol = (member(protocols=names) for names in ("a,b", "c,b,a", "b,a"))
     alice.join()
     assert alice.sync({alice: b""}, protocol_name="a").error_code == 0
-    two.ask_to_join()
-    three.ask_to_join()
+    bob.ask_to_join()
+    carol.ask_to_join()
     alice.ask_to_join()
-    assert {found.joined().protocol_name for found in (alice, two, three)} == {"b"}
+    assert {found.joined().protocol_name for found in (alice, bob, carol)} == {"b"}
 
 
 def test_leave_group_returns_an_error_code_for_each_member(member: NewMember, target: Target) -> None:
-    alice, two = member(instance="one"), member()
-    stable(alice, two)
+    alice, bob = member(instance="one"), member()
+    make_stable(alice, bob)
     identities = [
         MemberIdentity(member_id="stranger"),
         MemberIdentity(member_id="", group_instance_id="nobody"),
         MemberIdentity(member_id="", group_instance_id="one"),
-        MemberIdentity(member_id=two.member_id),
+        MemberIdentity(member_id=bob.member_id),
     ]
     with Raw(target) as admin:
         response = admin.ask(LeaveGroupRequest(group_id=alice.group, members=identities))
@@ -349,32 +361,33 @@ def test_pending_member_can_leave_before_it_has_joined(member: NewMember, target
 
 
 def test_silent_member_is_removed_after_its_session_timeout(member: NewMember) -> None:
-    alice, two = member(), member()
-    stable(alice, two)
+    alice, bob = member(), member()
+    make_stable(alice, bob)
     deadline = time.monotonic() + TIMEOUT_SECONDS
     while alice.heartbeat() == "NONE":
         assert time.monotonic() < deadline
         time.sleep(0.2)
     assert alice.heartbeat() == "REBALANCE_IN_PROGRESS"
-    assert two.heartbeat() == "UNKNOWN_MEMBER_ID"
+    assert bob.heartbeat() == "UNKNOWN_MEMBER_ID"
     assert [found.member_id for found in alice.join().members] == [alice.member_id]
 
 
 def test_member_that_does_not_rejoin_is_removed_after_the_rebalance_timeout(member: NewMember) -> None:
-    alice, two = member(), member()
-    stable(alice, two)
-    # The largest time-out of the members counts; both have the same now.
-    two.ask_to_join(rebalance_timeout_ms=3000)
-    assert two.joined().generation_id == two.generation
+    alice, bob = member(), member()
+    make_stable(alice, bob)
+    # Bob rejoins with a timeout of 3 s. His metadata is unchanged, so nothing rebalances and his 20 s stay in force.
+    bob.ask_to_join(rebalance_timeout_ms=3000)
+    assert bob.joined().generation_id == bob.generation
     alice.ask_to_join(rebalance_timeout_ms=3000)
-    # Nobody's metadata changed, so only the leader is known to have the shorter one; the other's 20 s hold.
+    # The leader's rejoin starts a rebalance, which waits for the largest timeout of all members: Bob's 20 s.
     assert not alice.raw.is_answered(4)
-    two.ask_to_join(rebalance_timeout_ms=3000)
-    assert alice.joined().generation_id == two.joined().generation_id == 3
-    assert alice.sync({alice: b"", two: b""}).error_code == 0
+    bob.ask_to_join(rebalance_timeout_ms=3000)
+    assert alice.joined().generation_id == bob.joined().generation_id == 3
+    # Both timeouts are 3 s now. Bob misses the next rebalance and is removed.
+    assert alice.sync({alice: b"", bob: b""}).error_code == 0
     alice.ask_to_join(rebalance_timeout_ms=3000)
     assert [found.member_id for found in alice.joined().members] == [alice.member_id]
-    assert two.heartbeat() == "UNKNOWN_MEMBER_ID"
+    assert bob.heartbeat() == "UNKNOWN_MEMBER_ID"
 
 
 def test_group_without_members_stores_offsets(target: Target, member: NewMember, make_topic: MakeTopic) -> None:
@@ -395,8 +408,8 @@ def test_group_without_members_stores_offsets(target: Target, member: NewMember,
 
 def test_offsets_and_groups_are_deleted_only_when_unused(target: Target, member: NewMember) -> None:
     alice = member()
-    topics = {name: make(target, name) for name in ("t", "u")}
-    stable(alice)
+    topics = {name: ensure_topic(target, name) for name in ("t", "u")}
+    make_stable(alice)
     for topic in topics.values():
         assert alice.commit(topic, 3) == "NONE"
 
@@ -427,8 +440,8 @@ def test_offsets_and_groups_are_deleted_only_when_unused(target: Target, member:
         assert (older.group_state, older.error_code) == ("Dead", 0)
 
 
-def make(target: Target, name: str) -> str:
-    """A topic of exactly this name."""
+def ensure_topic(target: Target, name: str) -> str:
+    """Create the topic of exactly this name unless it exists, and return the name."""
     from confluent_kafka.admin import AdminClient, NewTopic
 
     admin = AdminClient({"bootstrap.servers": target.bootstrap_servers})
@@ -439,17 +452,18 @@ def make(target: Target, name: str) -> str:
 
 def test_describe_groups_shows_member_metadata_only_in_a_stable_group(target: Target, member: NewMember) -> None:
     alice = member(instance="one")
-    stable(alice)
+    make_stable(alice)
     with Raw(target) as admin:
         request = DescribeGroupsRequest(groups=[alice.group], include_authorized_operations=True)
         (group,) = admin.ask(request).groups
         assert (group.group_state, group.protocol_type, group.protocol_data) == ("Stable", "consumer", "range")
-        # READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS.
+        # 3400 is the bit mask of READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS and ALTER_CONFIGS.
         assert group.authorized_operations == 3400
         (found,) = group.members
         assert (found.member_id, found.group_instance_id) == (alice.member_id, "one")
         assert (found.client_id, found.client_host) == ("raw", "/127.0.0.1")
         assert (found.member_metadata, found.member_assignment) == (SUBSCRIPTION, b"0")
+        # Rejoining with other metadata (an empty subscription) starts a rebalance.
         alice.raw.ask(alice.request(protocols=[JoinGroupRequestProtocol(name="range", metadata=b"\0\0\0\0\0\0\0\0\0\0")]))
         (group,) = admin.ask(DescribeGroupsRequest(groups=[alice.group])).groups
         assert (group.group_state, group.protocol_data) == ("CompletingRebalance", "")

@@ -23,6 +23,7 @@ def broker() -> Iterator[BrokerProcess]:
 
 
 def consumer(broker: BrokerProcess, given: list[set[int]], **config: object) -> Consumer:
+    """Subscribe a member of the group "g" to the topic "t". Each assignment that it receives is appended to `given`."""
     settings: dict[str, object] = {
         "bootstrap.servers": broker.bootstrap_servers,
         "group.id": "g",
@@ -66,7 +67,7 @@ def test_stable_group_survives_a_broker_restart_without_a_rebalance(broker: Brok
                 values.append(message.value())
         return len(values) == 2
 
-    poll_until([], read)
+    poll_until([], read)  # `read` polls the members itself.
     assert [len(assignments) for assignments in given] == before
     kept = members[0].committed([TopicPartition("t", 0)], timeout=TIMEOUT_SECONDS)[0]
     assert (kept.offset, kept.metadata) == (7, "note")
@@ -88,7 +89,7 @@ def test_offsets_and_static_members_survive_a_restart_of_broker_and_member(broke
     broker.start()
     admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers})
     described = admin.describe_consumer_groups(["g"])["g"].result(TIMEOUT_SECONDS)
-    # A static member does not leave, and its session began anew with the load.
+    # A static member does not leave on close, and its session timeout restarted when the broker loaded the group.
     assert [group_member.group_instance_id for group_member in described.members] == ["one"]
     again = consumer(broker, given, **{"group.instance.id": "one"})
     poll_until([again], lambda: len(again.assignment()) == 2)

@@ -1,6 +1,9 @@
 """Runs the scenarios of java/Scenarios.java with the unmodified Java 4.3.1 clients, against tinykraft and Apache Kafka.
 
 Each scenario prints its results, which must equal the lines listed here.
+
+The fixture `target` is a running broker: each test runs once against tinykraft (our broker) and once against Apache Kafka.
+`target.fresh(prefix)` returns an unused name. The fixture `kafka_jars` skips a test if Apache Kafka's jars are missing.
 """
 
 from pathlib import Path
@@ -18,8 +21,11 @@ CODECS = [
     for codec in ("none", "gzip", "snappy", "lz4", "zstd")
     for acks in ("0", "1", "all")
 ]
+# One consumer holds all 4 partitions, then two hold 2 each, and an offset is committed with Korean metadata ("memo").
 GROUPS = ["alone holds=4", "together first=2 second=2 revoked=2", "committed offset=7 metadata=메모"]
+# A restarted static member gets the same partitions without a rebalance.
 STATIC = ["came back same=true rebalanced=false"]
+# One line for each call of the Admin client. "refused" lines are invalid attempts to create a topic.
 ADMIN = [
     "nodes=1 controller=1",
     "refused TopicExistsException",

@@ -1,6 +1,10 @@
 """Runs Kafka's own command line tools, unmodified, against tinykraft and Apache Kafka, and checks what they print.
 
-The last test lists the commands whose output is identical for both brokers once ids and ports are masked.
+The last test checks the commands whose output is identical for both brokers once ids and ports are masked.
+
+The fixture `target` is a running broker: each test runs once against tinykraft (our broker) and once against Apache Kafka. `ours`
+and `apache_kafka` are those two brokers. `make_topic(partitions, **settings)` creates a topic and returns its name. `Member` is a
+confluent-kafka consumer in a group, `send` produces values, and `eventually` waits for a condition.
 """
 
 import re
@@ -19,12 +23,12 @@ MakeTopic = Callable[..., str]
 
 def run(name: str, target: Target, *arguments: str, stdin: str = "") -> str:
     """Run a tool and return its standard output. If the tool fails, the test fails with all of its output."""
-    done = run_raw(name, target, *arguments, stdin=stdin)
+    done = run_unchecked(name, target, *arguments, stdin=stdin)
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout
 
 
-def run_raw(name: str, target: Target, *arguments: str, stdin: str = "") -> "subprocess.CompletedProcess[str]":
+def run_unchecked(name: str, target: Target, *arguments: str, stdin: str = "") -> "subprocess.CompletedProcess[str]":
     return tool(name, "--bootstrap-server", target.bootstrap_servers, *arguments, stdin=stdin)
 
 
@@ -43,12 +47,12 @@ def test_topics_tool_creates_alters_and_deletes_a_topic(target: Target) -> None:
     assert len(re.findall(r"Leader: 1\s+Replicas: 1\s+Isr: 1", described)) == 3
     run("topics", target, "--alter", "--topic", name, "--partitions", "4")
     assert "PartitionCount: 4" in run("topics", target, "--describe", "--topic", name)
-    again = run_raw("topics", target, "--create", "--topic", name)
+    again = run_unchecked("topics", target, "--create", "--topic", name)
     assert again.returncode != 0
     assert f"Topic '{name}' already exists." in again.stdout + again.stderr
     run("topics", target, "--delete", "--topic", name)
     eventually(lambda: name not in run("topics", target, "--list").split())
-    absent = run_raw("topics", target, "--describe", "--topic", name)
+    absent = run_unchecked("topics", target, "--describe", "--topic", name)
     assert absent.returncode != 0
     assert "does not exist as expected" in absent.stdout + absent.stderr
 
@@ -61,7 +65,7 @@ def test_topics_tool_reports_no_under_replicated_or_unavailable_partitions(targe
 
 def test_console_consumer_reads_what_the_console_producer_wrote(target: Target, make_topic: MakeTopic) -> None:
     topic = make_topic()
-    lines = "a:하나\nb:two\nc:셋\n"
+    lines = "a:하나\nb:two\nc:셋\n"  # Korean for "one" and "three".
     reader = ("--reader-property", "parse.key=true", "--reader-property", "key.separator=:")
     run("console-producer", target, "--topic", topic, *reader, "--compression-codec", "zstd", stdin=lines)
     shown = ("--formatter-property", "print.key=true", "--formatter-property", "print.offset=true")
@@ -74,10 +78,11 @@ def test_console_consumer_in_a_group_commits_its_offsets(target: Target, make_to
     send(target, topic, [b"%d" % number for number in range(20)])
     run("console-consumer", target, "--topic", topic, "--from-beginning", "--group", group, "--max-messages", "20")
     described = run("consumer-groups", target, "--describe", "--group", group)
+    # The columns are GROUP, TOPIC, PARTITION, CURRENT-OFFSET, LOG-END-OFFSET and LAG. All records are in one partition.
     rows = [row for row in table(described) if row[0] == group]
     assert {(row[1], row[3], row[5]) for row in rows if row[3] == row[4] != "0"} <= {(topic, "20", "0")}
     assert sum(int(row[3]) for row in rows) == 20
-    assert "has no active members" in run_raw("consumer-groups", target, "--describe", "--group", group).stderr
+    assert "has no active members" in run_unchecked("consumer-groups", target, "--describe", "--group", group).stderr
 
 
 def test_consumer_groups_tool_describes_members_and_state(target: Target, make_topic: MakeTopic) -> None:
@@ -87,7 +92,7 @@ def test_consumer_groups_tool_describes_members_and_state(target: Target, make_t
     members = [
         row for row in table(run("consumer-groups", target, "--describe", "--group", group, "--members")) if row[0] == group
     ]
-    assert [(row[3], row[4]) for row in members] == [("seen", "2")]
+    assert [(row[3], row[4]) for row in members] == [("seen", "2")]  # The client id and the number of partitions.
     state = run("consumer-groups", target, "--describe", "--group", group, "--state")
     assert "Stable" in state
     assert "range" in state
@@ -123,7 +128,7 @@ def test_groups_tool_lists_a_classic_group(target: Target, make_topic: MakeTopic
 def test_get_offsets_tool_prints_latest_earliest_and_max_timestamp_offsets(target: Target, make_topic: MakeTopic) -> None:
     topic = make_topic()
     send(target, topic, [b"x"] * 6)
-    for time, expected in (("-1", 6), ("-2", 0), ("-3", 5)):
+    for time, expected in (("-1", 6), ("-2", 0), ("-3", 5)):  # Latest, earliest, and maximum timestamp.
         found = run("get-offsets", target, "--topic", topic, "--time", time).strip()
         name, partition, offset = found.split(":")
         assert (name, partition) == (topic, "0")
@@ -140,7 +145,7 @@ def test_configs_tool_alters_and_describes_topic_settings(target: Target, make_t
     assert re.search(r"retention\.ms=1234567 sensitive=false synonyms=\{DYNAMIC_TOPIC_CONFIG:retention\.ms=1234567", every)
     run("configs", target, "--alter", *entity, "--delete-config", "retention.ms")
     eventually(lambda: "retention.ms=1234567" not in run("configs", target, "--describe", *entity))
-    bad = run_raw("configs", target, "--alter", *entity, "--add-config", "no.such.config=1")
+    bad = run_unchecked("configs", target, "--alter", *entity, "--add-config", "no.such.config=1")
     assert "no.such.config" in bad.stdout + bad.stderr
     assert "InvalidConfigurationException" in bad.stdout + bad.stderr
 
@@ -155,7 +160,7 @@ def test_configs_tool_alters_and_describes_broker_settings(target: Target) -> No
     run("configs", target, "--alter", *single, "--add-config", "log.cleaner.backoff.ms=14000")
     eventually(lambda: "DYNAMIC_BROKER_CONFIG:log.cleaner.backoff.ms=14000" in run("configs", target, "--describe", *single))
     run("configs", target, "--alter", *single, "--delete-config", "log.cleaner.backoff.ms")
-    refused = run_raw("configs", target, "--alter", *single, "--add-config", "log.dirs=/elsewhere")
+    refused = run_unchecked("configs", target, "--alter", *single, "--add-config", "log.dirs=/elsewhere")
     assert refused.returncode != 0 or "Exception" in refused.stdout + refused.stderr
 
 
@@ -216,7 +221,7 @@ def test_tool_output_is_identical_for_both_brokers(
 
 
 def prepare_same(target: Target) -> None:
-    """A topic and a group of the same content on both brokers, made once."""
+    """Create the topic "same" and the group "same-group" on this broker, unless an earlier test has."""
     if "same" in run("topics", target, "--list").split():
         return
     run("topics", target, "--create", "--topic", "same", "--partitions", "2", "--config", "retention.ms=3600000")

@@ -1,4 +1,8 @@
-"""Checks that real clients get an error, and that tinykraft logs the reason, when they use a feature that is switched off."""
+"""Checks that real clients get an error, and that tinykraft logs the reason, when they use a feature that is switched off.
+
+The broker of these tests allows only the classic group protocol, not that of KIP-848, and has no SASL. `main` is the `tinykraft`
+command line.
+"""
 
 import asyncio
 from collections.abc import Iterator
@@ -21,6 +25,7 @@ def broker() -> Iterator[BrokerProcess]:
 
 
 def logged(broker: BrokerProcess, words: str) -> int:
+    """Return how often the text occurs in the broker's log."""
     return broker.log_path.read_text().count(words)
 
 

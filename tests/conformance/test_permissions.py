@@ -1,8 +1,14 @@
 """Authorization test: sends every API in every version, on both listeners, as a user without ACLs, and compares with Kafka.
 
-Users with a few ACLs reach the checks behind the first one. `testdata/permissions-*.txt` hold Apache Kafka's responses, and both
-brokers are compared with them. After changing the requests or the API table, record them again: `KAFKA_ANSWERS=write pytest
---tier soak tests/conformance/test_permissions.py -k apache_kafka`.
+Further users have a few ACLs, so that they pass a request's first authorization check and reach the later ones.
+`testdata/permissions-*.txt` hold Apache Kafka's responses, and both brokers are compared with them. After changing the requests
+or the API table, record them again: `KAFKA_ANSWERS=write pytest --tier soak tests/conformance/test_permissions.py -k
+apache_kafka`.
+
+The broker fixture runs once with tinykraft ("ours") and once with Apache Kafka, which `soak_after` moves to the slow soak tier.
+`guarded` starts that broker with an authorizer and SASL users, and `running.raw(user)` is a connection that is logged in as the
+user. `TABLE` lists the APIs that tinykraft serves, each with its versions `first` to `last`. `requests` returns the field values
+of sample requests by API key, and `built` turns such values into the request of one version.
 """
 
 import difflib
@@ -28,6 +34,7 @@ from .guarded import Guarded, allow, guarded
 from .raw import Raw
 
 TESTDATA = Path(__file__).parent / "testdata"
+# Each ACL is (user, operation, resource type, name). A name that ends in a dash is a prefix.
 RIGHTS = (
     allow("viewer", "DESCRIBE", "TOPIC", "t-"),
     allow("viewer", "DESCRIBE", "GROUP", GROUP),
@@ -39,7 +46,7 @@ RIGHTS = (
     allow("creator", "CREATE_TOKENS", "USER", "User:alice"),
     allow("creator", "CREATE", "TOPIC", "t-"),
 )
-# What each user sends; with more, their rights would let them change something.
+# The APIs that each user sends. Other APIs are left out, because the user's ACLs might let them change the broker's state.
 SENT = {
     "nobody": {api.key.name for api in TABLE},
     "viewer": {api.key.name for api in TABLE},
@@ -56,12 +63,12 @@ SENT = {
     "creator": {"CREATE_TOPICS", "METADATA", "CREATE_PARTITIONS", "CREATE_DELEGATION_TOKEN"},
 }
 SENT["member"] |= {"SHARE_GROUP_HEARTBEAT", "SHARE_FETCH", "SHARE_ACKNOWLEDGE", "DESCRIBE_SHARE_GROUP_OFFSETS"}
-# Its controllers advertise these APIs, and answer everybody with UNKNOWN_SERVER_ERROR.
+# Apache Kafka's controllers advertise these APIs, and answer everybody with UNKNOWN_SERVER_ERROR.
 BROKEN_IN_KAFKA = {(ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS, "controller"), (ApiKey.DESCRIBE_DELEGATION_TOKEN, "controller")}
 # Fields that do not depend on permissions: messages, addresses and features.
 NOT_COMPARED = {"error_message", "brokers", "cluster_id", "api_keys", "supported_features", "finalized_features", "mechanisms"}
 NOT_COMPARED |= {"finalized_features_epoch", "port", "zk_migration_ready", "subscription_id"}
-# Responses about the broker's state contain times, sizes and ids that vary, so only these fields are compared.
+# Users with ACLs see times, sizes and ids that vary, so for them only fields whose names end like this are compared.
 VERDICTS = ("error_code", "name", "topic", "group_id", "transactional_id", "authorized_operations", "principal")
 
 
@@ -116,8 +123,9 @@ def shown(value: Any, *, only_verdicts: bool) -> str:
 
 def answers(running: Guarded, topic_id: uuid.UUID, user: str, api: Api, listener: str) -> Iterator[str]:
     """Return one line for each request and each range of versions that get the same response."""
-    found: dict[int, list[tuple[int, str]]] = {}
-    # After a login, SaslHandshake begins another one; so it is sent where nobody logs in, and ANONYMOUS has no rights either.
+    found: dict[int, list[tuple[int, str]]] = {}  # Request number -> (version, formatted response).
+    # After a login, SaslHandshake would start a reauthentication. So it goes to the listener without SASL, whose user ANONYMOUS
+    # has no ACLs either.
     with Raw(Target(running.name, running.anonymous)) if api.key is ApiKey.SASL_HANDSHAKE else running.raw(user, listener) as raw:
         for version in range(api.first, api.last + 1):
             for number, values in enumerate(requests(topic_id, version)[api.key], 1):

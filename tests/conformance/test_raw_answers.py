@@ -1,6 +1,11 @@
 """Conformance tests of Produce, Fetch, ListOffsets and Metadata with raw requests, against tinykraft and Apache Kafka.
 
 They check the error codes and fields that real clients hide or never ask for.
+
+The fixture `target` is a running broker: each test runs once against tinykraft (our broker) and once against Apache Kafka.
+`make_topic(partitions, **settings)` creates a topic and returns its name. `Raw` is one connection without retries: `ask(request,
+version)` sends a request, by default in its newest version, and returns the response. A `Record` is (offset, timestamp, key,
+value).
 """
 
 import time
@@ -65,6 +70,7 @@ def batch(*values: bytes, timestamp: int | None = None, **options: Any) -> bytes
 
 
 def produce_request(topic: str, *records: bytes | None, acks: int = -1, index: int = 0) -> ProduceRequest:
+    """Build a request that gives each of `records` to one partition, counting up from partition `index`."""
     data = [PartitionProduceData(index=index + number, records=data) for number, data in enumerate(records)]
     return ProduceRequest(acks=acks, timeout_ms=10_000, topic_data=[TopicProduceData(name=topic, partition_data=data)])
 
@@ -84,9 +90,9 @@ class TestProduce:
     def test_invalid_batches_are_rejected(self, raw: Raw, led_topic: MakeTopic) -> None:
         topic = led_topic()
         good = batch(b"v")
-        damaged = good[:-1] + bytes([good[-1] ^ 1])
+        damaged = good[:-1] + bytes([good[-1] ^ 1])  # One flipped bit breaks the CRC.
         assert code(produce(raw, topic, damaged)) == "CORRUPT_MESSAGE"
-        assert code(produce(raw, topic, good * 2)) == "INVALID_RECORD"
+        assert code(produce(raw, topic, good * 2)) == "INVALID_RECORD"  # Only one batch is allowed.
         assert code(produce(raw, topic, b"")) == "INVALID_RECORD"
         assert code(produce(raw, topic, batch(b"v" * 1_100_000))) == "MESSAGE_TOO_LARGE"
         assert code(produce(raw, topic, batch(b"v", base_offset=3))) == "INVALID_RECORD"
@@ -164,6 +170,7 @@ class TestProduce:
 
 
 def wanted(topic: str, *offsets: int, max_bytes: int = 1 << 20) -> FetchTopic:
+    """Describe a fetch of the topic's partitions 0, 1, … from the given offsets."""
     partitions = [
         FetchPartition(partition=index, fetch_offset=offset, partition_max_bytes=max_bytes)
         for index, offset in enumerate(offsets)
@@ -177,6 +184,7 @@ def fetch(raw: Raw, *topics: FetchTopic, **options: Any) -> Any:
 
 
 def parts(response: Any) -> dict[tuple[str, int], Any]:
+    """Return the partitions of a Fetch response by (topic, partition)."""
     return {(topic.topic, data.partition_index): data for topic in response.responses for data in topic.partitions}
 
 
@@ -223,7 +231,9 @@ class TestFetch:
         assert set(parts(opened)) == {(topic, 0), (topic, 1)}
         assert parts(fetch(raw, session_id=session, session_epoch=1)) == {}
         assert code(fetch(raw, session_id=session, session_epoch=1)) == "INVALID_FETCH_SESSION_EPOCH"
+        # An id that differs from the session's.
         assert code(fetch(raw, session_id=session ^ 1, session_epoch=1)) == "FETCH_SESSION_ID_NOT_FOUND"
+        # Version 13 names topics by id, but the session was opened with names.
         assert code(raw.ask(FetchRequest(session_id=session, session_epoch=2), 13)) == "FETCH_SESSION_TOPIC_ID_ERROR"
         produce(raw, topic, batch(b"a"), index=1)
         assert set(parts(fetch(raw, session_id=session, session_epoch=2))) == {(topic, 1)}
@@ -235,6 +245,7 @@ class TestFetch:
         assert code(fetch(raw, session_id=session, session_epoch=5)) == "FETCH_SESSION_ID_NOT_FOUND"
 
     def test_no_partition_of_a_session_starves(self, raw: Raw, led_topic: MakeTopic) -> None:
+        """Each response has room for one partition's batch, so the broker must rotate through the partitions."""
         topic = led_topic(3)
         for index in range(3):
             produce(raw, topic, batch(b"x" * 1000), index=index)
@@ -247,6 +258,11 @@ class TestFetch:
 
 
 def list_offsets(raw: Raw, topic: str, *timestamps: int, version: int = 11) -> list[tuple[str, int, int, int]]:
+    """Look up one timestamp in each of the partitions 0, 1, …, and return (error, timestamp, offset, leader epoch) for each.
+
+    Negative timestamps are special: -1 latest, -2 earliest, -3 maximum timestamp, -4 earliest local, -5 latest tiered, and -6
+    earliest pending upload. -7 is undefined.
+    """
     partitions = [ListOffsetsPartition(partition_index=index, timestamp=timestamp) for index, timestamp in enumerate(timestamps)]
     response = raw.ask(ListOffsetsRequest(topics=[ListOffsetsTopic(name=topic, partitions=partitions)]), version)
     answers = sorted(response.topics[0].partitions, key=lambda answer: int(answer.partition_index))
@@ -262,8 +278,9 @@ class TestOffsets:
     ) -> None:
         topic = led_topic(retention_ms="-1")
         right = build_batch([Record(0, timestamp, b"k", b"v") for timestamp in (1000, 5000, 3000)], codec=codec)
-        _, parts = stamp(right, read_header(right), timestamp_type=TimestampType.CREATE_TIME, max_timestamp=-1)
-        assert code(produce(raw, topic, b"".join(parts))) == "NONE"
+        # `stamp` rewrites the batch's header, here to erase the maximum timestamp.
+        _, pieces = stamp(right, read_header(right), timestamp_type=TimestampType.CREATE_TIME, max_timestamp=-1)
+        assert code(produce(raw, topic, b"".join(pieces))) == "NONE"
         assert [list_offsets(raw, topic, timestamp)[0][:3] for timestamp in (1001, -3)] == [("NONE", 5000, 1)] * 2
 
     def test_special_timestamps_return_their_offsets(self, raw: Raw, led_topic: MakeTopic) -> None:
@@ -330,6 +347,7 @@ class TestMetadata:
             include_cluster_authorized_operations=True,
         )
         response = raw.ask(request, 10)
+        # These are the bit masks of all ACL operations on a topic and on the cluster.
         assert (response.topics[0].topic_authorized_operations, response.cluster_authorized_operations) == (3576, 8096)
         names = [TopicRequest(name=name) for name in (topic, "zzz-no-such-topic")]
         found = raw.ask(DescribeTopicPartitionsRequest(topics=names)).topics
@@ -365,7 +383,7 @@ class TestMetadata:
         assert len(answer.partitions) == 5
 
     def test_describe_cluster_rejects_a_wrong_endpoint_type(self, raw: Raw) -> None:
-        assert code(raw.ask(DescribeClusterRequest(endpoint_type=2), 1)) == "MISMATCHED_ENDPOINT_TYPE"
+        assert code(raw.ask(DescribeClusterRequest(endpoint_type=2), 1)) == "MISMATCHED_ENDPOINT_TYPE"  # 2 asks for controllers.
         assert code(raw.ask(DescribeClusterRequest(endpoint_type=9), 1)) == "UNSUPPORTED_ENDPOINT_TYPE"
 
     def test_producer_id_without_an_epoch_is_rejected(self, raw: Raw) -> None:

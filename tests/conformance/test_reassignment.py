@@ -2,6 +2,11 @@
 
 Replicas are moved by raw requests, by Kafka's tool and by our tools. To keep a move in progress, a test throttles it to one byte
 per second or stops the target broker.
+
+The broker fixture runs once with tinykraft ("ours") and once with Apache Kafka, which `soak_after` moves to the slow soak tier.
+`Cluster` is the admin client of our tools, whereas `testing.Cluster` starts brokers. `theirs` runs one of Kafka's tools, and
+`lines` and `output` split output into lines with normalized spaces. `throttles.RATES` names the two throttle rates of a broker,
+and `LEADERS` and `FOLLOWERS` the two lists of throttled replicas of a topic. A `Move` is (replicas, adding, removing).
 """
 
 import contextlib
@@ -49,14 +54,14 @@ SETTINGS = {
 }
 RECORDS = 100
 TOOL = "reassign-partitions"
-FAST = "1000000000"
+FAST = "1000000000"  # A throttle in bytes per second that slows nothing down.
 
 
 @dataclass
 class Three(Target):
     """A cluster of three brokers. All requests go to broker 1, so that the tests see one consistent view of the metadata."""
 
-    members: Members = field(kw_only=True)
+    members: Members = field(kw_only=True)  # The broker processes.
     client: Cluster = field(kw_only=True)
     captured: pytest.CaptureFixture[str] = field(init=False)
 
@@ -69,6 +74,7 @@ class Three(Target):
         return printed
 
     def create(self, assignment: str, *, filled: bool = False) -> str:
+        """Create a topic and return its name. In `assignment`, commas separate partitions and colons their replicas."""
         topic, count = self.fresh("moved"), assignment.count(",") + 1
         self.run("topics", "--create", "--topic", topic, "--replica-assignment", assignment)
         # Kafka's tools ask any broker.
@@ -92,6 +98,7 @@ class Three(Target):
         return list(through_failover(lambda: list_moves(self.client.any())).values())
 
     def alter(self, topic: str, replicas: list[int] | None, index: int = 0, version: int = 1, **fields: Any) -> tuple[int, str]:
+        """Reassign partition `index`, or cancel its move if `replicas` is None. Return the error code and message."""
         asked = ReassignableTopic(name=topic, partitions=[ReassignablePartition(partition_index=index, replicas=replicas)])
         with Raw(self) as raw:
             response = raw.ask(AlterPartitionReassignmentsRequest(topics=[asked], **fields), version)
@@ -105,6 +112,7 @@ class Three(Target):
         wait_until(lambda: not any("rate=" in setting for setting in self.throttles()), "the rates to be gone")
 
     def throttles(self) -> list[str]:
+        """Return all throttle settings of topics and brokers, as "name=value"."""
         printed = "".join(self.run("configs", "--describe", "--entity-type", kind) for kind in ("topics", "brokers"))
         return [line.split()[0] for line in lines(printed) if "throttled" in line]
 
@@ -144,6 +152,7 @@ def three(running: Three, capsys: pytest.CaptureFixture[str]) -> Iterator[Three]
 
 @pytest.fixture(params=["our_tool", "kafkas_tool"])
 def tool(request: pytest.FixtureRequest, three: Three) -> Callable[..., list[str]]:
+    """Return a function that runs a command with our tool or with Kafka's, and returns its lines."""
     if request.param == "our_tool":
         return lambda *arguments: lines(three.run(*arguments))
     request.getfixturevalue("kafka_jars")
@@ -201,6 +210,8 @@ def test_new_partitions_are_in_both_racks(three: Three) -> None:
 
 
 def test_a_cordoned_broker_gets_no_replicas(three: Three) -> None:
+    """A cordoned broker keeps the replicas that it has, but gets no new ones."""
+
     def place_three_replicas() -> int:
         topic = CreatableTopic(name="moved", num_partitions=1, replication_factor=3)
         with Raw(three) as raw:
@@ -211,7 +222,7 @@ def test_a_cordoned_broker_gets_no_replicas(three: Three) -> None:
     try:
         wait_until(lambda: place_three_replicas() == ErrorCode.INVALID_REPLICATION_FACTOR, "the cordon to count")
         wait_until(lambda: log_directories(three.client, 3)[0].is_cordoned, "the broker to report the cordon")
-        assert "3 b cordoned 1 1 0 B" in lines(three.run("rebalance"))
+        assert "3 b cordoned 1 1 0 B" in lines(three.run("rebalance"))  # The summary row of broker 3, in rack b.
         assert sorted(three.replicas(uneven)) == [[1], [1], [2], [2], [2]]
         three.run("decommission", "3")
         assert sorted(three.replicas(held)[0]) == [1, 2]
@@ -302,7 +313,7 @@ def test_rebalance_spreads_replicas_and_leaders_over_racks(three: Three, monkeyp
     throttles.alter_topics(three.client.any(), {topic: {throttles.LEADERS: "*", throttles.FOLLOWERS: "0:1,5:2"}})
     throttles.alter_brokers(three.client, [1], {throttles.RATES[0]: "7"})
     wait_until(lambda: len(three.throttles()) == 3, "the operator's own throttle")
-    by_hand = three.throttles()
+    by_hand = three.throttles()  # The operator's own settings, which the commands must preserve.
     command = "rebalance", "--topic", topic, "--throttle", FAST, "--replication-factor"
     assert "needs 4 replica(s), but only 3 broker(s)" in three.run(*command, "4", status=1)
     assert "copy 9 replica(s)" in three.run(*command, "2", "--dry-run")
@@ -344,6 +355,7 @@ def test_an_interrupted_rebalance_continues(three: Three, ending: signal.Signals
         assert "Removed the throttle." in three.run("rebalance")
         assert sorted(three.throttles()) == sorted([f"{name}={FAST}" for name in throttles.RATES] * 3)
     assert sorted(three.replicas(topic)) == [[1], [2], [3]]
+    # The command has removed the broker settings in which it kept its own state.
     assert "tinykraft.move" not in three.run("configs", "--describe", "--entity-type", "brokers")
     three.remove_rates()
 
@@ -368,7 +380,7 @@ def test_a_dead_broker_stalls_a_move_until_it_is_decommissioned(three: Three) ->
         assert f"no leader to copy from for {lost}-0" in three.run("decommission", "3", "--throttle", FAST, status=1)
         assert three.moves() == [Move([1, 3, 2], [3], [2])] and not three.throttles()
         three.run("topics", "--delete", "--topic", lost)
-        three.wait_for(lost)
+        three.wait_for(lost)  # Until the topic has no partitions.
         assert "Broker 3 is empty and unregistered." in three.run("decommission", "3")
         assert three.replicas(topic) == [[1, 2], [2, 1]]
         assert "no such broker is registered" in three.alter(topic, [3])[1]

@@ -1,6 +1,12 @@
 """Checks that tinykraft and Apache Kafka advertise the same APIs, and answer alike for disabled features and log directories.
 
 `test_permissions` sends the same requests over SASL.
+
+The broker fixture runs once with tinykraft ("ours") and once with Apache Kafka, which `soak_after` moves to the slow soak tier.
+`Raw` is one connection without retries: `ask(request, version)` sends a request, by default in its newest version, and returns
+the response. tinykraft's API table (`BY_KEY`, `served_on`) gives each API's versions, `first` to `last`. `UNADVERTISED` and
+`ADVERTISED_FIRST` are the exceptions in which ApiVersions omits an API or names another first version. `built` makes a request
+from plain values.
 """
 
 import ssl
@@ -92,6 +98,7 @@ def test_advertised_apis_and_versions_match_the_table(node: Listeners, listener:
     ],
 )
 def test_delegation_token_requests_are_rejected(node: Listeners, way: str, code: ErrorCode, timestamp: int) -> None:
+    """An anonymous client may not ask for tokens at all. A client with a certificate learns that they are disabled."""
     with node.connect(way) as raw:
         for key in (ApiKey.CREATE_DELEGATION_TOKEN, ApiKey.RENEW_DELEGATION_TOKEN, ApiKey.EXPIRE_DELEGATION_TOKEN):
             api = BY_KEY[key]
@@ -117,11 +124,13 @@ def test_alter_replica_log_dirs_answers_as_with_a_single_directory(node: Listene
             return ErrorCode(raw.ask(built(AlterReplicaLogDirsRequest, values, 2)).results[0].partitions[0].error_code).name
 
         raw.ask(CreateTopicsRequest(topics=[CreatableTopic(name="t", num_partitions=1, replication_factor=1)], timeout_ms=30_000))
+        # The broker's only log directory.
         (own,) = (result.log_dir for result in raw.ask(DescribeLogDirsRequest(topics=None)).results)
         wait_until(lambda: move(own) == "NONE", "the replica to exist")
         assert move("/other") == move("relative") == move(f"{own}/") == move("/other", "unknown") == "LOG_DIR_NOT_FOUND"
         assert move(own, "unknown") == move(own, index=1) == "UNKNOWN_TOPIC_OR_PARTITION"
 
+        # A cordoned directory accepts no new replicas. Resource type 4 is a broker.
         cordon = {"resource_type": 4, "resource_name": "1", "configs": [{"name": "cordoned.log.dirs", "value": own}]}
         assert raw.ask(built(IncrementalAlterConfigsRequest, {"resources": [cordon]}, 1)).responses[0].error_code == 0
         wait_until(lambda: move(own) == "INVALID_REPLICA_ASSIGNMENT", "the cordon to apply")

@@ -1,4 +1,8 @@
-"""What clients see of a secured cluster with one broker-only node (1) and one controller-only node (2)."""
+"""What clients see of a secured cluster with one broker-only node (1) and one controller-only node (2).
+
+The broker fixture runs once with tinykraft ("ours") and once with Apache Kafka, which `soak_after` moves to the slow soak tier.
+`nodes.client(user)` gives the client settings of a user, by default of the super user. `main` is the `tinykraft` command line.
+"""
 
 from collections.abc import Iterator
 
@@ -17,6 +21,7 @@ Nodes = Cluster | ApacheKafka
 def nodes(request: pytest.FixtureRequest) -> Iterator[Nodes]:
     if request.param != "ours":
         request.getfixturevalue("kafka_jars")
+    # Alice's only ACL lets her create the topic named "allowed".
     security = Security("SASL_PLAINTEXT", "PLAIN", users={"alice": "create topic allowed"})
     with (Cluster if request.param == "ours" else ApacheKafka)(1, controllers=1, security=security) as made:
         yield made
@@ -28,6 +33,7 @@ def test_clients_see_only_the_broker(nodes: Nodes) -> None:
 
 
 def test_the_controller_applies_the_acls_of_the_client(nodes: Nodes) -> None:
+    """The broker forwards CreateTopics to the controller, which must authorize it as Alice and not as the broker."""
     admin = AdminClient(nodes.client("alice").confluent_kafka)
     results = admin.create_topics([NewTopic(name, 1, 1) for name in ("allowed", "denied")])
     results["allowed"].result(TIMEOUT_S)

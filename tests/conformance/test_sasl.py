@@ -1,4 +1,10 @@
-"""Conformance tests of SASL on tinykraft and Apache Kafka: real clients with every mechanism, then malformed logins."""
+"""Conformance tests of SASL on tinykraft and Apache Kafka: real clients with every mechanism, then malformed logins.
+
+The broker fixture runs once with tinykraft ("ours") and once with Apache Kafka, which `soak_after` moves to the slow soak tier.
+`Raw` is one connection without retries: `ask(request, version)` sends a request, by default in its newest version, and returns
+the response. `BlockingConnection` is our own client, and `IdentityProvider` a fake OAuth server that signs tokens. `upsertion`
+builds the SCRAM credential of a user, and `tool` runs one of Kafka's command line tools.
+"""
 
 import asyncio
 import base64
@@ -54,16 +60,16 @@ OAUTH_MODULE = f"{KAFKA}.oauthbearer.OAuthBearerLoginModule"
 BY_PASSWORD = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"]
 PASSWORD = "alice s3cret,=;"
 USERS = f'{PLAIN_MODULE} required user_alice="{PASSWORD}" user_bob="bob-s3cret";'
-# Sessions on the listener BRIEF.
+# The lifetime of a SASL session on the listener BRIEF.
 SESSION_MS = 2000
 INVALID = "Authentication failed during authentication due to invalid credentials with SASL mechanism"
 
 
 @dataclass
 class Secured:
-    """A broker with the listeners OPEN, LOGIN (SASL_PLAINTEXT), SECURE (SASL_SSL) and BRIEF (short sessions).
+    """A broker with the listeners OPEN (no login), LOGIN (SASL_PLAINTEXT), SECURE (SASL_SSL) and BRIEF (short sessions).
 
-    UNSIGNED accepts unsigned tokens, and so does SCOPED, which sets every option of their validator.
+    The listeners UNSIGNED and SCOPED accept unsigned OAuth tokens. SCOPED also sets every option of the token validator.
     """
 
     listeners: dict[str, Target]
@@ -97,6 +103,7 @@ class Secured:
         return True
 
     def alter(self, **changes: Any) -> dict[str, tuple[int, str | None]]:
+        """Add or delete SCRAM credentials, and return the error code and message for each user."""
         with self.raw("OPEN") as raw:
             return {
                 result.user: (result.error_code, result.error_message)
@@ -105,6 +112,7 @@ class Secured:
 
 
 def settings_of(ports: dict[str, int], provider: IdentityProvider, ca: CertificateAuthority) -> dict[str, str]:
+    """Return the broker's settings. The last of `ports` is the controller's listener, which is not advertised."""
     protocols = {"OPEN": "PLAINTEXT", "LOGIN": "SASL_PLAINTEXT", "SECURE": "SASL_SSL", "BRIEF": "SASL_PLAINTEXT"}
     protocols |= dict.fromkeys(("UNSIGNED", "SCOPED"), "SASL_PLAINTEXT")
     addresses = [f"{name}://127.0.0.1:{port}" for name, port in ports.items()]
@@ -157,6 +165,7 @@ def secured(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
                 )
                 stack.enter_context(kafka)
         made = Secured({name: Target(request.param, f"127.0.0.1:{port}") for name, port in ports.items()}, str(ca.path), provider)
+        # One user name is not ASCII (Korean "Minji"), and the other needs escaping in SCRAM.
         made.alter(upsertions=[upsertion("SCRAM-SHA-256", f'password="{PASSWORD}"', user) for user in ("민지", "a=b")])
         for mechanism in BY_PASSWORD[1:]:
             assert made.alter(upsertions=[upsertion(mechanism, f'password="{PASSWORD}"', "alice")])["alice"][0] == 0
@@ -169,7 +178,7 @@ def log_in(raw: Raw, token: bytes, mechanism: str = "PLAIN") -> Any:
     return raw.ask(SaslAuthenticateRequest(auth_bytes=token))
 
 
-ALICE = f"\0alice\0{PASSWORD}".encode()
+ALICE = f"\0alice\0{PASSWORD}".encode()  # A PLAIN token: authorization id (empty), user and password, separated by NUL.
 
 
 # Real clients.
@@ -314,6 +323,8 @@ def test_only_a_valid_token_logs_in(secured: Secured, tmp_path: Path, claims: di
 
 @pytest.mark.soak
 def test_a_session_that_has_ended_is_renewed_or_closed(secured: Secured) -> None:
+    # When the sessions have expired, our client renews its own, `renewing` logs in again, `other` tries to become Bob, and `late`
+    # sends a request without a new login.
     ours = secured.connect(secured.properties("SCRAM-SHA-256"), "BRIEF")
     with secured.raw("BRIEF") as late, secured.raw("BRIEF") as renewing, secured.raw("BRIEF") as other:
         assert all(0 < log_in(raw, ALICE).session_lifetime_ms <= SESSION_MS for raw in (late, renewing, other))
@@ -345,6 +356,7 @@ def scram_outcome(raw: Raw, first: str, final: str) -> tuple[str, str] | None:
     return ("final", response.error_message) if response.error_code else None
 
 
+# The client's two SCRAM messages (RFC 5802). "biws" is "n,," in base64, and {} stands for the server's nonce.
 FIRST, FINAL = "n,,n=alice,r=nonce", "c=biws,r={}"
 AT_FIRST, AT_FINAL = ((message, f"{INVALID} SCRAM-SHA-256") for message in ("first", "final"))
 OTHER_IDENTITY = "Authentication failed: Client requested an authorization id that is different from username"
@@ -355,17 +367,18 @@ OTHER_IDENTITY = "Authentication failed: Client requested an authorization id th
     [
         ("n,a=alice,n=alice,r=nonce,tokenauth=false", FINAL, None),
         ("n,,n=a=3Db,r=nonce", "c=,r={}", None),
-        (FIRST, "c=biws,r=nonce{}", AT_FINAL),
+        (FIRST, "c=biws,r=nonce{}", AT_FINAL),  # The client's nonce is repeated.
         ("n,,n=민지,r=nonce", FINAL, AT_FIRST),
         (f"{FIRST},x=é", FINAL, AT_FIRST),
         ("n,a=a=3Db,n=a=3Db,r=nonce", FINAL, ("first", OTHER_IDENTITY)),
-        (f"{FIRST},x=1,x=2", FINAL, AT_FINAL),
+        (f"{FIRST},x=1,x=2", FINAL, AT_FINAL),  # A duplicate extension.
         (FIRST, f"{FINAL},x=1", AT_FINAL),
-        (FIRST, "c=none!,r={}", AT_FINAL),
-        (FIRST, "c=bh==,r={}", AT_FINAL),
+        (FIRST, "c=none!,r={}", AT_FINAL),  # Not base64.
+        (FIRST, "c=bh==,r={}", AT_FINAL),  # Base64 with stray bits at its end.
     ],
 )
 def test_strict_scram_refuses_what_kafka_refuses(secured: Secured, first: str, final: str, refusal: object) -> None:
+    """Only the listener LOGIN has `sasl.scram.strict.enable`. Without it tinykraft accepts all of these, unlike Kafka."""
     with secured.raw("LOGIN") as strict, secured.raw("BRIEF") as by_default:
         assert scram_outcome(strict, first, final) == refusal
         assert scram_outcome(by_default, first, final) == (None if secured.listeners["BRIEF"].name == "ours" else refusal)
@@ -411,7 +424,7 @@ def test_java_client_logs_in_with_an_unsigned_token(secured: Secured, tmp_path: 
     ("listener", "claims", "error"),
     [
         ("UNSIGNED", {"iat": -1, "nbf": 1000, "aud": "other", "scope": None}, ""),
-        ("UNSIGNED", {"sub": "민지 ?????>>>>>"}, ""),
+        ("UNSIGNED", {"sub": "민지 ?????>>>>>"}, ""),  # Its base64url has the characters "-" and "_".
         *(("UNSIGNED", {"sub": value}, BAD_TOKEN) for value in (..., " ", 7, {})),
         *(("UNSIGNED", {"exp": value}, BAD_TOKEN) for value in (..., -1, "4000000000", float("inf"))),
         *(("UNSIGNED", claims, BAD_TOKEN) for claims in ({"iat": 400}, {"iat": None}, {"scope": 7})),
@@ -428,6 +441,7 @@ def test_claims_of_an_unsigned_token_are_validated(secured: Secured, listener: s
         response = log_in(raw, bearer(claims), "OAUTHBEARER")
         assert (response.error_code, bytes(response.auth_bytes).decode()) == (ErrorCode.NONE, error)
         if error:
+            # The client acknowledges the error with this byte (RFC 7628), and only then does the login fail.
             assert raw.ask(SaslAuthenticateRequest(auth_bytes=b"\x01")).error_message == error
 
 
@@ -496,7 +510,7 @@ def test_after_handshake_version_0_tokens_have_no_header(secured: Secured, token
         assert raw.ask(SaslHandshakeRequest(mechanism="PLAIN"), 0).error_code == ErrorCode.NONE
         raw._socket.sendall(len(token).to_bytes(4) + token)
         if token == ALICE:
-            assert raw._read(4) == bytes(4)
+            assert raw._read(4) == bytes(4)  # Success is an empty frame.
             assert raw.ask(MetadataRequest(topics=[])).brokers
         else:
             assert raw.is_closed()
@@ -510,6 +524,7 @@ def test_a_large_frame_before_the_login_ends_the_connection(secured: Secured) ->
 
 
 def test_scram_credential_changes_succeed_or_fail_per_user(secured: Secured) -> None:
+    # Mechanism 1 is SCRAM-SHA-256, and 2 is SCRAM-SHA-512.
     def change(name: str, mechanism: int = 1, iterations: int = 4096) -> ScramCredentialUpsertion:
         return ScramCredentialUpsertion(
             name=name, mechanism=mechanism, iterations=iterations, salt=b"s", salted_password=b"p" * 32
@@ -553,7 +568,10 @@ def test_a_deleted_user_cannot_log_in(secured: Secured) -> None:
 @pytest.mark.usefixtures("kafka_jars")
 @pytest.mark.parametrize("formatter", ["ours", "apache_kafka"])
 def test_scram_users_survive_a_migration_to_apache_kafka_and_back(formatter: str, tmp_path: Path) -> None:
-    """Each broker begins a cluster with the other's `bootstrap.checkpoint`, and then reads the other's records."""
+    """One implementation formats the directory with the user u0, and then the two take turns on it, starting with the other.
+
+    In each turn the previous user must be able to log in, and creates the next user.
+    """
     port, controller_port = free_ports(2)
     overrides = {
         "node.id": "1",
@@ -614,4 +632,4 @@ def test_our_nodes_log_in_at_each_other_with_tokens(tmp_path: Path) -> None:
         }
         with Cluster(3, settings) as cluster:
             assert cli.main(["topics", "--bootstrap-server", cluster.bootstrap_servers, "--create", "--topic", "t"]) == 0
-        assert provider.requests.count("POST") == 3
+        assert provider.requests.count("POST") == 3  # Each node fetched one token.

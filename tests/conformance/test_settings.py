@@ -1,4 +1,9 @@
-"""Conformance tests of a topic's `compression.type` and of ListConfigResources, against tinykraft and Apache Kafka."""
+"""Conformance tests of a topic's `compression.type` and of ListConfigResources, against tinykraft and Apache Kafka.
+
+The fixture `target` is a running broker: each test runs once against tinykraft (our broker) and once against Apache Kafka.
+`make_topic(partitions, **settings)` creates a topic and returns its name. `Raw` is one connection without retries: `ask(request,
+version)` sends a request, by default in its newest version, and returns the response.
+"""
 
 from collections.abc import Callable
 
@@ -11,8 +16,8 @@ from tinykraft_wire.record.batch import iter_batches
 from .conftest import Target
 from .raw import Raw
 
-TYPES = ("uncompressed", "gzip", "snappy", "lz4", "zstd")
-TOPIC, BROKER = 2, 4
+TYPES = ("uncompressed", "gzip", "snappy", "lz4", "zstd")  # In the order of their codec ids.
+TOPIC, BROKER = 2, 4  # Kafka's resource types.
 VALUES = [b"%d" % number * 2000 for number in range(50)]
 
 
@@ -20,6 +25,7 @@ VALUES = [b"%d" % number * 2000 for number in range(50)]
 def test_batches_get_the_codec_of_their_topic(target: Target, make_topic: Callable[..., str], name: str) -> None:
     topic = make_topic(compression_type=name)
     address = {"bootstrap.servers": target.bootstrap_servers}
+    # The producer uses another codec than the topic, so the broker has to recompress.
     producer = Producer(address | {"compression.type": "lz4" if name == "gzip" else "gzip", "linger.ms": 100})
     for number, value in enumerate(VALUES, 1):
         producer.produce(topic, value, timestamp=number)

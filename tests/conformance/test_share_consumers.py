@@ -1,4 +1,10 @@
-"""Conformance tests with the share consumers of librdkafka, Java and Kafka's console tool, and a broker failover test."""
+"""Conformance tests with the share consumers of librdkafka, Java and Kafka's console tool, and a broker failover test.
+
+In a share group (KIP-932), consumers read the same partition and acknowledge each record: they accept it, release it for
+redelivery, or reject it. `make_queue(**settings)` creates a share group with these `share.*` settings and a topic of one
+partition. Its `produce(*sizes)` writes one batch of each size. The tests with `make_queue` run once against tinykraft and once
+against Apache Kafka.
+"""
 
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager
@@ -20,7 +26,7 @@ make_queue = sharing.make_queue
 pytestmark = pytest.mark.timeout(300)
 MakeQueue = Callable[..., Queue]
 SOURCE = Path(__file__).with_name("java") / "ShareConsumers.java"
-COMMITTED = "committed [Optional.empty]"
+COMMITTED = "committed [Optional.empty]"  # What the Java program prints for a commit without an error.
 
 
 @contextmanager
@@ -38,6 +44,7 @@ def poll(member: ShareConsumer) -> list[Message]:
 
 
 def deliveries(messages: list[Message]) -> list[tuple[int | None, int | None]]:
+    """Return the offset and the delivery count of each record."""
     return [(message.offset(), message.delivery_count()) for message in messages]
 
 
@@ -47,6 +54,7 @@ def commit(member: ShareConsumer) -> None:
 
 def test_librdkafka_accepts_releases_and_rejects(make_queue: MakeQueue) -> None:
     queue = make_queue().produce(3)
+    # Only the released record comes again, and once more after its consumer has closed without acknowledging it.
     with consumer(queue.target.bootstrap_servers, queue.group, queue.topic) as member:
         messages = poll(member)
         assert deliveries(messages) == [(0, 1), (1, 1), (2, 1)]
@@ -77,6 +85,7 @@ def test_several_librdkafka_consumers_share_one_partition(make_queue: MakeQueue)
 @pytest.mark.parametrize(
     ("scenario", "expected"),
     [
+        # The Java program prints each poll as [offset#delivery count, …].
         ("implicit", ["[0#1, 1#1, 2#1]", COMMITTED, "[3#1, 4#1, 5#1]", "[3#2, 4#2, 5#2]", COMMITTED]),
         ("explicit", ["[0#1, 1#1, 2#1, 3#1]", COMMITTED, "lock 30000", "[2#1]", COMMITTED, "[3#2, 4#1, 5#1]", COMMITTED]),
     ],
@@ -112,7 +121,10 @@ def cluster() -> Iterator[Cluster]:
 
 
 def test_state_survives_the_death_of_every_broker_in_turn(cluster: Cluster) -> None:
-    """So the partition's leader and the share coordinator each die at least once."""
+    """Every broker is killed once, so both the partition's leader and the share coordinator fail.
+
+    Offset 0 is released in each round, so its delivery count must keep rising. Accepted records must not come again.
+    """
     producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "enable.idempotence": True, "log_level": 0})
     producer.produce("t", b"released each time")
     for number, victim in enumerate([*cluster.ids, None], 1):

@@ -1,6 +1,11 @@
 """Conformance tests of ShareFetch and ShareAcknowledge (KIP-932) with raw requests, against tinykraft and Apache Kafka.
 
 Acquired records are written as (first offset, last offset, delivery count).
+
+`make_queue(**settings)` creates a share group with these `share.*` settings and a topic of one partition. Its `produce(*sizes)`
+writes one batch of each size. `join()` returns a member. The member's `take` fetches until it acquires records, `fetch` sends one
+request, and `finds_nothing` says that a fetch acquires none. `acknowledge` returns the name of the error code. An acknowledgement
+is (first offset, last offset, *types), with one type for the whole range or one for each offset.
 """
 
 import time
@@ -18,7 +23,9 @@ from .sharing import ACCEPT, GAP, REJECT, RELEASE, RENEW, Member, Queue, acquire
 
 make_queue = sharing.make_queue
 MakeQueue = Callable[..., Queue]
+# Makes `max_records` a strict limit. By default the broker rounds up to whole batches.
 EXACT = {"share_acquire_mode": ShareAcquireMode.RECORD_LIMIT}
+# The fields of a ShareFetch that only renews locks and acquires nothing.
 ONLY_RENEWS = {"is_renew_ack": True, "max_wait_ms": 0, "min_bytes": 0, "max_bytes": 0, "max_records": 0}
 
 
@@ -54,12 +61,12 @@ def test_invalid_acknowledgements_are_rejected(make_queue: MakeQueue) -> None:
     assert other.acknowledge((0, 0, ACCEPT)) == member.acknowledge((0, 0, ACCEPT), (3, 3, ACCEPT)) == "INVALID_RECORD_STATE"
     assert partitions(other.fetch((0, 0, ACCEPT), max_wait_ms=0))[0].acknowledge_error_code == ErrorCode.INVALID_RECORD_STATE
     malformed = [
-        [(4, 5, ACCEPT)],
-        [(1, 0, ACCEPT)],
-        [(2, 2, ACCEPT), (0, 0, ACCEPT)],
-        [(0, 0)],
-        [(0, 2, ACCEPT, ACCEPT)],
-        [(0, 0, 5)],
+        [(4, 5, ACCEPT)],  # Beyond the acquired records.
+        [(1, 0, ACCEPT)],  # A reversed range.
+        [(2, 2, ACCEPT), (0, 0, ACCEPT)],  # Out of order.
+        [(0, 0)],  # No type.
+        [(0, 2, ACCEPT, ACCEPT)],  # Two types for three offsets.
+        [(0, 0, 5)],  # An unknown type.
     ]
     assert {member.acknowledge(*acks) for acks in malformed} == {"INVALID_REQUEST"}
     assert member.acknowledge((0, 0, RENEW)) == member.acknowledge((0, 0, RENEW), version=1) == "INVALID_REQUEST"
@@ -80,7 +87,7 @@ def test_share_session_checks_its_epoch_and_releases_locks_when_closed(make_queu
     assert member.take() == [(0, 0, 1)]
     assert refusal(epoch=99) == member.acknowledge(share_session_epoch=0) == "INVALID_SHARE_SESSION_EPOCH"
     # A new session keeps the locks, and its end releases them.
-    member.epoch = 0
+    member.epoch = 0  # Epoch 0 opens a new share session.
     assert member.finds_nothing()
     assert member.acknowledge((0, 0, RENEW), is_renew_ack=True) == member.acknowledge(share_session_epoch=FINAL_EPOCH) == "NONE"
     assert refusal(epoch=member.epoch) == "SHARE_SESSION_NOT_FOUND"
@@ -120,6 +127,7 @@ def test_a_fetch_may_renew_unless_the_group_forbids_it(make_queue: MakeQueue) ->
 
 
 def test_a_batch_that_fails_is_halved_until_each_record_has_had_its_last_attempt(make_queue: MakeQueue) -> None:
+    """As records near the limit of 5 deliveries, fewer are acquired at once, so that one bad record cannot doom the rest."""
     member, given = make_queue().produce(4).join(), []
     while given[-1:] != [(3, 3, 5)]:
         given += member.take()

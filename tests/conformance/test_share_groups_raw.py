@@ -1,4 +1,10 @@
-"""Conformance tests of share group membership, offsets and the share coordinator, with raw requests against both brokers."""
+"""Conformance tests of share groups (KIP-932) with raw requests: membership, offsets, and the share coordinator's stored state.
+
+The fixture `target` is a running broker: each test runs once against tinykraft (our broker) and once against Apache Kafka.
+`make_topic(partitions, **settings)` creates a topic and returns its name. `Raw` is one connection without retries: `ask(request,
+version)` sends a request, by default in its newest version, and returns the response. `built` makes a request from plain values,
+and `configure` gives a group short heartbeat intervals.
+"""
 
 import uuid
 from collections.abc import Callable, Iterator
@@ -49,6 +55,7 @@ class Group:
     # Members.
 
     def beat(self, member: str, topics: list[str] | None = None, **values: Any) -> Any:
+        """Send a member's heartbeat, which joins the group if the member is new. Remember its epoch and assignment."""
         values = {"member_epoch": self.epochs.get(member, 0)} | values
         answer = self.ask(ApiKey.SHARE_GROUP_HEARTBEAT, member_id=member, subscribed_topic_names=topics, **values)
         if answer.member_epoch > 0:
@@ -124,6 +131,10 @@ class Group:
         return answers[-1]
 
     def write(self, topic_id: uuid.UUID, *batches: tuple[int, int, int, int], **values: Any) -> str:
+        """Send WriteShareGroupState, and return the name of the error code.
+
+        A batch is (first offset, last offset, state, delivery count). State 0 is available, 2 acknowledged and 4 archived.
+        """
         names = ("first_offset", "last_offset", "delivery_state", "delivery_count")
         listed = [dict(zip(names, batch, strict=True)) for batch in batches]
         return code(self.state(ApiKey.WRITE_SHARE_GROUP_STATE, topic_id, state_batches=listed, **values))
@@ -140,6 +151,7 @@ def test_members_share_partitions_evenly(group: Group, make_topic: MakeTopic) ->
     for member, sizes in (("a", (2,)), ("b", (1, 1)), ("c", (1, 1, 2)), ("d", (1, 1, 1, 1))):
         assert group.beat(member, [topic], rack_id="r").member_id == member
         group.settle(*sizes)
+    # Four members share two partitions, so each partition has two members.
     assert sorted(index for partitions in group.assigned.values() for _, index in partitions) == [0, 0, 1, 1]
     quiet = group.beat("a")
     assert (quiet.assignment, quiet.heartbeat_interval_ms) == (None, 100)
@@ -184,6 +196,7 @@ def test_invalid_heartbeats_are_rejected(group: Group, make_topic: MakeTopic) ->
         group.beat(member, [topic])
         group.settle(*[1] * len(group.epochs))
         epochs.append(group.epochs["a"])
+    # Only the member's current epoch and the one before it are accepted.
     answers = [code(group.beat("a", member_epoch=epoch)) for epoch in (*epochs, epochs[-1] + 1)]
     assert answers == ["FENCED_MEMBER_EPOCH", "NONE", "NONE", "FENCED_MEMBER_EPOCH"]
     assert group.beat("a", [topic], member_epoch=0).member_epoch == epochs[-1]
@@ -227,6 +240,7 @@ def test_group_id_cannot_be_used_by_two_group_types(group: Group, target: Target
     classic = ask(ApiKey.JOIN_GROUP, session_timeout_ms=10_000, protocol_type="consumer", protocols=[{"name": "range"}])
     assert (code(fetched), fetched.topics, code(classic)) == ("NONE", [], "INCONSISTENT_GROUP_PROTOCOL")
 
+    # Once the share group is deleted, a commit makes its id a classic group, and then the share requests are refused.
     assert group.delete() == "NONE"
     assert code(ask(ApiKey.OFFSET_COMMIT, topics=partitions).topics[0].partitions[0]) == "NONE"
     refused = [group.beat("a", [topic]), group.describe(), group.alter({topic: {0: 0}}), group.delete_offsets(topic)]
@@ -249,7 +263,7 @@ def test_offsets_are_altered_described_and_deleted(group: Group, target: Target,
         (topic, 1): "UNKNOWN_TOPIC_OR_PARTITION",
         ("absent", 0): "UNKNOWN_TOPIC_OR_PARTITION",
     }
-    assert group.offsets() == {(topic, 0): ("NONE", 3, 7)}
+    assert group.offsets() == {(topic, 0): ("NONE", 3, 7)}  # 7 of the 10 records are left.
     assert group.write(group.topic_id(topic), (6, 7, 2, 1), state_epoch=-1, start_offset=4, delivery_complete_count=2) == "NONE"
     named = [{"topic_name": name, "partitions": [0]} for name in (topic, other, "absent")]
     nothing = {(name, 0): ("NONE", -1, -1) for name in (topic, other, "absent")}
@@ -280,6 +294,7 @@ def test_share_coordinator_merges_state_batches_and_fences_old_epochs(group: Gro
         found = state(ApiKey.READ_SHARE_GROUP_STATE_SUMMARY, topic_id)
         return found.error_code, found.state_epoch, found.leader_epoch, found.start_offset, found.delivery_complete_count
 
+    # Before its initialization, a share partition can be neither written nor read.
     wait_until(lambda: summary() == (0, 0, 0, -1, -1), "the topic to be known")
     assert group.write(topic_id) == code(state(read, topic_id)) == "INVALID_REQUEST"
     assert [code(state(initialize, *where)) for where in ((topic_id, 1), (uuid.uuid4(), 0), (topic_id, -1))] == [
@@ -288,6 +303,7 @@ def test_share_coordinator_merges_state_batches_and_fences_old_epochs(group: Gro
     ]
     assert code(state(initialize, topic_id, state_epoch=5, start_offset=-1)) == "NONE"
     assert (code(state(read, topic_id, leader_epoch=3)), summary()) == ("NONE", (0, 5, 3, -1, -1))
+    # Later batches are merged with the stored ones, and offsets below the start offset are dropped.
     epochs = {"state_epoch": 5, "leader_epoch": 3}
     assert group.write(topic_id, (0, 9, 0, 1), (20, 29, 2, 1), start_offset=2, **epochs) == "NONE"
     more = ((4, 5, 2, 2), (8, 12, 4, 1), (25, 39, 2, 1), (27, 27, 0, 1))
@@ -299,7 +315,9 @@ def test_share_coordinator_merges_state_batches_and_fences_old_epochs(group: Gro
     assert batches == [(2, 3, 0, 1), (4, 5, 2, 2), (6, 7, 0, 1), (8, 12, 4, 1), (20, 39, 2, 1)]
     assert (stored.state_epoch, stored.start_offset, summary()) == (5, 2, (0, 5, 4, 2, 27))
 
+    # The read above raised the leader epoch to 4, which fences epoch 3.
     assert group.write(topic_id, **epochs) == code(state(read, topic_id, leader_epoch=3)) == "FENCED_LEADER_EPOCH"
+    # Initializing again clears the batches and fences the older state epoch.
     assert code(state(initialize, topic_id, state_epoch=6, start_offset=1)) == "NONE"
     assert (summary(), state(read, topic_id, leader_epoch=4).state_batches) == ((0, 6, 0, 1, 0), [])
     assert group.write(topic_id, state_epoch=5, leader_epoch=4) == "FENCED_STATE_EPOCH"
@@ -310,6 +328,7 @@ def test_share_coordinator_merges_state_batches_and_fences_old_epochs(group: Gro
 
 
 def test_find_coordinator_validates_the_share_key(group: Group) -> None:
+    """A share coordinator's key (key type 2) is "group:topic id:partition"."""
     known = uuid_to_base64(uuid.uuid4())
 
     def find(key: str) -> str:

@@ -1,4 +1,10 @@
-"""Compares `tinykraft share-groups` with Kafka's tool on both brokers, and checks the share group records on disk."""
+"""Compares `tinykraft share-groups` with Kafka's tool on both brokers, and checks the share group records on disk.
+
+The fixture `target` is a running broker: each test runs once against tinykraft (our broker) and once against Apache Kafka. `ours`
+and `theirs` run our tool and Kafka's, and `both` asserts that they print the same lines and returns them. `Group` sends raw
+requests about a share group, and its `beat` is a member's heartbeat. `dumped` returns the output of Kafka's dump-log tool, and
+`records` parses it into (key, value) pairs. `soak_after(1, values)` moves all parameters but the first to the slow soak tier.
+"""
 
 import shutil
 from collections.abc import Callable, Iterator
@@ -23,7 +29,7 @@ pytestmark = [pytest.mark.usefixtures("kafka_jars"), pytest.mark.timeout(300)]
 TOOL = "share-groups"
 
 
-def work(target: Target, topic: str, stack: ExitStack) -> tuple[Group, Member]:
+def start_consuming(target: Target, topic: str, stack: ExitStack) -> tuple[Group, Member]:
     """Produce ten records. A member accepts offsets 0 to 2 and 5, releases 3 and 4, and keeps holding the rest."""
     group = Group(target, stack.enter_context(Raw(target)))
     member = Queue(target, group.name, topic, stack).produce(10).join()
@@ -38,14 +44,15 @@ def work(target: Target, topic: str, stack: ExitStack) -> tuple[Group, Member]:
 def test_both_tools_list_and_describe_a_share_group_alike(target: Target, make_topic: MakeTopic) -> None:
     topic = make_topic()
     with ExitStack() as stack:
-        group, member = work(target, topic, stack)
+        group, member = start_consuming(target, topic, stack)
         name = group.name
 
         def describe(*options: str) -> list[str]:
-            # The tools may take longer than a session.
+            # The tools may take longer than the session timeout, so a heartbeat keeps the member in the group.
             group.beat(member.member_id)
             return both(TOOL, target, "--describe", "--group", name, *options)
 
+        # The start offset is 3, and of the offsets 3 to 9 only 5 is accepted, so the lag is 6.
         assert describe() == ["GROUP TOPIC PARTITION START-OFFSET LAG", f"{name} {topic} 0 3 6"]
         assert describe("--offsets", "--verbose")[1] == f"{name} {topic} 0 0 3 6"
         assert describe("--members")[1] == f"{name} {member.member_id} /127.0.0.1 raw 1 {topic}:0"
@@ -62,11 +69,12 @@ def test_both_tools_list_and_describe_a_share_group_alike(target: Target, make_t
 def test_both_tools_reset_and_delete_share_group_offsets(target: Target, make_topic: MakeTopic, run: Callable[..., Done]) -> None:
     topic = make_topic()
     with ExitStack() as stack:
-        group, member = work(target, topic, stack)
+        group, member = start_consuming(target, topic, stack)
         name = group.name
         reset = ("--reset-offsets", "--group", name)
         assert run(TOOL, target, *reset, "--topic", topic, "--to-latest", "--execute").returncode == 1
         group.leave(member.member_id)
+        # Each row has the options, the offset that the tool prints, and the group's start offset afterwards.
         for options, planned, start in (
             (("--topic", f"{topic}:0", "--to-latest", "--dry-run"), 10, 3),
             (("--topic", topic, "--to-latest", "--execute"), 10, 10),
@@ -83,11 +91,11 @@ def test_both_tools_reset_and_delete_share_group_offsets(target: Target, make_to
 
 @pytest.fixture(scope="module", params=soak_after(1, ["ours", "apache_kafka"]))
 def data(request: pytest.FixtureRequest, kafka_jars: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
-    """The directory of a broker that has stopped, after a group has worked and was deleted."""
+    """Yield the data directory of a stopped broker, on which a share group consumed ten records and was then deleted."""
 
     def fill(bootstrap_servers: str) -> None:
         with ExitStack() as stack:
-            group, member = work(Target("", bootstrap_servers), create_topic(bootstrap_servers, "tasks", 1, {}), stack)
+            group, member = start_consuming(Target("", bootstrap_servers), create_topic(bootstrap_servers, "tasks", 1, {}), stack)
             assert member.acknowledge((6, 9, ACCEPT)) == "NONE"
             group.leave(member.member_id)
             assert group.delete() == "NONE"
@@ -112,16 +120,21 @@ def test_data_directory_passes_dump_log(data: Path) -> None:
 
 def test_share_state_topic_has_the_expected_records(data: Path) -> None:
     text = dumped(data, "__share_group_state-0/*.log", "--share-group-state-decoder")
+    # Record type 0 is a snapshot, and 1 an update.
     (first_key, snapshot), *updates = records(text)
     assert (first_key["type"], first_key["data"]["groupId"], snapshot["data"]["startOffset"]) == ("0", "shared-1", -1)
     assert {key["type"] for key, _ in updates} == {"1"}
     batches = [tuple(batch.values()) for _, update in updates for batch in update["data"]["stateBatches"]]
+    # A batch is (first offset, last offset, state, delivery count). State 0 is available, and 2 acknowledged.
     assert batches == [(0, 2, 2, 1), (3, 4, 0, 1), (5, 5, 2, 1), (6, 9, 2, 1)]
     assert (updates[-1][1]["data"]["startOffset"], updates[-1][1]["data"]["deliveryCompleteCount"]) == (3, 5)
-    assert text.count("valueSize: -1") == 1
+    assert text.count("valueSize: -1") == 1  # The tombstone of the deleted group.
 
 
 def test_offsets_topic_has_the_expected_share_group_records(data: Path) -> None:
+    """The record types are: 10 member, 11 group, 12 target assignment epoch, 13 a member's target assignment, 14 its current
+    assignment, and 15 the topics whose share state is initialized or deleted.
+    """
     text = dumped(data, "__consumer_offsets-0/*.log", "--offsets-decoder")
     written = [(int(key["type"]), value["data"]) for key, value in records(text)]
     assert {kind for kind, _ in written} == set(range(10, 16))

@@ -1,6 +1,10 @@
 """Conformance tests of mutual TLS with real clients, against tinykraft and Apache Kafka.
 
 The key stores are PEM files, until one test replaces the broker's by a PKCS12 file.
+
+The broker fixture runs once with tinykraft ("ours") and once with Apache Kafka, which `soak_after` moves to the slow soak tier.
+`CertificateAuthority.issue` makes a certificate, whose `settings` are the matching `ssl.*` properties. `tool` runs one of Kafka's
+command line tools.
 """
 
 import asyncio
@@ -63,6 +67,7 @@ def secured(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
         request.getfixturevalue("kafka_jars")
         broker = ApacheKafka(overrides=settings)
         plain, controller = broker.ports[0], broker.controller_ports[0]
+    # The broker keeps a reference to `settings` and has not started yet, so these additions still apply.
     settings["advertised.listeners"] = f"PLAINTEXT://127.0.0.1:{plain},CLIENTS://{found.address}"
     settings["listeners"] = f"{settings['advertised.listeners']},CONTROLLER://127.0.0.1:{controller}"
     with broker:
@@ -124,6 +129,7 @@ def test_aiokafka_produces_and_consumes_over_tls(secured: Secured) -> None:
 
 
 def java(name: str, secured: Secured, *arguments: str, stdin: str = "") -> str:
+    """Run one of Kafka's Java tools with the client's certificate, and return its output."""
     file = secured.authority.directory / "client.properties"
     file.write_text(render_properties(secured.client.settings | {"security.protocol": "SSL"}))
     done = tool(name, "--bootstrap-server", secured.address, "--command-config", str(file), *arguments, stdin=stdin)
@@ -140,7 +146,7 @@ def as_pkcs12(issued: Certificate, password: str) -> Path:
     return path
 
 
-def shown(secured: Secured) -> str:
+def served_certificate(secured: Secured) -> str:
     """The certificate of the listener, in PEM."""
     host, port = secured.address.split(":")
     context = client_context(secured.client.settings)
@@ -158,7 +164,7 @@ def test_javas_tools_write_read_and_renew_a_certificate(secured: Secured) -> Non
     prefix, broker = "listener.name.clients.ssl.keystore.", ("--entity-type", "brokers", "--entity-name", "1")
     change = f"{prefix}type=PKCS12,{prefix}location={as_pkcs12(renewed, 's3cret')},{prefix}password=s3cret"
     java("configs", secured, *broker, "--alter", "--add-config", change)
-    wait_until(lambda: shown(secured) == renewed.certificate_path.read_text(), "the renewed certificate")
+    wait_until(lambda: served_certificate(secured) == renewed.certificate_path.read_text(), "the renewed certificate")
     described = java("configs", secured, *broker, "--describe", "--all")
     assert "ssl.keystore.password=null sensitive=true" in described
     assert "s3cret" not in described
@@ -167,6 +173,7 @@ def test_javas_tools_write_read_and_renew_a_certificate(secured: Secured) -> Non
 @pytest.mark.soak
 @pytest.mark.usefixtures("kafka_jars")
 def test_command_in_the_jks_error_message_converts_the_store(tmp_path: Path) -> None:
+    """tinykraft cannot read JKS key stores. Its error message gives a keytool command, which must really convert the store."""
     store = tmp_path / "my broker.jks"
     making = ["-genkeypair", "-keyalg", "RSA", "-dname", "CN=broker", "-storetype", "JKS", "-keypass", "s3cret"]
     subprocess.run(["keytool", *making, "-keystore", store, "-storepass", "s3cret"], check=True, capture_output=True)

@@ -1,6 +1,9 @@
 """Transactions with unmodified clients, against our broker and against Apache Kafka.
 
 Each client commits and aborts records and offsets, is fenced by its successor, and reads with both isolation levels.
+
+The fixture `target` is a running broker: each test runs once against tinykraft (our broker) and once against Apache Kafka.
+`make_topic(partitions, **settings)` creates a topic and returns its name. `target.fresh(prefix)` returns an unused name.
 """
 
 import asyncio
@@ -22,9 +25,12 @@ from .conftest import Target
 MakeTopic = Callable[..., str]
 SOURCE = Path(__file__).with_name("java") / "Transactions.java"
 TIMEOUT_SECONDS = 60
-# The value of each transaction, and whether it commits. Then one is fenced, and its successor commits the last.
+# The first three transactions: the value of each, and whether it commits. A fourth writes "fenced" and is aborted by a new
+# producer with the same transactional id (the successor), which then commits "last".
 PLAN = [(b"kept", True), (b"dropped", False), (b"kept too", True)]
+# Transaction n also sends the consumer offset n. These are the group's committed offsets after each of the three.
 OFFSETS = [1, 1, 3]
+# What a consumer reads in the end, by isolation level.
 READ = {
     "read_committed": [b"kept", b"kept too", b"last"],
     "read_uncommitted": [b"kept", b"dropped", b"kept too", b"fenced", b"last"],
@@ -73,6 +79,7 @@ def test_librdkafka_commits_aborts_and_is_fenced(target: Target, make_topic: Mak
         offsets.append(consumer.committed(position, TIMEOUT_SECONDS)[0].offset)
     assert offsets == OFFSETS
     librdkafka_write(producer, topic, b"fenced")
+    # Three records and their three markers precede the open transaction, so the last stable offset is 6.
     assert consumer.get_watermark_offsets(confluent_kafka.TopicPartition(topic, 0), TIMEOUT_SECONDS) == (0, 6)
     consumer.close()
     successor = librdkafka_producer(target, name)

@@ -1,4 +1,9 @@
-"""Checks with Kafka's dump-log that tinykraft and Apache Kafka write the same files and records for transactions."""
+"""Checks with Kafka's dump-log that tinykraft and Apache Kafka write the same files and records for transactions.
+
+The broker fixture runs once with tinykraft ("ours") and once with Apache Kafka, which `soak_after` moves to the slow soak tier. A
+`Transactor` is a transactional producer made of raw requests, whose methods return the names of error codes. It speaks the `OLD`
+protocol, or the `NEW` one (version 2, KIP-890), which raises the producer epoch at the end of each transaction.
+"""
 
 import json
 import re
@@ -26,7 +31,11 @@ GROUP = "g"
 
 
 def fill(bootstrap_servers: str) -> None:
-    """Producer 0 speaks the old protocol, 1 speaks version 2. Each commits one transaction and aborts one; 0 leaves one open."""
+    """Write transactions with producer 0 (old protocol) and producer 1 (version 2) to the topic "out".
+
+    Offsets 0-3 are their records and 4-5 the commit markers, 6-9 are records and 10-11 the abort markers. Offset 12 is a
+    transaction that producer 0 leaves open.
+    """
     topic = create_topic(bootstrap_servers, "out", 1, {})
     with Raw(Target("", bootstrap_servers)) as raw:
         wait_for_coordinator(raw)
@@ -43,7 +52,7 @@ def fill(bootstrap_servers: str) -> None:
 
 @pytest.fixture(scope="module", params=soak_after(1, ["ours", "apache_kafka"]))
 def data(request: pytest.FixtureRequest, kafka_jars: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
-    """The directory of a broker that has stopped."""
+    """Yield the data directory of a broker that was stopped after `fill`."""
     home = tmp_path_factory.mktemp("transactions")
     if request.param == "ours":
         with BrokerProcess(overrides=OVERRIDES, directory=home) as broker:
@@ -58,6 +67,7 @@ def data(request: pytest.FixtureRequest, kafka_jars: str, tmp_path_factory: pyte
 
 
 def dumped(data: Path, pattern: str, *options: str) -> str:
+    """Return the output of Kafka's dump-log tool for the newest file that matches the pattern."""
     done = tool("dump-log", "--deep-iteration", *options, "--files", str(max(data.glob(pattern))))
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout
@@ -132,6 +142,7 @@ def test_transaction_log_records_each_state_change(data: Path) -> None:
 
 def test_transactional_offsets_are_written_with_their_markers(data: Path) -> None:
     text = dumped(data, "__consumer_offsets-0/*.log", "--offsets-decoder")
+    # Type 1 is an offset commit.
     offsets = [(key["data"]["group"], value["data"]["offset"]) for key, value in records(text) if key["type"] == "1"]
     assert offsets == [(GROUP, 5)] * 4
     batches = re.findall(r"producerId: (\d+) producerEpoch: (\d+) .* isTransactional: true isControl: false", text)

@@ -1,6 +1,17 @@
 """Conformance tests of transactions with raw requests, against tinykraft and Apache Kafka.
 
 They cover the old protocol (`OLD`), version 2 of KIP-890 (`NEW`), old API versions, and every error code.
+
+The fixture `target` is a running broker: each test runs once against tinykraft (our broker) and once against Apache Kafka. `Raw`
+is one connection without retries: `ask(request, version)` sends a request, by default in its newest version, and returns the
+response.
+
+A `Transactor` is a producer made of raw requests. Its methods return the name of the error code, and their keyword arguments
+override request fields. `produce` and `commit_offset` send only that one request, whereas `write` and `send_offset` first add the
+partition or the group to the transaction, as a real client does. `described` returns the DescribeTransactions result.
+
+`whole_log` returns all values of a partition, and `shown` those of one fetch. A marker appears there with its producer epoch, as
+in "COMMIT 1". `fetch` is read_committed by default, and `aborted` lists its aborted transactions as (producer id, first offset).
 """
 
 import time
@@ -95,7 +106,7 @@ def group(raw: Raw, target: Target) -> str:
 
 @pytest.fixture
 def start(raw: Raw, target: Target) -> Start:
-    """A function that starts a producer of a fresh transactional id, or the successor of a producer."""
+    """Return a function that initializes a producer with a new transactional id, or with the id of `after`, which it fences."""
 
     def make(protocol: Protocol = OLD, after: Transactor | None = None, **options: Any) -> Transactor:
         producer = Transactor(raw, after.transactional_id if after else target.fresh("txn"), protocol)
@@ -106,6 +117,7 @@ def start(raw: Raw, target: Target) -> Start:
 
 
 def write_plain(raw: Raw, topic: str, value: bytes) -> None:
+    """Write a record outside any transaction."""
     outside = Transactor(raw, "")
     assert outside.produce(topic, value, transactional=False, transactional_id=None, base_sequence=-1) == "NONE"
 
@@ -162,6 +174,7 @@ class TestInitProducerId:
             assert (producer.init(producer_id=producer.producer_id, producer_epoch=0), producer.epoch) == ("NONE", 1)
         assert (producer.init(producer_id=producer.producer_id, producer_epoch=1), producer.epoch) == ("NONE", 2)
         for producer_id, epoch in [(producer.producer_id, 0), (producer.producer_id, 3), (producer.producer_id + 1, 2)]:
+            # The first argument is the request's version.
             assert producer.init(4, producer_id=producer_id, producer_epoch=epoch) == "PRODUCER_FENCED"
             assert producer.init(3, producer_id=producer_id, producer_epoch=epoch) == "INVALID_PRODUCER_EPOCH"
 
@@ -288,7 +301,7 @@ class TestProduce:
         producer = start(NEW)
         assert producer.produce(topic, b"a", index=1) == "NONE"
         assert [(added.topic, added.partitions) for added in producer.described().topics] == [(topic, [1])]
-        late = copy(producer)
+        late = copy(producer)  # The copy keeps the epoch that the commit ends.
         assert producer.commit() == "NONE"
         assert late.produce(topic, b"late", index=1, base_sequence=1) == late.produce(topic, b"late") == "INVALID_PRODUCER_EPOCH"
         assert (whole_log(raw, topic), whole_log(raw, topic, 1)) == ([], ["a", "COMMIT 1"])
@@ -394,6 +407,7 @@ class TestEndTxn:
         assert (header.is_control, header.is_transactional, header.codec, header.size) == (True, True, 0, 78)
         assert (header.producer_id, header.producer_epoch, header.base_sequence) == (producer.producer_id, 0, -1)
         (record,) = iter_records(batch, header)
+        # Key: version 0, COMMIT. Value: version 0, coordinator epoch 0.
         assert (record.key, record.value) == (b"\0\0\0\1", bytes(6))
 
     def test_transaction_commits_after_its_topic_was_deleted(self, raw: Raw, start: Start, topic: str) -> None:
@@ -406,7 +420,7 @@ class TestEndTxn:
     @both_protocols
     def test_a_transaction_times_out(self, raw: Raw, start: Start, topic: str, protocol: Protocol) -> None:
         producer = start(protocol, transaction_timeout_ms=1)
-        # The old protocol begins it without a record, and in version 2 the record may come too late.
+        # The old protocol can begin a transaction without a record. Version 2 needs one, which may itself miss the timeout.
         if protocol is OLD:
             assert producer.add((topic, 0)) == ["NONE"]
         else:
@@ -420,7 +434,7 @@ class TestEndTxn:
     @pytest.mark.soak
     def test_exhausted_epoch_gives_a_new_producer_id(self, raw: Raw, start: Start, topic: str) -> None:
         producer = start(NEW)
-        while producer.epoch < 32766:
+        while producer.epoch < 32766:  # The epoch is an int16, and 32767 is reserved for the last marker.
             assert producer.init() == "NONE"
         producer.write(topic, b"a")
         before = producer.producer_id
@@ -456,7 +470,7 @@ class TestReading:
 
     def test_fetch_lists_the_aborted_transactions_that_overlap_it(self, raw: Raw, start: Start, topic: str) -> None:
         long, short = start(), start()
-        long.write(topic, b"0")
+        long.write(topic, b"0")  # Each value names the offsets at which it is stored.
         for _ in range(2):
             short.write(topic, b"1 and 3")
             short.abort()
@@ -466,7 +480,7 @@ class TestReading:
         first, second, third = (short.producer_id, 1), (short.producer_id, 3), (long.producer_id, 0)
         found = [aborted(fetch(raw, topic, offset)) for offset in (0, 2, 3, 5, 6)]
         assert found == [[first, second, third], [first, second, third], [second, third], [third], []]
-        # A broker may name more than those of the one batch.
+        # This fetch returns one batch. The broker must list that batch's transaction, and may list more.
         assert third in aborted(fetch(raw, topic, max_bytes=1))
 
     def test_deleted_records_leave_their_transaction_aborted(self, raw: Raw, start: Start, topic: str) -> None:
@@ -523,6 +537,7 @@ def committed(raw: Raw, group: str, topic: str, *, stable: bool = True) -> list[
 
 
 def commit_outside(raw: Raw, group: str, topic: str, offset: int) -> None:
+    """Commit an offset for partition 0 outside any transaction."""
     topics = [OffsetCommitRequestTopic(name=topic, partitions=[OffsetCommitRequestPartition(committed_offset=offset)])]
     assert code(raw.ask(OffsetCommitRequest(group_id=group, topics=topics), 9).topics[0].partitions[0]) == "NONE"
 

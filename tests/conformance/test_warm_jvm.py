@@ -1,4 +1,8 @@
-"""Tests of the reused JVM in peers/java.py: a program's output and exit status equal those in a new JVM, whatever ran before."""
+"""Tests of the reused JVM in peers/java.py: a program's output and exit status equal those in a new JVM, whatever ran before.
+
+To save start-up time, `run_program` and `tool` run Java programs in one long-lived ("warm") JVM. java/Habits.java does one thing
+that could disturb such a JVM (a "habit"), selected by its first argument. The fixture `ours` is a running tinykraft broker.
+"""
 
 import os
 import re
@@ -15,22 +19,23 @@ from .conftest import Target
 pytestmark = [pytest.mark.soak, pytest.mark.usefixtures("kafka_jars"), pytest.mark.timeout(300)]
 SOURCE = Path(__file__).with_name("java") / "Habits.java"
 TIMEOUT_SECONDS = 120
-INPUT = "하나\ntwo"
-TIMES = re.compile(r"^\[[^]]+\]", re.MULTILINE)
+INPUT = "하나\ntwo"  # Korean "one", to test the encoding.
+TIMES = re.compile(r"^\[[^]]+\]", re.MULTILINE)  # The timestamp at the start of a log line.
 Done = subprocess.CompletedProcess[str]
 
 
-def alone(main: str, *arguments: str, stdin: str = "") -> Done:
+def in_new_jvm(main: str, *arguments: str, stdin: str = "") -> Done:
     """Run a program in a new JVM."""
     command = java([*PROGRAM_FLAGS, main, *arguments], classpath=[compiled(SOURCE), *jars()])
     return subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=False)
 
 
-def warm(habit: str) -> Done:
+def in_warm_jvm(habit: str) -> Done:
     return run_program("Habits", habit, classes=[compiled(SOURCE)], stdin=INPUT, timeout_seconds=TIMEOUT_SECONDS)
 
 
 def seen(done: Done) -> tuple[int, str, str]:
+    """Return the exit status and both outputs, with timestamps masked."""
     return done.returncode, TIMES.sub("[time]", done.stdout), TIMES.sub("[time]", done.stderr)
 
 
@@ -50,10 +55,10 @@ def seen(done: Done) -> tuple[int, str, str]:
     ],
 )
 def test_program_behaves_as_in_a_new_jvm(habit: str, status: int) -> None:
-    expected = seen(alone("Habits", habit, stdin=INPUT))
+    expected = seen(in_new_jvm("Habits", habit, stdin=INPUT))
     assert expected[0] == status
     assert expected[1] + expected[2]
-    assert [seen(warm(habit)) for _ in range(2)] == [expected] * 2
+    assert [seen(in_warm_jvm(habit)) for _ in range(2)] == [expected] * 2
 
 
 @pytest.mark.parametrize(
@@ -68,13 +73,13 @@ def test_program_behaves_as_in_a_new_jvm(habit: str, status: int) -> None:
 )
 def test_tool_behaves_as_in_a_new_jvm(ours: Target, name: str, arguments: tuple[str, ...]) -> None:
     arguments = ("--bootstrap-server", ours.bootstrap_servers, *arguments)
-    assert seen(tool(name, *arguments)) == seen(alone(TOOLS[name], *arguments))
+    assert seen(tool(name, *arguments)) == seen(in_new_jvm(TOOLS[name], *arguments))
 
 
 def test_hanging_program_times_out_and_the_next_one_runs(tmp_path: Path) -> None:
     with pytest.raises(subprocess.TimeoutExpired):
         run_program("Habits", "hangs", str(tmp_path / "held"), classes=[compiled(SOURCE)], timeout_seconds=1)
-    assert warm("reads").stdout == "읽음 하나\n읽음 two\n"
+    assert in_warm_jvm("reads").stdout == "읽음 하나\n읽음 two\n"  # "읽음" means "read".
 
 
 def test_jvm_exits_when_the_test_process_is_killed(tmp_path: Path) -> None:

@@ -32,7 +32,7 @@ OVERRIDES = {
     "replica.high.watermark.checkpoint.interval.ms": "200",
 }
 GROUP = "survivors"
-# Topic, partitions, and what its producer is like. Retries go on for longer than the test.
+# For each topic, its number of partitions and its producer's settings. Retries go on for longer than the test.
 PRODUCERS: dict[str, tuple[int, dict[str, Any]]] = {
     "idempotent": (1, {"enable.idempotence": True}),
     "all": (3, {"acks": "all"}),
@@ -41,7 +41,7 @@ PRODUCERS: dict[str, tuple[int, dict[str, Any]]] = {
 COMMON = {"message.timeout.ms": 300_000, "linger.ms": 2, "reconnect.backoff.max.ms": 200, "retry.backoff.ms": 50}
 BURST = 20
 PAUSE_SECONDS = 0.004
-Place = tuple[str, int, int]
+Place = tuple[str, int, int]  # Topic, partition and offset.
 
 
 class Load:
@@ -155,7 +155,10 @@ def committed_offset(bootstrap_servers: str) -> int:
 
 
 def check(load: Load, found: dict[Place, bytes]) -> None:
-    """Compare the ledger with the records that were found."""
+    """Assert that every acknowledged record is at its offset, and that all sent records are stored.
+
+    Those of the idempotent producer must be stored once and in order. The other producers' retries may cause duplicates.
+    """
     missing = {place: value for place, value in load.acknowledged.items() if found.get(place) != value}
     assert missing == {}, f"seed {SEED}: {len(missing)} acknowledged records are not what they were"
     in_order = [found["idempotent", 0, offset] for offset in range(sum(place[0] == "idempotent" for place in found))]
@@ -188,9 +191,9 @@ def test_nothing_acknowledged_is_lost(kafka_jars: str, broker: BrokerProcess) ->
             wait_until(lambda: load.committed > committed, f"a commit before kill {number}")  # noqa: B023
         time.sleep(rng.random())
         broker.kill()
-        survives = load.committed
+        committed_before_kill = load.committed
         broker.start()
-        assert committed_offset(broker.bootstrap_servers) >= survives, f"seed {SEED}: offsets after kill {number}"
+        assert committed_offset(broker.bootstrap_servers) >= committed_before_kill, f"seed {SEED}: offsets after kill {number}"
     load.stop()
     assert load.failed == []
     assert committed_offset(broker.bootstrap_servers) == load.committed == load.sent["idempotent"]
@@ -207,4 +210,4 @@ def test_nothing_acknowledged_is_lost(kafka_jars: str, broker: BrokerProcess) ->
     for topic, (partitions, _) in PRODUCERS.items():
         for index in range(partitions):
             assert counts[topic, index] == sum(place[:2] == (topic, index) for place in found)
-    assert sum(name.suffix == ".log" for name in (broker.data / "idempotent-0").iterdir()) > 1
+    assert sum(name.suffix == ".log" for name in (broker.data / "idempotent-0").iterdir()) > 1  # The log has rolled.

@@ -1,4 +1,8 @@
-"""Captures a cluster's network traffic from its first election on, and checks that TLS hides records and passwords."""
+"""Captures a cluster's network traffic from its first election on, and checks that TLS hides records and passwords.
+
+`captured(ports)` yields a buffer that holds the raw loopback packets of those ports once the block has ended. The `PASSWORDS` are
+those that the test cluster gives its admin user and its nodes.
+"""
 
 from contextlib import ExitStack, closing
 
@@ -9,20 +13,20 @@ from tinykraft.testing import Cluster, Security
 from waiting import TIMEOUT_SECONDS
 
 TEXT = b"a record that is nobody's business "
-# Small responses are copied, and large ones are sent from the file.
+# The broker copies small responses through memory and sends large ones straight from the file, so both ways are tested.
 VALUES = [TEXT, TEXT * 20_000]
 PASSWORDS = {b"admin-secret", b"node-secret"}
-# To the leader, to two followers, and to the consumer.
+# Each record crosses the network four times: to the leader, to two followers, and to the consumer.
 COPIES = 4
 
 
 @pytest.mark.soak  # Only root can capture.
 @pytest.mark.parametrize(
-    ("protocol", "shown"),
+    ("protocol", "readable"),
     [(None, {TEXT}), ("SASL_PLAINTEXT", {TEXT, *PASSWORDS}), ("SASL_SSL", set())],
     ids=["plain", "login", "tls"],
 )
-def test_records_and_passwords_are_seen_only_without_tls(protocol: str | None, shown: set[bytes]) -> None:
+def test_records_and_passwords_are_seen_only_without_tls(protocol: str | None, readable: set[bytes]) -> None:
     # PLAIN sends the password itself.
     cluster = Cluster(3, security=Security(protocol, "PLAIN") if protocol else None)
     addresses = f"{cluster.bootstrap_servers},{cluster.bootstrap_controllers}".split(",")
@@ -42,4 +46,4 @@ def test_records_and_passwords_are_seen_only_without_tls(protocol: str | None, s
                 assert consumer.poll(TIMEOUT_SECONDS).value() == value
         cluster.kill(*cluster.ids)
     assert len(packets) > COPIES * sum(map(len, VALUES))
-    assert {text for text in (TEXT, *PASSWORDS) if text in packets} == shown
+    assert {text for text in (TEXT, *PASSWORDS) if text in packets} == readable

@@ -1,4 +1,9 @@
-"""Tests of the checks in `chaos_check`: each kind of damage, planted in a correct ledger or directory, must be reported."""
+"""Tests of the checks in `chaos_check`: each kind of damage, planted in a correct ledger or directory, must be reported.
+
+The chaos tests end with these checks. A `Load` is their ledger: for each partition, which of the numbered records were
+acknowledged and read at which offsets. `record_problems` compares it with the records found in the log, given as {offset: record
+number} for each partition. The other two checks read the brokers' files. No broker runs here.
+"""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -15,7 +20,7 @@ RECORDS = 5
 
 @pytest.fixture
 def load() -> Load:
-    """Every record was acknowledged at the offset of its number, and read there."""
+    """Return a ledger in which record n was acknowledged and read at offset n. The load is never started."""
     made = Load("127.0.0.1:1")
     made.acknowledged = [{number: number for number in range(RECORDS)} for _ in range(PARTITIONS)]
     made.read = [{number: number for number in range(RECORDS)} for _ in range(PARTITIONS)]
@@ -29,12 +34,12 @@ def test_correct_ledger_has_no_problems(load: Load) -> None:
 @pytest.mark.parametrize(
     ("damage", "word"),
     [
-        (lambda at: at.pop(4), "lost"),
-        (lambda at: at.update({5: 2}), "twice"),
-        (lambda at: at.update({1: 2, 2: 1}), "out of order"),
-        (lambda at: at.update({0: 1, 1: 0}), "not at the offset acknowledged"),
-        (lambda at: at.update({7: 5}), "gaps"),
-        (lambda at: at.update({5: 5}), "the group read 5 of 6"),
+        (lambda log: log.pop(4), "lost"),
+        (lambda log: log.update({5: 2}), "twice"),
+        (lambda log: log.update({1: 2, 2: 1}), "out of order"),
+        (lambda log: log.update({0: 1, 1: 0}), "not at the offset acknowledged"),
+        (lambda log: log.update({7: 5}), "gaps"),
+        (lambda log: log.update({5: 5}), "the group read 5 of 6"),
     ],
 )
 def test_damaged_records_are_reported(load: Load, damage: Callable[[dict[int, int]], object], word: str) -> None:
@@ -46,12 +51,13 @@ def test_damaged_records_are_reported(load: Load, damage: Callable[[dict[int, in
 
 @pytest.fixture
 def cluster(tmp_path: Path) -> Cluster:
-    """Never started; each directory holds the same records of every partition, and says that all are committed."""
+    """Return a cluster that is never started, with equal logs on all brokers and high watermarks that cover all records."""
     made = Cluster(3, directory=tmp_path)
     for node_id in made.ids:
         marks = [f"{TOPIC} {index} {RECORDS}" for index in range(PARTITIONS)]
         for index in range(PARTITIONS):
             write_log(made, node_id, index, [b"%d" % number for number in range(RECORDS)])
+        # Kafka's file of high watermarks: its version, the number of entries, and "topic partition offset" lines.
         (made.brokers[node_id].data / "replication-offset-checkpoint").write_text("\n".join(["0", str(len(marks)), *marks, ""]))
     return made
 
@@ -79,14 +85,14 @@ def test_a_missing_batch_is_found(cluster: Cluster) -> None:
 
 
 def test_a_missing_replica_is_found(cluster: Cluster, load: Load) -> None:
-    noted = cluster.brokers[2].data / "replication-offset-checkpoint"
-    noted.write_text(noted.read_text().replace(f"{TOPIC} 1 {RECORDS}\n", ""))
+    checkpoint = cluster.brokers[2].data / "replication-offset-checkpoint"
+    checkpoint.write_text(checkpoint.read_text().replace(f"{TOPIC} 1 {RECORDS}\n", ""))
     assert directory_problems(cluster) == [f"{TOPIC}-1: the directories of the brokers [1, 3] hold it"]
     assert high_watermark_problems(cluster, load.read) == [f"{TOPIC}-1: high watermarks [5, 5], records 5"]
 
 
 def test_replica_with_a_stale_high_watermark_is_reported(cluster: Cluster, load: Load) -> None:
     assert high_watermark_problems(cluster, load.read) == []
-    noted = cluster.brokers[2].data / "replication-offset-checkpoint"
-    noted.write_text(noted.read_text().replace(f"{TOPIC} 1 {RECORDS}", f"{TOPIC} 1 {RECORDS - 1}"))
+    checkpoint = cluster.brokers[2].data / "replication-offset-checkpoint"
+    checkpoint.write_text(checkpoint.read_text().replace(f"{TOPIC} 1 {RECORDS}", f"{TOPIC} 1 {RECORDS - 1}"))
     assert high_watermark_problems(cluster, load.read) == [f"{TOPIC}-1: high watermarks [5, 4, 5], records 5"]

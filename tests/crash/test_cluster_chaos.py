@@ -1,9 +1,13 @@
 """Chaos test: three brokers are killed, paused, partitioned, given full disks and restarted under load, and must lose nothing.
 
-A fault counts only when it was seen, and when at least 100 records were acknowledged since the one before. At the end every
-acknowledged record is there once and in order, the group is at the end, all replicas are in sync, the three directories agree,
-and Kafka's own dump-log finds nothing in any of their files. BOARD_SEED repeats a sequence of faults; BOARD_CHAOS_FAULTS makes
-a longer one.
+A fault counts only when its effect was observed, and when at least 100 records were acknowledged since the one before. At the end
+every acknowledged record is there once and in order, the group is at the end, all replicas are in sync, the three directories
+agree, and Kafka's own dump-log finds nothing in any of their files. BOARD_SEED repeats a sequence of faults; BOARD_CHAOS_FAULTS
+makes a longer one.
+
+`Load` runs producers and a consumer group, and records what was acknowledged to them (the ledger). `Faults.make` injects one
+fault, confirms its effect and repairs it. `settle` stops the load and asserts that every acknowledged record is stored once and
+in order. The `*_problems` functions inspect the files of the stopped brokers.
 """
 
 import os
@@ -39,7 +43,7 @@ def say(text: str) -> None:
     print(text, flush=True)
 
 
-def break_it(load: Load, faults: Faults, rng: random.Random, count: int) -> None:
+def inject_faults(load: Load, faults: Faults, rng: random.Random, count: int) -> None:
     """Inject the planned faults, waiting for the clients to make progress between them."""
     for number, kind in enumerate(faults.plan(count), 1):
         before = load.acknowledged_count
@@ -61,13 +65,14 @@ def test_nothing_acknowledged_is_lost_in_a_cluster(kafka_jars: str, tmp_path: Pa
         admin = AdminClient({"bootstrap.servers": cluster.bootstrap_servers, **QUIET})
         for future in admin.create_topics([NewTopic(TOPIC, PARTITIONS, 3)]).values():
             future.result(30)
+        # A `dense` load sends smaller bursts more often, which costs more CPU, so only long runs use it.
         load = Load(cluster.bootstrap_servers, dense=count > len(Faults.KINDS))
         faults = Faults(cluster, rng, load)
         load.start()
         try:
             wait_until(lambda: min(load.committed) > 0, "the group commits")
             cluster.wait_until_in_sync()
-            break_it(load, faults, rng, count)
+            inject_faults(load, faults, rng, count)
             found = settle(cluster, load)
         except (AssertionError, TimeoutError, RuntimeError):
             say(f"seed {SEED}, failures: {load.failed[:20]}\n{faults.diagnosis()}")

@@ -2,6 +2,10 @@
 
 Each fault meets an open transaction, and the application must catch up before the next. At the end the replicas agree, with their
 indexes of aborted transactions, and Kafka's dump-log finds nothing in their files.
+
+An `Application` feeds an input topic, runs transactional worker processes that copy or count it, and checks their output as it is
+written. `catch_up` waits for new output, `freeze_in_a_transaction` pauses the workers (SIGSTOP) while a transaction is open, and
+`finish` asserts that nothing was lost or duplicated. `cluster.mend()` brings failed brokers back.
 """
 
 import signal
@@ -43,7 +47,8 @@ ZOMBIE_SECONDS = 12
 Fault = Callable[[Cluster, Application, int], None]
 
 
-# A fault begins with all workers stopped, and gets the coordinator of a transaction that is open.
+# Each fault is called with all workers paused, and gets the node id of an open transaction's coordinator. SIGCONT resumes the
+# workers.
 
 
 def kill_the_workers(cluster: Cluster, application: Application, coordinator: int) -> None:
@@ -73,7 +78,7 @@ def kill_all_brokers(cluster: Cluster, application: Application, coordinator: in
     application.workers.signal(signal.SIGCONT)
 
 
-def stop_the_coordinator_in_order(cluster: Cluster, application: Application, coordinator: int) -> None:
+def stop_the_coordinator_cleanly(cluster: Cluster, application: Application, coordinator: int) -> None:
     application.workers.signal(signal.SIGCONT)
     cluster.stop(coordinator)
 
@@ -103,7 +108,7 @@ ALL_FAULTS = (
     kill_the_group_coordinator,
     kill_a_leader,
     kill_the_coordinator_and_the_workers,
-    stop_the_coordinator_in_order,
+    stop_the_coordinator_cleanly,
     kill_all_brokers,
     make_zombies,
 )
@@ -141,6 +146,7 @@ def java_worker(name: str, classpath: list[Path]) -> list[str]:
 
 
 def quix_worker(directory: Path) -> list[str]:
+    """Install Quix Streams, a Python stream processing library, in its own environment, and return its worker's command."""
     wheels.must(directory, sys.executable, "-m", "venv", "--without-pip", "venv")
     python = directory / "venv/bin/python"
     wheels.must(
@@ -149,6 +155,7 @@ def quix_worker(directory: Path) -> list[str]:
     return [str(python), str(PROGRAMS / "count_quix.py")]
 
 
+# For each client library, a function that takes a temporary directory and returns the command of a worker.
 COMMANDS: dict[str, Callable[[Path], list[str]]] = {
     "librdkafka": lambda _: python_worker("copy_librdkafka.py"),
     "aiokafka": lambda _: python_worker("copy_aiokafka.py"),
@@ -170,5 +177,6 @@ def test_output_is_exactly_once_after_every_kind_of_fault(kafka_jars: str, tmp_p
     cluster = survive(COMMANDS[application](tmp_path), ALL_FAULTS, tmp_path)
     directories = [cluster.brokers[node_id].data for node_id in cluster.ids]
     assert any(aborted_transactions(directories[0]).values())
+    # All other topics are internal ones that may be compacted, so dump-log must allow gaps in their offsets.
     compacted = {path.name.rpartition("-")[0] for path in directories[0].iterdir()} - {INPUT, *OUTPUTS}
     assert dump_log_problems(*directories, compacted=compacted) == []

@@ -1,6 +1,9 @@
 """Checks that brokers work, through flushes and restarts, with more partitions than the usual limit of open files.
 
 `ulimit -n` sets both the soft and the hard limit, so a broker cannot raise it.
+
+The checks are in the program crash/few_descriptors.py, which starts the brokers, produces, consumes, and exits with 0 on success.
+`soak_after(1, values)` moves all parameters but the first to the slow soak tier.
 """
 
 import subprocess
@@ -12,7 +15,7 @@ from repeats import soak_after
 
 TESTS = Path(__file__).resolve().parents[1]
 LIMIT = 1024
-PARTITIONS = 400
+PARTITIONS = 400  # Each partition has a log file and two indexes, so together they exceed the limit.
 TIMEOUT_S = 280
 
 

@@ -1,6 +1,12 @@
 """Migration test: three tinykraft brokers are replaced one by one by Apache Kafka on the same directories, and back, under load.
 
 With BOARD_MIGRATIONS=200, random nodes change to random kinds instead, half of them by kill -9. BOARD_SEED repeats a sequence.
+
+`EitherKind` restarts a node on its own directory as either "kind" of broker: `OURS` (tinykraft) or `KAFKA`. `Load` runs producers
+and a consumer group, and records what was acknowledged to them (the ledger). `settle` stops the load and asserts that every
+acknowledged record is stored once and in order. `refusals` creates, alters and deletes a topic through one broker, and returns
+the errors. `directory_problems` lists the differences between the replicas' files. `dump_log_problems` lists what Kafka's
+dump-log tool finds wrong in data directories.
 """
 
 import os
@@ -22,9 +28,10 @@ from tinykraft.testing.cluster import Cluster
 from waiting import wait_until
 
 SEED = int(os.environ.get("BOARD_SEED", "0")) or 20261219
-# 0 means one ordered migration to Apache Kafka and back.
+# The numbers of random migrations, for the usual run and for the soak tier. 0 means one ordered migration to Apache Kafka and
+# back.
 MIGRATIONS = [int(os.environ.get("BOARD_MIGRATIONS", "0")), 12]
-# Settings that Apache Kafka requires, and no initial rebalance delay.
+# Both implementations start from these settings, so they include the ones that Apache Kafka requires.
 SETTINGS = {
     "process.roles": "broker,controller",
     "controller.listener.names": "CONTROLLER",
@@ -63,6 +70,7 @@ def administer_kafka(bootstrap_servers: str) -> None:
 
 
 def there_and_back(nodes: EitherKind) -> Iterator[tuple[int, str, bool]]:
+    """Yield (node id, kind, kill) to move every node to Apache Kafka, and then back, with clean stops."""
     for kind in (KAFKA, OURS):
         for node_id in nodes.in_order():
             yield node_id, kind, False
@@ -84,7 +92,7 @@ def test_migration_to_apache_kafka_and_back_under_load_loses_nothing(
     say(f"BOARD_SEED={SEED} BOARD_MIGRATIONS={migrations}")
     per_second = 200 if migrations else 20  # Kafka's dump-log reads every record of every replica
     # A node of Apache Kafka that becomes leader between two requests makes librdkafka write a record twice (docs/reliability.md).
-    # Java's producer is not misled, and keeps its five requests in flight.
+    # So librdkafka gets one request in flight (not `pipelined`). Java's producer is not affected, and keeps its five.
     load = Load(cluster.bootstrap_servers, dense=migrations > 0, per_second=per_second, pipelined=False)
     java = JavaProducer(cluster.bootstrap_servers, JAVA_TOPIC, tmp_path, per_second)
     load.start()
@@ -118,7 +126,10 @@ def test_migration_to_apache_kafka_and_back_under_load_loses_nothing(
 
 
 def test_new_quorum_leader_does_not_lower_the_high_watermark(nodes: tuple[Cluster, EitherKind]) -> None:
-    """Apache Kafka ends its process when it is told a lower high watermark. A leader that has just started knows none."""
+    """An Apache Kafka follower exits if the metadata quorum's leader tells it a lower high watermark than before.
+
+    Both tinykraft nodes restart here, so a new leader does not know the high watermark yet. Node 3, on Kafka, must survive.
+    """
     cluster, either = nodes
     either.change(3, KAFKA)
     cluster.stop(1)

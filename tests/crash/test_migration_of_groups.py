@@ -1,7 +1,13 @@
 """Three brokers become Apache Kafka one by one and come back, while a consumer group and a share group read.
 
-Each node coordinates one group of each kind, so both brokers load what the other has written, and in a mixed cluster the state
-of share partitions passes between them in both directions.
+Each node coordinates one consumer group and one share group, so each implementation loads what the other has written, and in a
+mixed cluster the state of share partitions passes between them in both directions.
+
+`EitherKind` restarts a node on its own directory as either "kind" of broker: `OURS` (tinykraft) or `KAFKA`. A `Member` (consumer
+group) or a `Sharer` (share group) is a thread that reads as the only member of its group. Its `done` has the values whose commit
+or acknowledgement was confirmed, and `problems` reports any that came again. `run` runs a `tinykraft` command and returns its
+exit status. `migrate check --back` tests whether tinykraft can take over again. `dump_log_problems` lists what Kafka's dump-log
+tool finds wrong in data directories.
 """
 
 from collections.abc import Iterator
@@ -41,7 +47,7 @@ def nodes(kafka_jars: str, tmp_path: Path) -> Iterator[tuple[Cluster, EitherKind
 
 
 def readers_of(cluster: Cluster) -> list[Reader]:
-    """Make readers whose group ids differ by one in the last character, so that they have neighbouring coordinators."""
+    """Make three readers of each type. Consecutive group ids hash to consecutive partitions, and so to different coordinators."""
     servers = cluster.bootstrap_servers
     return [kind(servers, f"{kind.__name__}-{number}", TOPIC) for kind in (Member, Sharer) for number in range(PARTITIONS)]
 

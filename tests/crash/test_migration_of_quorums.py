@@ -1,4 +1,12 @@
-"""Migrates clusters with separate controllers or a dynamic quorum to Apache Kafka and back, guided by `migrate check`."""
+"""Migrates clusters with separate controllers or a dynamic quorum to Apache Kafka and back, guided by `migrate check`.
+
+`tinykraft migrate check` lists what prevents a migration, and prints the order in which to switch the remaining nodes. A dynamic
+quorum (KIP-853) can change its voters at run time. `EitherKind` restarts a node on its own directory as either "kind" of broker:
+`OURS` (tinykraft) or `KAFKA`. `Load` runs producers and a consumer group, and records what was acknowledged to them (the ledger).
+`settle` stops the load and asserts that every acknowledged record is stored once and in order. `refusals` tries admin requests
+through one broker and returns the errors. `directory_problems` lists the differences between the replicas' files.
+`dump_log_problems` lists what Kafka's dump-log tool finds wrong in data directories.
+"""
 
 import contextlib
 import io
@@ -20,12 +28,12 @@ SETTINGS = {"offsets.topic.num.partitions": "1"}
 
 
 def still_to_move(cluster: Cluster, kind: str) -> list[int]:
-    """Wait until the check finds nothing to fix in the cluster or in any node's file, and return its order."""
+    """Wait until `migrate check` passes, and return the nodes that are not yet of this kind, in the order that it recommends."""
     options = [f"--config={cluster.directory / str(node_id) / 'server.properties'}" for node_id in cluster.brokers]
     printed = io.StringIO()
 
     def passes() -> bool:
-        printed.seek(printed.truncate(0))
+        printed.seek(printed.truncate(0))  # Keep only the last attempt's output.
         with contextlib.redirect_stdout(printed):
             return run(cluster, "migrate", "check", *options, *(["--back"] if kind is OURS else [])) == 0
 
@@ -59,7 +67,7 @@ def test_following_migrate_check_migrates_to_apache_kafka_and_back(
         EitherKind(cluster) as either,
     ):
         assert run(cluster, "topics", "--create", "--topic", TOPIC, "--partitions", str(PARTITIONS)) == 0
-        # See test_migration.py for why librdkafka gets one request in flight.
+        # With several requests in flight, librdkafka can write a record twice when a Kafka node becomes leader.
         load = Load(cluster.bootstrap_servers, dense=False, per_second=20, pipelined=False)
         load.start()
         try:

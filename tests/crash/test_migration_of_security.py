@@ -1,4 +1,9 @@
-"""A cluster with TLS and SASL everywhere becomes Apache Kafka node by node, and comes back: users, ACLs and quotas hold."""
+"""A cluster with TLS and SASL everywhere becomes Apache Kafka node by node, and comes back: users, ACLs and quotas hold.
+
+`EitherKind` restarts a node on its own directory as either "kind" of broker: `OURS` (tinykraft) or `KAFKA`. `there_and_back`
+lists the steps: every node to Kafka, and then back. `client(user)` gives a user's client settings, by default the super user's.
+`write` produces to each partition and returns the names of the outcomes, and `configs` runs `tinykraft configs`.
+"""
 
 from contextlib import closing
 from pathlib import Path
@@ -15,11 +20,12 @@ from tinykraft.testing.topics import replace_topic
 from waiting import wait_until
 
 TOPIC, PARTITIONS = "orders", 3
+# Each user's ACLs, in the notation of `Security`.
 USERS = {"shop": "write, read topic order*; read group billing", "guest": "write topic *; deny write topic orders"}
 
 
 def administer_kafka(cluster: Cluster) -> None:
-    """Administer the cluster with Kafka's own tools, using the test cluster's client properties file."""
+    """While all nodes run Kafka, create the user "late" with a password, a quota and an ACL, which tinykraft must take over."""
     access = ("--bootstrap-server", cluster.bootstrap_servers, "--command-config", str(cluster.client().properties_file))
     for name, *arguments in (
         ("configs", "--alter", "--user", "late", "--add-config", "SCRAM-SHA-512=[password=from-kafka]"),
@@ -45,7 +51,7 @@ def test_users_acls_and_quotas_survive_a_migration_and_its_reversal(kafka_jars: 
             assert write(node.client("guest"), TOPIC, b"", PARTITIONS) == {"TOPIC_AUTHORIZATION_FAILED"}, either.kinds
             assert write(node.client("shop", password="wrong"), TOPIC) == {"_AUTHENTICATION"}, either.kinds
             assert "producer_byte_rate=1000000" in configs(node.client(), "--describe", "--user", "shop")
-            # Forwarded by this node to a controller that is mostly of the other kind.
+            # This node forwards the new ACL to the active controller, which in most steps runs the other implementation.
             node.grant("guest", f"describe group after-{len(values)}")
             if set(either.kinds.values()) == {KAFKA}:
                 administer_kafka(cluster)
@@ -59,7 +65,7 @@ def test_users_acls_and_quotas_survive_a_migration_and_its_reversal(kafka_jars: 
 
 
 def read(cluster: Cluster, partition: int) -> list[bytes | None]:
-    """The values up to the last one, each once: a producer that is not idempotent may have sent one twice."""
+    """Return the partition's values up to b"last", without the duplicates that a non-idempotent producer may have caused."""
     found: dict[bytes | None, None] = {}
     with closing(Consumer(cluster.client("shop").confluent_kafka | {"group.id": "billing"})) as consumer:
         consumer.assign([TopicPartition(TOPIC, partition, 0)])

@@ -2,6 +2,11 @@
 
 Every node leads a partition of each topic and coordinates a producer of each client, so in a mixed cluster markers and
 verification pass between the two kinds in both directions.
+
+librdkafka speaks the old transaction protocol, and Java version 2 (KIP-890). `EitherKind` restarts a node on its own directory as
+either "kind" of broker: `OURS` (tinykraft) or `KAFKA`. `Producers.do(transactional id, step, …)` performs one step of a
+transaction, and `visible` returns the values that a consumer can read in each partition. `run` runs a `tinykraft` command and
+returns its exit status. `dump_log_problems` lists what Kafka's dump-log tool finds wrong in data directories.
 """
 
 from collections.abc import Iterator
@@ -26,6 +31,7 @@ SETTINGS = {
     "transaction.state.log.num.partitions": str(PARTITIONS),
     "offsets.topic.num.partitions": str(PARTITIONS),
 }
+# Two topics. Transactions on the first stay open while one node changes, and those on the second while all three do.
 SHORT, LONG = "short", "long"
 
 
@@ -35,13 +41,14 @@ class Transactions:
 
     servers: str
     topic: str
-    producers: dict[str, Producers]
-    sent: list[tuple[str, str]] = field(default_factory=list)
+    producers: dict[str, Producers]  # By transactional id.
+    sent: list[tuple[str, str]] = field(default_factory=list)  # (transaction, value); a transaction is named "id/round".
     committed: list[str] = field(default_factory=list)
     offsets: dict[str, int] = field(default_factory=dict)
     rounds: int = 0
 
     def begin(self) -> None:
+        """Open a transaction for each producer, with some records and a consumer offset."""
         self.rounds += 1
         for name, client in self.producers.items():
             client.do(name, "begin")
@@ -56,7 +63,7 @@ class Transactions:
             self.sent.append((f"{name}/{self.rounds}", value))
 
     def end(self) -> None:
-        """Write some more; then every second one commits, and in the next round the others do."""
+        """Write more records, and end all transactions: every second producer commits and the rest abort, by turns."""
         for name in self.producers:
             self._send(name, range(PARTITIONS))
         assert visible(self.servers, self.topic) == self._values(self.committed), "an open transaction is visible"
@@ -66,7 +73,7 @@ class Transactions:
             if number % 2:
                 self.committed.append(f"{name}/{self.rounds}")
                 self.offsets[name] = self.rounds
-        # Markers follow the answer.
+        # The markers are written after EndTxn is answered, so the records become visible a little later.
         wait_until(lambda: visible(self.servers, self.topic) == self._values(self.committed), "exactly the committed records")
         self._check_offsets("read_committed")
 
@@ -95,6 +102,7 @@ def nodes(kafka_jars: str, tmp_path: Path) -> Iterator[tuple[Cluster, EitherKind
 
 
 def spread_leaders(cluster: Cluster) -> bool:
+    """Elect the preferred leaders, and return whether all of them lead."""
     run(cluster, "leader-election", "--election-type", "preferred", "--all-topic-partitions")
     return all(state.leader_id == state.replica_nodes[0] for topic in cluster.metadata().topics for state in topic.partitions)
 
@@ -107,7 +115,7 @@ def test_transactions_begun_on_one_broker_implementation_end_on_the_other(nodes:
         clients: dict[str, Producers] = {"java": java, "librdkafka": Librdkafka(servers)}
 
         def transactions(topic: str) -> Transactions:
-            # Ids that differ by one in their last character have neighbouring coordinators.
+            # Consecutive ids hash to consecutive partitions, and so to different coordinators.
             ids = {f"{topic}-{kind}-{number}": client for kind, client in clients.items() for number in range(PARTITIONS)}
             return Transactions(servers, topic, ids)
 

@@ -1,5 +1,4 @@
-"""Starts misconfigured brokers ("misfits") beside a real cluster, and checks their error messages and that the cluster is
-unharmed.
+"""Starts misconfigured brokers ("misfits") beside a real cluster, and checks their errors and that the cluster is unharmed.
 
 Each message must name the wrong setting and how to fix it. Settings that are invalid by themselves are tested in
 `broker/tests/config`.
@@ -47,10 +46,11 @@ class Misfit:
         return all(word in text for word in words)
 
     def end(self) -> int:
+        """Wait until the process exits, and return its status."""
         return self.process.wait(END_SECONDS)
 
 
-def identity(cluster: Cluster) -> str:
+def cluster_id_of(cluster: Cluster) -> str:
     lines = (cluster.brokers[1].data / "meta.properties").read_text().splitlines()
     return next(line.removeprefix("cluster.id=") for line in lines if line.startswith("cluster.id="))
 
@@ -96,17 +96,17 @@ def assert_unharmed(cluster: Cluster) -> None:
 def test_broker_with_a_duplicate_node_id_exits(cluster: Cluster, tmp_path: Path) -> None:
     follower = next(node_id for node_id in cluster.ids if node_id != cluster.controller_id())
     settings = {"node.id": str(follower), "controller.quorum.voters": ",".join(voters(cluster))}
-    with started(tmp_path, settings, identity(cluster)) as misfit:
+    with started(tmp_path, settings, cluster_id_of(cluster)) as misfit:
         assert misfit.end() == 1
         assert misfit.says(f"another broker with node.id={follower} is registered; give this one an id of its own")
     assert_unharmed(cluster)
 
 
 def test_broker_with_the_active_controllers_id_logs_the_conflict(cluster: Cluster, tmp_path: Path) -> None:
-    """The others name the leader by its id, which is also the misfit's, so the misfit cannot even try to register."""
+    """The voters name their leader by its id. The misfit has that id itself, so it cannot even try to register."""
     leader = cluster.controller_id()
     settings = {"node.id": str(leader), "controller.quorum.voters": ",".join(voters(cluster))}
-    with started(tmp_path, settings, identity(cluster)) as misfit:
+    with started(tmp_path, settings, cluster_id_of(cluster)) as misfit:
         messages = (f"follows another node with node.id={leader}", "give this one an id of its own")
         wait_until(lambda: misfit.says(*messages), "it says that another one has its id")
     assert_unharmed(cluster)
@@ -114,23 +114,26 @@ def test_broker_with_the_active_controllers_id_logs_the_conflict(cluster: Cluste
 
 def test_node_missing_from_the_other_voter_lists_logs_the_mismatch(cluster: Cluster, tmp_path: Path) -> None:
     settings = {"node.id": "4", "controller.quorum.voters": ",".join([*voters(cluster), "4@{controller}"])}
-    with started(tmp_path, settings, identity(cluster)) as misfit:
+    with started(tmp_path, settings, cluster_id_of(cluster)) as misfit:
         messages = ("node 4 is not among the voters 1, 2, 3", "make controller.quorum.voters the same on all nodes")
         wait_until(lambda: misfit.says(*messages), "it says that the others do not know it")
     assert_unharmed(cluster)
 
 
 def test_voter_addresses_with_wrong_ids_are_logged(cluster: Cluster, tmp_path: Path) -> None:
+    # The addresses of two real voters, under the wrong ids 7 and 8.
     others = [f"{number}@{voter.partition('@')[2]}" for number, voter in enumerate(voters(cluster)[:2], 7)]
     settings = {"node.id": "4", "controller.quorum.voters": ",".join([*others, "4@{controller}"])}
-    with started(tmp_path, settings, identity(cluster)) as misfit:
+    with started(tmp_path, settings, cluster_id_of(cluster)) as misfit:
         messages = ("node 7 at", "node 8 at", "it has another node.id; correct the address in controller.quorum.voters")
         wait_until(lambda: misfit.says(*messages), "it says which addresses are wrong")
     assert_unharmed(cluster)
 
 
 def test_controller_that_is_not_a_voter_exits(cluster: Cluster, tmp_path: Path) -> None:
-    with started(tmp_path, {"node.id": "4", "controller.quorum.voters": ",".join(voters(cluster))}, identity(cluster)) as misfit:
+    with started(
+        tmp_path, {"node.id": "4", "controller.quorum.voters": ",".join(voters(cluster))}, cluster_id_of(cluster)
+    ) as misfit:
         assert misfit.end() == 1
         assert misfit.says("node.id=4 is not among the nodes 1, 2, 3 of controller.quorum.voters")
 
@@ -146,8 +149,8 @@ def test_node_with_another_cluster_id_logs_the_mismatch(cluster: Cluster, tmp_pa
 
 def test_broker_on_the_directory_of_another_node_exits(cluster: Cluster, tmp_path: Path) -> None:
     quorum = ",".join([*voters(cluster)[1:], "4@{controller}", "5@{controller}"])
-    with started(tmp_path, {"node.id": "4", "controller.quorum.voters": quorum}, identity(cluster)) as first:
+    with started(tmp_path, {"node.id": "4", "controller.quorum.voters": quorum}, cluster_id_of(cluster)) as first:
         wait_until(lambda: first.says("formatted the empty directory"), "the directory is formatted")
-    with started(tmp_path, {"node.id": "5", "controller.quorum.voters": quorum}, identity(cluster)) as misfit:
+    with started(tmp_path, {"node.id": "5", "controller.quorum.voters": quorum}, cluster_id_of(cluster)) as misfit:
         assert misfit.end() == 1
         assert misfit.says(f"{tmp_path / 'data'} belongs to node 4, but node.id is 5: correct node.id")

@@ -3,6 +3,9 @@
 Record n is at offset n, and its bytes follow from n: so every reader checks every byte by itself. At the end each reader has read
 up to the last acknowledged record, and no broker ever needed more memory than `MEMORY_MAX_MB`. BOARD_SEED repeats a sequence of
 faults; BOARD_CHAOS_FAULTS makes a longer one.
+
+`Writer` and the readers are threads. A `FromTheStart` reader reads the whole log again and again, and a `Stopping` reader stalls
+in the middle of a large response. `finish` lets all readers read up to the given offset.
 """
 
 import os
@@ -19,10 +22,10 @@ from waiting import wait_until
 
 SEED = int(os.environ.get("BOARD_SEED", "0")) or 20261224
 FAULTS = int(os.environ.get("BOARD_CHAOS_FAULTS", "0")) or 5
-FROM_THE_START, STOPPING = 2, 10
+FROM_THE_START, STOPPING = 2, 10  # The number of readers of each kind.
 # The stalling readers request more than this in total.
 MEMORY_MAX_MB = 130
-# Written before the first fault, and between two.
+# The number of records that are written before the first fault, and between two faults.
 RECORDS_BEFORE, RECORDS_BETWEEN = 1500, 50
 OVERRIDES = {"log.segment.bytes": "16777216", "replica.lag.time.max.ms": "5000"}
 
@@ -51,6 +54,7 @@ class Memory(threading.Thread):
 
 
 def break_the_leader(cluster: Cluster, kind: str, rng: random.Random) -> None:
+    """Restart the partition's leader cleanly, or kill or pause it for up to two seconds."""
     victim = cluster.leader_of(TOPIC, 0)
     if kind == "restart":
         cluster.restart(victim)

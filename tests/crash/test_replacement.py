@@ -2,6 +2,10 @@
 
 No acknowledged record is lost or doubled, and no committed offset changes (`mixed_load`). The clients are not told of the new
 nodes. At the end the new directories agree, with their indexes of aborted transactions.
+
+`MixedLoad` runs every kind of client. Its `change()` keeps a transaction open during a block and then checks it, and `finish()`
+asserts that no acknowledged record is lost or duplicated. `run` runs a `tinykraft` command and returns its exit status.
+`decommission` moves all replicas off a broker. `directory_problems` lists the differences between the replicas' files.
 """
 
 import itertools
@@ -27,7 +31,7 @@ pytestmark = [pytest.mark.soak, pytest.mark.timeout(1500)]
 # At the slow rate this topic moves for minutes, so every fault meets a replica that is partly copied.
 LARGE, LARGE_RECORDS, RECORD_BYTES = "large", 400, 100_000
 SLOW, FAST = "--throttle=200000", "--throttle=1000000000"
-Fault = Callable[[Cluster, int, int], None]
+Fault = Callable[[Cluster, int, int], None]  # Called with the ids of the old and the new node.
 
 
 def kill_the_new_node(cluster: Cluster, old: int, new: int) -> None:
@@ -69,6 +73,7 @@ def begin_to_move(cluster: Cluster, old: int, new: int) -> None:
 
 
 def replace(cluster: Cluster, load: MixedLoad, old: int, fault: Fault) -> None:
+    """Add a node with the roles of `old`, inject the fault while replicas are moving, finish the move, and remove `old`."""
     began, is_broker = time.monotonic(), old in cluster.broker_ids
     new = cluster.add_node(cluster.brokers[old].settings["process.roles"])
     if is_broker:
@@ -94,7 +99,7 @@ def test_replacing_every_node_under_load_loses_nothing(tmp_path: Path, controlle
         # its bootstrap servers (KIP-899), which are gone, and would take minutes to close.
         stack.close()
         cluster.kill(*cluster.ids)
-        cluster.mend()
+        cluster.mend()  # Starts the killed nodes again.
         load.check_spanning_transactions()
         with Connections(cluster.bootstrap_servers, "replacement") as connections:
             voters = [voter.replica_id for voter in quorum_of(connections, controllers=False)[0].current_voters]

@@ -1,4 +1,10 @@
-"""Rolling upgrade test: three brokers of an earlier commit restart on today's code under load, then a feature level is raised."""
+"""Rolling upgrade test: three brokers of an earlier commit restart on today's code under load, then a feature level is raised.
+
+The feature is `transaction.version`, which the earlier brokers lack, so it can be raised only when all nodes are upgraded.
+`unpack(commit)` extracts the broker of that git commit, and brokers started inside `with earlier():` run that code. `Load` runs
+producers and a consumer group, and records what was acknowledged to them (the ledger). `settle` stops the load and asserts that
+every acknowledged record is stored once and in order. `visible` returns the committed values of each partition.
+"""
 
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -21,7 +27,7 @@ UPGRADE = ("features", "upgrade", "--feature", "transaction.version=2")
 ORDERS = "orders"
 
 
-@pytest.fixture(params=["7c3e7dc", "fffcb6d"])
+@pytest.fixture(params=["7c3e7dc", "fffcb6d"])  # Git commits from before that feature.
 def earlier(request: pytest.FixtureRequest, tmp_path: Path) -> Earlier:
     """Brokers that are started within `earlier()` run the code of that commit."""
     return unpack(request.param, tmp_path)
@@ -56,6 +62,7 @@ def restart(cluster: Cluster, node_id: int) -> None:
 
 
 def transact(cluster: Cluster, value: str, end: str) -> None:
+    """Write the value to every partition in one transaction of the producer "upgraded". `end` is "commit" or "abort"."""
     producers = Librdkafka(cluster.bootstrap_servers)
     producers.do("upgraded", "begin")
     for index in range(PARTITIONS):
@@ -73,6 +80,7 @@ def test_rolling_upgrade_keeps_data_and_then_allows_raising_the_transaction_vers
     load.start()
     try:
         wait_until(lambda: min(load.committed) > 0, "clients write, and the group commits")
+        # Upgrade one node. The sort puts the active controller last, so it still runs the old code and must refuse.
         first, *others = sorted(cluster.ids, key=cluster.controller_id().__eq__)
         restart(cluster, first)
         assert run(*UPGRADE, node_id=first).startswith("1: Could not upgrade transaction.version to 2. ")
@@ -89,6 +97,7 @@ def test_rolling_upgrade_keeps_data_and_then_allows_raising_the_transaction_vers
 
         # The level can be lowered again, because no transaction has been used yet.
         wait_until(lambda: run(*UPGRADE) == "0: transaction.version was upgraded to 2.", "all controllers have registered")
+        # Disable the feature and take one node back to the old code, which blocks the upgrade again.
         printed = run("features", "disable", "--feature", "transaction.version")
         assert printed.startswith("0: transaction.version was disabled. Warning: transaction.version: at level 0,")
         with earlier():
@@ -96,6 +105,7 @@ def test_rolling_upgrade_keeps_data_and_then_allows_raising_the_transaction_vers
         assert f"Broker {first} does not support this feature." in run(*UPGRADE, node_id=others[0])
         restart(cluster, first)
 
+        # With all nodes on today's code, transactions work both before and after the level is raised.
         transact(cluster, "at level 0", "commit")
         wait_until(lambda: run(*UPGRADE) == "0: transaction.version was upgraded to 2.", "all controllers have registered")
         transact(cluster, "aborted", "abort")

@@ -2,6 +2,11 @@
 
 The board's supervisor restarts the process. `./board verify` then compares the projections, the services' databases, the log and
 the ledger of acknowledged writes. A test fails if its crash point was not reached.
+
+A board is the whole running application: its services, Kafka brokers and Valkey. A crash point is a named place in the code where
+a process kills itself if the point is armed. `must` runs a `./board` command that has to succeed, and returns its output. `call`
+sends a REST request to a service. read-view is the service that serves posts from its projection, and says so with the header
+`X-Source: projection`. Its "origin" is the article service, which owns the posts (articles).
 """
 
 import json
@@ -54,8 +59,8 @@ class Author:
         return article_id
 
 
-class Charge:
-    """Arms one crash point of the running board."""
+class CrashSwitch:
+    """Arms a crash point through a file that the board's processes read. A process that crashes writes the point to `mark`."""
 
     def __init__(self, directory: Path) -> None:
         self._armed, self._mark = directory / "armed", directory / "mark"
@@ -73,13 +78,13 @@ class Charge:
 
 
 @pytest.fixture(scope="module")
-def charge(tmp_path_factory: pytest.TempPathFactory) -> Charge:
-    return Charge(tmp_path_factory.mktemp("charge"))
+def crash_switch(tmp_path_factory: pytest.TempPathFactory) -> CrashSwitch:
+    return CrashSwitch(tmp_path_factory.mktemp("charge"))
 
 
 @pytest.fixture(scope="module")
-def board(tmp_path_factory: pytest.TempPathFactory, charge: Charge) -> Iterator[EmbeddedBoard]:
-    with embedded_board(tmp_path_factory.mktemp("board"), environment=charge.environment) as board:
+def board(tmp_path_factory: pytest.TempPathFactory, crash_switch: CrashSwitch) -> Iterator[EmbeddedBoard]:
+    with embedded_board(tmp_path_factory.mktemp("board"), environment=crash_switch.environment) as board:
         yield board
 
 
@@ -115,6 +120,7 @@ def send_garbage(board: EmbeddedBoard, author: Author) -> None:
 
 
 def read_what_only_the_origin_has(board: EmbeddedBoard, author: Author) -> None:
+    """Read a post that the paused worker has not projected, so that read-view fetches it from the origin and crashes."""
     with board.stopped("read-view worker"):
         article_id = author.post()
         unanswered(board, "read-view", "GET", f"articles/{article_id}")
@@ -152,16 +158,18 @@ def restarts(board: EmbeddedBoard) -> int:
 
 
 @pytest.mark.parametrize("way", TRIGGERS)
-def test_crash_at_the_point_loses_and_duplicates_nothing(board: EmbeddedBoard, charge: Charge, author: Author, way: str) -> None:
+def test_crash_at_the_point_loses_and_duplicates_nothing(
+    board: EmbeddedBoard, crash_switch: CrashSwitch, author: Author, way: str
+) -> None:
     point = way.partition(" ")[0]
     before = author.some_of_everything()
     restarts_before = restarts(board)
-    charge.arm(point)
+    crash_switch.arm(point)
     try:
         TRIGGERS[way](board, author)
-        wait_until(lambda: charge.hit() == point, f"{point} hit")
+        wait_until(lambda: crash_switch.hit() == point, f"{point} hit")
     finally:
-        charge.disarm()
+        crash_switch.disarm()
     wait_until(lambda: restarts(board) == restarts_before + 1, "the supervisor to notice")
     board.wait_ready()
     author.like(before, 3)
@@ -189,7 +197,7 @@ def the_event_was_sent_twice(board: EmbeddedBoard, author: Author) -> None:
 
 def no_event_was_sent_twice(board: EmbeddedBoard, author: Author) -> None:
     ids = created_ids(board, author)
-    assert len(ids) == len(set(ids)) == 3
+    assert len(ids) == len(set(ids)) == 3  # The posts before, during and after the crash.
 
 
 def the_post_is_there_once(board: EmbeddedBoard, author: Author) -> None:
@@ -197,7 +205,7 @@ def the_post_is_there_once(board: EmbeddedBoard, author: Author) -> None:
     no_event_was_sent_twice(board, author)
 
 
-def the_post_never_was(board: EmbeddedBoard, author: Author) -> None:
+def the_post_was_rolled_back(board: EmbeddedBoard, author: Author) -> None:
     assert "unanswered" not in titles(board, author)
     assert len(created_ids(board, author)) == 2
 
@@ -211,11 +219,11 @@ def the_comment_is_there_once(board: EmbeddedBoard, author: Author) -> None:
     assert comments(board, author).count("unanswered") == 1
 
 
-def the_comment_never_was(board: EmbeddedBoard, author: Author) -> None:
+def the_comment_was_rolled_back(board: EmbeddedBoard, author: Author) -> None:
     assert "unanswered" not in comments(board, author)
 
 
-def the_letter_is_there(board: EmbeddedBoard, author: Author) -> None:
+def each_group_has_the_dead_letter(board: EmbeddedBoard, author: Author) -> None:
     """Assert that each group has a dead letter that names the record. The group whose consumer crashed may have two."""
     counts = []
     for group in GROUPS:
@@ -266,9 +274,9 @@ def messages(board: EmbeddedBoard, topic: str) -> list[Message]:
 AFTERWARDS: dict[str, Callable[[EmbeddedBoard, Author], None]] = {
     "outbox.before-send": no_event_was_sent_twice,
     "outbox.after-send-before-mark": the_event_was_sent_twice,
-    "consumer.after-dead-letter-before-commit": the_letter_is_there,
-    "service.before-commit": the_post_never_was,
+    "consumer.after-dead-letter-before-commit": each_group_has_the_dead_letter,
+    "service.before-commit": the_post_was_rolled_back,
     "service.after-commit": the_post_is_there_once,
-    "service.before-commit of a comment": the_comment_never_was,
+    "service.before-commit of a comment": the_comment_was_rolled_back,
     "service.after-commit of a comment": the_comment_is_there_once,
 }

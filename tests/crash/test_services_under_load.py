@@ -1,4 +1,11 @@
-"""Kills brokers, Valkey and consumers of a board under load. The board must recover by itself, losing and duplicating nothing."""
+"""Kills brokers, Valkey and consumers of a board under load. The board must recover by itself, losing and duplicating nothing.
+
+A board is the whole running application: its services, Kafka brokers and Valkey. Its supervisor restarts every process that dies.
+`./board load` simulates users, and records each acknowledged write in a ledger. `./board verify` compares the projections (read
+models built from events) with the services' databases and the Kafka log. It also checks the ledger. `must` runs a `./board`
+command that has to succeed, and returns its output. `stopped` pauses processes with SIGSTOP during a block. `wait_for_groups`
+returns the consumer groups that still lag.
+"""
 
 import os
 import signal
@@ -25,22 +32,22 @@ def board(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedBoard]:
         yield board
 
 
-def promises(board: EmbeddedBoard) -> int:
+def acknowledged_writes(board: EmbeddedBoard) -> int:
     return sum(1 for _ in read_ledgers(board.layout.ledger_directory))
 
 
 @contextmanager
 def load(board: EmbeddedBoard, *, to_the_end: bool = True) -> Iterator[None]:
-    """Run `./board load` around the block. It has started writing before the block, and writes more afterwards."""
-    before = promises(board)
+    """Run `./board load` during the block. With `to_the_end`, it must also write successfully after the block."""
+    before = acknowledged_writes(board)
     command = board.command("load", "--seconds", str(LOAD_SECONDS), "--rate", str(RATE))
     process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     try:
-        wait_until(lambda: promises(board) > before + 20, "the load to write")
+        wait_until(lambda: acknowledged_writes(board) > before + 20, "the load to write")
         yield
         if to_the_end:
-            in_the_middle = promises(board)
-            wait_until(lambda: promises(board) > in_the_middle + 20, "the load to write again", 120)
+            in_the_middle = acknowledged_writes(board)
+            wait_until(lambda: acknowledged_writes(board) > in_the_middle + 20, "the load to write again", 120)
             # The load's own verdict is ignored, because faults cause errors and delays. `verify` checks its acknowledged writes.
             process.terminate()
             process.wait(120)
@@ -49,7 +56,7 @@ def load(board: EmbeddedBoard, *, to_the_end: bool = True) -> Iterator[None]:
         process.wait()
 
 
-def all_is_well(board: EmbeddedBoard) -> None:
+def assert_recovered(board: EmbeddedBoard) -> None:
     board.wait_ready()
     assert wait_for_groups(board.bootstrap_servers, GROUPS, TIMEOUT_SECONDS) == []
     assert "no difference" in board.must("verify")
@@ -64,13 +71,13 @@ def test_board_recovers_when_brokers_are_killed_in_turn(board: EmbeddedBoard) ->
     with load(board):
         for name in board.broker_names():
             kill_and_wait(board, name)
-    all_is_well(board)
+    assert_recovered(board)
 
 
 def test_board_recovers_when_all_brokers_are_killed_at_once(board: EmbeddedBoard) -> None:
     with load(board):
         kill_and_wait(board, *board.broker_names())
-    all_is_well(board)
+    assert_recovered(board)
 
 
 def kill_and_wait(board: EmbeddedBoard, *names: str) -> None:
@@ -85,7 +92,7 @@ def kill_and_wait(board: EmbeddedBoard, *names: str) -> None:
 def test_board_recovers_when_valkey_is_killed(board: EmbeddedBoard) -> None:
     with load(board):
         board.kill("valkey")
-    all_is_well(board)
+    assert_recovered(board)
     assert board.processes()["valkey"]["restarts"] > 0
 
 
@@ -93,20 +100,20 @@ def test_projections_are_rebuilt_when_valkey_is_flushed(board: EmbeddedBoard) ->
     """Valkey is flushed once under load, and again on an idle board, where no event would reveal the loss."""
     with load(board), valkey(board) as client:
         client.flushall()
-    all_is_well(board)
+    assert_recovered(board)
     with valkey(board) as client:
         keys = set(client.scan_iter(b"*", count=1000))
         client.flushall()
         # The same documents, indexes and positions are there again.
         wait_until(lambda: keys <= set(client.scan_iter(b"*", count=1000)), "the projections built anew")
-    all_is_well(board)
+    assert_recovered(board)
 
 
 def test_board_recovers_when_the_consumers_are_killed(board: EmbeddedBoard) -> None:
     with load(board):
         for service in GROUPS:
             board.kill(f"{service} worker")
-    all_is_well(board)
+    assert_recovered(board)
 
 
 def test_projections_can_be_rebuilt_under_load(board: EmbeddedBoard) -> None:
@@ -123,7 +130,7 @@ def test_projections_can_be_rebuilt_under_load(board: EmbeddedBoard) -> None:
             )
             assert done.returncode == 0, done.stderr
             assert done.stdout.startswith("rebuilt ")
-    all_is_well(board)
+    assert_recovered(board)
 
 
 def test_posts_are_accepted_while_the_brokers_are_paused_and_appear_later(board: EmbeddedBoard) -> None:
@@ -131,7 +138,7 @@ def test_posts_are_accepted_while_the_brokers_are_paused_and_appear_later(board:
         article_id = board.post("while the broker is silent")["id"]
         board.like(article_id, 1)
         board.comment(article_id)
-        # Longer than the relays wait for an answer.
+        # Longer than the outbox relays, which send the events to Kafka, wait for a broker's response.
         time.sleep(12)
         board.like(article_id, 2)
 
@@ -141,7 +148,7 @@ def test_posts_are_accepted_while_the_brokers_are_paused_and_appear_later(board:
         return answer.headers.get("X-Source") == "projection" and (found["like_count"], found["comment_count"]) == (2, 1)
 
     wait_until(shown, "what was posted meanwhile")
-    all_is_well(board)
+    assert_recovered(board)
 
 
 def test_board_recovers_when_all_processes_are_killed_at_once(board: EmbeddedBoard) -> None:
@@ -149,7 +156,7 @@ def test_board_recovers_when_all_processes_are_killed_at_once(board: EmbeddedBoa
     with load(board, to_the_end=False):
         os.kill(board.supervisor_pid(), signal.SIGKILL)
     board.up()
-    all_is_well(board)
+    assert_recovered(board)
 
 
 @pytest.mark.soak
@@ -157,4 +164,4 @@ def test_board_recovers_from_a_clean_restart_under_load(board: EmbeddedBoard) ->
     with load(board, to_the_end=False):
         board.down()
     board.up()
-    all_is_well(board)
+    assert_recovered(board)

@@ -14,6 +14,7 @@ from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest,
 from tinykraft_wire.tls.contexts import client_context
 
 WAIT_S = 120
+# Both listeners use TLS, including the one that is named PLAINTEXT.
 EVERYWHERE = {"listener.security.protocol.map": "PLAINTEXT:SSL,CONTROLLER:SSL"}
 STALLED_READERS, STALLED_MB_MAX = 200, 64
 ASKED_BYTES = 20_000_000
@@ -44,7 +45,7 @@ def test_no_record_is_lost_with_a_killed_leader(tmp_path: Path) -> None:
             assert [message.value() for message in consumer.consume(len(values), WAIT_S)] == values
         finally:
             consumer.close()
-        # The last broker of a quorum would wait in vain for a controller.
+        # Kill the rest, because in a clean shutdown the last broker would wait for a controller that no longer has a majority.
         cluster.kill(*(node_id for node_id in cluster.ids if node_id != leader))
 
 
@@ -57,6 +58,7 @@ def resident_mb(pid: int) -> float:
 def test_clients_that_do_not_read_hold_little_memory(tmp_path: Path) -> None:
     authority = CertificateAuthority(tmp_path)
     own = authority.issue("broker").settings
+    # Encode a large Fetch (version 12) by hand, because a real client would read the response.
     partition = FetchPartition(partition=0, fetch_offset=0, partition_max_bytes=ASKED_BYTES)
     request = FetchRequest(max_bytes=ASKED_BYTES, topics=[FetchTopic(topic="t", partitions=[partition])], max_wait_ms=1000)
     header = encode_request_header(RequestHeader(FetchRequest.API_KEY, 12, 1, "stalled"), flexible=True)
@@ -72,10 +74,11 @@ def test_clients_that_do_not_read_hold_little_memory(tmp_path: Path) -> None:
             client = crowd.enter_context(context.wrap_socket(raw, server_hostname="127.0.0.1"))
             client.sendall(len(body).to_bytes(4) + body)
             readers.append(crowd.enter_context(client.makefile("rb")))
+        # Each client reads only the length prefix of its response, and then stalls.
         lengths = [int.from_bytes(reader.read(4)) for reader in readers]
         # The broker serves connections in turn, so by the time the last reader has read everything, the other sockets are full.
         assert len(readers[-1].read(lengths[-1])) == lengths[-1] > ASKED_BYTES / 2
         used = resident_mb(broker.pid) - before
         print(f"{STALLED_READERS} stalled readers: {used:.1f} MB")
         assert used <= STALLED_MB_MAX
-        assert len(readers[0].read(lengths[0])) == lengths[0]
+        assert len(readers[0].read(lengths[0])) == lengths[0]  # A stalled client can still read on.

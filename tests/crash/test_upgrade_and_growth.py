@@ -1,4 +1,10 @@
-"""A cluster of the last release without reassignment is upgraded node by node under load, and then grows."""
+"""Upgrades a cluster from an old release node by node under load, then adds a broker and enables the dynamic quorum (KIP-853).
+
+`unpack(commit)` extracts the broker of that git commit, and brokers started inside `with earlier():` run that code. `MixedLoad`
+runs every kind of client. Its `change()` keeps a transaction open during a block and then checks it, and `finish()` asserts that
+no acknowledged record is lost or duplicated. `run` runs a `tinykraft` command and returns its exit status. `directory_problems`
+lists the differences between the replicas' files.
+"""
 
 from collections import Counter
 from contextlib import ExitStack
@@ -12,11 +18,12 @@ from tinykraft.testing import Cluster
 from waiting import wait_until
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(900)]
-RELEASE = "b15402b5"
+RELEASE = "b15402b5"  # The git commit of the last release that could not reassign partitions.
 UPGRADE = ("features", "upgrade", "--feature", "kraft.version=1")
 
 
 def is_balanced(cluster: Cluster) -> bool:
+    """Whether every broker has replicas, and their numbers differ by at most one."""
     counts = Counter(
         node_id for topic in cluster.metadata().topics for state in topic.partitions for node_id in state.replica_nodes
     )
@@ -31,7 +38,7 @@ def test_upgraded_cluster_gains_a_broker_and_a_dynamic_quorum(tmp_path: Path) ->
         load = MixedLoad(cluster, tmp_path, stack)
         # The active controller is first, so that controllers of both releases can lead the mixed cluster.
         for node_id in sorted(cluster.ids, key=cluster.controller_id().__ne__):
-            # The earlier release would ignore the records of a dynamic quorum.
+            # The feature must be refused while an old node remains, which would ignore the records of a dynamic quorum.
             assert run(cluster, *UPGRADE) == 1
             with load.change():
                 cluster.restart(node_id)
@@ -43,6 +50,6 @@ def test_upgraded_cluster_gains_a_broker_and_a_dynamic_quorum(tmp_path: Path) ->
         with load.change():
             assert run(cluster, *UPGRADE) == 0
             cluster.kill(cluster.controller_id())
-            cluster.mend()
+            cluster.mend()  # Starts the killed node again.
         load.finish()
     assert directory_problems(cluster) == []

@@ -1,4 +1,11 @@
-"""Three brokers of each recent release are restarted on today's code one by one, under load, and lose nothing."""
+"""Three brokers of each recent release are restarted on today's code one by one, under load, and lose nothing.
+
+Each release is given as a git commit. `unpack(commit)` extracts the broker of that git commit, and brokers started inside `with
+earlier():` run that code. `cluster.restart` then starts a node on today's code. `MixedLoad` runs every kind of client. Its
+`change()` keeps a transaction open during a block and then checks it, and `finish()` asserts that no acknowledged record is lost
+or duplicated. `run` runs a `tinykraft` command and returns its exit status. `directory_problems` lists the differences between
+the replicas' files.
+"""
 
 from contextlib import ExitStack
 
@@ -19,11 +26,13 @@ def test_a_cluster_of_two_releases_replicates_and_moves_replicas(release, tmp_pa
             cluster = stack.enter_context(Cluster(3, SETTINGS, tmp_path))
         load = MixedLoad(cluster, tmp_path, stack)
         # The active controller is first, so that controllers of both releases can lead the mixed cluster.
+        # It is the only node whose sort key is False.
         first, *others = sorted(cluster.ids, key=cluster.controller_id().__ne__)
         with load.change():
             cluster.restart(first)
             cluster.wait_until_in_sync()
         with load.change():
+            # While both releases run, a new broker joins and replicas move to it.
             cluster.add_node("broker")
             assert run(cluster, "rebalance") == 0
         for node_id in others:

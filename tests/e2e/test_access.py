@@ -1,4 +1,8 @@
-"""End-to-end test that `./board suspend` invalidates a member's token in every service."""
+"""End-to-end test that `./board suspend` invalidates a member's token in every service.
+
+`own_board` is the running application (services and brokers), which the tests of a session share. `ask(service, method, path)`
+sends a REST request. `must` runs a `./board` command that has to succeed, and returns its output.
+"""
 
 import secrets
 
@@ -13,6 +17,7 @@ def test_suspension_invalidates_the_token_in_every_service(own_board: EmbeddedBo
     account = {"name": f"spammer-{secrets.token_hex(4)}", "password": "long enough to keep"}
 
     def refusals(token: str) -> set[bool]:
+        """Return whether each service rejects the token as revoked, as a set: {True} means that all do."""
         headers = {"Authorization": f"Bearer {token}"}
         return {"token_revoked" in own_board.ask(service, "GET", path, headers=headers).text for service, path in PATHS.items()}
 
@@ -20,4 +25,4 @@ def test_suspension_invalidates_the_token_in_every_service(own_board: EmbeddedBo
     assert refusals(token) == {False}
     assert "is suspended for good: spam" in own_board.must("suspend", account["name"], "--reason", "spam")
     wait_until(lambda: refusals(token) == {True}, "every service to refuse the token")
-    assert own_board.ask("web", "POST", "tokens", account).json()["code"] == "suspended"
+    assert own_board.ask("web", "POST", "tokens", account).json()["code"] == "suspended"  # No new token is issued either.

@@ -1,4 +1,8 @@
-"""The steps of docs/add-a-field.md, applied to a copy of the source: they work, and a test notices each one that is skipped."""
+"""The steps of docs/add-a-field.md, applied to a copy of the source: they work, and a test notices each one that is skipped.
+
+The guide adds a `subtitle` to posts. Each of its steps has diffs or shell commands, and names the test that fails if the step is
+left out. `EmbeddedBoard` runs the whole application: `ask` sends a REST request to a service, and `page` returns HTML.
+"""
 
 import re
 import shutil
@@ -19,6 +23,7 @@ from running_board import ANSWER_TIMEOUT_SECONDS, COMMAND_TIMEOUT_SECONDS, Embed
 from waiting import wait_until
 
 GUIDE = (ROOT / "docs/add-a-field.md").read_text("utf-8")
+# The packages that the guide changes.
 MEMBERS = ("libs/events", "services/article", "services/read-view", "services/search", "services/web")
 
 
@@ -31,6 +36,7 @@ class Step:
     test: str
 
 
+# A step is a section with a heading like "## 3. Title". Its listings are the fenced `diff` and `sh` blocks.
 STEPS = [
     Step(title, re.findall(r"^```(diff|sh)\n(.*?)^```", text, re.M | re.S), re.findall(r"Test: `(.*?)`", text)[0])
     for title, text in re.findall(r"^## (\d+\. [^\n]*)\n(.*?)(?=^## )", GUIDE, re.M | re.S)
@@ -71,7 +77,7 @@ class Copy:
         ]
 
     def failing(self, tests: Iterable[str]) -> set[str]:
-        """Run these tests of the checkout on the copy's code. Each package needs a process of its own."""
+        """Run these tests of the checkout on the copy's code, one process for each package, and return those that fail."""
         failed = set()
         for _, group in groupby(sorted(set(tests)), lambda test: test.partition("/tests/")[0]):
             command = [self.python, "-m", "pytest", "-q", "--tb=line", "-p", "no:cacheprovider", "-k", "not postgresql", *group]
@@ -82,6 +88,8 @@ class Copy:
 
 
 class BoardOfCopy(EmbeddedBoard):
+    """The application, running the changed code of the copy."""
+
     def __init__(self, copy: Copy) -> None:
         super().__init__(copy.root / "data", brokers=1)
         self._python = copy.python
@@ -93,6 +101,7 @@ class BoardOfCopy(EmbeddedBoard):
 def parse_diff(text: str) -> tuple[str, str, str]:
     """Return the file of a listing, the lines that it has before, and those that it has afterwards."""
     header, *lines = text.splitlines()
+    # The text before has all lines but the "+" ones, and the text after all but the "-" ones.
     before, after = ("\n" + "".join(f"{line[1:]}\n" for line in lines if line[0] != other) for other in "+-")
     return header.removeprefix("# "), before, after
 
@@ -125,7 +134,7 @@ def use_the_subtitle(board: EmbeddedBoard, browser: requests.Session) -> None:
         assert [name for name in fields if f'name="{name}"' not in form] == []
         hidden = dict(re.findall(r'type="hidden"\s+name="(\w+)"\s+value="([^"]*)"', form))
         response = browser.post(url, hidden | fields, timeout=ANSWER_TIMEOUT_SECONDS)
-        assert response.history, response.text
+        assert response.history, response.text  # An accepted form redirects.
         return response
 
     def found(word: str) -> list[str]:
@@ -155,7 +164,10 @@ def use_the_subtitle(board: EmbeddedBoard, browser: requests.Session) -> None:
 
 
 def test_after_the_declaration_a_test_fails_for_each_other_step(tmp_path: Path) -> None:
-    """The last step is left to the soak tier: a label needs a translation only once the form has it."""
+    """With only step 1 applied, which declares the field, the test of each later step must fail.
+
+    The last step (translation) is tested below instead, because a label needs a translation only once the form has it.
+    """
     copy = Copy(tmp_path)
     copy.apply(STEPS[:1])
     tests = {step.test for step in STEPS[1:-1]}

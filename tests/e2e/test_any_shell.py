@@ -1,7 +1,11 @@
-"""Runs `./board` in a hostile shell: unrelated settings, a proxy, another project's packages, odd paths and tight limits.
+"""Runs `./board`, the application's launcher, in a shell with unrelated settings, a proxy, clashing packages, odd paths and tight
+limits.
 
-All of it at once, on a copy of this checkout with an environment that `./board` installs by itself. The copy borrows the
-libraries of the environment that runs the tests, so that only the members are built.
+All of these apply at once, to a copy of this checkout into whose virtual environment `./board` installs the project. The copy
+borrows the libraries of the environment that runs the tests, so that only our own packages are built.
+
+`EmbeddedBoard` starts and stops the application. `must` runs a `./board` command that has to succeed, and returns its output. The
+tests are skipped if the environment names an external board (`given_board`), which they could not control.
 """
 
 import os
@@ -17,26 +21,26 @@ from running_board import ROOT, EmbeddedBoard, given_board
 
 TIMEOUT_S = 900  # installs first
 pytestmark = [
-    pytest.mark.soak,  # the full tier has the same shell for the launcher alone, and for an installed board
+    pytest.mark.soak,  # faster tests cover such a shell for the launcher script and for an installed wheel
     pytest.mark.skipif(given_board() is not None, reason="the board that runs is not the launcher's"),
     pytest.mark.timeout(TIMEOUT_S),
 ]
 
 NOT_COPIED = shutil.ignore_patterns(".*", "data", "build", "*.egg-info", "__pycache__")
 PACKAGES_OF_ANOTHER_PROJECT = ("article", "board_cli", "broker", "demo", "events", "servicekit", "tinykraft", "tinykraft_wire")
-# Nothing listens there.
+# Nothing listens on this port, so any request that uses the proxy fails.
 PROXY = "http://127.0.0.1:1"
 LIMITS = ("sh", "-c", 'umask 077 && ulimit -n 1024 && exec "$@"', "sh")
 
 
-class StrangersBoard(EmbeddedBoard):
+class BoardInForeignShell(EmbeddedBoard):
     """A board of another checkout, in a shell that was set up for something else."""
 
     def __init__(self, directory: Path) -> None:
-        self.root = directory / "내 프로젝트 (복사본)" / "board"
+        self.root = directory / "내 프로젝트 (복사본)" / "board"  # "My project (copy)"
         self.project = directory / "another project"
         foreign = {
-            "BOARD_VENV": str(self.root / ".venv"),  # where it is anyway
+            "BOARD_VENV": str(self.root / ".venv"),  # the default, which EmbeddedBoard would override
             "DJANGO_SETTINGS_MODULE": "mysite.settings",
             "ALLOWED_HOSTS": "mysite.example",
             "DATABASE_URL": "postgres://mysite:secret@db/mysite",
@@ -50,7 +54,7 @@ class StrangersBoard(EmbeddedBoard):
             "PIP_USER": "1",
             "LC_ALL": "C",
         }
-        super().__init__(directory / "내 자료, 100% #1" / "data", environment=foreign)
+        super().__init__(directory / "내 자료, 100% #1" / "data", environment=foreign)  # "My data"
 
     def command(self, command: str, *arguments: str) -> list[str]:
         return [*LIMITS, str(self.root / "board"), *super().command(command, *arguments)[1:]]
@@ -67,17 +71,17 @@ class StrangersBoard(EmbeddedBoard):
 
 
 def borrow_libraries(directory: Path) -> Path:
-    """Link the installed packages there, but not the members' metadata: pip would take the members for installed."""
+    """Link the installed packages into `directory`, without the metadata of our own, or pip would consider those installed."""
     directory.mkdir()
     for path in Path(sysconfig.get_path("purelib")).iterdir():
-        if not (path / "direct_url.json").is_file():
+        if not (path / "direct_url.json").is_file():  # Only packages that were installed from a path have this file.
             (directory / path.name).symlink_to(path)
     return directory
 
 
 @pytest.fixture(scope="module")
-def board(tmp_path_factory: pytest.TempPathFactory) -> Iterator[StrangersBoard]:
-    board = StrangersBoard(tmp_path_factory.mktemp("stranger"))
+def board(tmp_path_factory: pytest.TempPathFactory) -> Iterator[BoardInForeignShell]:
+    board = BoardInForeignShell(tmp_path_factory.mktemp("stranger"))
     board.make()
     try:
         board.up()
@@ -86,7 +90,7 @@ def board(tmp_path_factory: pytest.TempPathFactory) -> Iterator[StrangersBoard]:
         board.down()
 
 
-def test_commands_work_in_a_shell_set_up_for_another_project(board: StrangersBoard) -> None:
+def test_commands_work_in_a_shell_set_up_for_another_project(board: BoardInForeignShell) -> None:
     board.must("seed", "--small")
     board.must("load", "--seconds", "2", "--rate", "20")
     assert board.must("verify").endswith("no difference\n")
@@ -94,7 +98,7 @@ def test_commands_work_in_a_shell_set_up_for_another_project(board: StrangersBoa
     assert board.must("status").endswith("healthy\n")
 
 
-def test_all_state_is_in_the_data_directory(board: StrangersBoard) -> None:
+def test_all_state_is_in_the_data_directory(board: BoardInForeignShell) -> None:
     assert [path.name for path in board.layout.data.parent.iterdir()] == ["data"]
     assert {"article", "comment", "valkey", "broker-1"} <= set(os.listdir(board.layout.data))
     assert (board.layout.data / "article" / "db.sqlite3").is_file()

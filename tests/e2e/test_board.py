@@ -2,6 +2,11 @@
 
 To prove that data comes from a projection, a test stops the origins (the article and comment services, which own the data) and
 requires the header `X-Source: projection`.
+
+The fixture `board` is the whole running application. `call(service, method, path)` sends a REST request, and `made` also asserts
+success and returns the JSON. `post`, `comment` and `like` write as test users, and `page` returns HTML. read-view and popular are
+services that build projections (read models) from the events. A post is an "article" in the API. Korean titles are arbitrary
+sample text.
 """
 
 import json
@@ -52,7 +57,7 @@ def gone(board: RunningBoard, article_id: str) -> bool:
     return answer.status_code == 410 and answer.headers["X-Source"] == "projection"
 
 
-def groups_at_the_end(board: RunningBoard) -> None:
+def wait_until_no_group_lags(board: RunningBoard) -> None:
     assert wait_for_groups(board.bootstrap_servers, GROUPS, TIMEOUT_SECONDS) == []
 
 
@@ -100,16 +105,21 @@ def test_post_written_on_a_page_is_listed_with_its_event(board: RunningBoard) ->
     web, title = board.urls["web"], f"페이지에서 쓴 글 {secrets.token_hex(5)}"
     with requests.Session() as browser:
         send(browser, f"{web}/signup", name=f"e2e{secrets.token_hex(5)}", password=secrets.token_urlsafe(12))
-        place = send(browser, f"{web}/b/free/new", board="free", title=title, content="본문")
+        post_path = send(browser, f"{web}/b/free/new", board="free", title=title, content="본문")
 
     def event() -> Any:
         listed = board.made("read-view", "GET", "articles", board_id="1")["items"]
-        return next((article["event"] for article in listed if place == f"/a/{article['id']}"), None)
+        return next((article["event"] for article in listed if post_path == f"/a/{article['id']}"), None)
 
     wait_until(lambda: event() is not None, "the post in the list, with its event")
     # Guests see what the events made.
     assert title in board.page("/b/free")
-    assert re.findall("<dd>(.*?)</dd>", board.page(place)) == [ARTICLE_TOPIC, str(event()["partition"]), str(event()["offset"])]
+    # The post's page names the topic, partition and offset of its event.
+    assert re.findall("<dd>(.*?)</dd>", board.page(post_path)) == [
+        ARTICLE_TOPIC,
+        str(event()["partition"]),
+        str(event()["offset"]),
+    ]
 
 
 def test_read_view_shows_a_post_while_its_origin_is_stopped(board: RunningBoard) -> None:
@@ -146,7 +156,7 @@ def test_a_deleted_article_is_gone_and_stays_gone(board: RunningBoard) -> None:
         wait_until(lambda: gone(board, article_id), "the article gone from the projection")
     late = board.call("comment", "POST", "comments", {"article_id": article_id, "content": "late"})
     assert late.status_code == board.call("comment", "GET", "comments", article_id=article_id).status_code == 410
-    groups_at_the_end(board)
+    wait_until_no_group_lags(board)
     assert gone(board, article_id)
 
 
@@ -180,6 +190,7 @@ def test_popular_list_ranks_posts_by_likes_and_drops_deleted_ones(board: Running
     board.comment(articles[0])
     board.like(articles[1], 1, "DELETE")
     board.made("article", "DELETE", f"articles/{articles[2]}")
+    # Each row is (id, score, likes, comments). A like scores 3 points, and a comment 2.
     expected = [(articles[1], 39, 13, 0), (articles[0], 38, 12, 1)]
 
     def ranked() -> bool:
@@ -215,7 +226,7 @@ def test_every_consumer_group_reaches_the_end_of_its_topics(board: RunningBoard)
     board.comment(article_id)
     for topic in TOPICS:
         published(board, topic, article_id, 1)
-    groups_at_the_end(board)
+    wait_until_no_group_lags(board)
     rows = [row for row in group_positions(board.bootstrap_servers) if row.group in GROUPS]
     reads = {group: (*TOPICS, USER_TOPIC) if group in READERS_OF_USERS else TOPICS for group in GROUPS}
     assert {(row.group, row.topic, row.partition) for row in rows} == {
@@ -253,7 +264,7 @@ def test_invalid_event_becomes_a_dead_letter_and_consumers_continue(board: Runni
     assert producer.flush(30) == 0
     board.comment(article_id)
     shown(board, article_id, lambda view: view["comment_count"] == 1)
-    groups_at_the_end(board)
+    wait_until_no_group_lags(board)
     for group in GROUPS:
         letters = [
             record for record in records(board, dead_letter_topic(COMMENT_TOPIC, group)) if mark in (record[1] or b"").decode()

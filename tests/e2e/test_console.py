@@ -1,4 +1,8 @@
-"""Checks that the tables of the console's pages match the output of Kafka's own tools, on tinykraft and on Apache Kafka."""
+"""Checks that the tables of the console's pages match the output of Kafka's own tools, on tinykraft and on Apache Kafka.
+
+The console is the part of the web site that shows Kafka's state. The fixture `board` is the whole running application, and `tool`
+runs one of Kafka's command line tools. "popular" is one of the application's consumer groups.
+"""
 
 import re
 
@@ -13,13 +17,14 @@ pytestmark = [pytest.mark.usefixtures("kafka_jars"), pytest.mark.timeout(600)]  
 
 
 def rows(board: RunningBoard, path: str) -> list[list[str]]:
-    """The cells of a page's table, with the tools' dash for a missing value. None before the console has seen its subject."""
+    """Return the cells of a page's table, with the tools' dash for a missing value. It is empty until the console has data."""
     page = requests.get(board.urls["web"] + path, timeout=ANSWER_TIMEOUT_SECONDS).text
     found = re.findall(r"<tr.*?</tr>", page.partition("<tbody")[2].replace("–", "-"))
     return [[strip_tags(cell) for cell in re.findall(r"<t[hd].*?</t[hd]>", row)] for row in found]
 
 
 def described(board: RunningBoard, name: str, *arguments: str) -> list[list[str]]:
+    """Run a tool with --describe, and return the words of each line about an event topic. Their names end in "-topic"."""
     done = tool(name, "--bootstrap-server", board.bootstrap_servers, "--describe", *arguments)
     assert done.returncode == 0, done.stderr
     return [line.split() for line in done.stdout.splitlines() if "-topic" in line]
@@ -31,6 +36,7 @@ def test_group_page_matches_kafka_consumer_groups(board: RunningBoard) -> None:
     def is_the_same() -> bool:
         # GROUP TOPIC PARTITION CURRENT-OFFSET LOG-END-OFFSET LAG CONSUMER-ID HOST CLIENT-ID
         expected = [[f"{line[1]}·{line[2]}", *line[3:8]] for line in described(board, "consumer-groups", "--group", "popular")]
+        # The page has one more column than the tool, at index 4, and its numbers have thousands separators.
         shown = [[cell.replace(",", "") for cell in cells[:4] + cells[5:]] for cells in rows(board, "/console/groups/popular")]
         print(f"the page: {shown}\nthe tool: {expected}")
         return sorted(shown) == sorted(expected) and any(line[1].isdigit() for line in expected)
@@ -41,7 +47,7 @@ def test_group_page_matches_kafka_consumer_groups(board: RunningBoard) -> None:
 def test_topic_page_matches_kafka_topics(board: RunningBoard) -> None:
     def is_the_same() -> bool:
         lines = [line for line in described(board, "topics", "--topic", "article-topic") if "Partition:" in line]
-        values = [dict(zip(line[::2], line[1::2], strict=False)) for line in lines]
+        values = [dict(zip(line[::2], line[1::2], strict=False)) for line in lines]  # The words alternate: "Leader:", "1", …
         expected = [
             [fields["Partition:"], fields["Leader:"], fields["Replicas:"], sorted(fields["Isr:"].split(","))] for fields in values
         ]

@@ -1,4 +1,9 @@
-"""Starts drills (failure experiments) through the supervisor's control port, and checks recovery when one is killed."""
+"""Starts drills (failure experiments) through the supervisor's control port, and checks recovery when one is killed.
+
+A board is the whole running application: its services, Kafka brokers and Valkey. Its supervisor runs these processes, and accepts
+orders over HTTP on the control port. A drill can pause brokers, and can "hold" a process, which keeps it down. The tests are
+skipped if the environment names an external board (`given_board`), which they could not control.
+"""
 
 import json
 import os
@@ -17,8 +22,8 @@ from waiting import wait_until
 
 pytestmark = pytest.mark.skipif(given_board() is not None, reason="drills break the brokers of a board of their own")
 
-HELD = "popular worker"
-# Two brokers hang and popular is stopped, until it is killed.
+HELD = "popular worker"  # A consumer process.
+# A drill as a script: it pauses brokers 2 and 3, holds HELD, and then waits to be killed.
 BREAK = f"""
 import sys, time
 from pathlib import Path
@@ -43,6 +48,7 @@ def board(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedBoard]:
 
 @contextmanager
 def broken(board: EmbeddedBoard) -> Iterator["subprocess.Popen[str]"]:
+    """Run the BREAK script, and yield its process once the faults are in place."""
     command = [sys.executable, "-c", BREAK, str(board.layout.data)]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as drill:
         try:
@@ -53,7 +59,7 @@ def broken(board: EmbeddedBoard) -> Iterator["subprocess.Popen[str]"]:
             drill.kill()
 
 
-def check_whole(board: EmbeddedBoard) -> None:
+def assert_healthy(board: EmbeddedBoard) -> None:
     """Assert that every process runs and that a post reaches the projections."""
     board.wait_ready()
     article = board.post()
@@ -76,8 +82,8 @@ def test_drill_started_through_the_control_port_finishes_with_its_result(board: 
     wait_until(lambda: ask(board, "GET")[1]["run"]["state"] != "running", "its end")
     run = ask(board, "GET")[1]["run"]
     assert (run["id"], run["state"]) == (begun["id"], "finished"), run
-    assert run["outcome"]["holds"], run
-    assert any(step["en"].startswith("look at the map") for step in run["steps"]), run
+    assert run["outcome"]["holds"], run  # The drill observed the guarantee that it demonstrates.
+    assert any(step["en"].startswith("look at the map") for step in run["steps"]), run  # Each step has a text in each language.
     assert run["outcome"]["facts"]["deleted_posts"] == 1, run
 
 
@@ -87,7 +93,7 @@ def test_board_is_restored_when_a_drill_is_killed(board: EmbeddedBoard) -> None:
         assert board.processes()[HELD]["status"] == "held"
         assert "is running, and one runs at a time" in board.run("drill", "one-post").stderr
         drill.kill()
-        check_whole(board)
+        assert_healthy(board)
     assert {name: board.pid(name) for name in board.broker_names()} == pids
 
 
@@ -95,7 +101,7 @@ def test_board_starts_healthy_after_the_supervisor_was_killed_during_a_drill(boa
     with broken(board):
         os.kill(board.supervisor_pid(), signal.SIGKILL)
         board.up()
-        check_whole(board)
+        assert_healthy(board)
 
 
 def test_board_down_ends_a_drill_and_the_processes_that_it_paused(board: EmbeddedBoard) -> None:
@@ -109,4 +115,4 @@ def test_board_down_ends_a_drill_and_the_processes_that_it_paused(board: Embedde
         assert drill.wait(30) == -signal.SIGTERM
     assert [pid for pid in pids if Path(f"/proc/{pid}").exists()] == []
     board.up()
-    check_whole(board)
+    assert_healthy(board)

@@ -1,6 +1,12 @@
 """Runs each failure experiment of `./board drill NAME`. It must observe Kafka's guarantee and leave the board as it was.
 
 With a single replica, three of the drills must observe that the guarantee does not hold.
+
+A board is the whole running application: its services, Kafka brokers and Valkey. `must` runs a `./board` command that has to
+succeed, and returns its output. A drill's `Run` has an `outcome` with three entries: `facts` are its measurements, `answer` is
+its result, and `holds` says whether the guarantee held. In `DRILLS`, `claim` is the expected result, and `single` is set if the
+drill can also run with one replica. The tests are skipped if the environment names an external board (`given_board`), which they
+could not control.
 """
 
 import asyncio
@@ -20,9 +26,9 @@ from waiting import wait_until
 
 pytestmark = pytest.mark.skipif(given_board() is not None, reason="drills break the brokers of a board of their own")
 
-# The second needs what the first has done.
+# These two drills migrate the brokers to Apache Kafka and back, so they must run in this order.
 MOVES = ("move-to-kafka", "move-back")
-# Facts that are the same on every machine.
+# For each drill, the measurements that are the same on every machine.
 EXACT = {
     "one-comment": {"article-topic": 0, "comment-topic": 1},
     "popular-stops": {"taken": 5, "refused": 0, "read_later": 5},
@@ -40,7 +46,7 @@ EXACT = {
         "committed_in_the_end": "x A B C",
     },
 }
-# What is measured with one replica.
+# The expected `answer` of each drill with a single replica.
 SINGLE = {"three-copies": 0, "leader-dies": 0, "acks": 0}
 ANSWER_SECONDS = 3.0
 
@@ -89,28 +95,29 @@ def check_drill(board: EmbeddedBoard, name: str) -> None:
     if DRILLS[name].claim is not None:
         assert run.outcome["answer"] == DRILLS[name].claim, run
     assert facts.items() >= EXACT.get(name, {}).items(), run
-    if "silence_seconds" in facts:  # people posted all the while
+    if "silence_seconds" in facts:  # the drill kept posting during its fault; "taken" counts the accepted posts
         assert facts["taken"] > 0 and (facts["refused"], facts["lost"]) == (0, 0), run
 
 
 def drill(board: EmbeddedBoard, name: str, *options: str) -> Run:
     """Run a drill, assert that the cluster is as it was before, and return the run."""
-    before = see(board)
+    before = complete_snapshot(board)
     board.must("drill", name, *options)
     run = drill_lock.latest(board.layout)
     assert run is not None and (run.name, run.state, run.problem) == (name, "finished", None), run
     assert run.steps and all(step[language] for step in run.steps for language in LANGUAGES)
     assert not board.layout.drill_journal.exists()
     board.wait_ready()
-    after = see(board)
+    after = complete_snapshot(board)
     assert after.in_sync and after.alive == before.alive
     assert after.groups.keys() == before.groups.keys()
+    # The only new topics may be the drills' scratch topics and the transaction log.
     assert {topic for topic, _ in after.partitions.keys() - before.partitions.keys()} <= {*playground.TOPICS, TRANSACTIONS_TOPIC}
     assert not after.transactions
     return run
 
 
-def see(board: EmbeddedBoard) -> Cluster:
+def complete_snapshot(board: EmbeddedBoard) -> Cluster:
     """Return a cluster snapshot for which every broker and every group has answered."""
     found = []
 

@@ -1,4 +1,10 @@
-"""Following and mail on a real members-only board, with a mail server of its own."""
+"""End-to-end tests of following boards and posts, and of the mail that results, on a members-only site with its own mail server.
+
+`club` is the whole running application. `must` runs a `./board` command that has to succeed, and returns its output; `run` allows
+a failure. `./board verify` compares the projections (read models built from events) with the services' databases and the Kafka
+log. A `Member` is a new, logged-in user: `send` submits a form, `get` opens a page, and `wait_for_badge` waits for the count of
+unseen notifications. Korean titles and texts are arbitrary samples, which the mails must repeat.
+"""
 
 import email
 import re
@@ -32,12 +38,14 @@ def club(server: MailServer, tmp_path: Path) -> Iterator[EmbeddedBoard]:
 
 
 def mail_with(server: MailServer, words: str) -> str:
+    """Wait for a mail that contains the words, assert that there is only one, and return its text."""
     wait_until(lambda: any(words in text for text in server.texts), f"a mail with {words!r}")
     (text,) = (text for text in server.texts if words in text)
     return text
 
 
 def follower(board: EmbeddedBoard, server: MailServer) -> Member:
+    """Return a new member who has confirmed an address, gets mail at once, and follows the board "free"."""
     member = Member(board)
     member.send("/settings/email", email="minji@example.org", password=PASSWORD)
     member.send("/settings/mail", frequency="at_once", language="en")
@@ -57,10 +65,11 @@ def test_a_follower_gets_mail_and_staff_hear_of_a_report(club: EmbeddedBoard, se
     assert "has been announced" in jun.send(f"/a/{post}/announce").text
     jun.comment(post, "덧붙임")
     mail_with(server, "덧붙임")
-    minji.wait_for_badge("3")
+    minji.wait_for_badge("3")  # The post, its announcement and the comment.
     wait_until(lambda: "덧붙임" in minji.get(f"/a/{post}").text, "the comment on the page")
-    minji.wait_for_badge("")
+    minji.wait_for_badge("")  # Reading the post has cleared them.
     wait_until(lambda: "1 new report" in jun.get("/notifications").text, "the notification of the report")
+    # Unsubscribe as a mail provider does (RFC 8058): with one POST and no cookies.
     with requests.Session() as provider:
         provider.trust_env = False
         link = email.message_from_bytes(server.received[-1])["List-Unsubscribe"].strip("<>")
@@ -87,18 +96,20 @@ def test_post_moved_from_a_staff_board_is_mailed_after_a_quota_error_and_applica
     # Until web has sent the list of staff, the notification service takes the colleague for a member.
     minji.send(f"/report/article/{jun.post('reported')}", reason="spam")
     wait_until(lambda: "1 new report" in colleague.get("/notifications").text, "the list of staff")
+    # A post on a staff-only board mentions Minji, who may not read it yet.
     committee = ask("POST", "boards", slug="committee", name_ko="운영", name_en="Committee", reading="staff")
     content = f"@{minji.name} ~~8시~~ 9시에 만나요.\n\n1. [지도](https://example.org/map)\n2. 물"
     post = ask("POST", "articles", board_id=committee, title="산행 변경", content=content)
     wait_until(lambda: club.ask("notification", "PUT", f"notices/{post}", headers=as_staff).ok, "the notice to staff")
     wait_until(lambda: "Notice from staff" in colleague.get("/notifications").text, "the colleague's notification")
+    # The post moves to a public board while the mail server refuses mail. The mail about the mention must be retried.
     server.refusals["DATA"] = "550 5.4.5 Daily user sending limit exceeded"
     ask("PUT", f"articles/{post}/board", board_id="1")
     wait_until(lambda: server.refusals["DATA"] in club.run("status").stdout, "the refusal in the status")
     assert club.run("status").returncode == 1
     server.refusals.clear()
     assert "~~8시~~ 9시에 만나요." in mail_with(server, "1 mention of you: 산행 변경")
-    # A notice is mailed to somebody who has had the post only if that was edited since.
+    # A staff notice is mailed to somebody who already got the post by mail only if the post was edited since.
     ask("PATCH", f"articles/{post}", content=f"{content}\n3. 간식")
     assert "has been announced" not in jun.get(f"/a/{post}/announce").text
     jun.send(f"/a/{post}/announce")
@@ -106,6 +117,7 @@ def test_post_moved_from_a_staff_board_is_mailed_after_a_quota_error_and_applica
     minji.send(f"/a/{post}/follow")
     jun.comment(post, "> I can drive\n\nI cannot.")
     assert "> I can drive" in mail_with(server, "I cannot.")
+    # With approval switched on, staff hear of an applicant, who gets a mail once approved.
     jun.send("/mod/sign-up", mode="open", approval="on")
     colleague.send("/logout")
     colleague.send("/signup", "/signup", name="applicant", password=PASSWORD, email="new@example.org")
@@ -126,6 +138,7 @@ def test_maintenance_commands_keep_follows_and_send_no_mail_twice(
     minji.wait_for_badge("1")
     club.must("backup", str(tmp_path / "backup.zip"))
     minji.send("/settings/mail", frequency="at_once", language="en")
+    # Both commands publish all events again, which must not repeat any mail. `mail_with` fails on a duplicate.
     for command in ("republish", "purge"):
         club.must(command)
         jun.post(f"after the {command}")

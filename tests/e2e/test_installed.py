@@ -1,4 +1,10 @@
-"""Tests of the board without a checkout: its wheel is installed in an empty environment and run from another project's shell."""
+"""Tests of the board without a checkout: its wheel is installed in an empty environment and run from another project's shell.
+
+A board is the whole running application: its services, Kafka brokers and Valkey. A "member" is one of the Python projects in this
+repository. `build` makes wheels, and `install` returns the Python of a new virtual environment with the given packages.
+`must(directory, *command)` runs a command that has to succeed and returns its output; `run` allows a failure. A board's own
+`must` and `run` do the same for `board` commands.
+"""
 
 import re
 import sys
@@ -19,6 +25,7 @@ pytestmark = pytest.mark.timeout(3 * TIMEOUT_S)
 MEMBERS = sorted(
     str(path.parent.relative_to(ROOT)) for place in ("*", "libs/*", "services/*") for path in ROOT.glob(f"{place}/pyproject.toml")
 )
+# Names that could shadow ours; importing one fails.
 PACKAGES_OF_ANOTHER_PROJECT = ("article", "board_cli", "board_lessons", "demo", "events", "lessons", "tinykraft")
 
 
@@ -30,9 +37,9 @@ class InstalledBoard(EmbeddedBoard):
         for package in PACKAGES_OF_ANOTHER_PROJECT:
             (self._project / package).mkdir(parents=True)
             (self._project / package / "__init__.py").write_text(f"raise ImportError('{package} of another project')\n")
-        share = directory / "내 자료"
+        share = directory / "내 자료"  # "My data"
         foreign = {"BOARD_DATA": "", "XDG_DATA_HOME": str(share), "DJANGO_SETTINGS_MODULE": "mysite.settings"}
-        if len(program) == 1:  # Python itself obeys these
+        if len(program) == 1:  # only the `board` script can ignore these; `python -m` would obey them
             foreign |= {"PYTHONPATH": str(self._project), "PYTHONINSPECT": "1", "LC_ALL": "C"}
         super().__init__(share / "board", environment=foreign)
 
@@ -59,8 +66,8 @@ def use(board: InstalledBoard) -> None:
         assert {"popular", "read-view"} <= set(board.must("groups").split())
         assert "article-topic" in board.must("broker", "topics", "--bootstrap-server", board.bootstrap_servers, "--list")
         korean = requests.get(board.urls["web"], headers={"Accept-Language": "ko"}, timeout=TIMEOUT_S).text
-        assert "로그인" in korean
-        assert "{" in board.page(re.findall(r'href="(/static/[^"]+\.css)"', korean)[0])
+        assert "로그인" in korean  # "Log in"
+        assert "{" in board.page(re.findall(r'href="(/static/[^"]+\.css)"', korean)[0])  # The style sheet is served.
         token = {"Authorization": f"Bearer {board.person(1)[1]}"}
         assert requests.post(f"{board.urls['web']}/v1/pictures", photo(), headers=token, timeout=TIMEOUT_S).status_code == 201
     finally:
@@ -77,6 +84,7 @@ def test_root_wheel_runs_a_complete_board(python: Path, tmp_path: Path) -> None:
 
 
 def test_source_code_shown_by_lessons_is_found_in_the_installed_package(python: Path, tmp_path: Path) -> None:
+    """The site's Kafka lessons display the source of each drill (failure experiment), so the wheel must make it findable."""
     program = "from board_lessons.source import DRILLS, function; print({bool(function(drill)) for drill in DRILLS.values()})"
     assert must(tmp_path, python, "-c", program) == "{True}\n"
 
@@ -128,7 +136,7 @@ def url(tmp_path_factory: pytest.TempPathFactory) -> str:
 
 
 def test_installing_from_a_git_url_provides_the_board_command(url: str, tmp_path: Path) -> None:
-    """Without the third parties, which `--help` does not need; a soak installs them too."""
+    """Installs without dependencies, which `--help` does not need. The next test installs them too."""
     python = install(tmp_path, "--no-deps", url)
     assert "usage: board" in must(tmp_path, python.with_name("board"), "--help")
 
@@ -151,7 +159,7 @@ def test_uvx_and_pipx_provide_the_board_command(url: str, tmp_path: Path) -> Non
     tools = install(tmp_path, "uv==0.13.15", "pipx==1.21.8").parent
     places = {name: str(tmp_path / name) for name in ("UV_CACHE_DIR", "UV_TOOL_DIR", "PIPX_HOME", "PIPX_BIN_DIR", "PIPX_MAN_DIR")}
     uvx = run(tmp_path, tools / "uvx", "--python", sys.executable, "--from", url, "board", "drill", **places)
-    assert "leader-dies" in uvx.stdout, uvx.stderr
+    assert "leader-dies" in uvx.stdout, uvx.stderr  # `board drill` lists the drills.
     pipx = run(tmp_path, tools / "pipx", "install", url, **places)
     assert pipx.returncode == 0, pipx.stderr
     assert "leader-dies" in must(tmp_path, Path(places["PIPX_BIN_DIR"], "board"), "drill")

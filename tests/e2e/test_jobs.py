@@ -1,4 +1,10 @@
-"""End-to-end test of the periodic jobs: Celery tasks, queued in a Kafka topic, repair projections that were corrupted."""
+"""End-to-end test of the periodic jobs: Celery tasks, queued in a Kafka topic, repair projections that were corrupted.
+
+The services read-view and popular keep projections (read models) in Valkey. A periodic job compares them with the service that
+owns the data (the origin), and `./board jobs` queues that job now. The test runs the whole application on tinykraft (`own_board`)
+and on Apache Kafka. `made(service, method, path)` sends a REST request that has to succeed, and returns the JSON. `must` runs a
+`./board` command that has to succeed, and returns its output.
+"""
 
 import json
 import re
@@ -20,7 +26,8 @@ from servicekit.rest import service_key
 from waiting import wait_until
 
 COMMANDS = Path(__file__).resolve().parents[2] / "docs" / "commands.md"
-FALSIFIES = re.compile(r"python -c '(import json, redis.*?)' ID$", re.DOTALL | re.MULTILINE)
+# It sets a like count to 99.
+CORRUPTING_COMMAND = re.compile(r"python -c '(import json, redis.*?)' ID$", re.DOTALL | re.MULTILINE)
 # The first test that asks for a board also starts it, and Apache Kafka.
 pytestmark = pytest.mark.timeout(300)
 
@@ -28,7 +35,7 @@ pytestmark = pytest.mark.timeout(300)
 @pytest.mark.parametrize("kind", soak_after(1, ["own_board", "apache_kafka_board"]))
 def test_corrupted_like_count_is_repaired_by_the_next_comparison_job(kind: str, request: pytest.FixtureRequest) -> None:
     board: EmbeddedBoard = request.getfixturevalue(kind)
-    article_id = board.post("거짓 좋아요")["id"]
+    article_id = board.post("거짓 좋아요")["id"]  # "False likes"
     for user in range(20):
         board.like(article_id, user + 1)
 
@@ -39,32 +46,34 @@ def test_corrupted_like_count_is_repaired_by_the_next_comparison_job(kind: str, 
 
     wait_until(lambda: like_counts() == (20, 20), "the likes in both projections")
     with Redis(host="127.0.0.1", port=board.layout.valkey_port, decode_responses=True) as valkey:
-        falsify_as_documented(board, article_id)
+        corrupt_as_documented(board, article_id)
+        # "popular:live" names the projection's current copy. Its likes are kept per day, with the count at index 1.
         key = f"popular:{valkey.get('popular:live')}:document:article:{article_id}"
-        falsify(valkey, key, lambda likes: [day.__setitem__(1, 99) for day in likes.values()])
+        corrupt(valkey, key, lambda likes: [day.__setitem__(1, 99) for day in likes.values()])
         assert like_counts() == (99, 99)
         board.must("jobs")
         wait_until(lambda: like_counts() == (20, 20), "the counts of the origin")
-        # Celery has nothing in Valkey.
+        # Celery keeps nothing in Valkey: every key belongs to a service or to the outbox.
         owners = {changes.KEY_PREFIX, *(service.package for service in SERVICES.values())}
         assert {key.split(":")[0] for key in valkey.keys("*") if key != service_key.KEY} <= owners
     status = board.must("status")
     assert "read-view and its origins: compared " in status
     assert "popular and its origins: compared " in status
-    assert "without share groups" not in status
+    assert "without share groups" not in status  # The queues use Kafka share groups, not the fallback.
     topics = AdminClient({"bootstrap.servers": board.bootstrap_servers}).list_topics(timeout=30).topics
+    # Each queue's topic has the Celery transport's full name, which is also its group's, and not the bare queue name.
     for queue in [service.jobs_topic for service in SERVICES.values() if service.has_queue]:
         assert queues.group(queue) in topics and queue not in topics
 
 
-def falsify_as_documented(board: EmbeddedBoard, article_id: str) -> None:
+def corrupt_as_documented(board: EmbeddedBoard, article_id: str) -> None:
     """Corrupt read-view's projection with the command that docs/commands.md shows, on this board's port."""
-    (line,) = FALSIFIES.findall(COMMANDS.read_text())
+    (line,) = CORRUPTING_COMMAND.findall(COMMANDS.read_text())
     assert "port=8006" in line
     subprocess.run([sys.executable, "-c", line.replace("8006", str(board.layout.valkey_port)), article_id], check=True)
 
 
-def falsify(valkey: Redis, key: str, change: Callable[[dict[str, Any]], object]) -> None:
+def corrupt(valkey: Redis, key: str, change: Callable[[dict[str, Any]], object]) -> None:
     """Change the likes of a document behind the back of its service."""
     document = json.loads(str(valkey.get(key)))
     change(document["likes"])

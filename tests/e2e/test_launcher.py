@@ -1,4 +1,10 @@
-"""Compares the output of `./board groups` on a running board with that of Kafka's consumer-groups tool."""
+"""Compares the output of `./board groups` on a running board with that of Kafka's consumer-groups tool.
+
+`own_board` is the running application (services and brokers), which the tests of a session share. `made(service, method, path)`
+sends a REST request that has to succeed, and returns the JSON. `must` runs a `./board` command that has to succeed, and returns
+its output. `GROUPS` are the services' consumer groups, and `ORIGINS` the services that publish posts and comments through an
+outbox.
+"""
 
 import pytest
 from board_cli.clients.groups import wait_for_groups
@@ -37,4 +43,5 @@ def test_kafkas_own_tool_shows_the_same_offsets(quiet_board: EmbeddedBoard) -> N
     assert done.returncode == 0, done.stderr
     kafkas, ours = rows(done.stdout), rows(quiet_board.must("groups"))
     assert ours == kafkas
+    # Every group reads the article and comment topics, and some also the user topic. Each topic has three partitions.
     assert len(ours) == (2 * len(GROUPS) + len(READERS_OF_USERS & set(GROUPS))) * 3

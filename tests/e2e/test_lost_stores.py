@@ -1,4 +1,12 @@
-"""Loses each store of a board in turn, or restores it from an older copy. The board must report it, and be repairable."""
+"""Loses each store of a board in turn, or restores it from an older copy. The board must report it, and be repairable.
+
+A board is the whole running application: its services, Kafka brokers and Valkey. Its stores are the directories of the brokers,
+of Valkey, of the signing keys, and of each service's database. `./board republish` repairs the Kafka log by publishing the
+databases' state again. `./board verify` compares the projections (read models built from events) with the services' databases and
+the Kafka log. `must` runs a `./board` command that has to succeed, and returns its output; `run` allows a failure. `made(service,
+method, path)` sends a REST request that has to succeed, and returns the JSON. `noticed` returns the services that warn that their
+database and the log disagree.
+"""
 
 import shutil
 import sqlite3
@@ -34,7 +42,7 @@ CASES = [
     ("older", "broker", ALL, "the log lacks its newest events"),
     *(("older", name, {name}, "the database is older than the log") for name in DATABASES),
     *((how, name, set(), "") for name in ("valkey", "keys") for how in ("lost", "older")),
-    # Last, since they leave little to compare.
+    # Lost databases come last, because the cases share a board and these leave little data to compare.
     *(("lost", name, {name}, "the database was lost") for name in reversed(DATABASES)),
 ]
 # The number of brokers matters only where their own stores are lost.
@@ -60,12 +68,13 @@ def directories(board: EmbeddedBoard, stores: str) -> list[Path]:
 
 def write(board: EmbeddedBoard) -> None:
     """Write something to every database, as a new account."""
-    board.people.clear()
+    board.people.clear()  # Forget the test accounts, which a lost database may no longer have.
     article_id = board.post()["id"]
     board.made("article", "PATCH", f"articles/{article_id}", {"title": "edited"})
     board.like(article_id, 1)
     board.comment(article_id)
     board.made("article", "DELETE", f"articles/{board.post()['id']}")
+    # A browser's visit counts as a view.
     requests.get(f"{board.urls['web']}/a/{article_id}", headers={"User-Agent": "Mozilla/5.0"}, timeout=30).raise_for_status()
     wait_until(lambda: board.made("read-view", "GET", f"articles/{article_id}")["writer_name"], "the name")
     wait_until(lambda: all(board.made(name, "GET", "outbox")["unsent"] == 0 for name in ("article", "comment")), "the events")
@@ -82,6 +91,7 @@ def shown(board: EmbeddedBoard) -> dict[str, Any]:
 
 
 def rebuild(board: EmbeddedBoard, name: str) -> "subprocess.CompletedProcess[str]":
+    """Rebuild the service's projection (read model) from the Kafka log."""
     service = SERVICES[name]
     return subprocess.run(
         board.layout.manage("rebuild"),
@@ -131,6 +141,7 @@ def repair(board: EmbeddedBoard, who: set[str], message: str, good: dict[str, An
     is_lost = message == "the database was lost"
     if is_lost:
         board.run("jobs")
+        # Republishing a lost database would delete its data from the projections too, so the command asks for consent.
         assert "--accept-loss" in board.run("republish").stderr
     else:
         assert "board republish" in rebuild(board, "read-view").stderr
@@ -149,6 +160,7 @@ def test_truncated_log_and_outdated_database_are_repaired_on_apache_kafka(apache
         done.result(TIMEOUT_SECONDS)
     repair(board, {"article", "web"}, "the beginning of the log was deleted", before)
     assert shown(board) == before
+    # Restore an older copy of the comment database while the board runs.
     path = board.layout.database_file(SERVICES["comment"])
     with closing(sqlite3.connect(path, timeout=30)) as database, closing(sqlite3.connect(":memory:")) as copy:
         database.backup(copy)

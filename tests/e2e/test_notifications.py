@@ -1,4 +1,11 @@
-"""Notifications on a real board, as a browser without JavaScript gets them."""
+"""Notifications on a real board, as a browser without JavaScript gets them.
+
+`own_board` is the running application (services and brokers), which the tests of a session share. `must` runs a `./board` command
+that has to succeed, and returns its output. `stopped` pauses processes with SIGSTOP during a block. `./board verify` compares the
+projections (read models built from events) with the services' databases and the Kafka log. The badge is the count of unseen
+notifications on every page. A notification is "seen" once the list was opened, and "read" once it was followed. Korean names and
+texts are arbitrary samples.
+"""
 
 import re
 import secrets
@@ -32,6 +39,7 @@ class Member:
         return self._browser.get(self.board.urls["web"] + path, timeout=TIMEOUT_SECONDS)
 
     def send(self, path: str, form_at: str = "/rules", **fields: str) -> requests.Response:
+        """Submit a form to `path`, with the CSRF token of the page `form_at`. Every page has such a token."""
         token = re.findall(r'name="csrfmiddlewaretoken" value="(\w+)"', self.get(form_at).text)[0]
         answer = self._browser.post(
             self.board.urls["web"] + path, {"csrfmiddlewaretoken": token, **fields}, timeout=TIMEOUT_SECONDS
@@ -63,13 +71,14 @@ class Member:
 
 def test_comment_appears_in_the_badge_and_the_list_which_links_to_it(own_board: EmbeddedBoard) -> None:
     minji, jun, troll = Member(own_board), Member(own_board), Member(own_board)
-    post, muted = minji.post("<b>제목</b>"), minji.post("조용히")
+    post, muted = minji.post("<b>제목</b>"), minji.post("조용히")  # "Title" and "Quietly"
     assert "This post is muted." in minji.send(f"/a/{muted}/notifications").text
     minji.send(f"/u/{troll.name}/block")
     jun.comment(muted)
     troll.comment(post, "from a troll")
     first = jun.comment(post, "첫 댓글")
     jun.comment(post, "**둘째** 댓글")
+    # All four comments are stored, but the muted post and the blocked troll do not count in the badge.
     wait_until(lambda: len(minji.all()) == 4, "all four causes")
     minji.wait_for_badge("2")
     wait_until(lambda: not minji.ask("notification", "GET", "notifications")["delayed"], "the worker at the end of the log")
@@ -79,6 +88,7 @@ def test_comment_appears_in_the_badge_and_the_list_which_links_to_it(own_board: 
     minji.wait_for_badge("")
     page = minji.get("/notifications").text
     assert "Unread" in page and 'class="unseen"' not in page
+    # Only its recipient can follow a notification. It leads to the first of the two comments.
     (address,) = re.findall(r'href="(/notifications/\d+)"', page)
     assert jun.get(address).url.endswith("/notifications?gone=1")
     assert minji.get(address).url.endswith(f"/a/{post}#c{first}")
@@ -109,7 +119,7 @@ def test_each_comment_notifies_exactly_once_despite_kills_and_a_rebuild(own_boar
         assert minji.get(f"/a/{post}").ok
     own_board.kill("notification worker")
     comments += [jun.comment(post) for _ in range(5)]
-    follow(own_board.layout, SERVICES["notification"], ("rebuild", "--json"))
+    follow(own_board.layout, SERVICES["notification"], ("rebuild", "--json"))  # Runs `manage.py rebuild`, which replays the log.
     minji.wait_for_badge("10")
     own_board.wait_ready()
     assert wait_for_groups(own_board.bootstrap_servers, ["notification"], TIMEOUT_SECONDS) == []
@@ -135,7 +145,7 @@ def test_read_state_survives_a_republish_a_purge_and_a_restore(tmp_path: Path) -
         minji.wait_for_badge("2")
         wait_until(
             lambda: sorted(notification["kind"] for notification in minji.all()) == ["comment", "decision", "mention"],
-            "these three",
+            "these three",  # "decision" is staff locking the post.
         )
         before = minji.all()
         for command in ("republish", "purge"):

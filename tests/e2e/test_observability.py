@@ -1,4 +1,9 @@
-"""The metrics of a real board, and its traces as an OTLP collector receives them."""
+"""The metrics of a real board, and its traces as an OTLP collector receives them.
+
+A board is the whole running application: its services, Kafka brokers and Valkey. A service's "worker" is its background process,
+which consumes events or runs tasks. `stopped` pauses processes with SIGSTOP during a block. `must` runs a `./board` command that
+has to succeed, and returns its output.
+"""
 
 import re
 import threading
@@ -20,7 +25,7 @@ pytestmark = [
     pytest.mark.skipif(given_board() is not None, reason="the board that runs is not the launcher's"),
     pytest.mark.timeout(600),
 ]
-# This word is in everything that the member types.
+# This word is in everything that the member types, and must appear in no trace and no metric.
 PRIVATE = "zebrafinch"
 GROUPS = ("read-view", "popular", "search", "notification")
 
@@ -36,6 +41,8 @@ class Export(BaseHTTPRequestHandler):
 
 
 class Collector(ThreadingHTTPServer):
+    """A fake OTLP collector that keeps the body of every export request."""
+
     request_queue_size = 64
 
     def __init__(self) -> None:
@@ -44,7 +51,7 @@ class Collector(ThreadingHTTPServer):
 
     def paths(self) -> set[tuple[str, ...]]:
         """For each span, the services and names from the root of its trace down to it."""
-        spans = {}
+        spans = {}  # (trace id, span id) -> (label, key of the parent)
         for body in list(self.bodies):
             for resource_spans in ExportTraceServiceRequest.FromString(body).resource_spans:
                 service = next(
@@ -92,6 +99,7 @@ def scrape(board: EmbeddedBoard, process: str) -> str:
 
 
 def total(board: EmbeddedBoard, process: str, name: str, **labels: str) -> float | None:
+    """Return the sum of a process's samples of a metric with these labels, or None if there are none."""
     samples = [sample for family in text_string_to_metric_families(scrape(board, process)) for sample in family.samples]
     values = [sample.value for sample in samples if sample.name == name and labels.items() <= sample.labels.items()]
     return sum(values) if values else None
@@ -120,6 +128,7 @@ def test_scrape_targets_serve_every_metric_that_dashboards_and_alerts_use(observ
     served = {*re.findall(r"(?m)^\w+", text), *re.findall(r"# TYPE (board_db_pool_\w+)", text)}
     for name in ("deploy/monitoring/alerts.yml", "deploy/monitoring/grafana-dashboard.json", "docs/observability.md"):
         named = set(re.findall(r"\b(?:board|process)_\w+", (ROOT / name).read_text()))
+        # A histogram is served under its name with "_bucket".
         assert named and not {metric for metric in named if not {metric, f"{metric}_bucket"} & served}
     assert total(observed, "web", "board_http_requests_total", method="POST", route="/b/<slug:slug>/new", status="303") == 1
 
@@ -142,6 +151,7 @@ def test_lag_grows_while_a_consumer_is_stuck_and_a_dead_letter_is_counted(observ
     wait_until(lambda: total(observed, "popular worker", "board_consumer_lag") == 0, "no lag")
     assert total(observed, "search worker", "board_dead_letters_total") == 0
     producer = Producer({"bootstrap.servers": observed.bootstrap_servers})
+    # The popular worker needs Valkey, so it is stuck. The search worker goes on, and dead-letters the invalid record.
     with observed.stopped("valkey"):
         producer.produce("article-topic", b"not an event")
         assert producer.flush(TIMEOUT_SECONDS) == 0

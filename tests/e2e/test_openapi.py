@@ -1,6 +1,11 @@
 """Schemathesis makes valid and invalid requests from each service's OpenAPI document, and compares the answers with it.
 
-What it writes passes through the events like everything else: no consumer stops, and no projection differs.
+Its writes become events, so afterwards every consumer must have caught up, and `./board verify` must find that the projections
+(read models) agree with the databases.
+
+`own_board` is the running application (services and brokers), which the tests of a session share. Its "boards" are the site's
+forums. `ask(service, method, path)` sends a REST request. `made` also asserts success and returns the JSON. `must` runs a
+`./board` command that has to succeed, and returns its output.
 """
 
 import subprocess
@@ -20,7 +25,8 @@ pytestmark = [
     pytest.mark.timeout(600),  # the first one also starts the board
 ]
 SEED = 9
-# In addition to the requests that it derives from each field's bounds. The full tier has random requests only in sequences.
+# Random examples, in addition to the requests derived from each field's bounds. Outside the soak tier, the fuzzing phase is
+# skipped, so they occur only in the stateful phase.
 EXAMPLES_PER_OPERATION = 5
 
 
@@ -63,7 +69,7 @@ def _public_again(own_board: EmbeddedBoard, name: str) -> Iterator[None]:
 def test_every_response_conforms_to_the_openapi_document(
     own_board: EmbeddedBoard, name: str, directory: Path, pytestconfig: pytest.Config
 ) -> None:
-    # Requests to web may end the tokens of their own account.
+    # Requests to the web service may revoke the caller's tokens, so they use a separate account.
     token = own_board.must("token", "schemathesis", "--staff").strip() if name == "web" else own_board.staff_token()
     done = subprocess.run(
         [
@@ -76,7 +82,7 @@ def test_every_response_conforms_to_the_openapi_document(
             f"--request-timeout={ANSWER_TIMEOUT_SECONDS}",
             "--no-color",
             *([] if pytestconfig.option.tier == SOAK else ["--phases=examples,coverage,stateful"]),
-            # Its only DELETEs switch a mute or a follow off, and a GET then says so with 200 rather than 404.
+            # This service's only DELETEs switch off a mute or a follow, and a later GET reports that with 200 rather than 404.
             *(["--exclude-checks=use_after_free"] if name == "notification" else []),
         ],
         cwd=directory,

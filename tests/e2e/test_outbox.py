@@ -1,6 +1,11 @@
 """Follows docs/outbox.md in a new Django project (a shop), and checks that an event takes effect once despite killed processes.
 
 The project has our wheel and what that needs, and none of the board's other packages. BOARD_OUTBOX_KAFKA names another broker.
+
+The guide adds our library `servicekit`: a view writes an order and its event in one transaction (the outbox), and a worker sends
+the event to Kafka and consumes it to create a parcel. BOARD_CRASH_AT names a place in that library at which the process kills
+itself. `build` makes wheels, and `install` returns the Python of a new virtual environment with the given packages.
+`must(directory, *command)` runs a command that has to succeed and returns its output; `run` allows a failure.
 """
 
 import json
@@ -25,9 +30,10 @@ from waiting import wait_until
 from wheels import ROOT, TIMEOUT_S, build, foreign_environment, install, must, run
 
 PAGE = Path(__file__).resolve().parents[2] / "docs/outbox.md"
+# A listing of the guide: a file name in backticks, followed by a diff block.
 CHANGE = re.compile(r"`(\w+/\w+\.py)`:\n\n```diff\n(.*?)^```", re.DOTALL | re.MULTILINE)
-ADDRESS = "127.0.0.1:9092"
-LINES_MAX = 10
+ADDRESS = "127.0.0.1:9092"  # The broker's address in the guide.
+LINES_MAX = 10  # The most lines that the guide may add to the project.
 # The project's own code, which exists before the guide is applied.
 MODELS = """
 from django.db import models
@@ -39,6 +45,7 @@ class Parcel(models.Model):
     order = models.CharField(max_length=20)
     item = models.CharField(max_length=100)
 """
+# A script that places an order by calling the view, after running the statement `before`.
 PLACE = """
 from django.test import RequestFactory
 from orders import views
@@ -46,7 +53,7 @@ from orders import views
 {before}
 views.place(RequestFactory().post("/orders", {{"item": "{item}"}}))
 """
-# The view fails when the event is written.
+# Makes the view raise after it has written the event, so that the transaction rolls back.
 FAILS = "views.JsonResponse = None"
 DJANGO_6 = "6.1.4"
 # A Celery app as Celery's own guide for Django makes it, and a task with a route.
@@ -168,6 +175,7 @@ def test_guide_gives_a_new_project_exactly_once_events_despite_crashes(shop: Sho
     shop.manage("makemigrations", "--check")
     shop.manage("migrate")
 
+    # An order that fails or crashes before its commit must leave no event.
     assert shop.place("never", FAILS) == 1
     assert shop.place("never", BOARD_CRASH_AT="service.before-commit") == -signal.SIGKILL
     assert shop.place("tea") == 0

@@ -1,4 +1,10 @@
-"""Installs our wheels in an empty environment, and uses them from a project that has its own package called `broker`."""
+"""Installs our wheels in an empty environment, and uses them from a project that has its own package called `broker`.
+
+The wheel `tinykraft` is our Kafka broker, with a pytest plugin that provides `kafka_cluster` and `kafka_topic`. It bundles a
+private copy of our protocol library `tinykraft-wire`, which is also a wheel of its own (a "member" of this repository). `build`
+makes wheels, and `install` returns the Python of a new virtual environment with the given packages. `must(directory, *command)`
+runs a command that has to succeed and returns its output; `run` allows a failure.
+"""
 
 from pathlib import Path
 
@@ -6,6 +12,7 @@ import pytest
 from tinykraft import __version__
 from wheels import TIMEOUT_S, build, install, must, pip, run
 
+# A user's project. Our broker's source directory is also called `broker`, and that name must not clash.
 PROJECT = {
     "broker/__init__.py": "",
     "broker/testing.py": 'BROKER = "somebody else\'s"',
@@ -62,6 +69,7 @@ def test_broken_installation_fails_only_the_tests_that_use_it(python: Path, proj
 def test_installed_member_takes_precedence_over_its_bundled_copy_and_uninstalls_cleanly(
     python: Path, wheels: dict[str, Path], tmp_path: Path
 ) -> None:
+    # Prints the directory from which the library is imported.
     where = (python, "-c", "import tinykraft_wire.protocol as module; print(module.__path__[0].split('/')[-3])")
     must(tmp_path, *pip(python), "install", "--no-index", "--no-compile", wheels["tinykraft_wire"])
     assert must(tmp_path, *where) == "site-packages\n"

@@ -1,4 +1,9 @@
-"""End-to-end test of the operator's commands that make a password reset link and delete an account in every service."""
+"""End-to-end test of the operator's commands that make a password reset link and delete an account in every service.
+
+`own_board` is the running application (services and brokers), which the tests of a session share. `ask(service, method, path)`
+sends a REST request. `must` runs a `./board` command that has to succeed, and returns its output. The read-view service serves
+posts from a projection, which follows the events.
+"""
 
 import secrets
 
@@ -24,6 +29,8 @@ def test_operator_resets_a_password_and_deletes_the_account(own_board: EmbeddedB
         items = own_board.ask("read-view", "GET", f"articles?board_id={body['board_id']}").json()["items"]
         return [(post["id"], post["title"], post["content"], post["writer_name"]) for post in items]
 
+    # The post without comments disappears. The other stays as an empty placeholder, to keep somebody else's comment.
     wait_until(lambda: listed() == [(discussed, "[deleted]", "", None)], "read-view to have only the empty post")
+    # "Post of a member who has left"
     wait_until(lambda: "탈퇴한 회원의 글" in own_board.page(f"/a/{discussed}"), "the pages to forget the name")
     assert comment["content"] in own_board.page(f"/a/{discussed}")

@@ -1,4 +1,10 @@
-"""Pictures on a real board: texts of the REST API, moderation, backup, purge and restore."""
+"""End-to-end tests of uploaded pictures: when they are served, and what moderation, purge, backup and restore do to them.
+
+A picture is public only while a visible post or comment of its uploader embeds it. `board` is the whole running application, and
+`AUTHOR` the number of its default test user. `made(service, method, path)` sends a REST request that has to succeed, and returns
+the JSON. `must` runs a `./board` command that has to succeed, and returns its output. `./board purge` erases deleted content from
+all files. `shows_scene` checks that an image is the test `photo`, upright. Korean texts are arbitrary samples.
+"""
 
 from pathlib import Path
 from typing import Any
@@ -14,7 +20,7 @@ pytestmark = pytest.mark.timeout(600)  # the first test also starts the board
 
 def upload(board: RunningBoard) -> dict[str, Any]:
     headers = {"Authorization": f"Bearer {board.person(AUTHOR)[1]}", "Content-Type": "image/jpeg"}
-    data = photo() + bytes(2 << 20)
+    data = photo() + bytes(2 << 20)  # Padded by 2 MiB, to be as large as a real photo.
     answer = requests.post(f"{board.urls['web']}/v1/pictures?alt=남산", data, headers=headers, timeout=ANSWER_TIMEOUT_SECONDS)
     assert answer.status_code == 201, answer.text
     return dict(answer.json())
@@ -31,7 +37,7 @@ def post(board: RunningBoard, picture: dict[str, Any], by: int = AUTHOR) -> str:
 
 def test_pictures_in_api_posts_and_comments_are_served_until_hidden(board: RunningBoard) -> None:
     in_post, in_comment = upload(board), upload(board)
-    post(board, in_post, by=AUTHOR + 1)
+    post(board, in_post, by=AUTHOR + 1)  # Another user's post does not publish the picture.
     assert get(board, in_post).status_code == 404
     article = post(board, in_post)
     board.made("comment", "POST", "comments", {"article_id": article, "content": in_comment["markdown"]})

@@ -1,4 +1,11 @@
-"""Leak test: a guest, a suspended member and a member request a private post on every route of every service."""
+"""Leak test: a guest, a suspended member and a member request a private post on every route of every service.
+
+A board is the whole running application: its services, Kafka brokers and Valkey. Its site, and each forum in it (also called a
+board), has a `reading` policy: "everybody", "members" or "staff". `routes` maps each (service, URL pattern) to whether the route
+declares a rule for who may read it. `ask(service, method, path)` sends a REST request. `made` also asserts success and returns
+the JSON. `must` runs a `./board` command that has to succeed, and returns its output. `stopped` pauses processes with SIGSTOP
+during a block.
+"""
 
 import re
 import secrets
@@ -17,8 +24,9 @@ from waiting import wait_until
 pytestmark = pytest.mark.timeout(600)  # the first test also starts the board
 # The post is searched by one word and recognized by another, because responses repeat the query.
 WORD, SECRET = "zebrafinch", "quokka7731"
-# They are slow, and the same for everybody.
+# These routes are slow, and the same for everybody.
 SKIPPED = ("/v1/openapi", "/readyz")
+# The query strings that some routes need to show the post. Placeholders are filled like those of the path.
 QUERIES = {
     "/search": f"?q={WORD}",
     "/v1/search": f"?q={WORD}",
@@ -53,7 +61,7 @@ def test_every_route_has_a_reading_rule(routes: Routes) -> None:
 
 
 class Person:
-    """A guest, who has both a session and a token after `join`."""
+    """A visitor: a guest at first, and after `join` a member with both a session and a token."""
 
     def __init__(self, board: EmbeddedBoard) -> None:
         self._board, self.name = board, f"reader{secrets.token_hex(4)}"
@@ -100,6 +108,8 @@ def is_picture(route: str, response: requests.Response) -> bool:
 
 @dataclass
 class Club:
+    """Makes changes in the article service as staff."""
+
     board: EmbeddedBoard
     staff: dict[str, str]
 
@@ -110,7 +120,7 @@ class Club:
         return self.change("POST", "boards", slug=f"club-{secrets.token_hex(4)}", name_ko="회의", name_en="Club", reading=reading)
 
 
-def write_minutes(board: EmbeddedBoard, on: dict[str, str], mentioned: Person, routes: Routes) -> tuple[str, dict[str, str]]:
+def write_secret_post(board: EmbeddedBoard, on: dict[str, str], mentioned: Person, routes: Routes) -> tuple[str, dict[str, str]]:
     """Write a post with a picture, a PDF and a comment. Return its id, and for each route a URL that is about it."""
     author = Person(board).join()
     headers = author.headers | {"Content-Type": "image/jpeg"}
@@ -139,28 +149,31 @@ def test_no_route_shows_a_post_to_those_who_may_not_read_it(board: EmbeddedBoard
     club = Club(board, {"Authorization": f"Bearer {board.staff_token()}"})
     on = club.new_board("everybody")
     guest, member, suspended = Person(board), Person(board).join(), Person(board).join()
-    article_id, urls = write_minutes(board, on, member, routes)
+    article_id, urls = write_secret_post(board, on, member, routes)
     member.send("/rules", f"/a/{article_id}/save", {})
     board.must("suspend", suspended.name, "--reason", "spam")
     usual = {route: urls[route] for route in SHOWN}
 
     def require_hidden(*people: Person) -> None:
-        # Each service has a lease of its own, and these routes are of all services that show posts.
+        # Each service caches the policy briefly, so first wait for the usual routes, which cover all services that show posts.
         wait_until(lambda: not any(person.finds(usual) for person in people), "the post to be withheld")
         assert [person.finds(urls) for person in people] == [set()] * len(people)
 
+    # First the whole site is for members only.
     club.change("PUT", "reading", site="members")
     wait_until(lambda: member.finds(usual) == SHOWN, "a member to find the post")
     require_hidden(guest)
     with requests.get(f"{board.urls['web']}/live", stream=True, timeout=ANSWER_TIMEOUT_SECONDS) as stream:
         assert not stream.ok
 
+    # Then the site is public, and only the post's board is for members.
     club.change("PATCH", f"boards/{on['id']}", reading="members")
     club.change("PUT", "reading", site="everybody")
     closed = club.new_board("staff")
     require_hidden(guest, suspended)
     wait_until(lambda: member.finds(usual) == SHOWN, "a member to find the post")
 
+    # Finally the post moves to a staff board while the brokers are paused, so that no event can tell the services.
     with board.stopped(*board.broker_names()):
         club.change("PUT", f"articles/{article_id}/board", board_id=closed["id"], reason=SECRET)
         require_hidden(member)
@@ -168,9 +181,10 @@ def test_no_route_shows_a_post_to_those_who_may_not_read_it(board: EmbeddedBoard
         assert member.request(urls["web /"]).status_code == 200
 
 
-# Every parameter and field that takes the id of a post or a comment, with what else the routes demand.
+# Every parameter and field that takes the id of a post or a comment, and the other fields that some routes require.
 ID_QUERY = "?article_id={post}&ids={subject}&key={post}&since={since}&article={post}&comment={comment}"
 ID_FIELDS = {"article_id": "{post}", "content": "text", "title": "title", "reason": "spam", "board_id": "1"}
+# The routes that take such an id in the query instead of the path.
 ID_IN_QUERY = {
     *(f"article /v1/{path}" for path in ("articles/states", "articles/gone", "articles/access", "outbox")),
     *(f"comment /v1/{path}" for path in ("comments", "comments/states", "comment-counts", "comment-counts/new", "outbox")),
@@ -191,6 +205,7 @@ def test_a_private_post_gets_the_same_responses_as_one_that_never_existed(board:
     wait_until(lambda: member.request(f"{board.urls['web']}/a/{post}").status_code == 404, "web")
 
     def response_to(person: Person, method: str, service: str, route: str, post: str, comment: str) -> tuple[Any, ...]:
+        """Return the status and the text of a response, with headers, and with ids and random tokens masked."""
         subject = comment if "/comment/" in route or route == "/v1/comments/states" else post
         values = {"article_id": post, "subject_id": subject, "comment_id": comment, "parent_id": comment}
         path = re.sub(r"<\w+:(\w+)>", lambda part: values.get(part[1], "1"), route)
@@ -219,6 +234,7 @@ def test_a_private_post_gets_the_same_responses_as_one_that_never_existed(board:
 
 
 def test_staff_run_a_lesson_and_read_the_console_of_a_private_site(board: EmbeddedBoard) -> None:
+    """A lesson runs a Kafka failure experiment (a drill), and the console shows Kafka's state. Both work on a private site."""
     Club(board, {"Authorization": f"Bearer {board.staff_token()}"}).change("PUT", "reading", site="members")
     staff, web = Person(board).join(), board.urls["web"]
     board.must("staff", staff.name)

@@ -1,4 +1,9 @@
-"""Checks that a post moved to a staff board disappears from all REST routes at once, even while the consumers are paused."""
+"""Checks that a post moved to a staff board disappears from all REST routes at once, even while the consumers are paused.
+
+`own_board` is the running application (services and brokers), which the tests of a session share. A "staff board" is a forum that
+only staff may read. `ask` and `call` send a REST request to a service (`call` signs writes with a test user's token), and `made`
+also asserts success and returns the JSON. `stopped` pauses processes with SIGSTOP during a block.
+"""
 
 import secrets
 
@@ -8,8 +13,9 @@ from waiting import wait_until
 
 def test_post_moved_to_a_staff_board_is_hidden_before_its_event_is_consumed(own_board: EmbeddedBoard) -> None:
     board, word = own_board, f"minutes{secrets.randbelow(10**12)}"
+    # The token of test user 99.
     staff, member = ({"Authorization": f"Bearer {token}"} for token in (board.staff_token(), board.person(99)[1]))
-    body = {"slug": word, "name_ko": "운영", "name_en": "Staff"}
+    body = {"slug": word, "name_ko": "운영", "name_en": "Staff"}  # "Staff"
     closed = board.ask("article", "POST", "boards", body, headers=staff).json()["id"]
     post = board.post(word)
     comment = board.made("comment", "POST", "comments", {"article_id": post["id"], "content": word})
@@ -25,10 +31,11 @@ def test_post_moved_to_a_staff_board_is_hidden_before_its_event_is_consumed(own_
     }
 
     def shown(headers: dict[str, str]) -> set[bool | None]:
-        """Whether each route has the word. A server error gives None."""
+        """Return whether each route shows the word, as a set: {True} means that all do. A server error adds None."""
         responses = [
             board.ask(service, "GET", path, headers=headers) for service, service_paths in paths.items() for path in service_paths
         ]
+        # The search response repeats its query, so that field is blanked.
         return {word in str(response.json() | {"query": ""}) if response.status_code < 500 else None for response in responses}
 
     try:

@@ -1,4 +1,9 @@
-"""End-to-end tests of a board with a public URL: its first set-up, restarts, and its health when the URL is wrong."""
+"""End-to-end tests of a board with a public URL: its first set-up, restarts, and its health when the URL is wrong.
+
+`embedded_board` starts the whole application (a board) with `./board up`. `must` runs a `./board` command that has to succeed,
+and returns its output; `run` allows a failure. The tests are skipped if the environment names an external board (`given_board`),
+which they could not control.
+"""
 
 import re
 
@@ -14,7 +19,7 @@ pytestmark = [
 
 
 def visit(board, host):
-    """The status of a request as a proxy on this machine sends it."""
+    """Request a page with this Host header, as a reverse proxy on this machine would, and return the status."""
     headers = {"Host": host, "X-Forwarded-For": "203.0.113.7", "X-Forwarded-Proto": "https"}
     return requests.get(f"{board.urls['web']}/rules", headers=headers, allow_redirects=False, timeout=TIMEOUT_SECONDS).status_code
 
@@ -27,6 +32,7 @@ def test_a_restart_keeps_the_address_and_status_notices_a_wrong_one(tmp_path):
         board.up()
         assert "https://board.example.org/signup" in board.must("invite")
 
+        # A request for another host is refused, and `status` warns of it until a request for the right host succeeds.
         assert visit(board, "club.example.org") == 400
         done = board.run("status")
         printed = " ".join(done.stdout.split())
@@ -38,6 +44,7 @@ def test_a_restart_keeps_the_address_and_status_notices_a_wrong_one(tmp_path):
 
 
 def test_a_new_club_is_set_up_with_the_printed_link(tmp_path):
+    """`./board up` prints a link with a secret key, which creates the first staff account and must appear in no log."""
     environment = {"BOARD_PUBLIC_URL": "http://board.example.org", "BOARD_SECURE": "off", "BOARD_READING": "members"}
     with embedded_board(tmp_path / "board", brokers=1, environment=environment) as board, requests.Session() as browser:
         board.down()

@@ -1,6 +1,12 @@
 """End-to-end tests of `./board purge`: they search the bytes of a real board's files for deleted texts, before and after.
 
 Each board is the test's own, because the other tests read logs from offset 0.
+
+A board is the whole running application: its services, Kafka brokers and Valkey. A purge publishes the databases' present state
+again, deletes the older part of the Kafka log (the "cut"), and rewrites the other stores. With `--job` it runs only if something
+was deleted, and `Record` is its history. `must` runs a `./board` command that has to succeed, and returns its output; `run`
+allows a failure. `made(service, method, path)` sends a REST request that has to succeed, and returns the JSON. `stopped` pauses
+processes with SIGSTOP during a block.
 """
 
 import base64
@@ -37,15 +43,17 @@ pytestmark = [
 ]
 PASSWORD = "outbox before broker"
 NAME = "leaving-member"
+# The texts to erase ("전화" means "phone"). They are in: a deleted post, an edited post, a deleted comment, a comment below the
+# deleted post, a dead letter, and a post of the deleted account NAME.
 DELETED, EDITED, COMMENT, BELOW, LETTER, HERS = SECRETS = tuple(f"전화 010-5555-000{number}" for number in range(6))
-OWN = ConfigSource.DYNAMIC_TOPIC_CONFIG.value
+SET_ON_THE_TOPIC = ConfigSource.DYNAMIC_TOPIC_CONFIG.value
 ENGLISH = {"Accept-Language": "en"}
 KEPT, REPORTED = "a text that stays", "전화 010-5555-0100"
 # What Django signs: compressed and in base64, so that a plain search would miss it.
 SESSION = re.compile(rb"\.(eJ[\w-]+):")
 
 
-def places(text: str, *directories: Path) -> set[str]:
+def directories_with(text: str, *directories: Path) -> set[str]:
     """Return the top-level directories that contain the text in a file: in UTF-8, escaped as in JSON, or in a signed session."""
     forms, found = {text.encode(), json.dumps(text)[1:-1].encode()}, set[str]()
     for directory in directories:
@@ -86,6 +94,7 @@ class Member:
 
 
 def settle(board: EmbeddedBoard) -> None:
+    """Wait until all events are sent and consumed."""
     wait_until(lambda: not any(board.made(name, "GET", "outbox")["unsent"] for name in ("article", "comment")), "empty outboxes")
     assert wait_for_groups(board.bootstrap_servers, GROUPS, 120) == []
 
@@ -103,6 +112,7 @@ def write_and_delete(board: EmbeddedBoard) -> str:
     board.comment(kept, comment)
     board.like(kept, 2)
     producer = Producer({"bootstrap.servers": board.bootstrap_servers})
+    # An invalid event, which the consumers copy to their dead letter topics.
     producer.produce("article-topic", json.dumps({"type": "article.created", "specversion": [LETTER]}, ensure_ascii=False))
     assert producer.flush(30) == 0
     settle(board)
@@ -137,7 +147,8 @@ def somebody_writes(board: EmbeddedBoard) -> Iterator[list[int]]:
 
 
 def assert_erased(board: EmbeddedBoard, kept: str, *others: Path) -> None:
-    assert {text: found for text in (*SECRETS, NAME) if (found := places(text, board.layout.data, *others))} == {}
+    assert {text: found for text in (*SECRETS, NAME) if (found := directories_with(text, board.layout.data, *others))} == {}
+    # The purge has removed its temporary topic settings.
     assert own_settings(board) == {"cleanup.policy", "retention.ms", "retention.bytes"}
     assert board.must("verify").endswith("no difference\n")
     assert_shown(board, kept)
@@ -152,29 +163,34 @@ def own_settings(board: EmbeddedBoard) -> set[str]:
     """Return the names of the settings that are overridden for any event topic."""
     admin = AdminClient({"bootstrap.servers": board.bootstrap_servers})
     futures = admin.describe_configs([ConfigResource(ResourceType.TOPIC, topic) for topic in TOPICS])
-    return {name for future in futures.values() for name, entry in future.result().items() if entry.source == OWN}
+    return {name for future in futures.values() for name, entry in future.result().items() if entry.source == SET_ON_THE_TOPIC}
 
 
 def test_purge_erases_deleted_texts_from_every_file_and_keeps_the_rest(tmp_path: Path) -> None:
     with embedded_board(tmp_path) as board:
         kept, brokers = write_and_delete(board), set(board.broker_names())
-        assert places(DELETED, tmp_path) >= brokers | {"article", "valkey", "web"}
-        assert places(EDITED, tmp_path) >= brokers | {"article", "valkey"}
-        assert places(HERS, tmp_path) >= brokers | {"article", "valkey"}
-        # These have deleted their rows, which may still be in a write-ahead log.
+        # Before the purge, the search must find each text where it is expected.
+        assert directories_with(DELETED, tmp_path) >= brokers | {"article", "valkey", "web"}
+        assert directories_with(EDITED, tmp_path) >= brokers | {"article", "valkey"}
+        assert directories_with(HERS, tmp_path) >= brokers | {"article", "valkey"}
+        # These two services have deleted their rows, but the text may or may not remain in SQLite's write-ahead log.
         consumers = {"search", "notification"}
-        assert places(COMMENT, tmp_path) - consumers == places(BELOW, tmp_path) - consumers == brokers | {"comment"}
-        assert places(NAME, tmp_path) - consumers == brokers | {"web", "valkey"}
-        assert places(LETTER, tmp_path) == brokers | {"log"}
-        assert "article-topic.read-view.dlt" in " ".join(places(LETTER, tmp_path / "broker-1"))
-        assert not any(starts(board)) and deletions_are_seen(board)
+        assert (
+            directories_with(COMMENT, tmp_path) - consumers
+            == directories_with(BELOW, tmp_path) - consumers
+            == brokers | {"comment"}
+        )
+        assert directories_with(NAME, tmp_path) - consumers == brokers | {"web", "valkey"}
+        assert directories_with(LETTER, tmp_path) == brokers | {"log"}
+        assert "article-topic.read-view.dlt" in " ".join(directories_with(LETTER, tmp_path / "broker-1"))
+        assert not any(log_start_offsets(board)) and deletions_are_seen(board)
 
         with somebody_writes(board) as statuses:
             assert board.must("purge").startswith("purged in ")
         assert set(statuses) == {201}
         assert_erased(board, kept)
-        assert places(KEPT, tmp_path) >= brokers | {"article", "valkey"}
-        assert any(starts(board))
+        assert directories_with(KEPT, tmp_path) >= brokers | {"article", "valkey"}
+        assert any(log_start_offsets(board))
         assert board.must("purge", "--job").startswith("nothing was deleted")
         records = reading.records(board.bootstrap_servers, cluster.ranges(board.bootstrap_servers, TOPICS))
         assert "article.updated" in {json.loads(record.value() or b"")["type"] for record in records}
@@ -187,6 +203,7 @@ def test_purge_erases_deleted_texts_from_every_file_and_keeps_the_rest(tmp_path:
 
 @pytest.mark.soak
 def test_the_job_erases_a_reported_text_when_nothing_else_is_due(tmp_path: Path) -> None:
+    """A report keeps a copy of the reported text for the moderators, until 30 days after the report is closed."""
     with embedded_board(tmp_path, brokers=1) as board:
         staff, author, reporter = (Member(board, name) for name in ("olga", "minji", "jun"))
         board.must("staff", "olga")
@@ -197,18 +214,18 @@ def test_the_job_erases_a_reported_text_when_nothing_else_is_due(tmp_path: Path)
         settle(board)
         board.must("purge")
 
-        assert REPORTED in staff.read("/mod") and places(REPORTED, board.layout.data) == {"web"}
+        assert REPORTED in staff.read("/mod") and directories_with(REPORTED, board.layout.data) == {"web"}
         assert "a comment that stays" in board.page(post)
         staff.send(f"{post.replace('/a/', '/mod/article/')}/dismiss", form_at="/mod")
         assert board.must("purge", "--job").startswith("nothing was deleted") and REPORTED in staff.read("/mod/closed")
         with closing(sqlite3.connect(board.layout.database_file(SERVICES["web"]), timeout=30)) as database, database:
             database.execute("UPDATE report SET closed_at = datetime(closed_at, '-30 days')")
         assert board.must("purge", "--job").startswith("purged in ")
-        assert not places(REPORTED, board.layout.data)
+        assert not directories_with(REPORTED, board.layout.data)
         assert board.must("purge", "--job").startswith("nothing was deleted")
 
 
-def starts(board: EmbeddedBoard) -> list[int]:
+def log_start_offsets(board: EmbeddedBoard) -> list[int]:
     return [offsets.start for offsets in cluster.ranges(board.bootstrap_servers, TOPICS).values()]
 
 
@@ -236,10 +253,11 @@ def test_a_purge_that_is_killed_anywhere_is_completed_by_the_next(tmp_path: Path
         def is_set(name: str) -> bool:
             return name in own_settings(board)
 
+        # The stages at which the purge is killed, each with a check that it has been reached.
         moments: dict[str, Callable[[], bool]] = {
             "the roll": lambda: is_set("segment.ms"),
-            "a republish": lambda: bool(places("log.republish-began", tmp_path / "broker-1")),
-            "the cut": lambda: any(starts(board)),
+            "a republish": lambda: bool(directories_with("log.republish-began", tmp_path / "broker-1")),
+            "the cut": lambda: any(log_start_offsets(board)),
         }
         for what, has_come in moments.items():
             with subprocess.Popen(board.command("purge"), env=board.environment) as purge:
@@ -268,7 +286,7 @@ def test_purge_refuses_to_run_while_a_broker_group_or_database_is_unavailable(tm
         shutil.rmtree(tmp_path / "article")
         board.up()
         assert "board: article: " in refusal(board)
-        assert not any(starts(board))
+        assert not any(log_start_offsets(board))
         assert "purge: failed at " in board.run("status").stdout
 
 
@@ -278,13 +296,13 @@ def test_the_job_purges_when_something_was_deleted_also_after_a_restart(tmp_path
         record, post = Record(tmp_path), board.post(DELETED)
         posted_at = time.time()
         wait_until(lambda: record.history().erased_until > posted_at, "the job")
-        assert not any(starts(board)) and "broker" in places(DELETED, tmp_path)
+        assert not any(log_start_offsets(board)) and "broker" in directories_with(DELETED, tmp_path)
         board.made("article", "DELETE", f"articles/{post['id']}")
         deleted_at = time.time()
         board.down()
         board.up()
         wait_until(lambda: record.history().erased_until > deleted_at, "the purge", 300)
-        assert not places(DELETED, tmp_path)
+        assert not directories_with(DELETED, tmp_path)
 
 
 @pytest.mark.soak
@@ -304,10 +322,10 @@ def test_purge_works_after_added_partitions_a_failover_and_eviction_from_a_priva
         newer = [board.post()["id"] for _ in range(100)]
         settle(board)
         with Redis(port=board.layout.valkey_port) as valkey:
-            valkey.config_set("maxmemory", 1)
+            valkey.config_set("maxmemory", 1)  # Makes the projection evict old posts.
             wait_until(lambda: not valkey.keys(f"read_view:*:{evicted}"), "the eviction")
             valkey.config_set("maxmemory", 0)
-        for reader, rest in ((None, [public]), (2, [public, closed, evicted])):
+        for reader, rest in ((None, [public]), (2, [public, closed, evicted])):  # A guest, and test user 2.
             page = board.made("read-view", "GET", "articles", by=reader, cursor=newer[0])
             assert ([article["id"] for article in page["items"]], page["total"]) == (rest, len(newer) + len(rest))
         assert board.call("read-view", "GET", f"articles/{closed}").status_code == 404
@@ -332,7 +350,7 @@ def test_purge_works_on_apache_kafka(tmp_path: Path) -> None:
         embedded_board(tmp_path, external_broker=kafka.bootstrap_servers) as board,
     ):
         kept = write_and_delete(board)
-        assert all(places(text, kafka.data_directory()) for text in (*SECRETS, NAME))
+        assert all(directories_with(text, kafka.data_directory()) for text in (*SECRETS, NAME))
         board.must("purge")
         assert_erased(board, kept, kafka.data_directory())
         rebuild(board, "read-view")

@@ -1,4 +1,9 @@
-"""End-to-end test of search while its worker is paused: deleted texts are not shown, and new ones are found after it resumes."""
+"""End-to-end test of search while its worker is paused: deleted texts are not shown, and new ones are found after it resumes.
+
+`own_board` is the running application (services and brokers), which the tests of a session share. The search worker indexes
+events, and the search service checks each hit with the article and comment services (the origins). `call` sends a REST request,
+and `made` also asserts success and returns the JSON. `stopped` pauses processes with SIGSTOP during a block.
+"""
 
 import secrets
 
@@ -23,6 +28,7 @@ def test_a_stopped_worker_shows_nothing_deleted_and_misses_nothing(own_board: Em
         board.made("article", "DELETE", f"articles/{deleted}")
         board.made("article", "PATCH", f"articles/{edited}", {"title": "another title"})
         waiting = board.post(word)["id"]
+        # "Search is … behind"
         wait_until(lambda: "뒤처져 있습니다" in board.page(f"/search?q={word}"), "the page to say what waits")
         wait_until(lambda: found() == {kept, comments[0]}, "only what the origins still have")
     wait_until(lambda: found() == {kept, comments[0], waiting}, "what was written meanwhile")

@@ -1,4 +1,10 @@
-"""A board with TLS, logins and ACLs: on its own brokers, and on Apache Kafka with topics and rights that an operator made."""
+"""A board with TLS, logins and ACLs: on its own brokers, and on Apache Kafka with topics and rights that an operator made.
+
+A board is the whole running application: its services, Kafka brokers and Valkey. `must` runs a `./board` command that has to
+succeed, and returns its output; `run` allows a failure. In secure mode each service logs in to Kafka as its own user. `./board
+verify` compares the projections (read models built from events) with the services' databases and the Kafka log. The tests are
+skipped if the environment names an external board (`given_board`), which they could not control.
+"""
 
 import shutil
 import subprocess
@@ -28,7 +34,7 @@ LOGIN = "org.apache.kafka.common.security.plain.PlainLoginModule required"
 QUEUES = [service.jobs_topic for service in SERVICES.values() if service.jobs]
 
 
-def use(board: EmbeddedBoard) -> str:
+def exercise(board: EmbeddedBoard) -> str:
     """Write through every publisher, and see it in every projection; returns the id of the post."""
     article_id = board.post()["id"]
     board.like(article_id, 1)
@@ -41,7 +47,7 @@ def use(board: EmbeddedBoard) -> str:
 
 
 def refusal(board: EmbeddedBoard, user: str, topic: str) -> int | None:
-    """The error with which the brokers answer a record of this service."""
+    """Produce a record as the Kafka user of a service, and return the error code, or None if the record is accepted."""
     file, answers = ClientFile.read(replace(board.layout, secure=True).client_file(user)), list[KafkaError | None]()
     producer = Producer({"bootstrap.servers": board.bootstrap_servers, **file.for_producer(), "log_level": 0})
     producer.produce(topic, b"{}", on_delivery=lambda error, _: answers.append(error))
@@ -50,6 +56,7 @@ def refusal(board: EmbeddedBoard, user: str, topic: str) -> int | None:
 
 
 def denials(board: EmbeddedBoard) -> list[str]:
+    """Return the lines in which the brokers logged a denied request."""
     logs = board.layout.log_directory.glob("broker*.log")
     return [line for log in logs for line in log.read_text().splitlines() if "denied" in line]
 
@@ -57,10 +64,10 @@ def denials(board: EmbeddedBoard) -> list[str]:
 def test_a_new_public_board_is_secured_and_each_service_has_its_own_rights(tmp_path: Path) -> None:
     environment = {"BOARD_PUBLIC_URL": "http://board.example.org", "BOARD_CONSOLE": "everybody"}
     with embedded_board(tmp_path / "my board", brokers=1, environment=environment) as board:
-        use(board)
+        exercise(board)
         assert denials(board) == []
         assert refusal(board, "popular", "article-topic") == KafkaError.TOPIC_AUTHORIZATION_FAILED
-        assert refusal(board, "popular", "article-topic.popular.dlt") is None
+        assert refusal(board, "popular", "article-topic.popular.dlt") is None  # Its own dead letter topic.
         with Redis(port=board.layout.valkey_port) as valkey, pytest.raises(AuthenticationError):
             valkey.ping()
         secret = (board.layout.secrets.of("web") / "valkey-password").read_text().strip()
@@ -72,14 +79,15 @@ def test_a_new_public_board_is_secured_and_each_service_has_its_own_rights(tmp_p
 @pytest.mark.timeout(1800)
 def test_board_switched_to_secure_mode_supports_drills_purge_backup_and_restore(tmp_path: Path) -> None:
     with embedded_board(tmp_path / "board") as board:
-        before = use(board)
+        before = exercise(board)
         board.down()
+        # The switch to secure mode is killed halfway, and the next start must complete it.
         options = ("--secure", "--port-base", str(board.layout.port_base))
         with subprocess.Popen(board.command("up", *options), env=board.environment, stdout=subprocess.DEVNULL) as switching:
             wait_until(board.layout.secrets.jaas_file.exists, "the first secrets")
             switching.kill()
         wait_until(lambda: board.run("up", "--detach", *options[1:]).returncode == 0, "a start after the killed one")
-        use(board)
+        exercise(board)
         board.call("article", "DELETE", f"articles/{board.post()['id']}").raise_for_status()
         for command in (("drill", "worker-dies"), ("drill", "leader-dies"), ("purge",), ("republish",), ("jobs",), ("status",)):
             board.must(*command)
@@ -87,19 +95,20 @@ def test_board_switched_to_secure_mode_supports_drills_purge_backup_and_restore(
         board.must("backup", str(tmp_path / "board.zip"))
     shutil.copytree(tmp_path / "board", tmp_path / "copy")
     EmbeddedBoard(tmp_path / "restored").must("restore", str(tmp_path / "board.zip"))
+    # Both a copy of the directory and a restored backup must still be secured.
     for name, brokers in (("copy", 3), ("restored", 1)):
         with embedded_board(tmp_path / name, brokers=brokers) as other:
             assert other.made("article", "GET", f"articles/{before}")["id"] == before
             assert refusal(other, "popular", "article-topic") == KafkaError.TOPIC_AUTHORIZATION_FAILED
-            use(other)
+            exercise(other)
     with embedded_board(tmp_path / "board", environment={"BOARD_SECURE": "off"}) as plain:
         assert "article-topic" in AdminClient({"bootstrap.servers": plain.bootstrap_servers}).list_topics(timeout=30).topics
-        use(plain)
+        exercise(plain)
 
 
 @pytest.fixture
 def managed(kafka_jars: None, tmp_path: Path) -> Iterator[tuple[str, AdminClient]]:
-    """The address of a listener with SASL_SSL, and the operator's client."""
+    """Start Apache Kafka as a hosted cluster. Yield the address of its SASL_SSL listener, and a super user's admin client."""
     kafka, (port,) = ApacheKafka(heap="512m"), free_ports(1)
     listeners = f"PLAINTEXT://{kafka.bootstrap_servers},USERS://127.0.0.1:{port}"
     kafka.overrides = CertificateAuthority(tmp_path).issue("broker").settings | {
@@ -137,6 +146,7 @@ def test_the_board_runs_on_apache_kafka_with_the_topics_and_acls_of_the_docs(
         future.result(60)
     allow(operator, "topic", [*TOPICS, *dead_letter_topics(), *QUEUES], "READ", "WRITE")
     allow(operator, "group", ["board-reader"], "DESCRIBE")
+    # The first group's ACL is left out for now, so that the start must report it as missing.
     allow(operator, "group", [*GROUPS[1:], *QUEUES], "READ")
     file = tmp_path / "client.properties"
     board = EmbeddedBoard(tmp_path / "board", environment={"BOARD_KAFKA_CONFIG": str(file)})
@@ -158,7 +168,7 @@ def test_the_board_runs_on_apache_kafka_with_the_topics_and_acls_of_the_docs(
         done = start(PASSWORD)
         assert done.returncode == 0, done.stdout + board.logs()
         del board.environment["BOARD_KAFKA_CONFIG"]  # the running board remembers it
-        use(board)
+        exercise(board)
         board.must("status")
         assert PASSWORD not in board.logs(10_000)
     finally:

@@ -1,4 +1,11 @@
-"""A whole board on Valkey behind Sentinel, through a failover that loses the last writes."""
+"""A whole board on Valkey behind Sentinel, through a failover that loses the last writes.
+
+A board is the whole running application: its services, Kafka brokers and Valkey. The services read-view and popular keep
+projections (read models) in Valkey. The article service announces there, under "article:reading", who may read what. After the
+failover that announcement is outdated and says "public", so services must refuse to answer until the article service confirms the
+policy. `ask(service, method, path)` sends a REST request. `made` also asserts success. `stopped` pauses processes with SIGSTOP
+during a block.
+"""
 
 import subprocess
 import sys
@@ -81,6 +88,7 @@ def test_board_keeps_working_and_private_posts_stay_hidden_after_a_lossy_failove
             assert replica.get("article:reading").startswith("public")
 
             def is_closed_in_doubt() -> bool:
+                """Whether the failover is over and read-view answers 503. The private post must stay hidden all along."""
                 assert not board.ask("read-view", "GET", f"articles/{moved}").ok
                 has_failed_over = (
                     replica.info("replication")["role"] == "master" and replica.pubsub_numsub("article:reading")[0][1]
@@ -89,7 +97,7 @@ def test_board_keeps_working_and_private_posts_stay_hidden_after_a_lossy_failove
 
             with board.stopped("article"):
                 primary.kill()
-                # A new process has nothing to go by but the promoted replica.
+                # The restarted popular service has no cached policy, only the outdated one on the promoted replica.
                 board.kill("popular")
                 wait_until(is_closed_in_doubt, "the failover")
                 wait_until(

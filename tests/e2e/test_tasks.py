@@ -1,4 +1,9 @@
-"""End-to-end tests of background tasks (mail, exports, jobs) on a real board: they survive outages, kills and restores."""
+"""End-to-end tests of background tasks (mail, exports, jobs) on a real board: they survive outages, kills and restores.
+
+A board is the whole running application: its services, Kafka brokers and Valkey. The process "web worker" runs Celery tasks from
+a Kafka topic, with a share group if the cluster supports them. `MailServer` accepts mail only inside `up()`. `must` runs a
+`./board` command that has to succeed, and returns its output; `run` allows a failure.
+"""
 
 import re
 import subprocess
@@ -37,7 +42,7 @@ class Member:
         assert answer.ok, answer.text
 
 
-def ask_in_vain(board: EmbeddedBoard) -> Member:
+def request_mail_during_outage(board: EmbeddedBoard) -> Member:
     """Request a password reset mail while the mail server is down."""
     member, log = Member(board), board.layout.log_directory / "web-worker.log"
     member.send("/signup", name=NAME, password=PASSWORD, email=ADDRESS)
@@ -59,7 +64,7 @@ def kill_and_receive(board: EmbeddedBoard, server: MailServer) -> str:
 def test_mail_survives_a_server_outage_and_a_killed_worker_and_an_export_is_downloaded(tmp_path: Path) -> None:
     server = MailServer()
     with embedded_board(tmp_path / "board", brokers=1, environment=server.environment) as board:
-        member = ask_in_vain(board)
+        member = request_mail_during_outage(board)
         key = kill_and_receive(board, server)
         member.send("/settings/export")
         wait_until(lambda: "/settings/export/file" in member.get("/settings/export").text, "the export")
@@ -69,7 +74,9 @@ def test_mail_survives_a_server_outage_and_a_killed_worker_and_an_export_is_down
         assert "without share groups" not in board.must("status")
         board.must("backup", str(tmp_path / "board.zip"))
     with zipfile.ZipFile(tmp_path / "board.zip") as backup:
+        # Exports of personal data stay out of backups.
         assert not [name for name in backup.namelist() if "exports" in name]
+    # Kafka's files and the logs name the task, but contain neither the reset key nor the address.
     written = b"".join(path.read_bytes() for name in ("broker", "log") for path in (board.layout.data / name).rglob("*.log"))
     assert b"send_reset_mail" in written and key.encode() not in written and ADDRESS.encode() not in written
 
@@ -78,7 +85,7 @@ def test_mail_survives_a_server_outage_and_a_killed_worker_and_an_export_is_down
 def test_queued_mail_survives_a_backup_and_restore(tmp_path: Path) -> None:
     server = MailServer()
     with embedded_board(tmp_path / "board", brokers=1, environment=server.environment) as board:
-        ask_in_vain(board)
+        request_mail_during_outage(board)
         board.must("backup", str(tmp_path / "board.zip"))
     EmbeddedBoard(tmp_path / "restored").must("restore", str(tmp_path / "board.zip"))
     with server.up(), embedded_board(tmp_path / "restored", brokers=1, environment=server.environment):
@@ -91,7 +98,7 @@ def test_mail_jobs_and_purge_work_on_a_cluster_without_share_groups(tmp_path: Pa
     with Cluster(1, {"log.retention.check.interval.ms": "1000"}) as cluster:
         turn_off_share_groups(cluster)
         with embedded_board(tmp_path, external_broker=cluster.bootstrap_servers, environment=server.environment) as board:
-            ask_in_vain(board)
+            request_mail_during_outage(board)
             kill_and_receive(board, server)
             board.must("jobs")
             wait_until(lambda: "not compared yet" not in board.run("status").stdout, "the comparisons")

@@ -1,4 +1,13 @@
-"""Checks that `./board verify` reports damage planted in Valkey, a database or the ledger. Each test undoes its damage."""
+"""Checks that `./board verify` reports damage planted in Valkey, a database or the ledger. Each test undoes its damage.
+
+A board is the whole running application: its services, Kafka brokers and Valkey. `./board verify` compares the projections (read
+models built from events) with the services' databases and the Kafka log. It also checks the ledger, a file of the writes that
+were acknowledged to `./board load`. The "origin" is the service that owns the data. read-view is the service that serves posts
+from its projection, and says so with the header `X-Source: projection`. `must` runs a `./board` command that has to succeed, and
+returns its output; `run` allows a failure. `made(service, method, path)` sends a REST request that has to succeed, and returns
+the JSON. `follow` runs a service's manage.py command, and `noticed` returns the services that warn that their database and the
+log disagree.
+"""
 
 import json
 import re
@@ -53,8 +62,8 @@ def key_of(valkey: "Redis", article_id: str) -> str:
     return str(key)
 
 
-def shown(board: EmbeddedBoard, article_id: str, likes: int = 0) -> str:
-    """The id, once the projection shows the article with this many likes."""
+def wait_until_projected(board: EmbeddedBoard, article_id: str, likes: int = 0) -> str:
+    """Wait until the projection shows the article with this many likes and no consumer lags, and return the article's id."""
 
     def look() -> bool:
         answer = board.call("read-view", "GET", f"articles/{article_id}")
@@ -82,6 +91,7 @@ def changed(valkey: "Redis", key: str, change: Any) -> Iterator[None]:
 
 @contextmanager
 def without_most_popular(valkey: "Redis") -> Iterator[None]:
+    """During the block, the top post is missing from the latest day's ranking of the popular service."""
     index = max(str(key) for key in valkey.scan_iter("popular:*:index:day:*") if valkey.zcard(key))
     (member, points) = valkey.zrevrange(index, 0, 0, withscores=True)[0]
     valkey.zrem(index, member)
@@ -126,8 +136,8 @@ def test_wrong_values_in_valkey_are_found(board: EmbeddedBoard, valkey: "Redis")
     """The fallback to the article service still shows the missing article, but `X-Source` reveals it."""
     liked, missing = board.post()["id"], board.post()["id"]
     board.like(liked, 1)
-    shown(board, liked, likes=1)
-    shown(board, missing)
+    wait_until_projected(board, liked, likes=1)
+    wait_until_projected(board, missing)
 
     def one_more(document: dict[str, Any]) -> dict[str, Any]:
         return {**document, "likes": {**document["likes"], "count": 2}}
@@ -145,7 +155,7 @@ def test_wrong_values_in_valkey_are_found(board: EmbeddedBoard, valkey: "Redis")
 
 def test_a_lost_like_a_lost_article_and_a_change_without_its_event_are_found(board: EmbeddedBoard) -> None:
     """The projection and the log agree with each other, not with the origin or the ledger."""
-    unliked, lost, edited = (shown(board, board.post()["id"]) for _ in range(3))
+    unliked, lost, edited = (wait_until_projected(board, board.post()["id"]) for _ in range(3))
     user_id, _ = board.person(77)
     with (
         promised_like(board, unliked, user_id),
@@ -160,12 +170,12 @@ def test_a_lost_like_a_lost_article_and_a_change_without_its_event_are_found(boa
 
 
 def test_corrupted_search_index_is_reported_and_repaired_by_a_rebuild(board: EmbeddedBoard) -> None:
-    edited, missing, unfindable = (shown(board, board.post()["id"]) for _ in range(3))
+    edited, missing, unfindable = (wait_until_projected(board, board.post()["id"]) for _ in range(3))
     service = SERVICES["search"]
     with closing(sqlite3.connect(board.layout.database_file(service), timeout=30)) as database, database:
         database.execute("UPDATE live_entry SET content = 'older' WHERE article_id = ?", [edited])
         database.execute("UPDATE live_entry SET article_id = 77 WHERE article_id = ?", [missing])
-        database.execute("INSERT INTO live_terms (live_terms) VALUES ('delete-all')")
+        database.execute("INSERT INTO live_terms (live_terms) VALUES ('delete-all')")  # Empties the full-text index.
     found = differences(board)
     assert "differs: search, article 77: expected None, found Entry(" in found
     assert re.search(rf"search, article {missing}: expected Entry\(.*found None", found)
@@ -175,8 +185,8 @@ def test_corrupted_search_index_is_reported_and_repaired_by_a_rebuild(board: Emb
 
 
 def test_database_restored_from_an_older_copy_is_reported_and_repaired(board: EmbeddedBoard) -> None:
-    """While the board runs, as PostgreSQL allows. `test_lost_stores.py` does this to every store."""
-    edited = shown(board, board.post("before")["id"])
+    """The database is restored while the board runs, as PostgreSQL would allow. `./board republish` then corrects the log."""
+    edited = wait_until_projected(board, board.post("before")["id"])
     path = board.layout.database_file(SERVICES["article"])
     with closing(sqlite3.connect(path, timeout=30)) as database, closing(sqlite3.connect(":memory:")) as copy:
         database.backup(copy)

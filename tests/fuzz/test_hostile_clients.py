@@ -2,6 +2,9 @@
 
 None of them may slow other clients down, make the broker's memory grow without bound, or keep it busy. The broker logs why it
 closes a connection.
+
+`request_frame` encodes a request, and `framed` prefixes its length, or a false length if one is given. `assert_serves` checks
+that a new client gets responses. `HANG_S` is the timeout of every wait.
 """
 
 import contextlib
@@ -35,12 +38,13 @@ from .hostile import (
 
 pytestmark = pytest.mark.timeout(300)
 MEGABYTE = 2**20
-CLAIM_BYTES = 100 * MEGABYTE
+CLAIM_BYTES = 100 * MEGABYTE  # The default of socket.request.max.bytes.
 IDLE_CONNECTIONS = 1000
 IDLE_BYTES_EACH_MAX = 16 * 1024
 ASKED_BYTES = 20 * MEGABYTE
 # The most memory that the broker may use for clients that do not read.
 UNREAD_BYTES_MAX = 64 * MEGABYTE
+# A small valid request, with its length prefix.
 HELLO = framed(request_frame(ApiVersionsRequest(client_software_name="slow", client_software_version="1"), 3))
 
 
@@ -55,7 +59,7 @@ def broker() -> Iterator[BrokerProcess]:
 
 @pytest.fixture
 def crowd() -> Iterator[contextlib.ExitStack]:
-    """Connections that are closed at the end."""
+    """Yield an ExitStack that closes the test's connections at its end."""
     with contextlib.ExitStack() as stack:
         yield stack
 
@@ -121,7 +125,7 @@ def test_pipelined_requests_are_answered_however_they_are_chunked(broker: Broker
         assert all(is_answered(connection) for _ in range(count))
 
 
-def claim(broker: BrokerProcess, crowd: contextlib.ExitStack) -> None:
+def declare_large_frames(broker: BrokerProcess, crowd: contextlib.ExitStack) -> None:
     """Open connections that declare frames of decreasing size, starting at the maximum, and send only a little of each."""
     size = CLAIM_BYTES
     while size > len(HELLO):
@@ -134,13 +138,13 @@ def claim(broker: BrokerProcess, crowd: contextlib.ExitStack) -> None:
 
 def test_declared_frame_lengths_allocate_no_memory(broker: BrokerProcess, crowd: contextlib.ExitStack) -> None:
     before = resident_bytes(broker.pid)
-    claim(broker, crowd)
+    declare_large_frames(broker, crowd)
     assert resident_bytes(broker.pid) - before < CLAIM_BYTES
 
 
 def test_declared_frame_lengths_do_not_block_other_clients(broker: BrokerProcess, crowd: contextlib.ExitStack) -> None:
     """The honest client sends its request in two pieces, so it needs a buffer too."""
-    claim(broker, crowd)
+    declare_large_frames(broker, crowd)
     honest = connect(broker, crowd)
     honest.sendall(HELLO[:20])
     assert_serves(broker)
@@ -167,6 +171,7 @@ def test_broker_stops_reading_from_a_client_that_never_reads(broker: BrokerProce
     assert_serves(broker)
     assert resident_bytes(broker.pid) - before < UNREAD_BYTES_MAX
     connection.settimeout(HANG_S)
+    # Once the client reads, it must get a response to every complete request. All responses have the same size.
     first = read_answer(connection)
     rest = (sent // len(HELLO) - 1) * len(framed(first))
     while rest:
@@ -224,7 +229,7 @@ def test_closed_connections_leak_no_memory(broker: BrokerProcess) -> None:
             if number % 2:
                 connection.sendall(HELLO[: number % len(HELLO)])
             if number % 3:
-                connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, b"\x01\0\0\0\0\0\0\0")
+                connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, b"\x01\0\0\0\0\0\0\0")  # Close with a TCP reset.
     assert_serves(broker)
     assert resident_bytes(broker.pid) - before < 10 * MEGABYTE
 
@@ -243,6 +248,7 @@ def test_trailing_bytes_in_a_request_are_ignored(broker: BrokerProcess, crowd: c
 @pytest.mark.parametrize(
     ("payload", "reason"),
     [
+        # In the request header, bytes 0-1 are the API key, 2-3 the version, and 8-9 the length of the client id.
         (framed(METADATA[:-2]), "MetadataRequest"),
         (framed(METADATA[:2] + b"\x00\x63" + METADATA[4:]), "version 99 of METADATA is not supported; supported are 0 to 13"),
         (framed(b"\x7f\xff" + METADATA[2:]), "API key 32767 is not served on listener PLAINTEXT"),
@@ -265,7 +271,7 @@ def test_many_bad_clients_do_not_fill_the_log(broker: BrokerProcess) -> None:
         with socket.create_connection((HOST, broker.port), HANG_S) as connection, contextlib.suppress(ConnectionError):
             connection.sendall(b"\xff" * 20)
             connection.recv(1)
-    wait_for_log(broker, " more connections")
+    wait_for_log(broker, " more connections")  # The line that sums up the suppressed warnings.
     assert len(broker.log_path.read_text().splitlines()) < 1000
 
 
@@ -287,7 +293,7 @@ def test_max_connections_closes_the_least_recently_used_connection() -> None:
             assert is_answered(connection)
         newcomer = connect(broker, crowd)
         newcomer.sendall(HELLO)
-        assert is_answered(newcomer), "it may be a node of the cluster"
+        assert is_answered(newcomer), "a new connection must be accepted, because it may come from a node of the cluster"
         with contextlib.suppress(ConnectionResetError):
             assert inside[0].recv(1) == b"", "the least recently used makes room"
         wait_for_log(broker, "there are more connections than max.connections=20")

@@ -3,6 +3,11 @@
 For every API and version, the tests send a valid frame cut at every byte, frames with seeded damage, and boundary values. Most
 requests name topics that exist. After each test a new client must be served, and the log must have no traceback, which shows that
 every connection was closed on purpose.
+
+`generate` makes a request in a style: "plain" has random values, and "lowest", "highest" and "defaults" have boundary values.
+`mutate` damages bytes, and `framed` prefixes their length. `send_each` sends each payload on its own connection and returns the
+bytes received, which `answers_in` splits into responses. `decode_answer` raises on a malformed response. `soak_after(1, values)`
+moves all parameters but the first to the slow soak tier.
 """
 
 import random
@@ -87,6 +92,7 @@ def aim(request: Request, version: int, rng: random.Random, topics: dict[str, UU
 
 
 def sample(api: Api, version: int, seed: object, topics: dict[str, UUID], style: str = "plain") -> bytes:
+    """Return an encoded valid request, without its length prefix."""
     client_id = "c" * STRING_BYTES_MAX if style == "highest" else "sample"
     return request_frame(good_request(api, version, seed, topics, style), version, client_id=client_id)
 
@@ -129,7 +135,7 @@ def test_damaged_body_gets_a_well_formed_response_or_none(
             frames.append(framed(frame[: len(frame) - body] + mutate(frame[len(frame) - body :], rng)))
         for answer in send_each(broker.port, frames):
             for response in answers_in(answer):
-                assert response[:4] == b"\0\0\0\x07", "the correlation id"
+                assert response[:4] == b"\0\0\0\x07", "the response must have the request's correlation id, 7"
                 decode_answer(api.request, version, response)
 
 

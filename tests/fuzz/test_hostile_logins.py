@@ -1,4 +1,9 @@
-"""Fuzz tests of SASL logins and JAAS text: parsers accept or reject without crashing, and nobody logs in without the secret."""
+"""Fuzz tests of SASL logins and JAAS text: parsers accept or reject without crashing, and nobody logs in without the secret.
+
+A `SaslLogin` is the client's side of a SASL mechanism, and a `Mechanism` the broker's. `mutate` damages bytes at random, `framed`
+prefixes their length, and `IdentityProvider` is a fake OAuth server. `soak_after(1, values)` moves all parameters but the first
+to the slow soak tier.
+"""
 
 import contextlib
 import random
@@ -36,12 +41,15 @@ pytestmark = pytest.mark.timeout(600)
 CASES = soak_after(1, [500, 5000])
 CONNECTIONS = soak_after(1, [100, 1000])
 SECRET = "s3cret"
+# A valid JAAS entry with comments, both kinds of quotes and an escape.
 ENTRY = f"org.apache.kafka.common.security.plain.PlainLoginModule required /* c */ user_alice=\"{SECRET}\" // c\n a='\\1' b=c;"
 ADD_SCRAM = f'SCRAM-SHA-256=[name=alice,salt="c2FsdA==",password={SECRET}]'
+# Characters and sequences that mean something to one of the parsers.
 MARKS = [*"\"'\\;={}[],/*$\n\0\x01 \u201c", "${", "/*", "=2C", "a=", "\U0001f600"]
 
 
 def damaged(data: bytes, rng: random.Random) -> bytes:
+    """Insert one of MARKS at a random place, possibly many times, or else mutate the bytes."""
     if not data or rng.random() < 0.5:
         at = rng.randrange(len(data) + 1)
         return data[:at] + rng.choice(MARKS).encode() * rng.choice([1, 1, 2, 3000]) + data[at + rng.randrange(3) :]
@@ -69,12 +77,13 @@ def test_damaged_text_is_parsed_or_rejected_without_revealing_its_secret(
 
 
 def converse(login: SaslLogin, mechanism: Mechanism, clock: SimulatedClock, carry: Callable[[bytes], bytes]) -> Proven | None:
+    """Run a login in memory, passing each message through `carry`. Return the proven identity, or None if the login fails."""
     tokens = login.tokens()
     token = next(tokens)
     with contextlib.suppress(Rejected, LoginFailed, StopIteration):
         while True:
             token = carry(token)
-            while (reply := mechanism.evaluate(token)) is None:
+            while (reply := mechanism.evaluate(token)) is None:  # None means that the mechanism is still loading its keys.
                 clock.run_until(clock.now_ms + WAIT_MS)
             if isinstance(reply, Proven):
                 return reply
@@ -88,6 +97,7 @@ def test_damaged_token_never_logs_in_another_user(name: str, cases: int, tmp_pat
     rng, clock, provider = random.Random(random.random()), SimulatedClock(), IdentityProvider(tmp_path)
     token, users = provider.token(), {"alice": record_of(parse_add_scram(ADD_SCRAM))}
     expected = Expectations(KeySet(provider.jwks_file.as_uri(), 0, clock), (AUDIENCE,), ISSUER, 30, "sub")
+    # For each mechanism, the client and a factory of the broker's side. The user "alic" is one lost byte away from "alice".
     sides: dict[str, tuple[SaslLogin, Callable[[], Mechanism]]] = {
         "PLAIN": (PlainLogin("alice", SECRET), lambda: PlainMechanism({"alice": Password(SECRET), "alic": Password("")})),
         "SCRAM-SHA-256": (
@@ -120,6 +130,7 @@ def test_broker_survives_damaged_logins_and_leaks_nothing_before_authentication(
             frames = [
                 request_frame(ApiVersionsRequest(), 0),
                 request_frame(SaslHandshakeRequest(mechanism=mechanism), version),
+                # After handshake version 0, the token is sent without a request around it.
                 request_frame(SaslAuthenticateRequest(auth_bytes=token), rng.randrange(3)) if version else token,
                 request_frame(MetadataRequest(), 4),
             ]

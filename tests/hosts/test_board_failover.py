@@ -1,5 +1,9 @@
-"""Failover test: when a broker hangs or its link drops all packets, a board's events reach every consumer again within 20
-seconds."""
+"""Failover test: when a broker hangs or its link drops all packets, events must reach every consumer again within 20 seconds.
+
+`BoardOnHosts` runs the whole application with each process in its own network namespace. Its faults are `hanging` (the broker is
+paused) and `silent` (its packets are dropped). `Visitors.write` makes writes as users, and `arrivals` measures how long they take
+on each "path", that is, to each consumer, such as a read model or the mail. `PROMISED_SECONDS` is the limit of 20 s.
+"""
 
 import time
 from collections.abc import Callable, Iterator
@@ -19,7 +23,8 @@ from mail_server import MailServer
 from waiting import TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.timeout(900)
-# Just before the broker's session ends, clients still send to it, and then have their whole timeout to wait.
+# The second write comes just before the failed broker's session of 9 s expires. That is the worst case: clients still send to
+# that broker, and then wait for their whole timeout.
 SECOND_WRITE_SECONDS = 8
 CONSUMERS = [f"{service.name} worker" for service in SERVICES.values() if service.group]
 
@@ -34,7 +39,7 @@ class BoardInUse:
         self.board.spread_leaders()
         self.board.wait_until_ready()
         self.visitors.write()
-        assert late(self.visitors.arrivals(time.monotonic(), TIMEOUT_SECONDS), TIMEOUT_SECONDS) == []
+        assert late_paths(self.visitors.arrivals(time.monotonic(), TIMEOUT_SECONDS), TIMEOUT_SECONDS) == []
 
     def seconds_to_recover(
         self, fault: Callable[[int], AbstractContextManager[None]], broker_id: int, timeout_seconds: float
@@ -50,7 +55,7 @@ class BoardInUse:
         return seconds
 
 
-def late(seconds: dict[str, float], limit: float = PROMISED_SECONDS) -> list[str]:
+def late_paths(seconds: dict[str, float], limit: float = PROMISED_SECONDS) -> list[str]:
     return [path for path, taken in seconds.items() if taken > limit]
 
 
@@ -84,7 +89,7 @@ def test_events_flow_again_within_20_seconds(in_use: BoardInUse, protocol: str) 
     board = in_use.board
     use_protocol(board, protocol)
     in_use.settle()
-    # Both tests begin with the active controller, so it meets both faults.
+    # Both runs begin with the active controller, and with a different fault, so the controller meets both faults.
     controller = board.cluster().controller
     victims = sorted(board.layout.broker_ids, key=lambda broker_id: broker_id != controller)
     faults = [board.hanging, board.silent] if protocol == "consumer" else [board.silent, board.hanging]
@@ -95,12 +100,13 @@ def test_events_flow_again_within_20_seconds(in_use: BoardInUse, protocol: str) 
         coordinated |= {name for name, group in cluster.groups.items() if group.coordinator == victim}
         results.append(in_use.seconds_to_recover(fault, victim, TIMEOUT_SECONDS))
         in_use.settle()
-    assert coordinated >= set(GROUPS)
-    assert [late(seconds) for seconds in results] == [[]] * len(victims), results
+    assert coordinated >= set(GROUPS)  # Every group has lost its coordinator once.
+    assert [late_paths(seconds) for seconds in results] == [[]] * len(victims), results
     in_use.visitors.check_nothing_came_twice()
 
 
 def test_a_planted_bug_is_found_when_consumers_keep_the_timeouts_of_librdkafka(in_use: BoardInUse, tmp_path: Path) -> None:
+    """Shows that the test above can fail: without the short timeouts that `with_failover` adds, recovery takes too long."""
     planted = "from tinykraft_wire.client import failover\nfailover.with_failover = dict\n"
     (tmp_path / "sitecustomize.py").write_text(planted)
     use_protocol(in_use.board, "consumer", {"PYTHONPATH": str(tmp_path)})
@@ -108,4 +114,4 @@ def test_a_planted_bug_is_found_when_consumers_keep_the_timeouts_of_librdkafka(i
     # A heartbeat has a short timeout of its own, so the group would notice a coordinator that hangs even with this bug.
     coordinator = in_use.board.cluster().groups["read-view"].coordinator
     leader = min(set(in_use.board.layout.broker_ids) - {coordinator})
-    assert "read-view" in late(in_use.seconds_to_recover(in_use.board.hanging, leader, PROMISED_SECONDS))
+    assert "read-view" in late_paths(in_use.seconds_to_recover(in_use.board.hanging, leader, PROMISED_SECONDS))

@@ -1,5 +1,9 @@
-"""Failover test of the Celery transport: delayed tasks and broadcasts, which use their own fetches, recover from a hanging
-broker."""
+"""Failover test of our Kafka transport for Celery: delayed tasks and broadcasts must arrive although their broker hangs.
+
+The transport reads these two kinds of message from topics of their own, with its own fetches instead of a share consumer, so they
+need their own test. `network` is a private network of Linux network namespaces (hosts), and sockets opened inside
+`host(name).entered()` belong to that host. `ClusterOnHosts` runs three brokers there. `PROMISED_SECONDS` is the limit of 20 s.
+"""
 
 import time
 from contextlib import suppress
@@ -45,10 +49,11 @@ def test_delayed_tasks_and_broadcasts_arrive_within_20_seconds_when_their_leader
             connection.Producer().publish(body, exchange=NEWS)
 
         options = Options((), NAMESPACE)
+        # Each Kafka topic, and the function that sends a message through it.
         senders = {QueueTopics.of(options, "work").delayed.name: send_delayed, exchange_topic(options, "news").name: broadcast}
         with connection.Consumer(QUEUES, callbacks=[take]):
             for topic, send in senders.items():
-                # After this message the reader has just begun a fetch, and has its whole wait ahead.
+                # This message makes the reader start a new fetch, so the fault meets the worst case: a whole timeout to wait.
                 send(f"{topic} before")
                 wait_until(lambda topic=topic: has_received(f"{topic} before"), "a message before the fault")
                 leader, began = cluster.leader_of(topic, 0), time.monotonic()

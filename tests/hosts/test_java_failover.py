@@ -1,4 +1,9 @@
-"""Failover test: with the settings of docs/reliability.md, Java clients recover from a hanging or unreachable broker in time."""
+"""Failover test: with the settings of docs/reliability.md, Java clients recover from a hanging or unreachable broker in time.
+
+`network` is a private network of Linux network namespaces (hosts), and sockets opened inside `host(name).entered()` belong to
+that host. `ClusterOnHosts` runs three brokers there. `Programs` starts Kafka's VerifiableProducer, whose values count from 0, and
+VerifiableConsumer. `CLASSIC` and `CONSUMER` are the two group protocols, and `PROMISED_SECONDS` is 20.
+"""
 
 import time
 from collections.abc import Iterator
@@ -55,7 +60,7 @@ def test_java_clients_with_the_recommended_settings_recover_in_time(network: Net
 
         def seconds_until_new_records_are_read() -> dict[str, float]:
             began = time.monotonic()
-            # These records were certainly sent after this moment.
+            # Values from here on are sent after this moment, because the producer sends only 20 records a second.
             first_value = len(producer.acknowledged) + 20
             seconds = {}
             for protocol, consumer in consumers.items():
@@ -64,6 +69,7 @@ def test_java_clients_with_the_recommended_settings_recover_in_time(network: Net
             return seconds
 
         seconds_until_new_records_are_read()
+        # The groups' coordinator first hangs (SIGSTOP). Later, all packets of the broker that is then coordinator are dropped.
         coordinator = cluster.leader_of("__consumer_offsets", 0)
         cluster.pause(coordinator)
         after_hanging = seconds_until_new_records_are_read()

@@ -1,4 +1,11 @@
-"""Checks that a cluster loses no acknowledged record when packets are lost, delayed or blocked, or nodes change addresses."""
+"""Checks that a cluster loses no acknowledged record when packets are lost, delayed or blocked, or nodes change addresses.
+
+`network` is a private network of Linux network namespaces (hosts), and sockets opened inside `host(name).entered()` belong to
+that host. `running_load` runs producers and a consumer group on hosts of their own; kafka-python writes the partition
+`OTHER_CLIENT`, and librdkafka the others. `wait_for_progress` waits until more records are acknowledged and consumed, and
+`check_ledger` asserts that each acknowledged record is stored once and in order. `load.silences` has each producer's longest
+wait.
+"""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -35,22 +42,22 @@ def fencing(cluster: ClusterOnHosts, node_id: int) -> Iterator[None]:
 def test_loss_and_delay_fence_no_node_and_lose_no_record(network: Network) -> None:
     with ClusterOnHosts(network, OVERRIDES) as cluster, running_load(cluster) as load:
 
-        def go_on() -> None:
+        def run_without_fencing() -> None:
             wait_for_progress(load, BAD_NETWORK_SECONDS * RECORDS_PER_SECOND)
             assert cluster.log_lines("fencing broker") == cluster.log_lines("considered dead") == []
 
         network.lose(percent=1)
-        go_on()
+        run_without_fencing()
         assert network.dropped() > 0
         network.heal()
 
         for host in map(cluster.host, cluster.ids):
             network.delay(host, DELAY_MS, JITTER_MS)
             assert min(connect_seconds(host) for _ in range(3)) >= 2 * (DELAY_MS - JITTER_MS) / 1000
-        go_on()
+        run_without_fencing()
 
         network.lose(percent=1)
-        go_on()
+        run_without_fencing()
         assert network.dropped() > 0
         check_ledger(cluster, load)
 
@@ -59,11 +66,12 @@ def test_one_way_partitions_lose_no_record(network: Network) -> None:
     with ClusterOnHosts(network, OVERRIDES) as cluster, running_load(cluster) as load:
 
         def isolate(node_id: int, *, outgoing: bool, ports: tuple[int, ...] = ()) -> None:
+            """Drop the packets from this node to the others, or the reverse. `ports` limits that to these target ports."""
             for other in set(cluster.ids) - {node_id}:
                 source, target = (node_id, other) if outgoing else (other, node_id)
                 network.block(cluster.host(source), cluster.host(target), ports)
 
-        def go_on_and_heal() -> None:
+        def check_progress_and_heal() -> None:
             wait_for_progress(load)
             assert network.dropped() > 0
             network.heal()
@@ -73,19 +81,19 @@ def test_one_way_partitions_lose_no_record(network: Network) -> None:
         controller = cluster.controller_id()
         with fencing(cluster, controller):
             isolate(controller, outgoing=True)
-        go_on_and_heal()
+        check_progress_and_heal()
 
         # A leader cannot open connections to the other nodes, although they can open theirs.
         leaders = {cluster.leader_of(TOPIC, index) for index in range(PARTITIONS)}
         leader = min(leaders - {cluster.controller_id()})
         with fencing(cluster, leader):
             isolate(leader, outgoing=True, ports=(CLIENT_PORT, CONTROLLER_PORT))
-        go_on_and_heal()
+        check_progress_and_heal()
 
         # The other nodes cannot open connections to the controller, which can still open its own.
         controller = cluster.controller_id()
         isolate(controller, outgoing=False, ports=(CONTROLLER_PORT,))
-        go_on_and_heal()
+        check_progress_and_heal()
 
         # A producer's requests arrive, but the responses are lost, so it sends its batches again.
         acknowledged = load.acknowledged[0]
@@ -120,7 +128,7 @@ def test_cluster_and_clients_recover_when_nodes_return_with_new_addresses(networ
         first = cluster.leader_of(TOPIC, OTHER_CLIENT)
         # In the end no node is where it was, so every node and every client must have followed.
         for node_id in sorted(cluster.ids, key=lambda node_id: node_id != first):
-            cluster.move(node_id)
+            cluster.move(node_id)  # Restarts the node with a new IP address.
             cluster.wait_until_in_sync()
             elect_preferred_leaders(cluster)
             wait_for_progress(load)

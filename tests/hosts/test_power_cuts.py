@@ -1,4 +1,9 @@
-"""Power cuts of all nodes and an unclean election, with real processes and disks that lose what was not fsynced."""
+"""Power cuts of all nodes and an unclean election, with real processes and disks that lose what was not fsynced.
+
+`network` is a private network of Linux network namespaces (hosts), and sockets opened inside `host(name).entered()` belong to
+that host. `ClusterOnHosts` runs three brokers there, each with its own disk. `running_load` runs producers and a consumer group,
+and `check_ledger` asserts that each acknowledged record is stored once and in order.
+"""
 
 from confluent_kafka import Producer
 from crash.chaos_check import batches, everything
@@ -21,6 +26,7 @@ def write(cluster: ClusterOnHosts, numbers: range) -> None:
 
 
 def stored(cluster: ClusterOnHosts) -> list[int]:
+    """Return the numbers of the records in partition 0, in the order of their offsets."""
     return list(everything(cluster.bootstrap_servers)[0].values())
 
 
@@ -46,6 +52,7 @@ def test_without_fsync_a_power_cut_of_all_nodes_loses_the_end_of_the_log(network
         write(cluster, range(100, 110))
         found = stored(cluster)
         assert len(found) < 110
+        # Only a prefix of the first 100 records survives, and the 10 new ones follow it.
         assert found == [*range(len(found) - 10), *range(100, 110)]
 
 
@@ -68,6 +75,7 @@ def test_after_an_unclean_election_the_former_leader_drops_what_the_new_one_lack
         write(cluster, range(20, 30))
         cluster.start(leader)
         cluster.wait_until_in_sync()
+        # Records 10 to 19 were only on the former leader and are lost. Record 9 may have reached a follower.
         assert stored(cluster) in ([*range(9), *range(20, 30)], [*range(10), *range(20, 30)])
         assert any(f" for {TOPIC}-0:" in line for line in cluster.log_lines("unclean leader election of"))
         cluster.stop_all()

@@ -1,4 +1,7 @@
-"""The alert rules of deploy/monitoring. tests/e2e checks that the services serve the metrics that they name."""
+"""Checks the Prometheus alert rules in deploy/monitoring against docs/metrics.md (the guide) and the list of services.
+
+tests/e2e checks that the services really serve the metrics that the rules name.
+"""
 
 import re
 import shutil
@@ -18,10 +21,12 @@ def test_the_rules_watch_exactly_the_broker_metrics_that_the_guide_says_to_watch
     section = guide.partition("## What to watch")[2].partition("\n## ")[0]
     used = set(re.findall(r"\b(?:kafka|tinykraft|process)_\w+", " ".join(RULES.values())))
     # The broker's tests check that it serves every metric of the guide.
+    # The rules use every metric of the table "What to watch", and none that the guide lacks.
     assert set(re.findall(r"(?m)^\| `(\w+)`", section)) <= used <= set(re.findall(r"`(\w+)`", guide))
 
 
 def test_missing_service_alert_covers_every_service() -> None:
+    """The alert needs an `absent(…)` term for each service's HTTP server, and for its process of periodic jobs if it has one."""
     named = set(re.findall(r'absent\(board_source_up\{service="(.+?)", process="(.+?)"', RULES["BoardServiceMissing"]))
     assert named == {(name, "server") for name in SERVICES} | {(name, "jobs") for name in SERVICES if SERVICES[name].jobs}
 

@@ -1,4 +1,13 @@
-"""What Helm, Argo CD and kubectl each need of the rendered chart. test_installing.py tries them in a cluster."""
+"""What Helm, Argo CD and kubectl each need of the rendered chart. test_installing.py tries them in a cluster.
+
+With Helm, the chart generates its Secrets in templates and keeps them through `lookup`. Argo CD and kubectl use the output of
+`helm template`, which cannot look anything up, so there a Job creates the Secrets. Argo CD applies objects in "waves", each of
+which must be healthy before the next.
+
+`objects(*options)` renders the chart with `helm template` and returns the objects by "Kind/name". `pods` returns the pod specs by
+component, and `variables` a pod's environment. `EXTERNAL` selects values in which Kafka, PostgreSQL and Valkey (the stores) run
+outside the chart.
+"""
 
 import base64
 import json
@@ -42,6 +51,7 @@ def secrets_of(manifests: dict[str, Any]) -> dict[str, Any]:
 
 
 def changed_pods(before: dict[str, Any], after: dict[str, Any]) -> set[str]:
+    """Return the components whose pod template differs, so that their pods would be replaced."""
     return {component for component, template in pod_templates(before).items() if template != pod_templates(after)[component]}
 
 
@@ -81,6 +91,7 @@ def test_a_regenerated_password_replaces_the_clients_and_reaches_the_running_sto
     second = as_helm_installs(parent, {"keys": secrets_of(first)["keys"]})
     kept = pod_templates(first).keys() - changed_pods(first, second)
     assert kept == {"broker", "postgresql", "valkey", "before-upgrade"}
+    # The stores keep running. Each mounts its password as a file, which its readiness probe uses.
     for store, user in {"postgresql": "postgres", "valkey": "valkey"}.items():
         pod = pods()[store]
         (secret,) = (volume["secret"] for volume in pod["volumes"] if "secret" in volume)
@@ -107,6 +118,7 @@ def test_a_new_version_of_the_chart_replaces_every_pod_that_runs_our_code(parent
     manifest = parent / "charts/board/Chart.yaml"
     manifest.write_text(manifest.read_text().replace("appVersion: ", "appVersion: 9"))
     kept = pod_templates(before).keys() - changed_pods(before, render(parent, f"--set=board.image.tag={tag}"))
+    # Valkey's image has our version as its tag, unless a tag is given.
     assert kept == ({"postgresql", "valkey"} if tag else {"postgresql"})
 
 
@@ -117,13 +129,14 @@ def test_helm_template_renders_the_same_twice_and_nothing_that_kubectl_must_not_
 
 @pytest.mark.parametrize("change", ["image.tag=new", "podAnnotations.rolled=once", "kafka.replicas=4"])
 def test_a_job_that_changes_gets_a_new_name(change: str) -> None:
+    """A Job's pod template is immutable, so a changed Job can be applied only under a new name."""
     before, after = ({name for name in found if name.startswith("Job/")} for found in (objects(), objects(f"--set={change}")))
     assert len(before) == len(after) == 4 and not before & after
 
 
 def test_the_names_of_jobs_fit_a_label_with_the_longest_name_of_a_release() -> None:
     longest = max(len(name.removeprefix("Job/")) for name in objects() if name.startswith("Job/"))
-    assert 40 + len("-") + longest <= 63
+    assert 40 + len("-") + longest <= 63  # The chart allows release names of 40 characters, and a label holds 63.
 
 
 @pytest.mark.parametrize(
@@ -166,6 +179,7 @@ def test_secrets_job_adds_missing_values_and_replaces_none(monkeypatch: pytest.M
     complete = runpy.run_path(str(CHART / "files/create_secrets.py"))["complete"]
 
     def writes_after(status: int, secret: object) -> list[object]:
+        """Return the writes that `complete` sends to a fake Kubernetes API, whose GET answers with this status and Secret."""
         writes: list[object] = []
 
         def call(method: str, path: str, body: Any = None) -> tuple[int, str]:
@@ -178,7 +192,7 @@ def test_secrets_job_adds_missing_values_and_replaces_none(monkeypatch: pytest.M
         complete({"namespace": "club", "name": "board-passwords"}, {"web": b"a", "search": b"b"})
         return writes
 
-    assert writes_after(404, {}) == [("POST", {"web": "YQ==", "search": "Yg=="})]
+    assert writes_after(404, {}) == [("POST", {"web": "YQ==", "search": "Yg=="})]  # "a" and "b" in base64.
     assert writes_after(200, {"metadata": {"resourceVersion": "1"}, "data": {"web": "b2xk"}}) == [("PATCH", {"search": "Yg=="})]
     with pytest.raises(SystemExit, match="board-passwords was not written: status 403"):
         writes_after(403, {})

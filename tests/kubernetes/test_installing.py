@@ -1,4 +1,9 @@
-"""The three ways to install the chart in a real cluster. Each applies the same values twice, and then a new image."""
+"""Installs the Helm chart in a real cluster with Helm, as Argo CD does, and with kubectl. Each way applies the same values twice,
+and then a new image.
+
+A `Release` is the installation in a namespace of its own, and `inside` runs a command in the chart's pod for operator commands.
+The fixture `images` builds our images, and `load_images` copies images to the cluster's nodes.
+"""
 
 import base64
 import io
@@ -96,6 +101,7 @@ def test_the_same_values_change_nothing_and_a_new_image_keeps_the_secrets(releas
 
 
 def test_a_release_of_the_previous_chart_is_upgraded_and_follows_new_passwords(release: Release, tmp_path: Path) -> None:
+    # Install the chart as it was in the previous release.
     archive = subprocess.check_output(["git", "-C", ROOT, "archive", f"{RELEASED}:{CHART.relative_to(ROOT)}"])
     with tarfile.open(fileobj=io.BytesIO(archive)) as files:
         for member in filter(tarfile.TarInfo.isfile, files):
@@ -109,6 +115,7 @@ def test_a_release_of_the_previous_chart_is_upgraded_and_follows_new_passwords(r
     assert generated_secrets(release) == first_secrets and release.pods("web") != first_web
     assert "the board works" in release.helm("test", "board", "--logs")
 
+    # Recreate Valkey's pod from the new chart, then change all passwords. Both stores must follow without a restart.
     release.kubectl("delete", "pod", "board-valkey-0")
     release.wait_until_ready("valkey", 1)
     stores = release.get("pods", "board-valkey-0", "board-postgresql-0")["items"]
@@ -121,7 +128,7 @@ def test_a_release_of_the_previous_chart_is_upgraded_and_follows_new_passwords(r
     assert generated_secrets(release)[1] == changed
     assert {pod["metadata"]["uid"] for pod in stores} <= running_pods(release).keys()
 
-    # The guide's last two steps for growing a volume. Whether a claim can be patched depends on the storage class.
+    # Grow a volume as docs/kubernetes.md says, except for patching the claim, which depends on the storage class.
     release.kubectl("delete", "statefulset", "board-postgresql", "--cascade=orphan", TIMEOUT)
     with_helm(release, "--set=postgresql.storage.size=20Gi")
     assert {pod["metadata"]["uid"] for pod in stores} <= running_pods(release).keys()

@@ -1,4 +1,10 @@
-"""The chart with its default values in a real cluster: upgrades, lost pods and scaling under load, and the Jobs."""
+"""The chart with its default values in a real cluster: upgrades, lost pods and scaling under load, and the Jobs.
+
+A `Release` is the Helm release in a namespace of its own. `inside` runs a command in the chart's pod for operator commands, and
+`verify` checks there that the services' data agree with each other. `upgrade` is `helm upgrade --set`. `board load` simulates API
+users and records each acknowledged write (a "promise") in a ledger, which `verify` checks too. visitor.py simulates a browser:
+`browse` posts pictures, and `check` fetches them from every replica.
+"""
 
 import re
 import subprocess
@@ -12,7 +18,7 @@ from kubernetes.release import CHART, TIMEOUT_SECONDS, Release
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(3600)]
 VISITOR = Path(__file__).with_name("visitor.py").read_text()
 BOOTSTRAP = "--bootstrap-server=board-broker:9092"
-NO_ERROR = " 0 refused, 0 without an answer, 0 never seen"
+NO_ERROR = " 0 refused, 0 without an answer, 0 never seen"  # From the report of `board load`.
 
 
 @pytest.fixture(scope="module")
@@ -24,8 +30,8 @@ def release(empty_release: Release) -> Release:
 
 @contextmanager
 def under_load(release: Release) -> Iterator[list[str]]:
-    """Run `board load` and a visitor during the block, and check that nothing is lost. The list then has their reports."""
-    # The end of the input stops both. The first line is printed when the load has begun its ledger.
+    """Run `board load` and the visitor during the block, and check that nothing is lost. The yielded list gets their output."""
+    # The script prints "begun" once the load has created its ledger file. Closing its stdin stops the visitor, and then the load.
     script = """
         before=$(ls /data/ledger/* 2>/dev/null)
         board load --seconds 3600 --rate 8 & load=$!
@@ -84,7 +90,7 @@ def test_no_write_is_lost_when_each_kind_of_pod_or_a_controllers_volume_is_delet
 def test_web_workers_and_brokers_scale_up_and_down(release: Release) -> None:
     workers = [f"services.{name}.workers" for name in ("article", "read-view", "search", "notification")]
     with under_load(release) as reports:
-        # The second round brings back a broker that was removed, with its old volume and its cordon.
+        # The second round brings back a broker that was removed, with its old volume, and still marked to get no new replicas.
         for brokers in (5, 4):
             release.upgrade("services.web.replicas=3", f"kafka.replicas={brokers}", *(f"{worker}=2" for worker in workers))
             assert brokers_with_replicas(release) == set(range(brokers))
@@ -96,6 +102,8 @@ def test_web_workers_and_brokers_scale_up_and_down(release: Release) -> None:
 
 
 def test_helm_test_passes_on_both_replicas_and_the_purge_job_erases_its_post(release: Release) -> None:
+    """`helm test` writes and deletes a post, whose text stays in Kafka's files until the purge erases deleted content."""
+
     def files_with_the_post() -> list[str]:
         command = "grep -rlaE 'helm test[0-9a-f]{12}' /var/lib/kafka/data || true"
         return [release.kubectl("exec", pod, "--", "sh", "-c", command) for pod in release.pods("broker")]
@@ -112,6 +120,7 @@ def test_the_backup_job_keeps_the_newest_backups(release: Release) -> None:
     release.inside("bash", "-c", "touch /backups/scheduled-2000010{1..7}.zip /backups/mine.zip")
     release.run_cron_job("backup")
     names = release.inside("ls", "/backups").split()
+    # Seven scheduled backups are kept, so the new one displaces the oldest. The manual backup stays.
     assert (len(names), names[:2]) == (8, ["mine.zip", "scheduled-20000102.zip"])
     members = release.inside("python3", "-m", "zipfile", "--list", f"/backups/{names[-1]}")
     assert re.findall(r"keys/\S+", members) == ["keys/private.pem", "keys/public.pem", "keys/secret"]

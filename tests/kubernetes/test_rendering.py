@@ -1,4 +1,10 @@
-"""The chart as Helm lints and renders it. Nothing is installed."""
+"""The chart as Helm lints and renders it. Nothing is installed.
+
+`objects(*options)` renders the chart with `helm template` and returns the objects by "Kind/name". `pods` returns the pod specs by
+component, and `variables` a pod's environment. `EXTERNAL` selects values in which Kafka, PostgreSQL and Valkey (the stores) run
+outside the chart. `SERVICES` describes the application's services: whether each has a `database`, periodic `jobs`, or the signing
+`keys`.
+"""
 
 import re
 
@@ -9,6 +15,7 @@ from board_cli.services import ROOT, SERVICES
 from kubernetes.release import CHART, run
 from kubernetes.rendered import EXTERNAL, containers, objects, pod_templates, pods, variables
 
+# Switches on the chart's optional parts.
 OPTIONAL = (
     "--set=ingress.enabled=true,ingress.tlsSecret=tls,publicUrl=https://board.example.org,proxies={10.0.0.0/8},"
     "networkPolicy.enabled=true,services.web.autoscaling.maxReplicas=6,services.search.workerAutoscaling.maxReplicas=3"
@@ -58,12 +65,14 @@ def test_a_service_gets_only_its_own_secrets(name: str) -> None:
 
 def test_scaling_restarts_no_pod() -> None:
     scaled = pods("--set=kafka.replicas=5,services.web.replicas=3,services.search.workers=2")
+    # These three are Jobs.
     assert {name for name, pod in pods().items() if pod != scaled[name]} == {"setup", "before-upgrade", "after-upgrade"}
 
 
-def test_external_stores_replace_those_of_the_chart_and_free_web_from_one_node() -> None:
+def test_external_stores_replace_those_of_the_chart_and_remove_the_affinity_of_web() -> None:
     assert not [name for name in objects(EXTERNAL) if re.search("broker|postgresql|valkey", name)]
     assert not re.search("board-(broker|postgresql|valkey)", str(pods(EXTERNAL)))
+    # Without a bucket, the web pods share a volume for uploads, and so must run on one node.
     assert "affinity" in pods()["web"] and "affinity" not in pods(EXTERNAL)["web"]
     assert variables(pods(EXTERNAL)["backup"])["BOARD_UPLOADS"] == "s3://uploads/board"
 
@@ -119,6 +128,7 @@ def test_the_ingress_publishes_the_same_paths_of_web_as_the_caddyfile() -> None:
     assert rule["host"] == "board.example.org"
     assert backends == {
         **{path.removesuffix("/*"): "board-web" for path in ("/", *published.split())},
+        # The rest of the API and the probes are routed away from web, to keep them private.
         **dict.fromkeys(("/v1", "/livez", "/readyz"), "board-unpublished"),
     }
 
@@ -137,6 +147,7 @@ def test_the_network_policy_opens_only_http_to_others() -> None:
         ("uploads.s3.url=bucket", "uploads.s3.url"),
         ("ingress.enabled=true", "needs publicUrl"),
         ("kafka.external.existingSecret=kafka", "needs kafka.external.bootstrapServers"),
+        # The chart adds up the database pools of all pods, and refuses more connections than PostgreSQL allows.
         ("services.web.autoscaling.maxReplicas=40", "407 connections: raise postgresql.maxConnections"),
         ("env.BOARD_DB_POOL_SIZE=100", "2215 connections"),
         ("services.web.env.BOARD_DB_POOL_SIZE=100", "679 connections"),

@@ -1,4 +1,10 @@
-"""Model-based test of access control: after random actions, a real board must show exactly what a model allows. See README.md."""
+"""Model-based test of access control: after random actions, a real board must show exactly what a model allows. See README.md.
+
+A board is the whole running application: its services, Kafka brokers and Valkey. A `Run` holds a board and the model, which
+tracks who may read what. `Steps` are the users' and the operator's actions, each applied to both, and `sweep` reads every route
+and compares it with the model. With `races`, a step does not wait until its events are consumed. `routes.CHECKED` and `NOT_READ`
+classify the routes that the test does and does not read.
+"""
 
 import os
 import shutil
@@ -20,15 +26,17 @@ from running_board import EmbeddedBoard, embedded_board
 
 SHORT_STEPS = 100
 LONG_STEPS = int(os.environ.get("BOARD_MODEL_STEPS") or 400)
+# The kinds of step in a short run.
 SHORT_RUN_KINDS = STEPS.keys() - {"kill", "rebuild", "purge", "back_up", "restore", "open_everything"}
 PRINTED_STEPS = 60
-# Services take every post that they have for readable, and so rely on the board in their own copy.
+# A deliberate leak: services consider every post readable without asking, and so trust their own, possibly outdated, record of
+# which forum a post is in.
 PLANTED_BUG = "from board_rules.reading.policy import Scope; Scope.readable = lambda self, article_ids: set(article_ids)"
 
 
 @contextmanager
 def club(directory: Path, seed: int, *, races: bool, environment: dict[str, str] | None = None) -> Iterator[Steps]:
-    """Start a board and found a club on it. A failure gets the seed and the steps."""
+    """Start a board with its first users, yield the steps, and check everything at the end. A failure notes the seed."""
     mail = MailServer()
     settings = mail.environment | {"BOARD_SIGN_UP": "invitation", "BOARD_ZONE": routes.ZONE} | (environment or {})
     with mail.up(), embedded_board(directory / "data", brokers=1, environment=settings) as board:
@@ -89,6 +97,7 @@ def test_the_board_agrees_with_the_model_in_a_long_run(tmp_path: Path) -> None:
 @pytest.mark.timeout(900)
 def test_a_planted_leak_is_found_and_reported_with_the_seed(tmp_path: Path) -> None:
     environment = {"BOARD_VENV": str(environment_with(PLANTED_BUG, tmp_path / "venv"))}
+    # Every text of a run has a marker that begins with "zq".
     leak = pytest.raises(AssertionError, match=r"shows \['zq|the model forbids this")
     with leak as failure, club(tmp_path, seed=0, races=False, environment=environment) as steps:
         take_random_steps(steps, SHORT_RUN_KINDS, SHORT_STEPS, seed=0)

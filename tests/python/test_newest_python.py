@@ -1,4 +1,8 @@
-"""`./board test` installs itself and passes on the newest Python that we support, in a fresh copy of this checkout."""
+"""`./board test` installs itself and passes on the newest Python that we support, in a fresh copy of this checkout.
+
+`./board` is the project's launcher script, and `./board test` runs the quick tier, the fastest set of tests.
+`foreign_environment` is the environment without the variables that configure Python, pytest or this project.
+"""
 
 import os
 import shutil
@@ -42,6 +46,7 @@ def test_the_quick_tier_passes_on_the_newest_python(newest_python, tmp_path):
 
 def ignored_by_git():
     """A filter for `shutil.copytree`. It reads .gitignore itself, so that the checkout need not be a repository."""
+    # In .gitignore, a leading slash anchors a pattern at the root. At the root, all patterns apply.
     patterns = [line.rstrip("/") for line in (ROOT / ".gitignore").read_text("utf-8").split()]
     anywhere = [pattern for pattern in patterns if not pattern.startswith("/")]
     at_the_top = [pattern.removeprefix("/") for pattern in patterns]

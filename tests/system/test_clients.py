@@ -2,6 +2,13 @@
 
 These are Kafka's client_compatibility_features_test, client_compatibility_produce_consume_test,
 compatibility_test_new_broker_test and compression_test.
+
+The tests are ports of Apache Kafka's system tests of those names, and run against tinykraft (our broker). `start_cluster(brokers,
+settings)` starts a cluster, of three brokers by default, and its `run_tool` runs one of Kafka's command line tools. `programs`
+starts Kafka's Java test clients, whose `wait_for_progress` waits for some more records. A copier copies a topic in transactions.
+Inside `cluster.failed(node, fault)` a broker is down; afterwards it is back in sync. `check_delivery` stops the producer, and
+asserts that each acknowledged record is in the log once and reached the consumers. `read_log` returns a topic's values by
+(partition, offset).
 """
 
 import pytest
@@ -38,7 +45,7 @@ def test_an_earlier_client_produces_consumes_and_copies(start_cluster, programs:
 
 @pytest.mark.parametrize("release", ["2.1.1", VERSION])
 def test_a_client_finds_every_feature_that_it_knows(start_cluster, programs: Programs, release: str) -> None:
-    """The program gives itself 10 s for its whole run. With one broker it needs the least of that."""
+    """Kafka's ClientCompatibilityTest allows itself only 10 s in total, so the cluster has a single broker, which is fastest."""
     cluster = start_cluster(1)
     cluster.add_topic(TOPIC, 1)
     features = ["offsets-for-times", "cluster-id", "create-topics", "describe-acls"]

@@ -1,4 +1,12 @@
-"""Elections when no in-sync replica is left: Kafka's eligible_leader_replicas_test and truncation_test."""
+"""Elections when no in-sync replica is left: Kafka's eligible_leader_replicas_test and truncation_test.
+
+The tests are ports of Apache Kafka's system tests of those names, and run against tinykraft (our broker). `start_cluster(brokers,
+settings)` starts a cluster, of three brokers by default, and its `run_tool` runs one of Kafka's command line tools. `programs`
+starts Kafka's Java test clients, whose `wait_for_progress` waits for some more records. `add_topic` takes a number of partitions,
+or the replicas of a partition as in "1:2:3". `check_delivery` stops the producer, and asserts that each acknowledged record is in
+the log once and reached the consumers. `check_log` checks only the log. `read_log` returns a topic's values by (partition,
+offset).
+"""
 
 import os
 import re
@@ -13,6 +21,7 @@ TOPIC = "numbers"
 
 
 def eligible_replicas(cluster: SystemCluster) -> list[int]:
+    """Return the partition's ELR (KIP-966): replicas outside the ISR that have all committed records, and so may lead."""
     described = re.search(r"\tElr: ([\d,]*)", cluster.run_tool("topics", "--describe", "--topic", TOPIC))
     assert described is not None
     return [int(node_id) for node_id in described[1].split(",") if node_id]
@@ -24,6 +33,7 @@ def test_an_eligible_replica_leads_after_all_replicas_stopped(start_cluster, pro
     cluster.add_topic(TOPIC, "1:2:3")
     producer = programs.producer(cluster.bootstrap_servers, TOPIC, rate=500)
     producer.wait_for_progress()
+    # Broker 2 leaves the ISR, and misses the next records.
     cluster.stop(2)
     cluster.wait_for_isr(TOPIC, 1, 3)
     producer.wait_for_progress()
@@ -64,11 +74,11 @@ def test_a_consumer_continues_where_an_unclean_election_cut_the_log(start_cluste
     producer = programs.producer(cluster.bootstrap_servers, TOPIC, rate=50)
     consumer = programs.consumer(cluster.bootstrap_servers, TOPIC, protocol)
     consumer.wait_for_progress()
-    shared_end = len(consumer.records)
+    shared_end = len(consumer.records)  # Both replicas have the records below this offset.
     cluster.stop(1)
     cluster.wait_for_isr(TOPIC, 2)
     producer.wait_for_progress()
-    doomed = producer.acknowledged[-1]
+    doomed = producer.acknowledged[-1]  # Only broker 2 has this record.
     consumer.wait_for(lambda: consumer.records[-1]["offset"] >= doomed["offset"], "it reads what only broker 2 has")
     cluster.stop(2)
 

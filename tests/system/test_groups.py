@@ -2,6 +2,13 @@
 
 These are Kafka's consumer_test, consumer_protocol_migration_test, consumer_rolling_upgrade_test and share_consumer_test, and the
 checks of consumer_group_command_test and share_group_command_test.
+
+The tests are ports of Apache Kafka's system tests of those names, and run against tinykraft (our broker). `start_cluster(brokers,
+settings)` starts a cluster, of three brokers by default, and its `run_tool` runs one of Kafka's command line tools. `programs`
+starts Kafka's Java test clients, whose `wait_for_progress` waits for some more records. `CLASSIC` and `CONSUMER` (KIP-848) are
+the group protocols, and an `instance` makes a member static. Inside `cluster.failed(node, fault)` a broker is down; afterwards it
+is back in sync. `check_delivery` stops the producer, and asserts that each acknowledged record is in the log once and reached the
+consumers. `[:SHOWN]` only shortens the lists in failure messages.
 """
 
 from collections import Counter
@@ -16,6 +23,7 @@ PARTITIONS = 4
 
 
 def rebalances(consumers: list[Consumer]) -> list[int]:
+    """Return how often each consumer has had partitions revoked."""
     return [len(consumer.events("partitions_revoked")) for consumer in consumers]
 
 
@@ -69,7 +77,7 @@ def test_a_group_migrates_to_the_new_protocol_and_back(start_cluster, programs: 
     members = [join(index, CLASSIC) for index in range(2)]
     wait_for_assignment(members, PARTITIONS)
     assert protocol_of_group(cluster) == CLASSIC
-    # The group has the new protocol as long as one of its members has.
+    # The group has the new protocol as long as one of its members uses it.
     for index, protocol, of_group in (
         (0, CONSUMER, CONSUMER),
         (1, CONSUMER, CONSUMER),
@@ -91,6 +99,7 @@ def test_a_classic_group_changes_its_assignor_when_all_members_prefer_the_new_on
     cluster = start_cluster(1)
     cluster.add_topic(TOPIC, PARTITIONS)
     members = [programs.consumer(cluster.bootstrap_servers, TOPIC, assignors=RANGE) for _ in range(2)]
+    # The assignment stays by range until the second member also prefers round robin.
     for index, expected in ((0, [[0, 1], [2, 3]]), (1, [[0, 2], [1, 3]])):
         wait_for_assignment(members, PARTITIONS)
         members[index].stop()
@@ -113,6 +122,7 @@ def test_a_share_group_gets_each_record_and_none_after_its_acknowledgement(start
             consumer.wait_for_progress()
     check_delivery(cluster, TOPIC, producer, consumers)
 
+    # Each acknowledgement that the broker confirmed, as ((partition, offset), time). No record may have two.
     confirmed = [
         ((entry["partition"], offset), event["timestamp"])
         for consumer in consumers
@@ -123,6 +133,7 @@ def test_a_share_group_gets_each_record_and_none_after_its_acknowledgement(start
     ]
     assert len(confirmed) > len(producer.acknowledged) / 2
     assert [position for position, count in Counter(position for position, _ in confirmed).items() if count > 1][:SHOWN] == []
+    # No record may be delivered after its confirmation. 2**63 stands for "never confirmed".
     confirmed_at = dict(confirmed)
     records = [record for consumer in consumers for record in consumer.records]
     late = [

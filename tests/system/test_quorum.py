@@ -1,4 +1,12 @@
-"""The metadata quorum under traffic: Kafka's quorum_reconfiguration_test and snapshot_test."""
+"""The metadata quorum under traffic: Kafka's quorum_reconfiguration_test and snapshot_test.
+
+The tests are ports of Apache Kafka's system tests of those names, and run against tinykraft (our broker). `start_cluster(brokers,
+settings)` starts a cluster, of three brokers by default, and its `run_tool` runs one of Kafka's command line tools. `controllers`
+adds nodes that are only controllers, and a dynamic quorum (KIP-853) can change its voters. `programs` starts Kafka's Java test
+clients, whose `wait_for_progress` waits for some more records. Inside `cluster.failed(node, fault)` a broker is down; afterwards
+it is back in sync. `check_delivery` stops the producer, and asserts that each acknowledged record is in the log once and reached
+the consumers.
+"""
 
 import json
 import time
@@ -55,7 +63,7 @@ def test_a_new_voter_replaces_the_only_one(start_cluster, programs: Programs, ro
     consumer = programs.consumer(cluster.bootstrap_servers, TOPIC)
     consumer.wait_for_progress()
 
-    second = cluster.add_observer(roles)
+    second = cluster.add_observer(roles)  # A new controller that is not a voter yet.
     wait_for_quorum(cluster, first, {first})
     settings = write_properties(cluster.directory / "second.properties", cluster.brokers[second].settings)
     cluster.run_tool("metadata-quorum", "--command-config", settings, "add-controller")
@@ -73,6 +81,7 @@ def test_a_new_voter_replaces_the_only_one(start_cluster, programs: Programs, ro
 
 
 def has_dropped_its_first_segment(cluster: SystemCluster, node_id: int) -> bool:
+    """Whether the node has a metadata snapshot, and no longer has the start of the metadata log."""
     directory = cluster.brokers[node_id].data / "__cluster_metadata-0"
     return any(directory.glob("*.checkpoint")) and not (directory / f"{0:020}.log").exists()
 
@@ -88,7 +97,7 @@ def test_a_node_with_an_empty_disk_recovers_from_a_snapshot(start_cluster, progr
     consumer.wait_for_progress()
 
     def only_snapshots_have_the_start() -> bool:
-        # A snapshot needs new records.
+        # A snapshot needs new metadata records, so change a setting to a new value.
         cluster.run_tool("configs", "--alter", "--topic", TOPIC, "--add-config", f"segment.ms={time.time_ns() // 10**6}")
         time.sleep(0.2)
         return all(has_dropped_its_first_segment(cluster, node_id) for node_id in cluster.controller_ids)
@@ -96,6 +105,7 @@ def test_a_node_with_an_empty_disk_recovers_from_a_snapshot(start_cluster, progr
     wait_until(only_snapshots_have_the_start, "every voter has deleted the start of its log", 300)
 
     active = cluster.controller_id()
+    # Erase the active controller and then another node. Each misses a new topic while it is down.
     for node_id in (active, 2 if active == 1 else 1):
         cluster.kill(node_id)
         cluster.erase(node_id)

@@ -1,4 +1,8 @@
-"""Byte rates of producers and consumers: Kafka's quota_test."""
+"""Checks that byte-rate quotas throttle producers and consumers, and that the most specific quota wins: Kafka's quota_test.
+
+`start_cluster` starts tinykraft brokers. `run_tool` and `kafka_tool` run Kafka's command line tools, and `metric` reads a client
+metric from their output.
+"""
 
 import time
 
@@ -10,6 +14,7 @@ TOPIC = "numbers"
 RATE, UNLIMITED = 100_000, 10**9
 SECONDS, RECORD_BYTES = 4, 1000
 RECORDS = RATE * SECONDS // RECORD_BYTES
+# Options of the configs tool that say whom a quota is for.
 USER, CLIENT = "--user=alice", "--client=slow"
 ANY_USER, ANY_CLIENT = "--user-defaults", "--client-defaults"
 
@@ -29,6 +34,10 @@ def set_quota(cluster: SystemCluster, rate: int, *entity: str) -> None:
 def test_the_most_specific_quota_limits_a_client(
     start_cluster, limited: list[str], overridden: list[str], unaffected: tuple[str, str]
 ) -> None:
+    """Alice with the client id "slow" matches the `limited` quota, and the less specific, unlimited `overridden` one.
+
+    She must be throttled, whereas the (user, client id) in `unaffected` must not.
+    """
     rights = [f"write topic {TOPIC}", f"read topic {TOPIC}", "read group alice", "read group bob"]
     security = Security("SASL_PLAINTEXT", "PLAIN", users={"alice": rights, "bob": rights})
     # By default the rate is measured over 11 s, and a client may send that much at once.

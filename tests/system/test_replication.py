@@ -2,6 +2,13 @@
 
 These are Kafka's replication_test, replication_replica_failure_test, round_trip_fault_test, reassign_partitions_test and
 throttling_test. The last test plants a bug in the brokers, to show that the checks notice a loss.
+
+The tests are ports of Apache Kafka's system tests of those names, and run against tinykraft (our broker). `start_cluster(brokers,
+settings)` starts a cluster, of three brokers by default, and its `run_tool` runs one of Kafka's command line tools. `programs`
+starts Kafka's Java test clients, whose `wait_for_progress` waits for some more records. `add_topic` takes a number of partitions,
+or the replicas of a partition as in "1:2:3". Inside `cluster.failed(node, fault)` a broker is down; afterwards it is back in
+sync. `CUT` disconnects a broker from the others, which needs a `partitionable` cluster. `check_delivery` stops the producer, and
+asserts that each acknowledged record is in the log once and reached the consumers. Trogdor is Kafka's workload runner.
 """
 
 import json
@@ -17,7 +24,8 @@ from system.programs import REQUEST_TIMEOUT, Programs
 from waiting import wait_until
 
 TOPIC = "numbers"
-# Python imports `sitecustomize` at the start of each broker process.
+# Makes a leader acknowledge records before they are replicated. It is installed as `sitecustomize`, which each broker process
+# imports at its start.
 PLANTED_BUG = """
 from pytest import MonkeyPatch
 from simulation.planted import acknowledged_at_the_log_end_offset
@@ -54,6 +62,7 @@ def test_a_follower_that_cannot_fetch_leaves_the_isr(start_cluster, programs: Pr
     assert len(cluster.metadata().brokers) == 3
     cluster.heal()
     cluster.wait_for_full_isr()
+    # Broker 3 has caught up, and becomes the leader.
     cluster.stop(1)
     cluster.stop(2)
     cluster.wait_for_isr(TOPIC, 3)
@@ -78,7 +87,7 @@ def test_trogdors_round_trip_ends_although_the_leader_is_paused_and_killed(start
     def end_offset() -> int:
         return int(cluster.run_tool("get-offsets", "--topic", TOPIC).split(":")[-1])
 
-    cluster.wait_for(bool, "Trogdor creates its topic", TOPIC)
+    cluster.wait_for(bool, "Trogdor creates its topic", TOPIC)  # Until the list of its partitions is not empty.
     for fault in (PAUSE, KILL):
         cluster.wait_for_full_isr()
         before = end_offset()
@@ -111,6 +120,7 @@ def test_no_record_is_lost_when_brokers_fail_while_partitions_move(start_cluster
     cluster = start_cluster(4, controllers=1)
 
     def layout(shift: int) -> list[list[int]]:
+        """Return three replicas for each of 20 partitions, rotated over the four brokers by `shift`."""
         return [[(index + shift + place) % 4 + 1 for place in range(3)] for index in range(20)]
 
     cluster.add_topic(TOPIC, ",".join(":".join(map(str, ids)) for ids in layout(0)), {"segment.bytes": 2**20})
@@ -120,7 +130,7 @@ def test_no_record_is_lost_when_brokers_fail_while_partitions_move(start_cluster
     for shift, fault in ((1, STOP), (2, KILL)):
         # A throttle of one byte keeps the moves from ending before the fault.
         start_moves(cluster, layout(shift), throttle=1)
-        {STOP: cluster.stop, KILL: cluster.kill}[fault](shift)
+        {STOP: cluster.stop, KILL: cluster.kill}[fault](shift)  # `shift` also serves as the id of the broker that fails.
         producer.wait_for_progress()
         assert "Adding" in cluster.run_tool("reassign-partitions", "--list").title()
         cluster.start(shift)

@@ -1,5 +1,11 @@
 """Trogdor's load on very many partitions: Kafka's replica_scale_test, produce_bench_test, consume_bench_test and
-share_consume_bench_test."""
+share_consume_bench_test.
+
+The tests are ports of Apache Kafka's system tests of those names, and run against tinykraft (our broker). `start_cluster(brokers,
+settings)` starts a cluster, of three brokers by default, and its `run_tool` runs one of Kafka's command line tools.
+`programs.trogdor` runs a workload of Trogdor, Kafka's load generator, in which "scale[1-50]" means the topics scale1 to scale50.
+`CLASSIC` and `CONSUMER` are the two group protocols.
+"""
 
 from system.clusters import STOP, SystemCluster
 from system.programs import CLASSIC, CONSUMER, Programs
@@ -13,6 +19,7 @@ TIMEOUT_SECONDS = 300
 
 
 def produce(cluster: SystemCluster, programs: Programs, topics: str, partitions: int, **options: object) -> dict:
+    """Write MESSAGES records across the topics, and return Trogdor's final status."""
     task = programs.trogdor(
         "ProduceBench",
         bootstrapServers=cluster.bootstrap_servers,
@@ -27,6 +34,7 @@ def produce(cluster: SystemCluster, programs: Programs, topics: str, partitions:
 
 
 def consume(cluster: SystemCluster, programs: Programs, workload: str, topics: str, **options: object) -> int:
+    """Run a consuming workload, and return the number of records received."""
     load = {"targetMessagesPerSec": UNTHROTTLED, "maxMessages": MESSAGES, "activeTopics": [topics]}
     task = programs.trogdor(workload, bootstrapServers=cluster.bootstrap_servers, **load, **options)
     task.finish(TIMEOUT_SECONDS)
@@ -39,6 +47,7 @@ def test_1700_partitions_are_written_restarted_read_and_deleted(start_cluster, p
         cluster.run_tool("topics", "--create", "--topic", f"scale{index}", "--partitions", PARTITIONS)
     cluster.wait_for(lambda states: len(states) == TOPICS * PARTITIONS, "all topics exist")
     assert produce(cluster, programs, topics, PARTITIONS)["totalSent"] == MESSAGES
+    # A rolling restart: `failed` stops the broker, and at its end waits until the broker is back in sync.
     for node_id in cluster.broker_ids:
         with cluster.failed(node_id, STOP):
             pass

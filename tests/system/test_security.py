@@ -1,4 +1,11 @@
-"""Securing a running cluster: Kafka's security_rolling_upgrade_test, with the checks of authorizer_test and security_test."""
+"""Securing a running cluster: Kafka's security_rolling_upgrade_test, with the checks of authorizer_test and security_test.
+
+The tests are ports of Apache Kafka's system tests of those names, and run against tinykraft (our broker). `start_cluster(brokers,
+settings)` starts a cluster, of three brokers by default, and its `run_tool` runs one of Kafka's command line tools. `programs`
+starts Kafka's Java test clients, whose `wait_for_progress` waits for some more records. `check_delivery` stops the producer, and
+asserts that each acknowledged record is in the log once and reached the consumers. `Credentials` makes certificates and
+passwords: its `secure` returns a broker's security settings, and `client` a user's.
+"""
 
 from collections.abc import Callable, Mapping
 
@@ -30,7 +37,7 @@ def roll(cluster: SystemCluster, settings: Callable[[int], Mapping[str, str]], c
 
 def test_a_cluster_changes_from_plaintext_to_tls_and_logins_under_traffic(start_cluster, programs: Programs) -> None:
     cluster = start_cluster(3, AUTHORIZER, controllers=1)
-    users = {"alice": "", "bob": ""}
+    users = {"alice": "", "bob": ""}  # Neither has an ACL yet.
     scram = Credentials(Security("SASL_SSL", SCRAM, users=users), cluster.directory / "security")
     ports = dict(zip(cluster.broker_ids, free_ports(3), strict=True))
     secure_servers = ",".join(f"{HOST}:{port}" for port in ports.values())
@@ -45,6 +52,7 @@ def test_a_cluster_changes_from_plaintext_to_tls_and_logins_under_traffic(start_
         cluster.run_tool("configs", "--alter", "--user", user, "--add-config", f"{SCRAM}=[password={password}]")
     alice = ["--add", "--allow-principal", "User:alice", "--topic", "after"]
     cluster.run_tool("acls", *alice, "--producer", "--consumer", "--group", "secure")
+    # `old` and `new` are each a producer and a consumer: on the plaintext listener, and on the secure one.
     old = [
         programs.producer(cluster.bootstrap_servers, "before", rate=50),
         programs.consumer(cluster.bootstrap_servers, "before"),
@@ -67,7 +75,7 @@ def test_a_cluster_changes_from_plaintext_to_tls_and_logins_under_traffic(start_
     old[1].stop()
 
     # At last they close the plaintext listener.
-    cluster.use_listener(ports, scram)
+    cluster.use_listener(ports, scram)  # The test's own requests move to the secure listener.
     roll(cluster, listeners, new)
     check_delivery(cluster, "after", new[0], new[1:])
 
@@ -101,4 +109,4 @@ def test_a_client_refuses_a_broker_whose_certificate_names_another_host(start_cl
         return done.stdout + done.stderr
 
     assert "SSL handshake failed" in list_topics("https")
-    assert list_topics("").split() == ["numbers"]
+    assert list_topics("").split() == ["numbers"]  # Without host name verification it works.

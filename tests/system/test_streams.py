@@ -1,5 +1,12 @@
 """Kafka Streams with classic groups: Kafka's streams_smoke_test, streams_broker_bounce_test, streams_relational_smoke_test,
-streams_broker_down_resilience_test, streams_standby_replica_test and streams_static_membership_test."""
+streams_broker_down_resilience_test, streams_standby_replica_test and streams_static_membership_test.
+
+The tests are ports of Apache Kafka's system tests of those names, and run against tinykraft (our broker). `start_cluster(brokers,
+settings)` starts a cluster, of three brokers by default, and its `run_tool` runs one of Kafka's command line tools. `programs`
+starts Java programs, here the test applications that come with Kafka Streams, and `text` is their output so far. Inside
+`cluster.failed(node, fault)` a broker is down; afterwards it is back in sync. `read_log` returns a topic's values by (partition,
+offset). `check_log` also asserts that the log has each acknowledged record once.
+"""
 
 import re
 
@@ -20,12 +27,16 @@ VERIFICATION_TIMEOUT_SECONDS = 480
 
 
 def start(programs: Programs, cluster: SystemCluster, main: str, settings: Settings, *arguments: str, **options: str) -> Program:
+    """Start the Streams test program `main` with these settings and a state directory of its own."""
     own = {"bootstrap.servers": cluster.bootstrap_servers, "state.dir": programs.directory / f"state-{len(programs.started)}"}
     return programs.start(f"{STREAMS}.{main}", programs.properties(own | SHORT_SESSION | dict(settings)), *arguments, **options)
 
 
 def test_aggregates_and_joins_are_exact_although_brokers_and_a_processor_fail(start_cluster, programs: Programs) -> None:
-    """Both drivers produce for a fixed time of over a minute, so they share the cluster and its faults."""
+    """Runs two smoke tests, each an application and a driver that produces the input and verifies the output.
+
+    Each driver produces for over a minute, so both share one cluster and its faults to save time.
+    """
     cluster = start_cluster()
     for topic in f"{SMOKE_TOPICS} {RELATIONAL_TOPICS}".split():
         cluster.add_topic(topic, 2)
@@ -73,7 +84,9 @@ def test_a_standby_replica_takes_over_with_the_counts_of_its_predecessor(start_c
         cluster.add_topic(topic, 2)
     arguments = f"{REQUIRED},sourceTopic=source,sinkTopic1={sinks[0]},sinkTopic2={sinks[1]}"
     first, second = (
-        start(programs, cluster, "StreamsStandByReplicaTest", {"application.id": "standby"}, arguments) for _ in "12"
+        # Two instances.
+        start(programs, cluster, "StreamsStandByReplicaTest", {"application.id": "standby"}, arguments)
+        for _ in "12"
     )
 
     def wait_for_tasks(instance: Program, tasks: str) -> None:

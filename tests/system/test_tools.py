@@ -1,4 +1,11 @@
-"""Kafka's log_compaction_test, replica_verification_test, fetch_from_follower_test and get_offset_shell_test."""
+"""Checks compaction, replica verification, fetching from a follower and offset lookup with Kafka's own Java tools: Kafka's
+log_compaction_test, replica_verification_test, fetch_from_follower_test and get_offset_shell_test.
+
+The tests are ports of Apache Kafka's system tests of those names, and run against tinykraft (our broker). `start_cluster(brokers,
+settings)` starts a cluster, of three brokers by default, and its `run_tool` runs one of Kafka's command line tools.
+`programs.start` runs a Java class in the background, and `metric` reads a client metric from a tool's output. `add_topic` takes a
+number of partitions, or the replicas of a partition as in "1:2:3".
+"""
 
 import re
 import time
@@ -29,7 +36,7 @@ def test_the_replica_verifier_reports_the_lag_of_a_follower(start_cluster, progr
         verifier.wait_for(lambda: re.findall(r"max lag is (\d+)", verifier.text)[-1:] == [str(lag)], f"it reports a lag of {lag}")
 
     wait_for_lag(0)
-    cluster.cut(3, 1)
+    cluster.cut(3, 1)  # Follower 3 cannot reach the leader until `heal`.
     cluster.run_tool("verifiable-producer", "--topic", TOPIC, "--max-messages", 100, "--acks", -1)
     wait_for_lag(100)
     cluster.heal()
@@ -42,7 +49,7 @@ def test_a_consumer_reads_from_the_follower_in_its_rack(start_cluster) -> None:
     cluster = start_cluster(3, selector, racks=["a", "b", "c"])
     cluster.add_topic(TOPIC, "1:2:3")
     cluster.run_tool("verifiable-producer", "--topic", TOPIC, "--max-messages", 1000)
-    # The metric has -1 for the leader. The lead is the consumer's distance from the start of the log.
+    # preferred-read-replica is -1 when the consumer reads from the leader. records-lead is its distance from the log's start.
     for rack, replica in (("a", -1), ("c", 3)):
         options = ["--topic", TOPIC, "--group", rack, "--num-records", 1000, "--command-property", f"client.rack={rack}"]
         metrics = cluster.run_tool("consumer-perf-test", *options, "--timeout", 100_000, "--print-metrics")

@@ -1,4 +1,11 @@
-"""Exactly-once copying while brokers and copiers are killed: Kafka's transactions_test and group_mode_transactions_test."""
+"""Exactly-once copying while brokers and copiers are killed: Kafka's transactions_test and group_mode_transactions_test.
+
+A copier is Kafka's TransactionalMessageCopier. It copies an input partition to the output in transactions of a given size, and
+aborts about a third on purpose. In group mode, a consumer group assigns the partitions. `start_cluster` starts tinykraft brokers,
+and `programs` Kafka's Java test clients. Inside `cluster.failed(node, fault)` a broker is down; afterwards it is back in sync.
+`read_log` returns a topic's values by (partition, offset). `check_log` also asserts that the log has each acknowledged record
+once.
+"""
 
 import pytest
 from system.clusters import KILL
@@ -12,6 +19,7 @@ RECORDS = 16_000
 
 def wait_for_commit(copier: Program) -> None:
     def copied() -> int:
+        # The copier's JSON status lines have no event name.
         return max((status["totalProcessed"] for status in copier.events("")), default=0)
 
     before = copied()
@@ -34,7 +42,7 @@ def test_each_record_is_copied_once_and_in_order(start_cluster, programs: Progra
     # Small transactions make the input last until the faults are over, and keep a transaction open nearly all the time.
     copiers = [start_copier(index, 2) for index in range(PARTITIONS)]
     coordinator = cluster.transaction_coordinator_of("copier-0")
-    for node_id in (coordinator, coordinator % 3 + 1):
+    for node_id in (coordinator, coordinator % 3 + 1):  # The coordinator, and then the next broker.
         for copier in copiers:
             wait_for_commit(copier)
         with cluster.failed(node_id, KILL):

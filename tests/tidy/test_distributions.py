@@ -1,4 +1,9 @@
-"""Checks the packaging metadata that setup.py collects: the root agrees with its members, and none requires another by name."""
+"""Checks the packaging metadata that setup.py collects: the root agrees with its members, and none requires another by name.
+
+A "member" is one of the Python projects in this repository. The root is the top-level distribution, which contains nearly all of
+them. A project bundles copies of the members that it needs, because a requirement by name would let a stranger's package of that
+name be installed. `collect(project)` returns such a bundle: its `files` and its third-party `requirements`.
+"""
 
 import runpy
 import shutil
@@ -16,7 +21,7 @@ from wheels import copy_sources
 
 collect = runpy.run_path(str(ROOT / "setup.py"))["collect"]
 MEMBERS = sorted(path.parent for pattern in ("*", "libs/*", "services/*") for path in ROOT.glob(f"{pattern}/pyproject.toml"))
-# Their commands need a checkout.
+# These members are left out of the root distribution, because their commands need a checkout.
 NOT_IN_THE_ROOT = {ROOT / "simulation", ROOT / "playground"}
 
 
@@ -29,7 +34,7 @@ def declared(project: Path) -> list[str]:
     tables = manifest(project)
     lists = [table.get("dependencies", []) for table in (tables["project"], tables["tool"].get("bundle", {}))]
     lists += tables["project"].get("optional-dependencies", {}).values()
-    return [text for texts in lists for text in texts if not text.startswith(".")]
+    return [text for texts in lists for text in texts if not text.startswith(".")]  # Entries with a dot are paths of members.
 
 
 @pytest.mark.parametrize("project", [ROOT, *MEMBERS], ids=lambda path: str(path.relative_to(ROOT)))
@@ -88,12 +93,14 @@ def test_new_service_is_bundled_into_the_root_automatically(tmp_path: Path, monk
     checkout = copy_sources(tmp_path)
     new = shutil.copytree(checkout / "services/popular", checkout / "services/trending")
     (new / "src/popular").rename(new / "src/trending")
+    # The copy gets its own name and port, a third-party requirement, and two members by name, which must be dropped.
     text = (new / "pyproject.toml").read_text("utf-8").replace("popular", "trending").replace("port = 3", "port = 9")
     (new / "pyproject.toml").write_text(
         text.replace("dependencies = [", 'dependencies = ["numpy>=2,<3", "board-events", "Board_Servicekit>=0.1", '), "utf-8"
     )
     bundle = collect(checkout)
     assert bundle.requirements - collect(ROOT).requirements == {"numpy>=2,<3"}
+    # Unpack the bundle as an installation would, and let `installed` discover its services.
     for name, content in bundle.files.items():
         (tmp_path / "site" / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / "site" / name).write_bytes(content)

@@ -15,6 +15,7 @@ HEADING = re.compile(r"^#+ (.+)$", re.MULTILINE)
 
 
 def prose(page: Path) -> str:
+    """Return the page's text without its fenced code blocks."""
     return FENCED.sub("", page.read_text(encoding="utf-8"))
 
 
@@ -24,6 +25,7 @@ def anchors(page: Path) -> set[str]:
 
 
 def contents(root: Path) -> set[Path]:
+    """Return all files and directories that a link may point to."""
     found = set()
     for directory, subdirectories, files in os.walk(root):
         subdirectories[:] = [name for name in subdirectories if name not in GENERATED and not name.startswith(".")]

@@ -1,4 +1,4 @@
-"""The recipes of docs/operating.md and docs/club.md agree with the files that they are about."""
+"""Checks that two shell recipes in the operator's guides still agree with docker-compose.yml and .gitignore."""
 
 import re
 
@@ -8,7 +8,8 @@ PAGE = (ROOT / "docs/operating.md").read_text("utf-8")
 
 
 def test_the_trial_copy_under_compose_moves_every_published_port() -> None:
-    """A port that the recipe leaves out is held by the running board, and the copy does not start."""
+    """docs/operating.md starts a second, trial copy of the application beside the running one, so it must change every port."""
+    # Finds the variable and its default in port mappings like "${WEB_PORT:-8000}:8000".
     published = re.findall(r"\$\{(\w+_PORT):-(\d+)\}:\d+", (ROOT / "docker-compose.yml").read_text("utf-8"))
     (recipe,) = re.findall(r"export COMPOSE_PROJECT_NAME=trial[^`]*", PAGE)
     moved = dict(re.findall(r"(\w+_PORT)=(\d+)", recipe))
@@ -17,5 +18,6 @@ def test_the_trial_copy_under_compose_moves_every_published_port() -> None:
 
 
 def test_git_ignores_the_data_that_a_restore_puts_aside() -> None:
+    """docs/club.md renames the data directory before a restore. Git must ignore the new name, as it ignores `data`."""
     (directory,) = re.findall(r"^mv data (\S+)", (ROOT / "docs/club.md").read_text("utf-8"), re.MULTILINE)
     assert f"/{directory}/" in (ROOT / ".gitignore").read_text("utf-8").splitlines()

@@ -1,4 +1,8 @@
-"""Tests of the test runner behind `./board test`: counting, tiers, seeds, scheduling, and treating an empty run as a failure."""
+"""Tests of the test runner behind `./board test`: counting, tiers, seeds, scheduling, and treating an empty run as a failure.
+
+The runner (tools/run_tests.py) starts one pytest process for each `Suite(name, kind, path, default tier)`. The tiers are quick,
+full and soak, and each includes the ones before it. The string constants below are the files of a small fake repository.
+"""
 
 import os
 import types
@@ -9,7 +13,8 @@ import run_tests
 from board_cli.services import ROOT
 from suites import FULL, SUITES, Suite
 
-# The plugin of the tiers, which knows the suites of a tree of its own; no other plugin is loaded, as each costs time.
+# The fake repository's pytest.ini. It loads our plugin `tiers`, which reads the suites from TABLE, and as few others as possible,
+# because each costs time.
 CONFIGURATION = (
     f"[pytest]\npythonpath = . {ROOT / 'tools'}\naddopts = --disable-plugin-autoload -p tiers -p randomly -p hypothesispytest\n"
 )
@@ -21,6 +26,7 @@ SUITES = [Suite(path=name, tier=QUICK) for name in ("good", "mixed", "broken", "
 """
 GOOD = "def test_one(): pass\ndef test_two(): pass\n"
 MIXED = "import pytest\ndef test_good(): pass\ndef test_bad(): assert 0\ndef test_away(): pytest.skip('no engine')\n"
+# Tests with tier marks. One that needs Kafka's jars or PostgreSQL never runs in the quick tier, whatever its mark.
 MARKED = """
 import pytest
 @pytest.fixture
@@ -38,6 +44,7 @@ def test_java(kafka_jars): pass
 @pytest.mark.quick
 def test_rows(database): pass
 """
+# Tests that write their order and their random values to the file "drawn".
 DRAWS = """
 import random, pytest
 from hypothesis import given, strategies
@@ -64,7 +71,7 @@ def runner(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> types.ModuleType:
     monkeypatch.setattr(run_tests, "SUITES", (*suites, Suite("slow", "slow", "slow", FULL)))
     for name in ("BOARD_REQUIRE_ALL", "BOARD_SEED"):
         monkeypatch.delenv(name, raising=False)
-    # main() sets it for its own process.
+    # Keep main() from installing its signal handler in this process.
     monkeypatch.setattr(run_tests.signal, "signal", lambda *arguments: None)
     return run_tests
 
@@ -194,7 +201,7 @@ def test_run_that_selects_no_test_fails(runner: types.ModuleType, capsys: pytest
 def test_suites_run_at_once_and_show_their_progress(
     runner: types.ModuleType, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Each of them ends only when the other has begun."""
+    """Each of the two suites ends only when the other has begun, so they can pass only in parallel."""
     meets = """
 import time
 from pathlib import Path
@@ -216,8 +223,10 @@ def test_meets():
 def test_cpu_bound_suites_never_run_beside_suites_that_wait(runner: types.ModuleType) -> None:
     waits, computes = Suite("waits", "", ""), Suite("computes", "", "", cpu_bound=True)
     plan = runner.parse([])
+    # `may_begin(suite, running suites, plan)`: CPU-bound suites would slow down those that wait with timeouts.
     assert runner.may_begin(computes, [computes], plan) and runner.may_begin(waits, [waits], plan)
     assert not runner.may_begin(computes, [waits], plan) and not runner.may_begin(waits, [computes], plan)
+    # At most four suites run at once, and fewer beside the heavy system or Compose suites.
     assert runner.may_begin(waits, [waits] * 3, plan) and not runner.may_begin(waits, [waits] * 4, plan)
     system = Suite("system", "", "", FULL)
     assert not runner.may_begin(waits, [system, system, waits], runner.parse(["--full"]))

@@ -1,4 +1,9 @@
-"""Checks that services are discovered from their directories, so that adding one needs no change to the tools."""
+"""Checks that services are discovered from their directories, so that adding one needs no change to the tools.
+
+Each directory in services/ declares itself in its pyproject.toml (the manifest). Its `port` there is an offset from 8000. `PORTS`
+are the allowed offsets, and `USER_PORTS` those reserved for services that users add. `Layout` computes the processes and ports of
+a local installation, and `generator.renewed` regenerates docker-compose.yml.
+"""
 
 import json
 import os
@@ -67,9 +72,10 @@ def test_a_new_service_is_found_by_everything(copy: Path) -> None:
     assert {found["processes"][name] for name in ("trending", "trending worker", "trending jobs")} == {8009, 8019, 8029}
     assert "services/trending" in found["suites"]
     assert "types of services/trending/src (mypy --strict)" in found["checks"]
+    # The import-linter rules name the new service wherever they name its model.
     assert found["layers"].count("\n    trending\n") == found["layers"].count("\n    popular\n") > 1
     for part in ("  trending:\n", "  trending-worker:\n", "  trending-jobs:\n", f"for group in {' '.join(GROUPS)} trending;"):
-        assert part in found["topics"]
+        assert part in found["topics"]  # "topics" holds the whole generated Compose file.
 
 
 @pytest.mark.full
@@ -79,6 +85,7 @@ def test_a_new_service_is_found_by_everything(copy: Path) -> None:
 def test_users_service_keeps_a_port_that_a_newer_built_in_service_also_wants(
     copy: Path, port: int, search: int, notification: int
 ) -> None:
+    """search and notification have the offsets 5 and 7, which were once free for users, and yield them by moving to 65 and 67."""
     manifest = copy / "services" / "trending" / "pyproject.toml"
     manifest.write_text(manifest.read_text("utf-8").replace("port = 9", f"port = {port}"), "utf-8")
     services, layout = load(copy / "services"), Layout(Path("/data"))

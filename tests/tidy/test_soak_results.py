@@ -1,5 +1,9 @@
-"""Tests of resuming a soak run: the runner records each suite's result for the commit, and reruns only those that have not
-passed."""
+"""Tests of resuming a soak run, the slowest tier of `./board test`.
+
+The runner (`run_tests`) records each suite's result for the current commit in dist/soak, and runs only the suites that have not
+passed yet. `--again` starts afresh, and `--since=COMMIT` also accepts results from that commit on. BOARD_SEED fixes the random
+seed, and BOARD_REQUIRE_ALL makes skipped tests count as failures.
+"""
 
 import subprocess
 
@@ -13,7 +17,10 @@ NAMES = ["first", "second", "third"]
 
 
 class Soak:
-    """The runner in a repository of its own. Its suites are not started: each passes, unless the test says otherwise."""
+    """Drives the runner in a temporary git repository, with fake suites.
+
+    A suite passes with two tests unless `outcomes` has another result for it. Reaching the suite `stop_at` simulates Ctrl-C.
+    """
 
     def __init__(self, root):
         self.root, self.outcomes, self.stop_at = root, {}, None
@@ -37,7 +44,7 @@ class Soak:
         return outcomes
 
     def run(self, *words):
-        """The names of the suites that ran."""
+        """Run a soak with these arguments, and return the names of the suites that ran."""
         self.ran = []
         self.status = run_tests.main(["--soak", *words])
         return self.ran

@@ -1,4 +1,4 @@
-"""The style of the Django templates that djade does not check: short lines, and links by the names of their URL patterns."""
+"""Style rules for the Django templates that the formatter djade does not check: short lines, and {% url %} instead of paths."""
 
 import re
 from pathlib import Path

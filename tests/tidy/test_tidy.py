@@ -26,10 +26,11 @@ LONG_FUNCTIONS: frozenset[str] = frozenset()
 # Variable names that say nothing about what they hold.
 VAGUE_NAME = re.compile(r"\b(one|some|those)\b")
 
-# The seam: only these parts of the broker may import time, randomness, sockets, threads, or open files.
+# The modules that give access to time, randomness, sockets, threads or processes.
 OUTSIDE_WORLD = frozenset(
     {"time", "random", "secrets", "socket", "threading", "concurrent", "asyncio", "select", "selectors", "subprocess", "uvloop"}
 )
+# The seam between the broker and the real world: only these files and directories may import such modules or open files.
 # `node/runtime.py` gives a node the real clock, storage and network, and their event loop.
 SEAM = (
     "clock/real.py",
@@ -48,7 +49,7 @@ SEAM = (
     "client/security.py",
     "client/access_tokens.py",
     "client/unsigned_tokens.py",
-    # A client's stores, which a broker reads through its storage; and the file in memory from which OpenSSL takes a key.
+    # A client's key stores (a broker reads its own through its storage), and the in-memory file from which OpenSSL takes a key.
     "tls/stores.py",
     "tls/contexts.py",
     "tls/authority.py",
@@ -70,6 +71,7 @@ def broker_sources() -> list[Path]:
 
 
 def within_package(path: Path) -> str:
+    """Return the path below the package: "clock/real.py" for broker/src/tinykraft/clock/real.py."""
     return relative(path).partition("/src/")[2].partition("/")[2]
 
 
@@ -82,7 +84,7 @@ class Outline:
     """What the tests of all sources need of a file. Keeping its whole syntax tree would take far more memory."""
 
     has_docstring: bool
-    # The name and the number of lines of each.
+    # The name and the number of lines of each function.
     functions: list[tuple[str, int]]
     coroutines: list[str]
     imports: list[ast.Import | ast.ImportFrom]
@@ -233,7 +235,7 @@ def import_cycle(imports: dict[Path, set[Path]]) -> list[Path]:
 
 
 def import_graph(paths: list[Path], top: Path) -> dict[Path, set[Path]]:
-    """Which of these files each of them imports, anywhere in its text. Of files with the same name, it means the nearest."""
+    """Return the files that each file imports, anywhere in its text. If several have the imported name, the nearest counts."""
     parts = {path: module_parts(path, top) for path in paths}
     by_name: dict[str, list[Path]] = {}
     for path in paths:
@@ -276,7 +278,7 @@ def test_only_designated_broker_modules_use_time_randomness_or_io(path: Path) ->
     if "asyncio" in touched and asyncio_names(tree) <= PROTOCOL_CLASSES_ONLY:
         touched.discard("asyncio")
     opened = [node.lineno for node in ast.walk(tree) if isinstance(node, ast.Call) and is_builtin_open(node)]
-    assert touched == set(), f"{name} imports {sorted(touched)}: take the port at construction instead"
+    assert touched == set(), f"{name} imports {sorted(touched)}: take a clock, storage or network as an argument instead"
     assert opened == [], f"{name} opens files at lines {opened}: use tinykraft.storage"
 
 
@@ -340,6 +342,7 @@ def committed_files() -> Iterator[Path]:
 @pytest.mark.full
 def test_no_package_registry_host_is_committed() -> None:
     """Lock files and notes must not record where a package came from."""
+    # The names are split so that this file does not match itself.
     hosts = ("pypi" + ".org", "pythonhosted" + ".org", "registry.npmjs" + ".org", "deb.debian" + ".org", "repo1.maven" + ".org")
     found = []
     for path in committed_files():

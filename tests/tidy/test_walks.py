@@ -1,4 +1,9 @@
-"""Checks that every `path:function` reference in the code walkthroughs and drills of the docs names a function that exists."""
+"""Checks that every `path:function` reference in the code walkthroughs and drills of the docs names a function that exists.
+
+A walkthrough ("walk") is a page that leads the reader through the code. A drill is a scripted failure experiment, whose `code`
+names the function that it demonstrates. A reference's path is relative to the repository or to one of the source directories
+below.
+"""
 
 import ast
 import re

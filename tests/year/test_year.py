@@ -1,4 +1,8 @@
-"""Runs the long-run driver (400 simulated days of use) in a separate process, which its simulated clock needs. See README.md."""
+"""Runs the long-run driver (400 simulated days of use) in a separate process, which its simulated clock needs. See README.md.
+
+The driver (`python tests/year shifted`) runs the whole application (a board) with simulated users, on a clock that it moves
+forward. It prints one line for each deviation from the documented behaviour, and then exits with 1.
+"""
 
 import os
 import shutil
@@ -15,7 +19,7 @@ pytestmark = pytest.mark.skipif(
 
 
 def deviations(directory: Path, *options: str, **environment: str) -> list[str]:
-    """Run the board on the shifted clock. Its progress goes to standard error, which pytest shows after a failure."""
+    """Run the driver and return its deviations. Its progress goes to standard error, which pytest shows after a failure."""
     command = [sys.executable, Path(__file__).parent, "shifted", *options, directory / "board", directory / "curves.csv"]
     with subprocess.Popen(command, env=os.environ | environment, stdout=subprocess.PIPE, text=True) as driver:
         try:
@@ -34,6 +38,7 @@ def test_board_behaves_as_documented_for_400_simulated_days(tmp_path: Path) -> N
 
 @pytest.mark.timeout(600)
 def test_a_digest_that_ignores_the_change_of_the_clocks_is_noticed(tmp_path: Path) -> None:
+    """Shows that the driver can fail: a planted bug makes the daily digest mail ignore the end of daylight saving time."""
     eve = CLOCK_CHANGES[1].replace(day=CLOCK_CHANGES[1].day - 1)
     found = deviations(tmp_path, "--first-day", str(eve), "--days", "1", BOARD_YEAR_PLANTED_BUG="1")
     assert found and all("too early: the digest" in line for line in found), found
